@@ -10,7 +10,7 @@ PLATFORMS ?=
 # Only the command line can make a target push.
 REGISTRY :=
 DEMO ?= true
-SUITES ?= race fuzz faults losses robustness mutants outage soak talos fresh vulnerabilities
+SUITES ?= integration race fuzz faults losses robustness mutants outage soak talos fresh vulnerabilities
 
 # No target is a file. Targets share _local/bin, and each uses all processors.
 MAKEFLAGS += --always-make --no-print-directory
@@ -35,7 +35,7 @@ clean: down ## Delete _local, with the programs and the objects of the cluster.
 
 ##@ Develop
 
-build: ## Build fieldplane, the local cluster and the simulated plant into _local/bin.
+build: ## Build fieldplane, the local cluster and the simulated plant into _local/bin. Another Kubernetes: KUBERNETES=1.30 or source
 	@$(DEV) test/build.sh
 
 codegen: ## Generate everything that is derived from the code: clients, OpenAPI, JSON schemas, the chart and the reference pages.
@@ -50,7 +50,7 @@ verify: ## Check format, imports, module versions, requirements, workflows and g
 	@hack/verify.sh
 
 test: ## Run the unit tests, the plants in virtual time, and the tests on one real cluster. Needs only Go, git and make.
-	@hack/run-tests.sh unit integration
+	@. hack/test-total.sh && hack/run-tests.sh unit integration
 
 ##@ Test more (as root on Debian, these targets install its packages)
 

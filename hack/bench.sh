@@ -13,7 +13,7 @@ run=${1:-} previous=${2:-}
 # The compiler and the settings of releases, as in hack/release/compile.go. So both share their compiled packages.
 GOTOOLCHAIN=$(awk '$1 == "toolchain" { print $2 }' go.mod)
 export GOTOOLCHAIN CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false'
-unset KUBEBUILDER_ASSETS
+export KUBERNETES=source
 
 # plain runs the benchmarks of both modules whose names begin with a word.
 plain() { # WORD

@@ -1,15 +1,28 @@
 #!/usr/bin/env bash
-# Installs ready Kubernetes programs from conda-forge, and prints their folder. It needs micromamba, but not root.
+# Downloads the programs of Kubernetes from conda-forge once, and prints their folder. It needs micromamba, but not root.
 #
-#   export KUBEBUILDER_ASSETS=$(hack/kubernetes-assets.sh 1.30)
+#   hack/kubernetes-assets.sh 1.30
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 version=${1:?name a version of Kubernetes, such as 1.30}
 folder=$PWD/_local/kubernetes-$version
 
-if [ ! -x "$folder/bin/kube-apiserver" ]; then
-	command -v micromamba >/dev/null || { echo "kubernetes-assets: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
+fail() { echo "$1" >&2 && exit 1; }
+
+# An interrupted download leaves only some programs. On a Linux without glibc, none of them runs.
+programs_run() {
+	for program in kube-apiserver kube-controller-manager kube-scheduler; do
+		"$folder/bin/$program" --version || return 1
+	done
+	"$folder/bin/kubectl" help
+} &>/dev/null
+
+if ! programs_run; then
+	command -v micromamba >/dev/null || fail "A download of Kubernetes needs micromamba: see https://mamba.readthedocs.io"
+	echo "Downloading Kubernetes $version from conda-forge." >&2
+	rm -rf "$folder"
 	micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge \
-		"kubernetes-server=$version" "kubernetes-client=$version" >&2
+		"kubernetes-server=$version" "kubernetes-client=$version" >&2 || fail "The download of Kubernetes $version has failed."
+	programs_run || fail "The programs in $folder/bin do not run on this computer."
 fi
 echo "$folder/bin"

@@ -7,8 +7,6 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 repo=$PWD
 . hack/env.sh
-# The tests use features of the Kubernetes version in test/go.mod.
-unset KUBEBUILDER_ASSETS
 
 # The suites of make test.
 
@@ -42,7 +40,7 @@ suite_integration() {
 
 suite_extended() {
 	hack/prerequisites.sh extended
-	test/build.sh
+	KUBERNETES=source test/build.sh
 	# Its test would compile it while other clusters run.
 	go -C test/interop/gitops/argo build -o "$repo/_local/bin/argo"
 	build_release demo
@@ -83,18 +81,18 @@ suite_fuzz() {
 # It also writes docs/reference/losses.md.
 suite_losses() {
 	hack/prerequisites.sh extended
-	test/build.sh
+	KUBERNETES=source test/build.sh
 	FIELDPLANE_LOSSES=pairs report in_test -tags extended -timeout 60m -run TestOutputsAreHeldWhateverIsLost ./e2e/units
 }
 
 # It also writes docs/reference/faults.md.
 suite_faults() {
-	test/build.sh
+	KUBERNETES=source test/build.sh
 	report with_clusters -tags extended,robustness -timeout 30m -run TestOneFaultRaises ./cmd/fieldplane-local
 }
 
 suite_robustness() {
-	test/build.sh
+	KUBERNETES=source test/build.sh
 	go -C test test -count=1 -run TestLostRuntimeStartsNothingTwice ./robustness/fast -all-losses
 	GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go -C test test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
 		-duration "${DURATION:-20m}" -seed "${SEED:-$(date +%s)}" -batch "${BATCH:-10}"
@@ -110,13 +108,13 @@ suite_outage() {
 }
 
 suite_soak() {
-	test/build.sh
+	KUBERNETES=source test/build.sh
 	go -C test test -tags robustness -count=1 -timeout 0 -v ./soak -duration "${DURATION:-2h}"
 }
 
 suite_talos() {
 	hack/prerequisites.sh talos
-	test/build.sh
+	KUBERNETES=source test/build.sh
 	test/talos/build.sh programs programs-1.13
 	build_release images
 	report talos_tests
@@ -160,8 +158,8 @@ extended_files() (cd "$1" && grep -rl --include='*_test.go' --exclude-dir={test,
 extended_packages() { extended_files "$1" | xargs dirname | sort -u; }
 extended_names() { echo "^($(extended_files "$1" | (cd "$1" && xargs grep -ohP '^func \KTest\w+') | sort -u | paste -sd'|'))\$"; }
 
-# report runs a command that prints the JSON of go test. It prints a line for each package, then the failures, the counts and the
-# packages that hack/unless-passed.sh has skipped. The command sets failed=1 to continue after a failure.
+# report runs a command that prints the JSON of go test. It prints a line for each package, then the skipped tests, the failures
+# and the counts. The command sets failed=1 to continue after a failure.
 report() {
 	local gotestsum=$repo/_local/bin/gotestsum failed=0
 	# go tool ignores the compiler settings, and would compile the standard library again.
@@ -169,7 +167,6 @@ report() {
 	mkdir -p _local/log
 	{ "$@" && exit $failed; } |
 		"$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$suite.json" --raw-command -- cat
-	sed -nE 's|.*"Package":"github.com/fieldplane/fieldplane/([^"]+)".*"Output":"(unchanged: [^\\"]+).*|\1: \2|p' "_local/log/$suite.json"
 }
 
 for suite in "${@:-}"; do

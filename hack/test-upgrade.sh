@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 previous=${1:?name the release to upgrade from: hack/test-upgrade.sh TAG}
 
 . hack/env.sh
-KUBEBUILDER_ASSETS= test/build.sh
+KUBERNETES=source test/build.sh
 source=$PWD/_local/previous
 programs=$PWD/_local/bin/previous
 remove() { [ ! -d "$source" ] || git worktree remove --force "$source"; }

@@ -40,7 +40,11 @@ key() { inputs "$@" | sha256sum | cut -d' ' -f1; }
 
 before=$(key "$@")
 if [ -z "${RERUN:-}" ] && [ -e "$passed/$before" ]; then
-	echo "unchanged: passed with the same inputs on $(date -r "$passed/$before" '+%F %R')"
+	# go test reads these lines as one skipped test.
+	echo "=== RUN   UnchangedPackage"
+	echo "    passed with the same inputs on $(date -r "$passed/$before" '+%F %R')"
+	echo "--- SKIP: UnchangedPackage (0.00s)"
+	echo PASS
 	exit
 fi
 rm -f "$passed/$before"

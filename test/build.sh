@@ -3,38 +3,58 @@
 #
 #   test/build.sh [PACKAGE...]   builds these packages of the test module, too
 #
-# KUBEBUILDER_ASSETS names a folder with ready Kubernetes programs. They are used instead of compiled.
+# It downloads Kubernetes if it can, and compiles it otherwise.
+#
+#   KUBERNETES=1.30     downloads this version instead of the default, or fails
+#   KUBERNETES=source   always compiles the version in go.mod, which is the newest
 set -euo pipefail
-assets=${KUBEBUILDER_ASSETS:+$(realpath -m "$KUBEBUILDER_ASSETS")}
+# Ctrl-C during the download must not look like a failed download.
+trap 'exit 130' INT
 cd "$(dirname "${BASH_SOURCE[0]}")"
 bin=../_local/bin
-mkdir -p $bin
+data=../_local/data/cluster
+version=${KUBERNETES:-$(<localcluster/download.version)}
 packages=(github.com/fieldplane/fieldplane/cmd/{fieldplane-apiserver,fieldplane-console,io-probe,unit-runtime,kubectl-fieldplane})
-packages+=(./cmd/fieldplane-local ./plant/cmd/plant "$@")
+packages+=(./cmd/fieldplane-local ./plant/cmd/plant ./localcluster/etcd "$@")
 
-# provide uses ready programs only if all of them are ready, because their versions must be equal.
-provide() { # PACKAGE PROGRAM...
-	local package=$1 program missing=()
-	shift
-	for program; do
-		[ -n "$assets" ] && [ -x "$assets/$program" ] || missing+=("$program")
-	done
-	if [ ${#missing[@]} = 0 ]; then
-		for program; do
-			[ "$assets/$program" -ef "$bin/$program" ] || ln -sfn "$assets/$program" "$bin/$program"
-		done
-		return
+# Data without a recorded version may be from any version.
+data_may_be_newer() {
+	[ -d $data/etcd ] || return 1
+	[ -s $data/kubernetes-version ] || return 0
+	! printf '%s\n' "$(<$data/kubernetes-version)" "$version" | sort --version-sort --check=quiet
+}
+
+use_download() {
+	if data_may_be_newer; then
+		echo "Kubernetes $version is too old for the cluster in _local/data. To use it, stop the demo and delete that folder." >&2
+		return 1
 	fi
-	[ -z "$assets" ] || echo "KUBEBUILDER_ASSETS=$assets lacks ${missing[*]}. Building from source: $*."
-	packages+=("./localcluster/$package")
-	[ ! -L "$bin/$package" ] || rm "$bin/$package"
-	for program; do
-		[ "$program" = "$package" ] || ln -sfn "$package" "$bin/$program"
+	local folder
+	folder=$(../hack/kubernetes-assets.sh "$version") || return 1
+	ln -sf "$folder"/{kube-apiserver,kube-controller-manager,kube-scheduler,kubectl} $bin
+}
+
+use_source() {
+	packages+=(./localcluster/{controlplane,kubectl})
+	# Go must not overwrite a downloaded program through its link.
+	[ ! -L $bin/kubectl ] || rm $bin/kubectl
+	for program in kube-apiserver kube-controller-manager kube-scheduler; do
+		ln -sf controlplane $bin/$program
 	done
 }
-provide controlplane kube-apiserver kube-controller-manager kube-scheduler
-provide etcd etcd
-provide kubectl kubectl
+
+mkdir -p $bin
+case ${KUBERNETES:-default} in
+default)
+	if ! use_download; then
+		echo "Kubernetes is built from its source instead." >&2
+		use_source
+	fi
+	;;
+source) use_source ;;
+1.[0-9]*) use_download ;;
+*) echo "KUBERNETES=$KUBERNETES is not valid. Use a version such as 1.30, or the word source." >&2 && exit 2 ;;
+esac
 
 # Only the programs of Kubernetes get its version. Without it, kubectl version and the scheduler fail.
 ../hack/build.sh $bin/ -ldflags "-s -w" -ldflags "./localcluster/...=-s -w $(xargs <localcluster/version.ldflags)" "${packages[@]}"

@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
-      - run: make verify test test-extended test-node nightly ALL_CASES=1 SUITES="race fuzz vulnerabilities"
+      - run: make verify test test-extended test-node nightly ALL_CASES=1 KUBERNETES=source SUITES="race fuzz vulnerabilities"
       - run: printenv KEY | make release VERSION="$TAG" SIGN_KEY=/dev/stdin
         env:
           KEY: ${{ secrets.SIGN_KEY }}

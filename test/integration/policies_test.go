@@ -17,6 +17,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -170,8 +171,13 @@ func TestPolicyTypeCheckingKnowsOurTypes(t *testing.T) {
 // mutating creates a mutating policy and binds it to a namespace.
 func mutating(t *testing.T, name, namespace string, mutation admissionregistrationv1.Mutation, resources ...string) {
 	t.Helper()
+	host, err := env.Host().Discovery().ServerVersion()
+	require.NoError(t, err)
+	if version.MustParseGeneric(host.GitVersion).LessThan(version.MajorMinor(1, 36)) {
+		t.Skipf("Kubernetes %s has no mutating policies. CI runs this test with: make test KUBERNETES=source", host.GitVersion)
+	}
 	client := env.Host().AdmissionregistrationV1()
-	_, err := client.MutatingAdmissionPolicies().Create(t.Context(), &admissionregistrationv1.MutatingAdmissionPolicy{
+	_, err = client.MutatingAdmissionPolicies().Create(t.Context(), &admissionregistrationv1.MutatingAdmissionPolicy{
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: admissionregistrationv1.MutatingAdmissionPolicySpec{
 			MatchConstraints: matching(writesOf(resources...)), Mutations: []admissionregistrationv1.Mutation{mutation},

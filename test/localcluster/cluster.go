@@ -23,6 +23,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
@@ -38,7 +39,7 @@ import (
 // Options configures a cluster.
 type Options struct {
 	// Dir holds all state: etcd's data, certificates, ports, kubeconfigs and pods. A second start with the same Dir
-	// continues with that state.
+	// continues with that state. It fails if its Kubernetes is older than that of the last start.
 	Dir string
 	// BinDir holds etcd, kube-apiserver, kube-controller-manager and kube-scheduler.
 	BinDir string
@@ -88,6 +89,7 @@ type Network struct {
 type Cluster struct {
 	options    Options
 	lock       *os.File
+	version    *version.Version
 	pki        *pki
 	ports      ports
 	etcdSocket string
@@ -153,6 +155,9 @@ func Start(ctx context.Context, options Options) (*Cluster, error) {
 func (c *Cluster) start(ctx context.Context) error {
 	if err := c.prepare(ctx); err != nil {
 		return err
+	}
+	if err := c.recordVersion(ctx); err != nil {
+		return fmt.Errorf("localcluster: %w", err)
 	}
 	if err := c.step("etcd", func() error { return c.startEtcd(ctx) }); err != nil {
 		return err

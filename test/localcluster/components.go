@@ -3,10 +3,7 @@ package localcluster
 import (
 	"fmt"
 	"net"
-	"os/exec"
-	"path/filepath"
 	"strconv"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/util/version"
 )
@@ -76,18 +73,10 @@ func (c *Cluster) apiserverArgs() []string {
 		"--kubelet-certificate-authority=" + key("ca.crt"),
 		"--kubelet-preferred-address-types=InternalIP",
 	}
-	if c.apiserverIsAtLeast(1, 33) {
+	if c.version.AtLeast(version.MajorMinor(1, 33)) {
 		args = append(args, "--requestheader-uid-headers=X-Remote-Uid")
 	}
 	return args
-}
-
-// apiserverIsAtLeast reports whether the program kube-apiserver has this version or a later one.
-func (c *Cluster) apiserverIsAtLeast(major, minor uint) bool {
-	// If the program cannot run, its start reports the error.
-	output, _ := exec.Command(filepath.Join(c.options.BinDir, "kube-apiserver"), "--version").Output()
-	actual, err := version.ParseGeneric(strings.TrimPrefix(strings.TrimSpace(string(output)), "Kubernetes "))
-	return err == nil && actual.AtLeast(version.MajorMinor(major, minor))
 }
 
 func (c *Cluster) controllerManagerArgs() []string {

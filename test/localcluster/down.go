@@ -17,6 +17,11 @@ import (
 // clusterPidFile holds the id of the process that called Start.
 const clusterPidFile = "localcluster.pid"
 
+// Running reports whether a process runs the cluster in dir.
+func Running(dir string) bool {
+	return child.Alive(filepath.Join(dir, "run", clusterPidFile)) != 0
+}
+
 // Down stops the cluster that another process runs in dir, and waits until its
 // processes have ended. If that process no longer runs, Down kills the
 // processes that it left behind.

@@ -19,13 +19,16 @@ import (
 
 var useRunningDemo = flag.Bool("running", false, "follow the documents on the demo of make up")
 
-// TestDocumentsWorkOnTheDemo follows all documents but the quickstart on one demo. They must leave its equipment as it was.
+// TestDocumentsWorkOnTheDemo follows the documents on one demo. They must leave its equipment as it was.
 func TestDocumentsWorkOnTheDemo(t *testing.T) {
 	root, err := filepath.Abs(repo)
 	require.NoError(t, err)
 	texts, err := docs.Read(root)
 	require.NoError(t, err)
-	delete(texts, quickstart)
+	// These pages approve the same machines, so they have their own tests.
+	for _, page := range []string{readme, quickstart, kubectlPage} {
+		delete(texts, page)
+	}
 	demo := newPlace(root)
 	if !*useRunningDemo {
 		demo = copyCheckout(t)

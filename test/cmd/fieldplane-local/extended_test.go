@@ -41,16 +41,13 @@ func TestUnitsRunAfterEachStart(t *testing.T) {
 	}
 }
 
-// TestQuickstartWorks types without a pause. This test has the slow reader, so that it needs no cluster of its own.
+// The other tests type without a pause. This test has the slow reader, so that it needs no cluster of its own.
 //
 // Req: I-10
 func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {
 	const oldest = "1.30"
-	assets := strings.TrimSpace(mustRun(t, exec.Command(filepath.Join(repo, "hack", "kubernetes-assets.sh"), oldest)))
 	paths := copyCheckout(t)
-	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl"} {
-		mustRun(t, exec.Command("ln", "-sf", filepath.Join(assets, program), paths.bin))
-	}
+	useKubernetes(t, paths, oldest)
 	startLocal(t, paths)
 	t.Run("slow quickstart", func(t *testing.T) { followSlowly(t, paths, quickstart) })
 	t.Run("slow tutorial", func(t *testing.T) { followSlowly(t, paths, tutorial) })

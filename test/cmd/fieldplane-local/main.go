@@ -46,9 +46,9 @@ func command(args []string) error {
 	defer stop()
 	switch args[0] {
 	case "run":
-		return run(ctx, paths)
+		return startOnce(ctx, paths, run)
 	case "up":
-		return up(ctx, paths)
+		return startOnce(ctx, paths, up)
 	case "down":
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 		defer cancel()
@@ -60,4 +60,17 @@ func command(args []string) error {
 	}
 	fmt.Fprint(os.Stderr, usage)
 	return fmt.Errorf("no command %q", args[0])
+}
+
+// startOnce calls start unless the demo already runs. A second start would overwrite the logs of the first.
+func startOnce(ctx context.Context, paths localPaths, start func(context.Context, localPaths) error) error {
+	if localcluster.Running(paths.cluster) {
+		fmt.Println("The demo already runs. For a new link to the console: kubectl fieldplane console -n site-a")
+		return nil
+	}
+	// A demo that was killed has left this file.
+	if err := os.RemoveAll(paths.ready); err != nil {
+		return err
+	}
+	return start(ctx, paths)
 }

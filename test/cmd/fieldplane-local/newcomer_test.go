@@ -4,12 +4,14 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/test/plant/process"
 )
 
@@ -37,7 +39,7 @@ func followSlowly(t *testing.T, demo localPaths, page string) {
 
 // runReadmeExample applies the manifest of the README, and checks at the oven what the README promises.
 func runReadmeExample(t *testing.T, demo localPaths) {
-	manifest := examplesOf(t, repo, "README.md")[0].Text
+	manifest := docs.Open(t, filepath.Join(repo, readme)).Block("^kind: Unit")
 	shell(t, demo, "kubectl apply -f - <<'END'\n"+manifest+"END")
 	for _, step := range []struct{ commands, heater string }{
 		{"kubectl wait unit/baking --for=condition=Ready --timeout=60s", "off"},

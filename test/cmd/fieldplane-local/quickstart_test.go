@@ -9,6 +9,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,11 +24,53 @@ import (
 )
 
 const (
-	repo       = "../../.."
-	quickstart = "docs/quickstart.md"
+	repo        = "../../.."
+	readme      = "README.md"
+	quickstart  = "docs/quickstart.md"
+	kubectlPage = "docs/howto/use-kubectl.md"
 )
 
-func TestQuickstartWorks(t *testing.T) { followQuickstart(t, copyCheckout(t)) }
+// A new user gets the downloaded Kubernetes, and follows one page after the other on the same demo.
+func TestFirstPagesWorkInTheirOrder(t *testing.T) {
+	paths := copyCheckout(t)
+	version, err := os.ReadFile(filepath.Join(repo, "test", "localcluster", "download.version"))
+	require.NoError(t, err)
+	useKubernetes(t, paths, strings.TrimSpace(string(version)))
+	startLocal(t, paths)
+
+	suggested := regexp.MustCompile(`(?m)^  .*\n`).FindAllString(readyMessage(paths, "", 0), -1)
+	require.Len(t, suggested, 4)
+	shell(t, paths, strings.Join(suggested, ""))
+
+	r := newReader(t, paths)
+	r.follow(examplesOf(t, repo, readme))
+	// The README leaves this step to the console.
+	shell(t, paths, `
+		kubectl wait unit/pressing -n site-a --for=condition=Ready --timeout=60s
+		kubectl wait unit/pressing -n site-a --for=condition=SafeState --timeout=60s
+		kubectl fieldplane restart pressing -n site-a`)
+	assert.Contains(t, shell(t, paths, "fieldplane-local up"), "already runs")
+	r.follow(examplesOf(t, repo, quickstart))
+	doneInQuickstart := func(block docs.Block) bool { return strings.Contains(block.Text, "role: controlplane") }
+	r.follow(slices.DeleteFunc(examplesOf(t, repo, kubectlPage), doneInQuickstart))
+}
+
+// Req: A-01, P-02, P-08, T-01, T-13, T-14
+func TestKubectlPageWorksWithoutThePlugin(t *testing.T) {
+	paths := copyCheckout(t)
+	startLocal(t, paths)
+	require.NoError(t, os.Remove(filepath.Join(paths.bin, "kubectl-fieldplane")))
+	newReader(t, paths).follow(examplesOf(t, repo, kubectlPage))
+}
+
+// useKubernetes replaces the Kubernetes of a copied checkout with a downloaded version.
+func useKubernetes(t *testing.T, paths localPaths, version string) {
+	t.Helper()
+	folder := strings.TrimSpace(mustRun(t, exec.Command(filepath.Join(repo, "hack", "kubernetes-assets.sh"), version)))
+	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl"} {
+		mustRun(t, exec.Command("ln", "-sf", filepath.Join(folder, program), paths.bin))
+	}
+}
 
 // followQuickstart starts a plant and runs the commands of docs/quickstart.md.
 func followQuickstart(t *testing.T, paths localPaths) {

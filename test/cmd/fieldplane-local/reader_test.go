@@ -27,9 +27,9 @@ const (
 
 	// The test starts and stops the demo itself, with the program that these two targets call.
 	firstState = `make() { [ "$*" = up ] || [ "$*" = down ]; }`
-	// Each block has its own shell. A file passes variables, functions and the folder on to the next one.
+	// Each block has its own shell. A file passes variables, functions and the folder on to the next one, also after a failure.
 	loadState = `. "$STATE"; set -ae -o pipefail`
-	saveState = `{ export -p; declare -f; printf 'cd %q\n' "$PWD"; } >"$STATE"`
+	saveState = `trap '{ export -p; declare -f; printf "cd %q\n" "$PWD"; } >"$STATE"' EXIT`
 )
 
 // reader follows a document on the demo, in a folder that looks like the repository. It answers each question with yes.
@@ -146,7 +146,7 @@ func difference(block docs.Block, output string) string {
 func (r reader) run(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), blockLimit)
 	defer cancel()
-	output, err := r.command(ctx, script+"\n"+`[ $? = 0 ]`+"\n"+saveState).CombinedOutput()
+	output, err := r.command(ctx, saveState+"\n"+script).CombinedOutput()
 	return string(output), err
 }
 

@@ -25,11 +25,10 @@ const startLimit = 10 * time.Minute
 // run starts everything, reports when it is ready, and stops it when ctx ends.
 func run(ctx context.Context, paths localPaths) (err error) {
 	began := time.Now()
-	if err := os.Remove(paths.ready); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+	if _, err := os.Stat(paths.cluster); err == nil {
+		fmt.Println("The cluster keeps its objects, but the plant is new: configured machines are back in maintenance mode.")
+		fmt.Println("To start from nothing, stop it and delete _local/data.")
 	}
-	_, err = os.Stat(paths.cluster)
-	kept := err == nil
 	for _, dir := range []string{paths.logs, paths.server} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -107,14 +106,7 @@ func run(ctx context.Context, paths localPaths) (err error) {
 	}
 	defer console.Stop(context.Background(), time.Second)
 
-	fmt.Printf("\nReady after %s. The logs are in %s.\n", time.Since(began).Round(100*time.Millisecond), paths.logs)
-	fmt.Print(suggestedCommands(paths, link, devices.Node("control-1").Fingerprint()))
-	if kept {
-		fmt.Print(`
-The cluster holds what it held before. The plant is new: machines that were configured are back in maintenance mode.
-To start from nothing, stop it and delete _local/data.
-`)
-	}
+	fmt.Print(readyMessage(paths, link, time.Since(began)))
 	if err := os.WriteFile(paths.ready, nil, 0o600); err != nil {
 		return err
 	}
@@ -180,30 +172,17 @@ func attachMachines(ctx context.Context, cluster *localcluster.Cluster, devices 
 	return nil
 }
 
-// suggestedCommands returns the link of the console, and commands for the user to try. fingerprint belongs to machine control-1.
-func suggestedCommands(paths localPaths, link, fingerprint string) string {
+// readyMessage returns the last lines of a start: the link of the console, the environment, and three commands to try. The commands
+// change nothing that the README or the quickstart needs.
+func readyMessage(paths localPaths, link string, took time.Duration) string {
 	return fmt.Sprintf(`
-Open the console: %s
+Ready after %s. Open the console (the link works once): %s
 
-The link works once. For another one, run the first two of these commands. docs/quickstart.md explains what to try.
-
-  export KUBECONFIG=%s PATH=%s:$PATH
-  kubectl fieldplane console -n site-a
-
-  kubectl fieldplane status -n site-a
-  kubectl fieldplane start mixing -n site-a && kubectl fieldplane tags mixing -n site-a -w
-  plant do tank overfill
-  plant fault fan closed && kubectl get units -n site-a -w
-  kubectl fieldplane device channels press -n site-a -o wide
-  kubectl fieldplane machine list --pending -A
-  kubectl fieldplane machine approve -n site-a 3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c01 --role controlplane --install-disk /dev/nvme0n1 \
-    --fingerprint '%s'
-  kubectl explain iomodule.spec
-
-The fingerprint is from the screen of control-1. plant list shows the current fingerprint of each machine, and plant --help
-lists the faults to simulate. docs/howto/approve-machines.md explains every step of a machine.
-Approved machines join this cluster as nodes. When they run, try an upgrade with docs/howto/upgrade.md:
-
-  kubectl fieldplane cluster upgrade plant -n site-a --talos-version v1.14.2
-`, link, paths.kubeconfig, filepath.Clean(paths.bin), fingerprint)
+Set the environment of a terminal:
+  export KUBECONFIG=%q PATH=%q
+Then try these commands, or follow docs/quickstart.md:
+  kubectl get talosmachines -n site-a           # computers that wait for your approval
+  kubectl fieldplane status -n site-a           # the equipment and its alarms
+  kubectl fieldplane hold conveying -n site-a   # stop a conveyor, and see it in the console
+`, took.Round(time.Second), link, paths.kubeconfig, paths.bin+":$PATH")
 }

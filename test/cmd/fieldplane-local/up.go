@@ -61,7 +61,7 @@ func up(ctx context.Context, paths localPaths) error {
 		show()
 		if _, err := os.Stat(paths.ready); err == nil {
 			show()
-			fmt.Printf("\nTo stop it: %s down\n", os.Args[0])
+			fmt.Printf("To stop it: %s down\n", os.Args[0])
 			return nil
 		}
 		select {

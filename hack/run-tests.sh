@@ -40,7 +40,7 @@ suite_integration() {
 
 suite_extended() {
 	hack/prerequisites.sh extended
-	KUBERNETES=source test/build.sh
+	build_with_newest_kubernetes
 	# Its test would compile it while other clusters run.
 	go -C test/interop/gitops/argo build -o "$repo/_local/bin/argo"
 	build_release demo
@@ -81,18 +81,18 @@ suite_fuzz() {
 # It also writes docs/reference/losses.md.
 suite_losses() {
 	hack/prerequisites.sh extended
-	KUBERNETES=source test/build.sh
+	build_with_newest_kubernetes
 	FIELDPLANE_LOSSES=pairs report in_test -tags extended -timeout 60m -run TestOutputsAreHeldWhateverIsLost ./e2e/units
 }
 
 # It also writes docs/reference/faults.md.
 suite_faults() {
-	KUBERNETES=source test/build.sh
+	build_with_newest_kubernetes
 	report with_clusters -tags extended,robustness -timeout 30m -run TestOneFaultRaises ./cmd/fieldplane-local
 }
 
 suite_robustness() {
-	KUBERNETES=source test/build.sh
+	build_with_newest_kubernetes
 	go -C test test -count=1 -run TestLostRuntimeStartsNothingTwice ./robustness/fast -all-losses
 	GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go -C test test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
 		-duration "${DURATION:-20m}" -seed "${SEED:-$(date +%s)}" -batch "${BATCH:-10}"
@@ -108,13 +108,13 @@ suite_outage() {
 }
 
 suite_soak() {
-	KUBERNETES=source test/build.sh
+	build_with_newest_kubernetes
 	go -C test test -tags robustness -count=1 -timeout 0 -v ./soak -duration "${DURATION:-2h}"
 }
 
 suite_talos() {
 	hack/prerequisites.sh talos
-	KUBERNETES=source test/build.sh
+	build_with_newest_kubernetes
 	test/talos/build.sh programs programs-1.13
 	build_release images
 	report talos_tests
@@ -150,6 +150,8 @@ in_test() { go -C test test -json -count=1 "$@"; }
 
 # Both settings save processor time in the host clusters.
 with_clusters() { GOGC=300 ETCD_UNSAFE_NO_FSYNC=true in_test "$@"; }
+
+build_with_newest_kubernetes() { KUBERNETES=source test/build.sh; }
 
 build_release() { go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"; }
 

@@ -3,7 +3,7 @@
 #
 #   test/build.sh [PACKAGE...]   builds these packages of the test module, too
 #
-# It downloads Kubernetes if it can, and compiles it otherwise.
+# It downloads Kubernetes if it can. It compiles it otherwise, or if the data of the demo needs a newer version.
 #
 #   KUBERNETES=1.30     downloads this version instead of the default, or fails
 #   KUBERNETES=source   always compiles the version in go.mod, which is the newest
@@ -17,6 +17,8 @@ version=${KUBERNETES:-$(<localcluster/download.version)}
 packages=(github.com/fieldplane/fieldplane/cmd/{fieldplane-apiserver,fieldplane-console,io-probe,unit-runtime,kubectl-fieldplane})
 packages+=(./cmd/fieldplane-local ./plant/cmd/plant ./localcluster/etcd "$@")
 
+fail() { echo "$1" >&2 && exit 1; }
+
 # Data without a recorded version may be from any version.
 data_may_be_newer() {
 	[ -d $data/etcd ] || return 1
@@ -25,10 +27,6 @@ data_may_be_newer() {
 }
 
 use_download() {
-	if data_may_be_newer; then
-		echo "Kubernetes $version is too old for the cluster in _local/data. To use it, stop the demo and delete that folder." >&2
-		return 1
-	fi
 	local folder
 	folder=$(../hack/kubernetes-assets.sh "$version") || return 1
 	ln -sf "$folder"/{kube-apiserver,kube-controller-manager,kube-scheduler,kubectl} $bin
@@ -46,14 +44,19 @@ use_source() {
 mkdir -p $bin
 case ${KUBERNETES:-default} in
 default)
-	if ! use_download; then
+	if data_may_be_newer; then
+		use_source
+	elif ! use_download; then
 		echo "Kubernetes is built from its source instead." >&2
 		use_source
 	fi
 	;;
 source) use_source ;;
-1.[0-9]*) use_download ;;
-*) echo "KUBERNETES=$KUBERNETES is not valid. Use a version such as 1.30, or the word source." >&2 && exit 2 ;;
+1.[0-9]*)
+	! data_may_be_newer || fail "KUBERNETES=$version is too old for _local/data. Use a newer one, or stop the demo and delete that folder."
+	use_download
+	;;
+*) fail "KUBERNETES=$version is not valid. Use a version such as 1.30, or the word source." ;;
 esac
 
 # Only the programs of Kubernetes get its version. Without it, kubectl version and the scheduler fail.

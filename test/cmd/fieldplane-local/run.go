@@ -176,9 +176,9 @@ func attachMachines(ctx context.Context, cluster *localcluster.Cluster, devices 
 // change nothing that the README or the quickstart needs.
 func readyMessage(paths localPaths, link string, took time.Duration) string {
 	return fmt.Sprintf(`
-Ready after %s. Open the console (the link works once): %s
-
-Set the environment of a terminal:
+Ready after %s. Open the console: %s
+The link works once. For another one: kubectl fieldplane console -n site-a
+To use kubectl, set the environment of a terminal:
   export KUBECONFIG=%q PATH=%q
 Then try these commands, or follow docs/quickstart.md:
   kubectl get talosmachines -n site-a           # computers that wait for your approval

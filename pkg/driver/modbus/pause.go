@@ -30,6 +30,16 @@ func (e *endpoint) awaitPause(ctx context.Context) error {
 	return nil
 }
 
+// expectReply moves the next pause behind the reply to a canceled request. The caller has the line.
+func (e *endpoint) expectReply(d *device) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if pause := e.pause(); pause > 0 {
+		latency := max(d.cost-pause, 0)
+		e.lastTraffic = e.lastTraffic.Add(min(latency*3/2, d.timeout))
+	}
+}
+
 // isLost reports whether a request failed in a way that a pause can prevent.
 func isLost(err error) bool {
 	reason := driver.ReasonOf(err)

@@ -1,6 +1,7 @@
 package modbus
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -164,6 +165,35 @@ func TestPauseHoldsForAllUnitsAndConnections(t *testing.T) {
 		}
 		clients.Wait()
 	})
+}
+
+// HOLD and RESTART cancel requests. The device answers them anyway, and then needs its pause.
+//
+// Req: F-09, F-12
+func TestPauseFollowsTheReplyToACanceledRequest(t *testing.T) {
+	const latency, pause = 10 * time.Millisecond, 20 * time.Millisecond
+	for _, framing := range []Framing{FramingTCP, FramingRTU} {
+		for after := time.Duration(0); after < 2*pause; after += 700 * time.Microsecond {
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				if framing == FramingRTU {
+					dev.SpeakRTU()
+				}
+				dev.NeedPause(pause, false)
+				dev.Delay(latency)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Framing: framing, RequestDelay: pause})
+				channel := driver.Channel{Address: "holding:0"}
+				require.NoError(t, d.Write(t.Context(), channel, 1))
+
+				ctx, cancel := context.WithCancel(t.Context())
+				defer time.AfterFunc(after, cancel).Stop()
+				_, _ = d.Read(ctx, []driver.Channel{channel})
+
+				hold := driver.With(t.Context(), driver.Options{Hold: true})
+				assert.NoError(t, d.Write(hold, channel, 0), "%s, canceled after %s", framing, after)
+			})
+		}
+	}
 }
 
 // Req: F-09

@@ -76,6 +76,9 @@ func (t *transaction) Send(request []byte) ([]byte, error) {
 	e.conn.listenedAt = time.Now()
 	e.conn.requests++
 	if err != nil {
+		if t.ctx.Err() != nil {
+			e.expectReply(t.device)
+		}
 		return nil, err
 	}
 	e.recordEcho(t.echoed)

@@ -132,16 +132,18 @@ func TestAbsentUnitsDelayHoldOnlyOnce(t *testing.T) {
 
 // Req: S-14
 func TestHoldsOfAbsentUnitsLeaveTimeForReads(t *testing.T) {
-	overPaths(t, "tcp", func(s site) {
-		living, channels, absent := s.gateway(v1alpha1.ModbusFramingTCP, time.Second)
-		s.holdAll(living, channels, holdTime)
-		for _, client := range absent {
-			s.keepChecking(driver.With(s.Context(), driver.Options{Hold: true}), client)
-		}
-		for range 20 {
-			time.Sleep(time.Second)
-			_, err := living.Read(s.within(callTime), channels)
-			require.NoError(s, err)
-		}
-	})
+	for pause := time.Second; pause <= 2*time.Second; pause += 100 * time.Millisecond {
+		overPaths(t, pause.String(), func(s site) {
+			living, channels, absent := s.gateway(v1alpha1.ModbusFramingTCP, time.Second)
+			s.holdAll(living, channels, holdTime)
+			for _, client := range absent {
+				s.keepChecking(driver.With(s.Context(), driver.Options{Hold: true}), client)
+			}
+			for range 20 {
+				time.Sleep(pause)
+				_, err := living.Read(s.within(callTime), channels)
+				require.NoError(s, err)
+			}
+		})
+	}
 }

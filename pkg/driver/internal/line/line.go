@@ -235,12 +235,16 @@ func (l *Line) grant() {
 	}
 	class := l.waiting[next].Class
 	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
+	suspectHoldWaits := slices.ContainsFunc(l.waiting, func(w *waiter) bool { return w.Class == HoldSuspect })
 	firstHoldRead := class == HoldRead && l.previous != HoldRead
 	switch {
 	case class == Suspect || class == HoldWrite || firstHoldRead:
 		l.overtakes = 0
 	case class == Condition && l.previous != Condition:
 		// The count stays, so that suspect devices still get the line.
+	case class > HoldSuspect && suspectHoldWaits:
+		// If this request gave way, it would then also wait for that hold. The hold gives way instead.
+		l.overtakes++
 	case overtaken >= 0 && class != delayed && l.overtakes >= maxOvertakes:
 		next = overtaken
 		l.overtakes = 0

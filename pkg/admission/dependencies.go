@@ -31,8 +31,6 @@ type Dependencies struct {
 	ClusterSecrets *bundle.Store
 	// Budget is a plugin itself. The watch caches charge it, so it exists before the others.
 	Budget *NamespaceBudget
-	// CheckJournalBudget returns an error if a user has caused too many records in a namespace.
-	CheckJournalBudget func(namespace, user string) error
 	// PendingRestore returns the ID of a restore of the store that is not processed yet, or "".
 	PendingRestore func(context.Context) (string, error)
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.

@@ -15,7 +15,6 @@ type Plugin struct {
 // Plugins returns fieldplane's plugins in their order.
 func Plugins(d Dependencies) []Plugin {
 	return []Plugin{
-		{journalBudgetName, NewJournalBudget(d)},
 		{ioModuleRulesName, NewIOModuleRules(d)},
 		{discoveryRangesName, NewDiscoveryRanges(d)},
 		{permissionRulesName, NewPermissionRules(d)},

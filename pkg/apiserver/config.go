@@ -316,8 +316,6 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		Budget:           server.budget,
 		LoopbackMachines: settings.LoopbackMachines,
 		PendingRestore:   server.marks.pending,
-
-		CheckJournalBudget: settings.Journal.CheckBudget,
 	}, config.AdmissionControl)
 	config.Authentication.Authenticator = recogniseFrontProxy(config.Authentication.Authenticator,
 		config.Authentication.RequestHeaderConfig)

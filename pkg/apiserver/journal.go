@@ -68,7 +68,7 @@ func journalProblems(health journal.Health, sites, busy []string, now time.Time)
 	}
 	for _, namespace := range busy {
 		raise(namespace, isa18.ReasonTooManyRecords, "The journal gets too many records",
-			"Find the user, device or alarm that fills it. At the limit, users must wait, and repeats of equipment are only counted.")
+			"Find the user, device or alarm that fills it. At the limit, repeats share one record.")
 	}
 	return problems
 }

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -84,38 +83,108 @@ func TestVariedRefusalsAreCounted(t *testing.T) {
 		}
 		assert.EqualValues(t, requests+2, total)
 		assert.Subset(t, single, []string{"accepted", "of another user"})
-		assert.NoError(t, j.CheckBudget("north", "eve"))
+		assert.Empty(t, j.BusyNamespaces())
 	})
+}
+
+func writeOf(user, tag string, value int) *v1alpha1.JournalRecord {
+	r := requestOf(user, records.OutcomeDone, "")
+	r.Unit = "mixing"
+	r.Subject = tag
+	r.Changes = []v1alpha1.RecordChange{{Field: tag, From: fmt.Sprint(value - 1), To: fmt.Sprint(value)}}
+	return r
+}
+
+// Req: I-15, R-04
+func TestWritesToOneTagShareARecord(t *testing.T) {
+	for _, tags := range []int{1, 8, 300} {
+		synctest.Test(t, func(t *testing.T) {
+			const seconds, perSecond = 1200, 20
+			random := rand.New(rand.NewPCG(1, 2))
+			j := newUnstarted()
+			j.health.LimitBytes = 3 << 20
+			// Each tag counts its writes.
+			values := map[string]int{}
+			write := func(user, tag string) {
+				values[tag]++
+				j.Record(writeOf(user, tag, values[tag]))
+			}
+			var stored []Entry
+			for second := range seconds {
+				for range perSecond {
+					write("eve", fmt.Sprint("pump/speed-", random.IntN(tags)))
+				}
+				write("ada", "fan/speed")
+				if second == seconds/2 {
+					write("eve", "valve/open")
+				}
+				stored = append(stored, drain(j)...)
+				if second == seconds/2 {
+					assert.Equal(t, "valve/open", stored[len(stored)-1].Subject, "a rare write does not wait")
+				}
+				time.Sleep(time.Second)
+			}
+			time.Sleep(time.Hour)
+			stored = append(stored, drain(j)...)
+
+			assert.Less(t, len(stored), seconds*perSecond/4, "%d tags", tags)
+			recorded := map[string]int{}
+			for _, entry := range stored {
+				before := recorded[entry.Subject]
+				after := before + int(max(entry.Count, 1))
+				require.Equal(t, []v1alpha1.RecordChange{{Field: entry.Subject, From: fmt.Sprint(before), To: fmt.Sprint(after)}}, entry.Changes)
+				recorded[entry.Subject] = after
+				if entry.Actor == "ada" {
+					require.Zero(t, entry.Count, "another user has another budget")
+				}
+			}
+			assert.Equal(t, values, recorded)
+		})
+	}
 }
 
 // Req: I-15
 func TestUserCannotFillTheJournalQuickly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		j := newUnstarted()
-		sent, bytes := 0, 0
-		var stored []Entry
-		for range 3 {
-			for j.CheckBudget("north", "eve") == nil {
-				// Most of it is in a record of the server.
-				j.Record(requestOf("eve", records.OutcomeDone, ""), requestOf("", "", strings.Repeat("x", maxMessageBytes)))
-				sent += 2
+	large := strings.Repeat("x", maxMessageBytes)
+	for name, vary := range map[string]func(r *v1alpha1.JournalRecord, n int){
+		"new tags":    func(r *v1alpha1.JournalRecord, n int) { r.Subject = fmt.Sprint(n) },
+		"new runs":    func(r *v1alpha1.JournalRecord, n int) { r.RunID = fmt.Sprint(n) },
+		"new objects": func(r *v1alpha1.JournalRecord, n int) { r.Object = &v1alpha1.RecordObject{Name: fmt.Sprint(n)} },
+		"large records": func(r *v1alpha1.JournalRecord, n int) {
+			r.Unit = fmt.Sprint(n % 100)
+			r.Message = large
+			r.Reason = large
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const seconds, perSecond = 1800, 20
+			j := newUnstarted()
+			j.health.LimitBytes = 16 << 20
+			var stored []Entry
+			for second := range seconds {
+				for i := range perSecond {
+					r := writeOf("eve", "pump/speed", i)
+					vary(r, second*perSecond+i)
+					j.Record(r)
+				}
+				time.Sleep(time.Second)
 				stored = append(stored, drain(j)...)
 			}
-			assert.Equal(t, []string{"north"}, j.BusyNamespaces())
-			assert.NoError(t, j.CheckBudget("south", "eve"))
-			assert.NoError(t, j.CheckBudget("north", "ada"))
-			time.Sleep(time.Hour)
-		}
-		require.Len(t, stored, sent, "no accepted change is hidden")
-		for _, entry := range stored {
-			bytes += entry.Size()
-		}
-		assert.Less(t, bytes, testLimitBytes/3, "in three hours")
-		assert.Greater(t, bytes, testLimitBytes/burstParts)
-		time.Sleep(fillTime)
-		drain(j)
-		assert.Empty(t, j.queue.accounts)
-	})
+			assert.Equal(t, []string{"north"}, j.BusyNamespaces(), name)
+			time.Sleep(fillTime)
+			var total, bytes int64
+			for _, entry := range append(stored, drain(j)...) {
+				total += int64(max(entry.Count, 1))
+				bytes += int64(entry.Size() + recordOverhead)
+				if entry.Unit == "" || entry.Subject == "" {
+					require.Empty(t, entry.Changes, "%s: different tags have no last value", name)
+				}
+			}
+			assert.EqualValues(t, seconds*perSecond, total, name)
+			assert.Less(t, bytes, j.health.LimitBytes/2, name)
+			assert.Empty(t, j.queue.accounts, name)
+		})
+	}
 }
 
 // Req: I-15
@@ -124,11 +193,10 @@ func TestBatchEachMinuteFitsTheSmallestJournal(t *testing.T) {
 		j := newUnstarted()
 		j.health.LimitBytes = 3 << 20
 		for range 24 * 60 {
-			require.NoError(t, j.CheckBudget("north", "recipes"))
 			for range 10 {
 				j.Record(requestOf("recipes", records.OutcomeDone, strings.Repeat("x", maxMessageBytes)))
 			}
-			drain(j)
+			require.Len(t, drain(j), 10)
 			require.Empty(t, j.BusyNamespaces())
 			time.Sleep(time.Minute)
 		}
@@ -174,7 +242,6 @@ func TestChatteringEquipmentIsCounted(t *testing.T) {
 				store.entries = append(store.entries, drain(j)...)
 			}
 			assert.Equal(t, []string{"north"}, j.BusyNamespaces())
-			assert.NoError(t, j.CheckBudget("north", "ada"))
 			time.Sleep(time.Hour)
 			stored := append(store.entries, drain(j)...)
 
@@ -197,12 +264,6 @@ func TestChatteringEquipmentIsCounted(t *testing.T) {
 // Req: I-15
 func TestFloodTakesNoRoomOfOthersInTheQueue(t *testing.T) {
 	j := New(Options{QueueBytes: 100 * recordOverhead, NamespaceUID: func(name string) types.UID { return types.UID(name) }})
-	for j.CheckBudget("north", "eve") == nil {
-		j.Record(requestOf("eve", records.OutcomeDone, ""))
-	}
-	assert.InDelta(t, 100/burstParts, j.queue.length(), 2)
-	j.health.Err = errors.New("away")
-	require.NoError(t, j.CheckBudget("north", "eve"))
 	for range 200 {
 		j.Record(requestOf("eve", records.OutcomeDone, ""))
 	}

@@ -79,12 +79,16 @@ func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (d
 		return 1
 	}
 	a := q.accountOf(entry.sender)
-	// Equipment cannot be refused as a user can. Counted records are free, so a client that keeps trying is let in again.
-	limited := failed(record) || (user == "" && a.overdrawn() > 0)
-	if !limited {
-		a.charge(entry.bytes, usage.spaceOf(record.Namespace))
-	} else if a.count(entry) {
+	key := a.seriesOf(entry)
+	// A repeat is counted even if the budget has room again. Otherwise it would overtake the earlier ones.
+	if open := a.counting[key]; open != nil {
+		countInto(open.JournalRecord, record)
 		return 0
+	}
+	if failed(record) || a.overdrawn() > 0 {
+		a.limitRate(entry, key)
+	} else {
+		a.charge(entry.bytes, usage.spaceOf(record.Namespace))
 	}
 	q.waiting = append(q.waiting, entry)
 	q.bytes += entry.bytes

@@ -70,8 +70,8 @@ func readManifest(t *testing.T, file string, pairs ...string) string {
 
 // fillJournal makes large edits until the journal is nearly full. Until then it is meant to grow.
 func fillJournal(t *testing.T) {
-	modules := env.Admin(t).PhysicalV1alpha1().IOModules(env.Namespace(t))
-	_, err := modules.Create(t.Context(), &v1alpha1.IOModule{
+	namespace := env.Namespace(t)
+	_, err := env.Admin(t).PhysicalV1alpha1().IOModules(namespace).Create(t.Context(), &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "filler"},
 		Spec: v1alpha1.IOModuleSpec{
 			Protocol: v1alpha1.ProtocolSimulation, ControllerRef: &v1alpha1.ControllerReference{Name: "none"},
@@ -80,6 +80,8 @@ func fillJournal(t *testing.T) {
 	require.NoError(t, err)
 	for batch := 0; !isJournalFull(scrapeServer(t)); batch++ {
 		require.Less(t, batch, 50, "the journal does not fill")
+		// The budget of one user cannot fill it.
+		modules := env.As(t, fmt.Sprint("filler-", batch), "system:masters").PhysicalV1alpha1().IOModules(namespace)
 		for edit := range 100 {
 			var channels []string
 			for i := range 20 {

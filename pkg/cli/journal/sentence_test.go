@@ -50,6 +50,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Device", Action: "Fault", Subject: "plc"},
 		{Type: "Edit", Action: "Created", Object: of("ControlModule", "tank"), Changes: changed("alarm.high", "", "60")},
 		{Type: "Command", Action: "START", Outcome: "Refused", Count: 900, Until: until},
+		{Type: "Write", Action: "Write", Outcome: "Done", Changes: changed("pump/speed", "80", "70"), Count: 100, Until: until},
 		{Type: "Alarm", Action: "Began", Priority: "Medium", Message: "Mixing is held: overfill"},
 		{Type: "Alarm", Action: "Began", Priority: "Low", Outcome: "Suppressed", Message: "Tank level has no value"},
 		{Type: "Alarm", Action: "Suppressed", Message: "plc does not answer"},

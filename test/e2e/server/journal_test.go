@@ -26,6 +26,7 @@ import (
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/journal/postgrestest"
+	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
@@ -125,6 +126,51 @@ func TestJournalOfReplicasSurvivesFaults(t *testing.T) {
 		replicas[leader].waitReady(t)
 		database.Start(t)
 	})
+}
+
+// Req: R-04, I-15
+func TestJournalRefusesNoWrite(t *testing.T) {
+	ensureRunning(t)
+	namespace := env.Namespace(t)
+	env.MustKubectl(t, "", "create", "rolebinding", "program", "-n", namespace, "--clusterrole=fieldplane-unit-operator", "--user=program")
+	ensureStopped(t)
+	database := filepath.Join(t.TempDir(), "journal.db")
+	t.Cleanup(func() { env.Installation.Stop(context.Background()) })
+	smallest := fmt.Sprint("--journal-max-bytes=", sqlstore.MinBytes)
+	require.NoError(t, env.Installation.StartServer(t.Context(), "--journal-url="+database, smallest))
+	require.NoError(t, env.Installation.WaitAvailable(t.Context()))
+	admin := env.Admin(t).PhysicalV1alpha1()
+	site := &traffic{namespace: namespace, servers: []typed.PhysicalV1alpha1Interface{admin}}
+	site.createPlant(t)
+	harness.Within(time.Minute).For(t, "a running Unit", func() bool {
+		site.send(t.Context(), v1alpha1.RecordCommand, site.operate(writtenUnit, ""))
+		return site.write(t.Context(), admin, "")
+	})
+
+	// With this long reason, these writes exceed the budget.
+	const writes = 1500
+	const tag = writtenUnit + "/speed"
+	units := env.As(t, "program").PhysicalV1alpha1().Units(namespace)
+	for value := 1; value <= writes; value++ {
+		_, err := units.WriteTags(t.Context(), writtenUnit, &v1alpha1.UnitTags{
+			ObjectMeta: metav1.ObjectMeta{Name: writtenUnit}, Reason: strings.Repeat("x", 1000),
+			Writes: []v1alpha1.TagWrite{{Tag: tag, Value: strconv.Itoa(value)}},
+		}, metav1.UpdateOptions{})
+		require.NoError(t, err, "write %d", value)
+	}
+
+	var records []v1alpha1.JournalRecord
+	harness.Within(time.Minute).Every(time.Second).Until(t, func() string {
+		records, _ = listJournal(t, admin.JournalRecords(namespace))
+		records = slices.DeleteFunc(records, func(record v1alpha1.JournalRecord) bool { return record.Actor != "program" })
+		var counted int32
+		for _, record := range records {
+			counted += max(record.Count, 1)
+		}
+		return testkit.Unless(counted == writes, "the journal has %d writes", counted)
+	})
+	assert.Less(t, len(records), writes)
+	assert.Equal(t, strconv.Itoa(writes), records[len(records)-1].Changes[0].To)
 }
 
 // smallDisk mounts a file system that a test can fill.

@@ -1,0 +1,112 @@
+package journal
+
+import (
+	"cmp"
+	"math"
+	"reflect"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+const (
+	// A series begins with singleRecords records. Then one record counts all repeats of each countTime.
+	singleRecords = 20
+	countTime     = 10 * time.Second
+	// A user has a series for each object and tag, up to maxSeries, but only for records up to maxSmallBytes. Without these limits, a
+	// program could fill the journal with new names or with large edits.
+	maxSeries     = 1000
+	maxSmallBytes = 2 << 10
+)
+
+// series identifies the records of a sender that one record can stand for.
+type series struct {
+	recordType         v1alpha1.RecordType
+	action, outcome    string
+	override           bool
+	unit, run, subject string
+	object             v1alpha1.RecordObject
+}
+
+// seriesOf returns the series of an entry of this account.
+func (a *account) seriesOf(entry *waitingEntry) series {
+	r := entry.JournalRecord
+	if failed(r) {
+		// A user can vary all other fields.
+		return series{recordType: r.Type}
+	}
+	if entry.sender.user == "" {
+		return series{recordType: r.Type, action: r.Action, unit: r.Unit, run: r.RunID}
+	}
+	ofAction := series{recordType: r.Type, action: r.Action, outcome: r.Outcome, override: r.Override}
+	ofObject := ofAction
+	ofObject.unit = r.Unit
+	ofObject.run = r.RunID
+	ofObject.subject = r.Subject
+	if r.Object != nil {
+		ofObject.object = *r.Object
+	}
+	_, known := a.singlesUntil[ofObject]
+	hasRoom := known || len(a.singlesUntil) < maxSeries
+	if hasRoom && r.Size() <= maxSmallBytes {
+		return ofObject
+	}
+	return ofAction
+}
+
+// limitRate makes an entry wait and count its repeats, if its series has no single records left.
+func (a *account) limitRate(entry *waitingEntry, key series) {
+	// The interval grows with the number of series. So the total rate has a limit, even with many Units.
+	interval := countTime + time.Duration(max(len(a.singlesUntil)-1, 0))*time.Second
+	if time.Until(a.singlesUntil[key]) > (singleRecords-1)*countTime {
+		a.counting[key] = entry
+		entry.series = key
+		entry.due = entry.added.Add(interval)
+	}
+	a.singlesUntil[key] = times.Later(a.singlesUntil[key], entry.added).Add(interval)
+}
+
+// failed reports whether a record is about a user's request that has no known effect. If an uncertain command has one, it gets a second
+// record.
+func failed(r *v1alpha1.JournalRecord) bool {
+	undone := r.Type == v1alpha1.RecordCommand && r.Outcome != records.OutcomeDone
+	return r.Actor != "" && (undone || r.Outcome == records.OutcomeRefused || r.Type == v1alpha1.RecordGap)
+}
+
+// countInto makes a record stand for another one too. It keeps its message, what both have in common, and the last value of a tag.
+func countInto(sum, r *v1alpha1.JournalRecord) {
+	sum.Count = int32(min(int64(max(sum.Count, 1))+int64(max(r.Count, 1)), math.MaxInt32))
+	sum.Until = new(microTime(times.Later(cmp.Or(sum.Until, &sum.OccurredAt).Time, cmp.Or(r.Until, &r.OccurredAt).Time)))
+	sum.OccurredAt = microTime(times.Earlier(sum.OccurredAt.Time, r.OccurredAt.Time))
+	keepCommon(&sum.Action, r.Action)
+	keepCommon(&sum.Object, r.Object)
+	keepCommon(&sum.Subject, r.Subject)
+	keepCommon(&sum.Unit, r.Unit)
+	keepCommon(&sum.RunID, r.RunID)
+	keepCommon(&sum.Reason, r.Reason)
+	keepCommon(&sum.Outcome, r.Outcome)
+	keepCommon(&sum.Actor, r.Actor)
+	keepCommon(&sum.CorrelationID, r.CorrelationID)
+	if writesOneTag(sum) && writesOneTag(r) {
+		sum.Changes[0].To = r.Changes[0].To
+	} else {
+		keepCommon(&sum.Changes, r.Changes)
+	}
+}
+
+// writesOneTag reports whether a record stands only for accepted writes to one tag.
+func writesOneTag(r *v1alpha1.JournalRecord) bool {
+	if r.Type != v1alpha1.RecordWrite || r.Outcome != records.OutcomeDone {
+		return false
+	}
+	namesTag := r.Unit != "" && r.Subject != ""
+	return namesTag && len(r.Changes) == 1
+}
+
+func keepCommon[T any](field *T, other T) {
+	if !reflect.DeepEqual(*field, other) {
+		*field = *new(T)
+	}
+}

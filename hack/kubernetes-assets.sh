@@ -3,6 +3,8 @@
 #
 #   hack/kubernetes-assets.sh 1.30
 set -euo pipefail
+# micromamba handles Ctrl-C itself, and the script would go on.
+trap 'exit 130' INT
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 version=${1:?name a version of Kubernetes, such as 1.30}
 folder=$PWD/_local/kubernetes-$version

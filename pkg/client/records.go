@@ -21,7 +21,7 @@ func DescribeRecord(record *physical.JournalRecord, zone *time.Location) string 
 	text, result, message := recordEvent(record)
 	switch {
 	case record.Count > 1 && record.Type == physical.RecordWrite:
-		// The values between the first and the last one are not known.
+		// The values between the first and the last one are not recorded.
 		text += fmt.Sprintf(" in %d writes", record.Count)
 	case record.Count > 1:
 		text += fmt.Sprintf(" %d times", record.Count)

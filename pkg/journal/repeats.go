@@ -71,15 +71,19 @@ func (a *account) limitRate(entry *waitingEntry, key series) {
 // failed reports whether a record is about a user's request that has no known effect. If an uncertain command has one, it gets a second
 // record.
 func failed(r *v1alpha1.JournalRecord) bool {
-	undone := r.Type == v1alpha1.RecordCommand && r.Outcome != records.OutcomeDone
-	return r.Actor != "" && (undone || r.Outcome == records.OutcomeRefused || r.Type == v1alpha1.RecordGap)
+	notDone := r.Type == v1alpha1.RecordCommand && r.Outcome != records.OutcomeDone
+	return r.Actor != "" && (notDone || r.Outcome == records.OutcomeRefused || r.Type == v1alpha1.RecordGap)
 }
 
-// countInto makes a record stand for another one too. It keeps its message, what both have in common, and the last value of a tag.
+// countInto makes a record stand for another one too. It keeps what both have in common, and the last value of a tag.
 func countInto(sum, r *v1alpha1.JournalRecord) {
 	sum.Count = int32(min(int64(max(sum.Count, 1))+int64(max(r.Count, 1)), math.MaxInt32))
 	sum.Until = new(microTime(times.Later(cmp.Or(sum.Until, &sum.OccurredAt).Time, cmp.Or(r.Until, &r.OccurredAt).Time)))
 	sum.OccurredAt = microTime(times.Earlier(sum.OccurredAt.Time, r.OccurredAt.Time))
+	// The first message stays as an example, unless it would misreport a user's change.
+	if r.Actor != "" && !failed(r) {
+		keepCommon(&sum.Message, r.Message)
+	}
 	keepCommon(&sum.Action, r.Action)
 	keepCommon(&sum.Object, r.Object)
 	keepCommon(&sum.Subject, r.Subject)

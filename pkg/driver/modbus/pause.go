@@ -30,7 +30,7 @@ func (e *endpoint) awaitPause(ctx context.Context) error {
 	return nil
 }
 
-// expectReply moves the next pause behind the reply to a canceled request. The caller has the line.
+// expectReply starts the next pause after the expected reply to a canceled request. The caller has the line.
 func (e *endpoint) expectReply(d *device) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

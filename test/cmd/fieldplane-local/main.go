@@ -65,7 +65,8 @@ func command(args []string) error {
 // startOnce calls start unless the demo already runs. A second start would overwrite the logs of the first.
 func startOnce(ctx context.Context, paths localPaths, start func(context.Context, localPaths) error) error {
 	if localcluster.Running(paths.cluster) {
-		fmt.Println("The demo already runs. For a new link to the console: kubectl fieldplane console -n site-a")
+		fmt.Println("The demo already runs. To use a new build, stop it first.")
+		fmt.Println("For a new link to the console: kubectl fieldplane console -n site-a")
 		return nil
 	}
 	// A demo that was killed has left this file.

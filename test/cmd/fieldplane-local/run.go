@@ -26,7 +26,7 @@ const startLimit = 10 * time.Minute
 func run(ctx context.Context, paths localPaths) (err error) {
 	began := time.Now()
 	if _, err := os.Stat(paths.cluster); err == nil {
-		fmt.Println("The cluster keeps its objects, but the plant is new: configured machines are back in maintenance mode.")
+		fmt.Println("The cluster keeps its objects, but the plant is new: approved machines are empty again, and so Failed.")
 		fmt.Println("To start from nothing, stop it and delete _local/data.")
 	}
 	for _, dir := range []string{paths.logs, paths.server} {
@@ -47,6 +47,9 @@ func run(ctx context.Context, paths localPaths) (err error) {
 	defer started()
 	// An interrupted step reports only a symptom, such as "signal: killed".
 	defer func() {
+		if ctx.Err() != nil && err != nil {
+			err = errors.New("the start was interrupted")
+		}
 		if errors.Is(starting.Err(), context.DeadlineExceeded) && err != nil {
 			err = fmt.Errorf("not ready after %s, see the logs in %s: %w", startLimit, paths.logs, err)
 		}

@@ -24,8 +24,8 @@ func TestTotalSumsTheResultsOfThisRun(t *testing.T) {
 		commands, want string
 		code           int
 	}{
-		"two suites":               {"event a pass p T; event a pass p; event b pass q T; event b skip q U", "2 passed, 0 failed, 1 skipped", 0},
-		"a package without tests":  {"event a pass p T; event b skip q", "1 passed, 0 failed, 0 skipped", 0},
+		"two suites":               {"event a pass p T; event b pass q T; event b skip q U", "2 passed, 0 failed, 1 skipped", 0},
+		"a package without tests":  {"event a pass p T; event a pass p; event b skip q", "1 passed, 0 failed, 0 skipped", 0},
 		"an earlier run":           {"event a fail p T; touch -d yesterday _local/log/a.json", "0 passed, 0 failed, 0 skipped", 0},
 		"failed tests":             {"event a fail p T; event a fail p U; event a fail p; false", "0 passed, 2 failed, 0 skipped", 1},
 		"packages that break":      {"event a pass p T; event a fail p; event a fail q; false", "1 passed, 2 failed, 0 skipped", 1},

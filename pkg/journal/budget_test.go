@@ -132,7 +132,8 @@ func TestWritesToOneTagShareARecord(t *testing.T) {
 			for _, entry := range stored {
 				before := recorded[entry.Subject]
 				after := before + int(max(entry.Count, 1))
-				require.Equal(t, []v1alpha1.RecordChange{{Field: entry.Subject, From: fmt.Sprint(before), To: fmt.Sprint(after)}}, entry.Changes)
+				want := []v1alpha1.RecordChange{{Field: entry.Subject, From: fmt.Sprint(before), To: fmt.Sprint(after)}}
+				require.Equal(t, want, entry.Changes)
 				recorded[entry.Subject] = after
 				if entry.Actor == "ada" {
 					require.Zero(t, entry.Count, "another user has another budget")

@@ -3,6 +3,7 @@
 package devices
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -23,6 +24,8 @@ type Options struct {
 	Protocol v1alpha1.Protocol
 	// Network is the network in memory, or nil for a real socket.
 	Network *testnet.Network
+	// Host is the IP address of the device. The default is 127.0.0.1.
+	Host string
 	// Points has the type of each point: bool, int16 or float32. Points count from 0, are writable, and start with the value 0.
 	Points []v1alpha1.DataType
 	// Scattered puts Modbus points so far apart that each needs its own request. Over S7, each group has its own block.
@@ -33,6 +36,10 @@ type Options struct {
 	ByIndex bool
 	// OneConnection makes the device close every connection except the first. Spec declares that.
 	OneConnection bool
+	// DefaultConnections leaves maxConnections out of Spec, so that runtimes use a gateway through the probe.
+	DefaultConnections bool
+	// Watchdogs has the points that must change within each WatchdogTime.
+	Watchdogs []int
 	// FallsBack has the points that return to FallbackValue after FallbackTime without a write.
 	FallsBack []int
 	// Quirks apply only to Modbus. Spec has the settings for them.
@@ -87,10 +94,12 @@ type Device struct {
 	record    []Entry
 	identity  identity
 	reordered bool
+	// readbackDelay is the time until reads show a write.
+	readbackDelay time.Duration
 }
 
 // anyPort makes a simulator choose a free port.
-const anyPort = "127.0.0.1:0"
+func (d *Device) anyPort() string { return cmp.Or(d.options.Host, "127.0.0.1") + ":0" }
 
 // Start starts a device. The caller closes it.
 func Start(options Options) (*Device, error) {
@@ -142,6 +151,9 @@ func (d *Device) Options() Options { return d.options }
 
 // Spec returns the specification of an IOModule for the device, without channels and defaults.
 func (d *Device) Spec() v1alpha1.IOModuleSpec {
+	if d.options.DefaultConnections {
+		return d.simulator.spec(nil)
+	}
 	if d.options.OneConnection {
 		return d.simulator.spec(new(int32(1)))
 	}

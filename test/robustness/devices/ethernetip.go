@@ -30,7 +30,7 @@ func newEtherNetIP(d *Device) *controller {
 		v1alpha1.DataTypeInt16:   ethernetiptest.INT,
 		v1alpha1.DataTypeFloat32: ethernetiptest.REAL,
 	}
-	c := &controller{Device: ethernetiptest.New(anyPort), device: d}
+	c := &controller{Device: ethernetiptest.New(d.anyPort()), device: d}
 	for point, dataType := range d.options.Points {
 		c.Add(symbol(point), types[dataType])
 	}

@@ -35,7 +35,7 @@ type modbusUnit struct {
 	mu sync.Mutex
 }
 
-func newModbus(d *Device) *modbusUnit { return addUnit(modbustest.New(anyPort), 1, d) }
+func newModbus(d *Device) *modbusUnit { return addUnit(modbustest.New(d.anyPort()), 1, d) }
 
 func addUnit(gateway *modbustest.Device, id byte, d *Device) *modbusUnit {
 	m := &modbusUnit{Device: gateway, device: d, id: id}

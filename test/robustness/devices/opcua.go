@@ -26,7 +26,7 @@ type uaServer struct {
 }
 
 func newOPCUA(d *Device) (*uaServer, error) {
-	options := opcuatest.Options{Address: anyPort}
+	options := opcuatest.Options{Address: d.anyPort()}
 	for point := range d.options.Points {
 		options.Variables = append(options.Variables, opcuatest.Variable{Path: symbol(point), Value: d.typed(point, 0), Writable: true})
 	}

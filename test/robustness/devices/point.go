@@ -43,6 +43,9 @@ const (
 	FallbackValue = 2000
 )
 
+// WatchdogTime is the timeout of Options.Watchdogs, as in docs/howto/device-safety.md.
+const WatchdogTime = 10 * time.Second
+
 // ReadQuirk is what a device does with the reads of a point.
 type ReadQuirk int
 
@@ -110,6 +113,9 @@ type point struct {
 	onRead  ReadQuirk
 	// fallback is nil until a point that falls back is written.
 	fallback *time.Timer
+	// Reads show the stale value until staleUntil.
+	stale      float64
+	staleUntil time.Time
 }
 
 // Value returns the value of a point. A bool is 0 or 1.
@@ -164,20 +170,39 @@ func (d *Device) OnAllReads(quirk ReadQuirk) {
 	}
 }
 
+// DelayReadback makes reads show the previous value for a time after each write that changes a point.
+func (d *Device) DelayReadback(delay time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.readbackDelay = delay
+}
+
+func (p *point) shown() float64 {
+	if time.Now().Before(p.staleUntil) {
+		return p.stale
+	}
+	return p.value
+}
+
 func (d *Device) read(point int) (float64, ReadQuirk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.points[point].onRead == ReportNoValue {
 		return NoValue, AnswerReads
 	}
-	return d.points[point].value, d.points[point].onRead
+	return d.points[point].shown(), d.points[point].onRead
 }
 
 // write executes and records a client's write. The result determines the reply.
 func (d *Device) write(point int, value float64) WriteQuirk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	fate := d.points[point].onWrite
+	p := &d.points[point]
+	if value != p.value {
+		p.stale = p.value
+		p.staleUntil = time.Now().Add(d.readbackDelay)
+	}
+	fate := p.onWrite
 	switch fate {
 	case TakeWrites, ShortReply:
 		d.store(point, value)

@@ -20,7 +20,7 @@ type cpu struct {
 }
 
 func newS7(d *Device) *cpu {
-	c := &cpu{Device: s7test.New(anyPort, d.options.Family), device: d}
+	c := &cpu{Device: s7test.New(d.anyPort(), d.options.Family), device: d}
 	for point := range d.options.Points {
 		c.toBlock(point, 0)
 	}

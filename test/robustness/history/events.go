@@ -119,6 +119,16 @@ const (
 	HasNoValue     FaultKind = "has no value"
 )
 
+// Faults with a Delay. Only ordinary days have them.
+const (
+	// Lags adds 60 to 140 % of the delay to each reply of a line.
+	Lags FaultKind = "lags"
+	// LosesPackets adds the delay of a retransmission to about every tenth reply of a line.
+	LosesPackets FaultKind = "loses packets"
+	// ShowsWritesLate delays the readback of a device.
+	ShowsWritesLate FaultKind = "shows writes late"
+)
+
 // AllPoints selects all points of a device.
 const AllPoints = -1
 
@@ -126,9 +136,13 @@ const AllPoints = -1
 type Fault struct {
 	Kind          FaultKind
 	Device, Point int
+	Delay         time.Duration
 }
 
 func (f Fault) String() string {
+	if f.Delay > 0 {
+		return fmt.Sprintf("device%d %s (%s)", f.Device, f.Kind, f.Delay)
+	}
 	if f.Point == AllPoints {
 		return fmt.Sprintf("device%d %s", f.Device, f.Kind)
 	}
@@ -153,6 +167,8 @@ const (
 	Killed DisturbanceKind = "is killed"
 	// Terminated ends the server with SIGTERM. It starts again at the end.
 	Terminated DisturbanceKind = "is terminated"
+	// Upgraded terminates the server. At the end, it starts with new images for probes and runtimes.
+	Upgraded DisturbanceKind = "is upgraded"
 	// Hangs stops the process and leaves its connections open. At the end, it continues or starts again.
 	Hangs DisturbanceKind = "hangs"
 	// Frozen stops a runtime or the server, as SIGSTOP does. At the end it continues. The kinds below do not apply to the server.
@@ -167,6 +183,10 @@ const (
 	PowerCut DisturbanceKind = "loses power with all nodes"
 	// Drained cordons the program's node, or marks it for maintenance. Nothing evicts its pods.
 	Drained DisturbanceKind = "has its node drained"
+	// Unplugged drops all packets between the program's node and its devices. It needs a real network.
+	Unplugged DisturbanceKind = "loses all packets to its devices"
+	// LateConfig delays the changes of all config files, as busy kubelets do.
+	LateConfig DisturbanceKind = "gets its config late, like all pods"
 	// NewerConfig adds an unknown field to the program's config file.
 	NewerConfig DisturbanceKind = "gets the config of a later version"
 	// NewerMessages adds an unknown field to the program's requests and responses.

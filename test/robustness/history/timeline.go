@@ -72,16 +72,24 @@ func spanLines[E any](spans []During[E]) (lines []line) {
 
 func (h *History) deviceLines() (lines []line) {
 	for i, device := range h.Devices {
+		source := fmt.Sprint("device", i)
+		watchdogs := device.Watchdogs
+		if h.Process != nil {
+			watchdogs = []int{equipment.Watchdog}
+		}
 		for _, entry := range device.Record {
-			if h.Process == nil || entry.Point != equipment.Watchdog {
-				lines = append(lines, line{entry.At, fmt.Sprint("device", i), entry.String()})
+			if !slices.Contains(watchdogs, entry.Point) {
+				lines = append(lines, line{entry.At, source, entry.String()})
 			}
+		}
+		for _, point := range watchdogs {
+			lines = append(lines, watchdogLines(source, device.Record, point)...)
 		}
 	}
 	return lines
 }
 
-// processLines returns the changes of the equipment, and the begin and end of each time in which its watchdog is fed.
+// processLines returns the changes of the equipment.
 func (h *History) processLines() (lines []line) {
 	if h.Process == nil {
 		return nil
@@ -93,14 +101,19 @@ func (h *History) processLines() (lines []line) {
 			lines = append(lines, line{sample.At, "process", fmt.Sprintf("%s, meter %.0f", text, sample.Meter)})
 		}
 	}
+	return lines
+}
+
+// watchdogLines returns the begin and end of each time in which a watchdog is fed.
+func watchdogLines(source string, record []devices.Entry, point int) (lines []line) {
 	const gap = 2 * time.Second
-	fed := slices.DeleteFunc(slices.Clone(h.Devices[0].Record), func(e devices.Entry) bool { return e.Point != equipment.Watchdog })
+	fed := slices.DeleteFunc(slices.Clone(record), func(e devices.Entry) bool { return e.Point != point })
 	for i, entry := range fed {
 		if i == 0 || entry.At.Sub(fed[i-1].At) > gap {
-			lines = append(lines, line{entry.At, "device0", "the watchdog is fed"})
+			lines = append(lines, line{entry.At, source, "the watchdog is fed"})
 		}
 		if i == len(fed)-1 || fed[i+1].At.Sub(entry.At) > gap {
-			lines = append(lines, line{entry.At, "device0", "the watchdog gets its last value"})
+			lines = append(lines, line{entry.At, source, "the watchdog gets its last value"})
 		}
 	}
 	return lines

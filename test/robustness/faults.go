@@ -2,6 +2,7 @@ package robustness
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -60,13 +61,34 @@ func (r *run) closeDevices() {
 func (r *run) fault(ctx context.Context, fault history.Fault, duration time.Duration) error {
 	device := r.devices[fault.Device]
 	began := time.Now()
+	defer func() { record(r, &r.history.Faults, history.During[history.Fault]{Span: since(began), Event: fault}) }()
+	if fault.Kind == history.Lags || fault.Kind == history.LosesPackets {
+		r.delayReplies(ctx, fault, duration)
+		return nil
+	}
 	if err := setFault(device, fault, true); err != nil {
 		return err
 	}
 	sleep(ctx, duration)
-	err := setFault(device, fault, false)
-	record(r, &r.history.Faults, history.During[history.Fault]{Span: since(began), Event: fault})
-	return err
+	return setFault(device, fault, false)
+}
+
+// delayReplies keeps changing the delay of a device for a time.
+func (r *run) delayReplies(ctx context.Context, fault history.Fault, duration time.Duration) {
+	const period = 50 * time.Millisecond
+	device := r.devices[fault.Device]
+	usual := r.plant.Devices[fault.Device].Delay
+	defer device.Delay(usual)
+	// In virtual time, a seed always gets the same numbers.
+	random := rand.New(rand.NewPCG(uint64(time.Now().Unix()), 0))
+	for range duration / period {
+		percent := 60 + random.IntN(81)
+		if fault.Kind == history.LosesPackets {
+			percent = onlyIf(random.IntN(10) == 0, 100)
+		}
+		device.Delay(usual + fault.Delay*time.Duration(percent)/100)
+		sleep(ctx, period)
+	}
 }
 
 // awaitWrite returns before the device has replied to the write, or when ctx ends.
@@ -86,6 +108,8 @@ func setFault(device *devices.Device, fault history.Fault, on bool) error {
 		device.PowerOff()
 	case history.Silent:
 		device.Blackhole(on)
+	case history.ShowsWritesLate:
+		device.DelayReadback(onlyIf(on, fault.Delay))
 	case history.Exchanged:
 		return device.Exchange(onlyIf(on, 1))
 	case history.Stopped:
@@ -128,7 +152,7 @@ func setQuirk(device *devices.Device, fault history.Fault, on bool) {
 }
 
 // onlyIf returns a value or the zero value, which is a device's normal behaviour.
-func onlyIf[T ~int](on bool, value T) T {
+func onlyIf[T ~int | ~int64](on bool, value T) T {
 	if on {
 		return value
 	}

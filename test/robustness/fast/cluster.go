@@ -43,6 +43,8 @@ type Cluster struct {
 	host      kubernetes.Interface
 	kubelet   *kubelet
 	server    atomic.Pointer[server]
+	// release counts the upgrades.
+	release atomic.Int64
 
 	newerConfig, newerMessages skew
 }

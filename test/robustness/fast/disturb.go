@@ -17,6 +17,10 @@ func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(),
 	switch {
 	case d.Program == history.Server && d.Kind == history.Frozen:
 		return c.server.Load().freeze(), nil
+	case d.Kind == history.Upgraded:
+		c.server.Load().end(true)
+		c.release.Add(1)
+		return c.startServer, nil
 	case d.Program == history.Server:
 		c.server.Load().end(d.Kind == history.Terminated)
 		return c.startServer, nil
@@ -36,6 +40,10 @@ func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(),
 func (k *kubelet) disturb(d history.Disturbance) (end func()) {
 	if d.Kind == history.PowerCut {
 		return k.lose(k.nodes...)
+	}
+	if d.Kind == history.LateConfig {
+		k.mountPeriod = busyMountPeriod
+		return func() { k.mountPeriod = 0 }
 	}
 	var target *sandbox
 	for _, s := range k.sandboxes {

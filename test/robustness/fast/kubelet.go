@@ -20,8 +20,10 @@ import (
 )
 
 const (
-	// syncPeriod is how often the kubelet looks at the pods. It is also the longest delay of a config file.
+	// syncPeriod is how often the kubelet looks at the pods. It is also the usual delay of a config file.
 	syncPeriod = 500 * time.Millisecond
+	// busyMountPeriod is the longest delay of a config file on a busy node.
+	busyMountPeriod = 10 * time.Second
 	// nodeGrace is the time after which Kubernetes notices a lost node.
 	nodeGrace = 40 * time.Second
 	nodeCount = 3
@@ -37,6 +39,8 @@ type kubelet struct {
 	nodes     []*node
 	sandboxes map[types.UID]*sandbox
 	scheduled int
+	// mountPeriod is the shortest time between two updates of a config file.
+	mountPeriod time.Duration
 }
 
 type node struct {
@@ -56,7 +60,8 @@ type sandbox struct {
 	node *node
 	ip   string
 	// program is nil before the first start and after a kill.
-	program *program
+	program   *program
+	mountedAt time.Time
 }
 
 func startKubelet(c *Cluster) *kubelet {
@@ -190,8 +195,12 @@ func (k *kubelet) syncPod(s *sandbox) {
 	}
 	if s.program == nil {
 		s.program = k.cluster.startProgram(s.pod, s.ip)
+		s.mountedAt = time.Time{}
 	}
-	s.program.mount(configMap)
+	if time.Since(s.mountedAt) >= k.mountPeriod {
+		s.program.mount(configMap)
+		s.mountedAt = time.Now()
+	}
 	k.reportStatus(s)
 }
 

@@ -107,6 +107,23 @@ func TestAccidentsKeepThePromises(t *testing.T) {
 	}
 }
 
+// runSeed runs a scenario as a subtest, and shrinks the first failure of the test. flags repeat it, together with its seed.
+func runSeed(t *testing.T, s scenario.Scenario, flags string) {
+	shrinks := *shrink && !t.Failed()
+	t.Run(fmt.Sprint(s.Seed), func(t *testing.T) {
+		_, failures := run(t, s)
+		if shrinks && len(failures) > 0 {
+			failures[0] = failures[0].Shrink(func(shorter scenario.Scenario) []robustness.Failure {
+				_, again := run(t, shorter)
+				return again
+			})
+		}
+		for _, failure := range failures {
+			t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d %s", failure, s.Seed, flags)
+		}
+	})
+}
+
 func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robustness.Failure) {
 	watchdog := time.AfterFunc(stuckAfter, func() {
 		debug.SetTraceback("all")
@@ -125,7 +142,11 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 		if *verbose {
 			t.Logf("\n%s%s", s.Plant, h.Timeline(h.To))
 		}
-		for _, violation := range checker.Check(h, slack) {
+		violations := checker.Check
+		if s.Ordinary {
+			violations = checker.CheckOrdinary
+		}
+		for _, violation := range violations(h, slack) {
 			failures = append(failures, robustness.Failure{Scenario: s, History: h, Violation: violation})
 		}
 	})
@@ -188,20 +209,7 @@ func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()
 	var count uint64
 	for ; time.Since(began) < *duration || (*duration == 0 && count < testkit.Cases(*seeds/6, *seeds)); count++ {
-		seed := *firstSeed + count
-		shrinks := *shrink && !t.Failed()
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			_, failures := run(t, scenario.Generate(seed, scenario.Options{Rounds: rounds}))
-			if shrinks && len(failures) > 0 {
-				failures[0] = failures[0].Shrink(func(s scenario.Scenario) []robustness.Failure {
-					_, again := run(t, s)
-					return again
-				})
-			}
-			for _, failure := range failures {
-				t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d -seeds 1", failure, seed)
-			}
-		})
+		runSeed(t, scenario.Generate(*firstSeed+count, scenario.Options{Rounds: rounds}), "-seeds 1")
 	}
 	t.Logf("%d seeds from %d", count, *firstSeed)
 }

@@ -3,6 +3,7 @@ package fast
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -149,8 +150,8 @@ func (s *server) supervisors() map[string]controllers.Controller {
 		RuntimeInformers: s.hostInformers,
 		Installation:     func(context.Context) (string, error) { return "robustness", nil },
 		Pods: controllers.PodSettings{
-			ProbeImage:    "io-probe",
-			RuntimeImage:  "unit-runtime",
+			ProbeImage:    fmt.Sprint("io-probe:", s.cluster.release.Load()),
+			RuntimeImage:  fmt.Sprint("unit-runtime:", s.cluster.release.Load()),
 			EnsureSecrets: func(context.Context, string) error { return nil },
 			Credentials:   s.certificate,
 			Dial:          s.dial,

@@ -30,6 +30,10 @@ type Scenario struct {
 	Duration time.Duration
 	// Careless means that the server may refuse the objects of the plant.
 	Careless bool
+	// Ordinary means that the plant must ride through all steps.
+	Ordinary bool
+	// Events has the kind of each event of a Day. An event can have several steps.
+	Events []EventKind
 }
 
 // Step is an event at a time after the plant has become ready. Faults, disturbances, signals and edits are undone after For.

@@ -21,6 +21,17 @@ func TestSeedDeterminesTheScenario(t *testing.T) {
 	}
 }
 
+func TestDaysRepeatAndHaveEveryKind(t *testing.T) {
+	missing := sets.New(EventKinds()...)
+	for seed := range uint64(24) {
+		generated := Day(seed, 30, EventKinds())
+		assert.Equal(t, generated, Day(seed, 30, EventKinds()))
+		assert.Len(t, generated.Events, 30)
+		missing.Delete(generated.Events...)
+	}
+	assert.Empty(t, missing)
+}
+
 func TestMutationsReachEveryField(t *testing.T) {
 	indexesAndValue := regexp.MustCompile(`\[\d+\]| .*`)
 	// The fields of conditions are deep, and the same in each place.

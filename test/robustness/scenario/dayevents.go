@@ -1,0 +1,184 @@
+package scenario
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+const (
+	// faultTime is the shortest gap that may hold a Unit.
+	faultTime = 5 * time.Second
+	// shortGapTime is shorter than the timeout of one request.
+	shortGapTime = 900 * time.Millisecond
+	// returnTime is enough for a program to start and to reach its peers.
+	returnTime = 10 * time.Second
+)
+
+// EventKind is a kind of event that a plant must ride through.
+type EventKind string
+
+type ordinaryEvent struct {
+	kind EventKind
+	fits func(Plant) bool
+	// generate adds the steps, and advances the time until the plant has recovered.
+	generate func(*day)
+}
+
+func ordinaryEvents() []ordinaryEvent {
+	const ms = time.Millisecond
+	return []ordinaryEvent{
+		{"short-gap", withoutRTU, (*day).shortGap},
+		{"short-gap-rtu", withRTU, (*day).shortGap},
+		{"long-gap", anyPlant, func(d *day) { d.gap(d.between(shortGapTime, faultTime)) }},
+		{"packet-loss", anyPlant, func(d *day) { d.slowDown(history.LosesPackets, 200*ms, 8*time.Second) }},
+		{"latency", anyPlant, func(d *day) { d.slowDown(history.Lags, d.between(10*ms, 30*ms), 8*time.Second) }},
+		// One connection has no time for the requests of several clients over such a link.
+		{"mobile-radio", ownConnections, func(d *day) { d.slowDown(history.Lags, 500*ms, long) }},
+		{"slow-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(100*ms, time.Second), faultTime) }},
+		{"late-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(time.Second, faultTime), 2*faultTime) }},
+		{"noisy-level", anyPlant, (*day).waves},
+		{"noisy-flow-at-rest", anyPlant, (*day).flicker},
+		{"new-output", anyPlant, func(d *day) { d.change(speedTag) }},
+		{"new-setpoint", anyPlant, func(d *day) { d.change(setpointTag) }},
+		{"new-step-setpoint", anyPlant, func(d *day) { d.change(recipeTag) }},
+		{"stop-and-start", anyPlant, (*day).stopAndStart},
+		{"crashed-probe", anyPlant, func(d *day) { d.lose(history.Probe, 300*ms, history.Killed) }},
+		{"moved-probe", withoutRTU, (*day).moveProbe},
+		{"moved-probe-rtu", withRTU, (*day).moveProbe},
+		{"absent-probe", ownConnections, func(d *day) { d.lose(history.Probe, 30*time.Second, history.Killed, history.Hangs) }},
+		{"lost-probe", ownConnections, func(d *day) { d.lose(history.Probe, 75*time.Second, history.Killed, history.Hangs) }},
+		{"absent-shared-probe", sharedConnection, func(d *day) { d.lose(history.Probe, 30*time.Second, history.Killed) }},
+		{"crashed-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 300*ms, history.Killed) }},
+		{"moved-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 0, history.Deleted) }},
+		{"lost-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 12*time.Second, history.Killed, history.Hangs) }},
+		{"server-restart", anyPlant, (*day).restartServer},
+		{"upgrade", withoutRTU, (*day).upgrade},
+		{"upgrade-rtu", withRTU, (*day).upgrade},
+		{"busy-upgrade", anyPlant, (*day).upgradeBusyNodes},
+		{"drain", anyPlant, (*day).drainNode},
+	}
+}
+
+// EventKinds returns all kinds of event of ordinary days.
+func EventKinds() (kinds []EventKind) {
+	for _, event := range ordinaryEvents() {
+		kinds = append(kinds, event.kind)
+	}
+	return kinds
+}
+
+func anyPlant(Plant) bool         { return true }
+func ownConnections(p Plant) bool { return !sharedConnection(p) }
+func withoutRTU(p Plant) bool     { return !withRTU(p) }
+
+func withRTU(p Plant) bool {
+	return slices.ContainsFunc(p.Devices, func(d Device) bool { return d.Quirks.RTU })
+}
+
+// sharedConnection reports whether runtimes use a connection of the probe.
+func sharedConnection(p Plant) bool {
+	return slices.ContainsFunc(p.Devices, func(d Device) bool { return d.OneConnection || d.DefaultConnections })
+}
+
+func (d *day) shortGap() { d.gap(d.between(50*time.Millisecond, shortGapTime)) }
+
+// gap silences one line or the whole network.
+func (d *day) gap(length time.Duration) {
+	everywhere := oneIn(d.r, 2)
+	for i, device := range d.Plant.Devices {
+		if everywhere || device.Line == d.Plant.Devices[d.device].Line {
+			d.add(history.Fault{Kind: history.Silent, Device: i, Point: history.AllPoints}, length)
+		}
+	}
+	d.settle(faultTime)
+}
+
+// slowDown delays a device for a time, in which a user writes an Output.
+func (d *day) slowDown(kind history.FaultKind, delay, lasts time.Duration) {
+	d.add(history.Fault{Kind: kind, Device: d.device, Point: history.AllPoints, Delay: delay}, lasts)
+	d.pause(time.Second)
+	d.change(speedTag)
+	d.settle(0)
+}
+
+// waves lets the level pass its limit, each time for less than the delay of its interlock.
+func (d *day) waves() {
+	for range 2 {
+		d.pulse(levelTag, equipment.HighLevel+2, d.between(100*time.Millisecond, levelDelay-time.Second))
+		d.settle(1500 * time.Millisecond)
+	}
+}
+
+// flicker lets equipment that has long been safe show a flow for one reading.
+func (d *day) flicker() {
+	d.stopFor(clearTime)
+	d.pulse(flowTag, 1, time.Second)
+	d.settle(clearTime)
+	d.startAgain()
+}
+
+func (d *day) stopAndStart() {
+	d.stopFor(pick(d.r, faultTime, clearTime))
+	d.startAgain()
+}
+
+func (d *day) stopFor(rest time.Duration) {
+	d.add(history.Command{Unit: d.unit.Name, Name: v1alpha1.CommandStop}, 0)
+	d.now += rest
+}
+
+func (d *day) startAgain() {
+	d.add(Start{Unit: d.unit.Name, Parameters: d.unit.Asked}, 0)
+	d.now += startTime
+}
+
+func (d *day) moveProbe() { d.lose(history.Probe, 0, history.Deleted) }
+
+func (d *day) restartServer() {
+	d.lose(history.Server, d.between(time.Second, 20*time.Second), history.Killed, history.Terminated)
+}
+
+func (d *day) upgrade() {
+	d.disturb(history.Server, history.Upgraded, d.between(time.Second, 5*time.Second))
+	d.settle(3 * returnTime)
+}
+
+func (d *day) upgradeBusyNodes() {
+	d.disturb(history.Runtime, history.LateConfig, long)
+	d.upgrade()
+}
+
+func (d *day) drainNode() {
+	d.disturb(pick(d.r, history.Runtime, history.Probe), history.Drained, 2*returnTime)
+	d.settle(faultTime)
+}
+
+// lose takes a program away in one of some ways, and waits for its return.
+func (d *day) lose(program history.Program, lasts time.Duration, ways ...history.DisturbanceKind) {
+	d.disturb(program, pick(d.r, ways...), lasts)
+	d.settle(returnTime)
+}
+
+func (d *day) disturb(program history.Program, kind history.DisturbanceKind, lasts time.Duration) {
+	d.add(history.Disturbance{Kind: kind, Program: program, Unit: d.unit.Name, Variant: d.r.IntN(1 << 16)}, lasts)
+}
+
+func (d *day) change(name string) { d.writeTag(d.unit, d.tag(name)) }
+
+func (d *day) pulse(name string, value float64, lasts time.Duration) {
+	d.add(Signal{Device: d.device, Point: d.tag(name).Point, Value: value}, lasts)
+}
+
+func (d *day) tag(name string) Tag {
+	tags := d.unit.allTags()
+	return tags[slices.IndexFunc(tags, func(t Tag) bool { return t.Name == name && t.Device == d.device })]
+}
+
+// between returns a time from low to just below high.
+func (d *day) between(low, high time.Duration) time.Duration {
+	return low + time.Duration(d.r.Int64N(int64(high-low))).Truncate(time.Millisecond)
+}

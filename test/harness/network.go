@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -17,6 +18,8 @@ type Network struct {
 	number int
 	// wires has the name of each wire's interface. Both ends have the same name.
 	wires map[string]string
+	// prefixes has the result of Connect for each wire.
+	prefixes map[string]string
 }
 
 // subnets is the number of networks with 256 addresses in 198.18.0.0/15, which is reserved for tests (RFC 2544).
@@ -25,7 +28,7 @@ const subnets = 512
 // NewNetwork creates a network namespace. number distinguishes the networks of one
 // process. Always call Remove, even after an error.
 func NewNetwork(number int) (*Network, error) {
-	n := &Network{number: number, wires: map[string]string{}}
+	n := &Network{number: number, wires: map[string]string{}, prefixes: map[string]string{}}
 	n.Namespace = fmt.Sprintf("fieldplane-%d-%d", os.Getpid(), number)
 	if err := ip("netns add " + n.Namespace); err != nil {
 		return n, err
@@ -56,6 +59,7 @@ func (n *Network) Connect(wire string) (prefix string, err error) {
 		return "", err
 	}
 	prefix = fmt.Sprintf("198.%d.%d.", 18+subnet/256, subnet%256)
+	n.prefixes[wire] = prefix
 	link := n.wires[wire]
 	for _, command := range []string{
 		"addr add " + prefix + "1/24 dev " + link,
@@ -91,6 +95,23 @@ func (n *Network) Cut(wire string) error { return n.ip("link set " + n.wires[wir
 
 // Mend restores a wire after Cut.
 func (n *Network) Mend(wire string) error { return n.ip("link set " + n.wires[wire] + " up") }
+
+// Drop loses the packets of a wire on their way, as a broken switch does. Unlike after Cut, both ends keep their links and routes.
+func (n *Network) Drop(wire string) error {
+	// No interface has this hardware address.
+	return n.changeNeighbours(wire, "replace", "lladdr 02:00:00:00:00:01 nud permanent")
+}
+
+// Deliver ends Drop.
+func (n *Network) Deliver(wire string) error { return n.changeNeighbours(wire, "del", "") }
+
+// changeNeighbours changes the ARP entry that each end of a wire has for the other end.
+func (n *Network) changeNeighbours(wire, verb, settings string) error {
+	command := func(peer int) string {
+		return fmt.Sprintf("neigh %s %s%d dev %s %s", verb, n.prefixes[wire], peer, n.wires[wire], settings)
+	}
+	return errors.Join(n.ip(command(1)), ip(command(2)))
+}
 
 // Remove removes the namespace and its wires.
 func (n *Network) Remove() {

@@ -168,6 +168,36 @@ func TestShortAlarmOfBothRuntimesIsRecordedOnce(t *testing.T) {
 	}
 }
 
+// Req: R-07
+func TestOlderValueEndsNoAlarmOfPreviousRuntime(t *testing.T) {
+	for nextValue, want := range map[int16][]string{90: {"Began"}, 50: {"Began", "Ended"}} {
+		// The time of a stored Alarm is in whole seconds.
+		for _, precision := range []time.Duration{time.Nanosecond, time.Second} {
+			bubble(t, func(t *testing.T, s *site) {
+				d := s.watchAlarm(`{"high":80,"delay":"0s"}`)
+				s.replacePod()
+				after(3520 * time.Millisecond)
+				// Only the previous runtime has read a value above the limit.
+				previous := runtimeapi.Alarm{
+					TagKey: runtimeapi.ParseTagKey("m/pump"), Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh,
+					Occurrence: "previous-1.1", Since: time.Now().Truncate(precision),
+				}
+				s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: s.pod})
+				require.Nil(t, s.resumeAlarms(previous))
+				d.set("pump", nextValue)
+				after(2 * time.Second)
+
+				var actions []string
+				for _, e := range s.alarmEvents() {
+					assert.Equal(t, previous.Occurrence, e.CorrelationID)
+					actions = append(actions, e.Action)
+				}
+				assert.Equal(t, want, actions, "next value %d, precision %s", nextValue, precision)
+			})
+		}
+	}
+}
+
 // Req: R-05
 func TestLostDeviceExplainsItsBadMeasurements(t *testing.T) {
 	for _, delay := range []string{"0s", "1s", "10s"} {

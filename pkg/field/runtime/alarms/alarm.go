@@ -35,9 +35,9 @@ type occurrence struct {
 //	                ^ since            ^ until
 type alarm struct {
 	delay time.Duration
-	// position is that of the last measurement, which has lasted since movedAt.
-	position position
-	movedAt  time.Time
+	// position is that of the last measurement, which was requested at measuredAt. It has lasted since movedAt.
+	position            position
+	measuredAt, movedAt time.Time
 	// normalAt is the start of the last time in which the value was inside for the delay, or zero.
 	normalAt time.Time
 	// decidedAt is the start of the first time in which the value was inside or outside for the delay, or zero.
@@ -51,6 +51,7 @@ type alarm struct {
 
 // move records the position of a measurement that was requested at a time.
 func (a *alarm) move(now position, at time.Time) {
+	a.measuredAt = at
 	if a.position != now {
 		a.position = now
 		a.movedAt = at
@@ -89,13 +90,15 @@ func (a *alarm) reset(at time.Time) {
 func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	continued := occurrence{since: previous.Since, cause: previous.Cause}
 	// The runtimes read at different times, and a stored time is in whole seconds.
-	endedSince := a.normalAt.After(previous.Since.Add(time.Second))
+	begunBy := previous.Since.Add(time.Second)
+	endedSince := a.normalAt.After(begunBy)
 	isNormal := !a.active && a.position == inside && a.normalAt.Equal(a.movedAt)
+	isStillNormal := isNormal && a.measuredAt.After(begunBy)
 	switch {
 	case !previous.Active():
 		// This runtime may still wait for the end of its delay.
 		a.active = a.active && !a.current.since.Before(previous.Until)
-	case endedSince || isNormal:
+	case endedSince || isStillNormal:
 		continued.until = a.normalAt
 		if restarted {
 			// All that it has measured is recorded as its own occurrences.

@@ -485,6 +485,24 @@ func TestSwitchoverComparesOnlyLaterReadings(t *testing.T) {
 }
 
 // Req: E-02
+func TestTwoSlowReadingsDecideStepWithDelay(t *testing.T) {
+	for readTime := 50 * time.Millisecond; readTime < time.Second; readTime += 150 * time.Millisecond {
+		for laterFlow, wantHold := range map[uint16]string{0: "", 5: "Sequence reset"} {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(`"sequences":{"reset":[{"until":{"tag":"m/flow","below":1,"for":"500ms","timeout":"2s"}}]}`, time.Minute)
+				plc.with(func(d *fakeDevice) { d.delay = readTime })
+				s.next(isa88.Resetting)
+				after(max(readTime, 450*time.Millisecond))
+				plc.set("flow", laterFlow)
+				after(2 * time.Second)
+				assert.Equal(t, wantHold, s.heldFor(), "a read takes %s", readTime)
+				assert.Equal(t, wantHold == "", s.sequence() == "reset sequence done", "a read takes %s", readTime)
+			})
+		}
+	}
+}
+
+// Req: E-02
 func TestTimeWithoutDeviceDoesNotCompleteStep(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"sequences":{"start":[{"until":{"tag":"m/flow","below":1,"for":"3s","timeout":"1m"}}]}`, time.Second)

@@ -3,6 +3,7 @@ package conditions
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -25,6 +26,16 @@ func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
 
 // Met returns a channel that is closed when the condition is true.
 func (s *Step) Met() <-chan struct{} { return s.met }
+
+// DelayEnd returns the time from which a reading can meet the condition. It is zero unless the comparisons are true.
+func (s *Step) DelayEnd() time.Time {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	if !s.watch.isTrue() {
+		return time.Time{}
+	}
+	return s.watch.since.Add(s.watch.condition.Delay())
+}
 
 // Missed records that a tag could not be read.
 func (s *Step) Missed() {

@@ -316,6 +316,10 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 		reads.Wait()
 		// Other requests need the line too.
 		pause := max(minPoll, o.options.Clock.Since(asked), min(o.options.Clock.Since(began)/pollShare, maxPoll))
+		if end := condition.DelayEnd(); end.After(asked) {
+			// On a slow line, the pause would move the deciding reading past the timeout.
+			pause = min(pause, end.Sub(o.now()))
+		}
 		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())
 		select {
 		case <-condition.Met():

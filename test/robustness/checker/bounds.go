@@ -33,6 +33,8 @@ const (
 	// slowReadTime is how long a read of tags without a condition may take, if a slow line has a crowd of tags.
 	slowReadTime = 30 * time.Second
 	crowd        = 100
+	// queuedRequests is the number of requests that can go before a reading on a device's only connection.
+	queuedRequests = 10
 	// reactionTime is the time from the reading that trips an interlock to the hold.
 	reactionTime = 100 * time.Millisecond
 	// readingTime is how much the time of a reading can differ from the time at which a healthy device had the value.
@@ -91,6 +93,14 @@ func (t *tag) lossTime() time.Duration {
 
 // lineTime is how long the other devices of a shared line can delay a reading.
 func (m *module) lineTime() time.Duration { return time.Duration(m.neighbours) * m.requestTime() }
+
+// queueTime is how long a reading of a healthy device can wait for its only connection.
+func (m *moment) queueTime(device int) time.Duration {
+	if !m.Devices[device].OneConnection {
+		return 0
+	}
+	return queuedRequests * m.Devices[device].Delay
+}
 
 // writeTime is the longest time until an output has its hold value. The request in progress and each write can take a holdWriteTime.
 func (m *module) writeTime() time.Duration {

@@ -25,11 +25,13 @@ type signal struct {
 	bypasses overrides
 	// holdTime is how long the writes and reads of a hold occupy a slow device. They go before the tags of alarms.
 	holdTime time.Duration
+	// queueTime is how long the tag of an alarm can wait for other readings.
+	queueTime time.Duration
 }
 
 // tolerance is how much the time of a record may differ from that of its change.
 func (s signal) tolerance() time.Duration {
-	return s.tag.spec.Period.Duration + recordTime + s.holdTime
+	return s.tag.spec.Period.Duration + recordTime + s.holdTime + s.queueTime
 }
 
 // noticed returns the time by which a runtime has accepted a state that lasts.
@@ -52,6 +54,7 @@ func (a audit) signals() (all []signal) {
 		s := signal{tag: t, kind: v1alpha1.RecordAlarm, subject: t.name + " " + v1alpha1.ReasonAbnormalState}
 		// Each output is written and read back. Each of these requests can wait for one other request.
 		s.holdTime = time.Duration(4*t.module.outputs) * a.Devices[t.device].Delay
+		s.queueTime = a.queueTime(t.device)
 		if alarm.High != nil {
 			s.subject = t.name + " High"
 		}

@@ -225,8 +225,17 @@ func (m *moment) mayFail(u *unit, name v1alpha1.SequenceName, span history.Span)
 	}
 	return slices.ContainsFunc(u.promised.modules, func(required *module) bool { return m.rebound(required.device) }) ||
 		slices.ContainsFunc(u.promised.sequences[name], func(a action) bool {
-			return a.until != nil && (!a.until.certain(m.since(span.From)) || a.Until.Timeout.Duration < a.until.delay+time.Second)
+			return a.until != nil && (!a.until.certain(m.since(span.From)) || a.Until.Timeout.Duration < m.confirmTime(a.until, name))
 		})
+}
+
+// confirmTime returns how long a step of a sequence may need to confirm a condition that is true.
+func (m *moment) confirmTime(c *condition, name v1alpha1.SequenceName) time.Duration {
+	if c.delay == 0 || name.EndsWithHoldValues() {
+		return c.delay + promptTime
+	}
+	// A delay needs two readings, and only those of a hold go before all others.
+	return c.delay + max(promptTime, 2*m.queueTime(c.tag.device))
 }
 
 // mayStep reports whether the state of a Unit allows a step of a sequence to arrive.

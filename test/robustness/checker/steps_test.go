@@ -97,6 +97,16 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		s.Versions = s.Versions[:len(s.Versions)-1]
 		return s.state(1, v1alpha1.UnitStarting, "").write(1, 1, 511).write(4, 0, 513)
 	}
+	confirming := func(requestTime time.Duration) *script {
+		until := v1alpha1.UntilStep{TagCondition: isLow, Timeout: seconds(3)}
+		until.For = seconds(1)
+		s := starting().with(func(spec *v1alpha1.UnitSpec) {
+			spec.Sequences = &v1alpha1.Sequences{Start: append(steps[:3:3], v1alpha1.Step{Until: &until})}
+		})
+		s.Devices[0].OneConnection = true
+		s.Devices[0].Delay = requestTime
+		return s
+	}
 	overwritten := begun().write(50, 0, 5).write(53, 0, 513)
 	failed := func(s *script) *script { return s.held(11, v1alpha1.UnitHeld) }
 	checkScripts(t, map[string]expectation{
@@ -106,6 +116,8 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		"timeout":                  {written().sense(53, 1).held(60, v1alpha1.UnitComplete), ""},
 		"timeout of a start":       {failed(starting().sense(4, 1)), ""},
 		"failure without a cause":  {failed(starting()), "Quiet/held"},
+		"timeout on a slow line":   {failed(confirming(120 * time.Millisecond)), ""},
+		"timeout on a quick line":  {failed(confirming(10 * time.Millisecond)), "Quiet/held"},
 		"repeated step":            {done(begun().write(50.5, 1, 511).write(53.5, 0, 513)), "Quiet/repeated"},
 		"skipped step":             {done(completing().write(53, 0, 513)), "Complete/steps"},
 		"short wait":               {done(begun().write(52, 0, 513)), "Complete/steps"},

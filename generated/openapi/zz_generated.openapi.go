@@ -5943,7 +5943,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommand(ref common.ReferenceCa
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Object metadata. If you set a name, it must be the name of the Unit.",
+							Description: "Object metadata. If you set a name, it must be the name of the Unit. If you set a resourceVersion, the Unit must still have it, except for HOLD, STOP and ABORT.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},
@@ -6331,6 +6331,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 						SchemaProps: spec.SchemaProps{
 							Description: "Whether this cause may have come before the first one. The readings do not show their order.",
 							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"blindTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. If its condition trips it too, that is another cause.",
+							Type:        []string{"string"},
 							Format:      "",
 						},
 					},

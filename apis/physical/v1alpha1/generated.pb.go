@@ -6127,6 +6127,11 @@ func (m *UnitHoldCause) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i -= len(m.BlindTag)
+	copy(dAtA[i:], m.BlindTag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BlindTag)))
+	i--
+	dAtA[i] = 0x3a
 	i--
 	if m.Simultaneous {
 		dAtA[i] = 1
@@ -9363,6 +9368,8 @@ func (m *UnitHoldCause) Size() (n int) {
 	l = len(m.Message)
 	n += 1 + l + sovGenerated(uint64(l))
 	n += 2
+	l = len(m.BlindTag)
+	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -11336,6 +11343,7 @@ func (this *UnitHoldCause) String() string {
 		`DetectedAt:` + strings.Replace(fmt.Sprintf("%v", this.DetectedAt), "Time", "v1.Time", 1) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`Simultaneous:` + fmt.Sprintf("%v", this.Simultaneous) + `,`,
+		`BlindTag:` + fmt.Sprintf("%v", this.BlindTag) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -31440,6 +31448,38 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 				}
 			}
 			m.Simultaneous = bool(v != 0)
+		case 7:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field BlindTag", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.BlindTag = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

@@ -27,3 +27,11 @@ func (h *UnitHold) Modules() []string {
 	slices.Sort(names)
 	return names
 }
+
+// ByDevice reports whether the cause is a failed device, or a value that a device has not delivered.
+func (c UnitHoldCause) ByDevice() bool { return c.Cause == HoldCauseDevice || c.BlindTag != "" }
+
+// SameAs reports whether a hold lists two causes as one.
+func (c UnitHoldCause) SameAs(other UnitHoldCause) bool {
+	return c.Cause == other.Cause && c.Object == other.Object && c.ByDevice() == other.ByDevice()
+}

@@ -10,7 +10,8 @@ import (
 // stored; the Unit's status.lastCommand records it.
 type UnitCommand struct {
 	metav1.TypeMeta `json:",inline"`
-	// Object metadata. If you set a name, it must be the name of the Unit.
+	// Object metadata. If you set a name, it must be the name of the Unit. If you set a resourceVersion, the Unit must still have it,
+	// except for HOLD, STOP and ABORT.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
@@ -21,6 +22,9 @@ type UnitCommand struct {
 	// +optional
 	Status UnitCommandStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
+
+// CauseUnitChanged is the cause of a refusal if the Unit no longer has the resourceVersion of a UnitCommand.
+const CauseUnitChanged = "UnitChanged"
 
 // UnitCommandSpec is a command.
 type UnitCommandSpec struct {

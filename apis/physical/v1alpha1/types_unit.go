@@ -478,6 +478,10 @@ type UnitHoldCause struct {
 	// +optional
 	// +k8s:optional
 	Simultaneous bool `json:"simultaneous,omitempty" protobuf:"varint,6,opt,name=simultaneous"`
+	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. If its condition trips it too, that is another cause.
+	// +optional
+	// +k8s:optional
+	BlindTag string `json:"blindTag,omitempty" protobuf:"bytes,7,opt,name=blindTag"`
 }
 
 // UnitCommandName is an ISA-88 command.

@@ -13689,6 +13689,34 @@ func Validate_UnitHoldCause(
 		errs = append(errs, fn(fldPath.Child("simultaneous"), &obj.Simultaneous, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitHoldCause.BlindTag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitHoldCause) *string {
+				return &oldObj.BlindTag
+			})
+		errs = append(errs, fn(fldPath.Child("blindTag"), &obj.BlindTag, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 

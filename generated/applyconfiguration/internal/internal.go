@@ -1627,6 +1627,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHoldCause
   map:
     fields:
+    - name: blindTag
+      type:
+        scalar: string
     - name: cause
       type:
         scalar: string

@@ -155,7 +155,7 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 	}
 	var found []*record
 	for i, cause := range status.Hold.Causes {
-		if slices.ContainsFunc(known, func(k physical.UnitHoldCause) bool { return k.Cause == cause.Cause && k.Object == cause.Object }) {
+		if slices.ContainsFunc(known, cause.SameAs) {
 			continue
 		}
 		r := &record{

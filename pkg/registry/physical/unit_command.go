@@ -111,12 +111,28 @@ func (c *Command) submit(
 		ctx = precedence.Urgent(ctx)
 	}
 	changed, err := c.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
-		return acceptCommand(obj.(*physical.Unit), command.Spec, actorOf(ctx), c.clock.Now())
+		unit := obj.(*physical.Unit)
+		if err := checkUnchanged(unit, command); err != nil {
+			return err
+		}
+		return acceptCommand(unit, command.Spec, actorOf(ctx), c.clock.Now())
 	})
 	if err != nil {
 		return nil, err
 	}
 	return changed.(*physical.Unit), nil
+}
+
+// checkUnchanged refuses a new command for another version of the Unit. A command that stops equipment has no such condition.
+func checkUnchanged(unit *physical.Unit, command *physical.UnitCommand) error {
+	changed := command.ResourceVersion != "" && command.ResourceVersion != unit.ResourceVersion
+	repeated := findRecord(unit, command.Spec.ID) != nil
+	if !changed || repeated || command.Spec.Command.Stops() {
+		return nil
+	}
+	refusal := refuseCommand(unit, "the Unit has changed since it was read: check it, and send %s again", command.Spec.Command)
+	refusal.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: physical.CauseUnitChanged, Field: "metadata.resourceVersion"}}
+	return refusal
 }
 
 // await polls the Unit until the command has an outcome, or until outcomeTimeout.

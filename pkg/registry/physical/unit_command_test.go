@@ -718,3 +718,27 @@ func TestParametersAndModeBelongToACommand(t *testing.T) {
 		require.NoError(t, acceptCommand(unit, physical.UnitCommandSpec{ID: string(next), Command: next}, "ada", now))
 	}
 }
+
+// Req: P-16
+func TestResourceVersionGuardsOnlyNewStarts(t *testing.T) {
+	for name, tc := range map[string]struct {
+		id, version string
+		command     physical.UnitCommandName
+		refused     bool
+	}{
+		"same version": {"new", "2", physical.CommandRestart, false},
+		"no version":   {"new", "", physical.CommandRestart, false},
+		"old version":  {"new", "1", physical.CommandRestart, true},
+		"repeated id":  {"known", "1", physical.CommandRestart, false},
+		"HOLD":         {"new", "1", physical.CommandHold, false},
+	} {
+		store := &memory{unit: in(physical.UnitHeld, last("known", physical.CommandRestart, physical.CommandDone))}
+		store.unit.ResourceVersion = "2"
+		command := send(physical.UnitCommandSpec{ID: tc.id, Command: tc.command})
+		command.ResourceVersion = tc.version
+		served := &Command{status: store, clock: clock.RealClock{}}
+		_, err := served.submit(as("bo"), "mixer", command, admitted, &metav1.CreateOptions{})
+		assert.Equal(t, tc.refused, apierrors.HasStatusCause(err, physical.CauseUnitChanged), name)
+		assert.Equal(t, tc.refused, findRecord(store.unit, tc.id) == nil, name)
+	}
+}

@@ -22,6 +22,8 @@ type UnitHoldCauseApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// Whether this cause may have come before the first one. The readings do not show their order.
 	Simultaneous *bool `json:"simultaneous,omitempty"`
+	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. If its condition trips it too, that is another cause.
+	BlindTag *string `json:"blindTag,omitempty"`
 }
 
 // UnitHoldCauseApplyConfiguration constructs a declarative configuration of the UnitHoldCause type for use with
@@ -67,5 +69,13 @@ func (b *UnitHoldCauseApplyConfiguration) WithMessage(value string) *UnitHoldCau
 // If called multiple times, the Simultaneous field is set to the value of the last call.
 func (b *UnitHoldCauseApplyConfiguration) WithSimultaneous(value bool) *UnitHoldCauseApplyConfiguration {
 	b.Simultaneous = &value
+	return b
+}
+
+// WithBlindTag sets the BlindTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BlindTag field is set to the value of the last call.
+func (b *UnitHoldCauseApplyConfiguration) WithBlindTag(value string) *UnitHoldCauseApplyConfiguration {
+	b.BlindTag = &value
 	return b
 }

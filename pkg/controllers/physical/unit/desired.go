@@ -93,8 +93,7 @@ func listsLatch(hold *v1alpha1.UnitHold, latch *runtimeapi.Latch) bool {
 		return false
 	}
 	for _, cause := range latchCauses(latch) {
-		if len(hold.Causes) < v1alpha1.MaxHoldCauses &&
-			!slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return sameCause(c, cause) }) {
+		if len(hold.Causes) < v1alpha1.MaxHoldCauses && !slices.ContainsFunc(hold.Causes, cause.SameAs) {
 			return false
 		}
 	}

@@ -147,6 +147,7 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	for _, cause := range r.reported.Latch.Causes[:min(len(r.reported.Latch.Causes), v1alpha1.MaxHoldCauses)] {
 		if slices.Contains(holdCauses(), cause.Cause) && cause.Cause != v1alpha1.HoldCauseOperator {
 			cause.Object = notice.Printable(cause.Object, maxReportedName)
+			cause.BlindTag = notice.Printable(cause.BlindTag, maxReportedName)
 			cause.Message = notice.Printable(cause.Message, maxReportedText)
 			latch.Causes = append(latch.Causes, cause)
 		}

@@ -74,7 +74,7 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if hold.Episode == "" {
 		hold.Episode = d.newEpisode()
 	}
-	i := slices.IndexFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return sameCause(c, cause) })
+	i := slices.IndexFunc(hold.Causes, cause.SameAs)
 	switch {
 	case i < 0 && len(hold.Causes) >= v1alpha1.MaxHoldCauses:
 		return false
@@ -92,10 +92,6 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 		}
 	}
 	return false
-}
-
-func sameCause(a, b v1alpha1.UnitHoldCause) bool {
-	return a.Cause == b.Cause && a.Object == b.Object
 }
 
 // causes returns everything that holds the Unit now. Each cause has the time of its event, so that a second decision on the same facts
@@ -155,6 +151,7 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 func holdCause(cause runtimeapi.HoldCause, at *metav1.Time) v1alpha1.UnitHoldCause {
 	return v1alpha1.UnitHoldCause{
 		Cause: cause.Cause, Object: cause.Object, DetectedAt: at, Message: cause.Message, Simultaneous: cause.Simultaneous,
+		BlindTag: cause.BlindTag,
 	}
 }
 

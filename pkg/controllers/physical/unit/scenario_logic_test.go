@@ -51,6 +51,9 @@ func logicEvents() []phrase[eventFunc] {
 				reported.Latch = latchOf(v1alpha1.HoldCauseInterlock, reported.Interlocks[0].Message, "overfill")
 			}
 		}},
+		{"interlock has no value", func(s *scene, _ []string) {
+			s.runtime().Reported.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: at(s.now), BlindTag: "tank/level"}}
+		}},
 		{"disarmed interlock may be first", func(s *scene, _ []string) {
 			s.runtime().Reported.Disarmed = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: at(s.now), Simultaneous: true}}
 		}},

@@ -587,6 +587,9 @@ func scenarioExpectations() []phrase[expectationFunc] {
 					if c.Cause == v1alpha1.HoldCauseOperator {
 						c.Object = ""
 					}
+					if c.BlindTag != "" {
+						c.Object += " without value"
+					}
 					causes = append(causes, strings.TrimSpace(string(c.Cause)+" "+c.Object))
 				}
 			}

@@ -261,6 +261,8 @@ type HoldCause struct {
 	Message string             `json:"message"`
 	// Simultaneous is true if this cause may have come before the first one.
 	Simultaneous bool `json:"simultaneous,omitempty"`
+	// BlindTag is the tag whose missing value has tripped an interlock.
+	BlindTag string `json:"blindTag,omitempty"`
 }
 
 // CauseOfTrip returns the cause of a hold by an interlock, or by a completeWhen that cannot be decided.
@@ -269,7 +271,9 @@ func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
 	if trip.Name != v1alpha1.ObjectCompleteWhen {
 		message = "interlock " + message
 	}
-	return HoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous}
+	return HoldCause{
+		Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous, BlindTag: trip.BlindTag,
+	}
 }
 
 // ModuleConnection is the connection of the runtime to a device.

@@ -31,10 +31,21 @@ type Command struct {
 	Spec physical.UnitCommandSpec
 	// Timeout is the longest time to wait for an answer.
 	Timeout time.Duration
+	// ConfirmedHold is the HoldVersion that the Unit must still have, or "". It needs the right to get the Unit.
+	ConfirmedHold string
+
+	resourceVersion string
 }
 
 // Send posts the command until the server answers. It calls retrying before each further attempt, with the last error or nil.
 func (c Command) Send(ctx context.Context, retrying func(error)) (*physical.UnitCommand, error) {
+	if c.ConfirmedHold != "" {
+		return c.sendIfSameHold(ctx, retrying)
+	}
+	return c.send(ctx, retrying)
+}
+
+func (c Command) send(ctx context.Context, retrying func(error)) (*physical.UnitCommand, error) {
 	started := c.Clock.Now()
 	retryPeriod := c.Timeout
 	if !c.Spec.Command.Stops() {
@@ -93,7 +104,9 @@ func (c Command) Stored(ctx context.Context) (*physical.UnitCommand, error) {
 }
 
 func (c Command) request() *physical.UnitCommand {
-	return &physical.UnitCommand{ObjectMeta: metav1.ObjectMeta{Name: c.Unit, Namespace: c.Namespace}, Spec: c.Spec}
+	return &physical.UnitCommand{
+		ObjectMeta: metav1.ObjectMeta{Name: c.Unit, Namespace: c.Namespace, ResourceVersion: c.resourceVersion}, Spec: c.Spec,
+	}
 }
 
 func (c Command) explain(err error) error {

@@ -32,6 +32,10 @@ type unitVerb struct {
 
 func (v unitVerb) name() string { return strings.ToLower(string(v.command)) }
 
+func (v unitVerb) takesSeveral() bool {
+	return v.command.Stops() || v.command == v1alpha1.CommandRestart
+}
+
 func unitVerbs() []unitVerb {
 	return []unitVerb{
 		{command: v1alpha1.CommandHold, short: "Hold Units now",
@@ -46,13 +50,21 @@ An idle Unit refuses HOLD. To reach its equipment too, use stop.` + safeLong,
 
   # Hold all Units of the namespace
   kubectl fieldplane hold --all`},
-		{command: v1alpha1.CommandRestart, starts: true, short: "Restart a held Unit",
+		{command: v1alpha1.CommandRestart, starts: true, short: "Restart held Units",
 			long: `Restart a held Unit.` + startLong + `
 
 The run keeps its parameters, except those that --set changes. Outputs keep their hold values until a step or a user writes them.
-After restart --manual, hold and restart continue the automatic run. A run that began with start --manual stays manual.`,
+After restart --manual, hold and restart continue the automatic run. A run that began with start --manual stays manual.
+
+With several names or --held-by-devices, the command lists the Units, asks once, and restarts them one after the other. It skips
+a Unit that was held in a manual run, or that gets another cause or command before its turn. A failure does not stop the others,
+but Ctrl-C does. The exit code is 2 if only some Units restart. You also need the right to get the Units, and for
+--held-by-devices to list them. --manual, --override and --set are only for one Unit.`,
 			example: `  # Restart a Unit after the repair
   kubectl fieldplane restart mixing --reason 'pump 3 is tight again'
+
+  # After a network outage, restart all Units that only devices have held
+  kubectl fieldplane restart --held-by-devices
 
   # Continue with a smaller batch
   kubectl fieldplane restart mixing --set size=30
@@ -116,7 +128,7 @@ The Unit keeps its state. The exit code is 0 when the equipment has stood still 
 }
 
 // startLong is the common help of commands that lead to Running.
-const startLong = ` The command asks nothing. The server refuses it while the Unit has a blocker, such as an
+const startLong = ` For one Unit, it asks nothing. The server refuses it while the Unit has a blocker, such as an
 IOModule that is not Online, or while the tags of its conditions do not permit a start. It names the cause. If completeWhen ends
 the run at once, the command waits for Complete and the safe state. You need the verbs create and start on units/command.
 
@@ -161,6 +173,8 @@ type unitCommand struct {
 	timeout  time.Duration
 	output   terminal.Output
 
+	// confirmedHold is the client.HoldVersion of one of several Units that restart.
+	confirmedHold string
 	// messages gets the messages. Out is only for objects if the user wants them.
 	messages io.Writer
 	progress *terminal.Progress
@@ -187,7 +201,7 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 			Example:           verb.example,
 			ValidArgsFunction: command.complete,
 			RunE: func(cmd *cobra.Command, args []string) error {
-				if err := command.readArguments(args); err != nil {
+				if err := command.readArguments(cmd, args); err != nil {
 					return err
 				}
 				if err := command.runOptions.parse(cmd); err != nil {
@@ -201,6 +215,10 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 			cmd.Use = verb.name() + " (UNIT... | -l SELECTOR | --all)"
 			command.selection.addFlags(cmd)
 		}
+		if verb.command == v1alpha1.CommandRestart {
+			cmd.Use = "restart (UNIT... | --held-by-devices)"
+			command.addRestartFlags(cmd)
+		}
 		command.addFlags(cmd)
 		commands = append(commands, cmd)
 	}
@@ -209,7 +227,7 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 
 // complete offers the Units that allow the command.
 func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	if len(args) > 0 && !c.command.Stops() {
+	if len(args) > 0 && !c.takesSeveral() {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
@@ -265,6 +283,9 @@ func (c *unitCommand) start(ctx context.Context) error {
 	var err error
 	if c.Target, err = c.Connect(); err != nil {
 		return c.withStopLocally(err)
+	}
+	if c.several() && c.starts {
+		return c.restartSeveral(ctx)
 	}
 	ctx, cancel := c.Interruptible(ctx)
 	defer cancel()
@@ -322,7 +343,7 @@ func (c *unitCommand) result(response *v1alpha1.UnitCommand) string {
 		return state + ", safe state not checked"
 	case c.command == v1alpha1.CommandClear:
 		return state + ", the failed stop is cleared"
-	case c.starts && response.Status.RunID != "":
+	case c.starts && !c.several() && response.Status.RunID != "":
 		return state + ", run " + client.Clean(response.Status.RunID)
 	default:
 		return state
@@ -350,7 +371,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	showProgress := func() { c.progress.Show(0, 0, "sending "+string(c.command)) }
 	showProgress()
 	command := client.Command{
-		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout,
+		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout, ConfirmedHold: c.confirmedHold,
 		Spec: v1alpha1.UnitCommandSpec{
 			ID: c.id, Command: c.command, Reason: c.reason, Override: c.override,
 			BatchID: c.batchID, Parameters: c.parameters, Manual: c.manual,

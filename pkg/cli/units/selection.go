@@ -20,6 +20,7 @@ type selection struct {
 	names           []string
 	selector        selectorFlag
 	all, everywhere bool
+	heldByDevices   bool
 }
 
 // selectorFlag refuses a second selector. An ordinary flag would drop the first one, and its Units would keep running.
@@ -41,8 +42,10 @@ func (f *selectorFlag) Set(value string) error {
 // selectedUnit is a Unit of a selection.
 type selectedUnit struct {
 	namespace, name string
-	// invalid is the error of an argument that is no name. A typo must not keep the other Units running.
+	// invalid is why the Unit gets no command, such as an argument that is no name. A typo must not keep the other Units running.
 	invalid error
+	// held is the Unit as it was listed before a RESTART, or nil.
+	held *v1alpha1.Unit
 }
 
 func (s *selection) addFlags(cmd *cobra.Command) {
@@ -55,13 +58,18 @@ func (s *selection) addFlags(cmd *cobra.Command) {
 // lists reports whether the server chooses the Units. An empty variable in a script must not select all of them.
 func (s *selection) lists() bool { return s.all || strings.TrimSpace(s.selector.String()) != "" }
 
-func (s *selection) several() bool { return s.lists() || len(s.names) > 1 }
+func (s *selection) several() bool { return s.lists() || s.heldByDevices || len(s.names) > 1 }
 
 // readArguments checks the selection, and sets unit if it is one name.
-func (c *unitCommand) readArguments(args []string) (err error) {
+func (c *unitCommand) readArguments(cmd *cobra.Command, args []string) (err error) {
 	c.names = args
+	if c.command == v1alpha1.CommandRestart {
+		if err := c.checkRestartFlags(cmd); err != nil {
+			return err
+		}
+	}
 	switch {
-	case len(args) > 1 && !c.command.Stops():
+	case len(args) > 1 && !c.takesSeveral():
 		return client.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
 			"Write: kubectl fieldplane "+c.name()+" UNIT")
 	case c.lists() && len(args) > 0, c.all && c.selector != "":
@@ -79,17 +87,21 @@ func (c *unitCommand) selectUnits(ctx context.Context) ([]selectedUnit, error) {
 	if c.lists() {
 		return c.matchingUnits(ctx)
 	}
+	return c.namedUnits(), nil
+}
+
+func (c *unitCommand) namedUnits() []selectedUnit {
 	var selected []selectedUnit
 	for _, arg := range c.names {
 		name, err := ParseUnit(c.name()+" UNIT...", []string{arg})
 		if err != nil {
 			name = client.Clean(arg)
 		}
-		if unit := (selectedUnit{c.Namespace, name, err}); !slices.Contains(selected, unit) {
+		if unit := (selectedUnit{namespace: c.Namespace, name: name, invalid: err}); !slices.Contains(selected, unit) {
 			selected = append(selected, unit)
 		}
 	}
-	return selected, nil
+	return selected
 }
 
 func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error) {
@@ -124,7 +136,10 @@ func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha
 			return list, err
 		}
 		if first {
-			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n%s\n", client.FirstLine(err), StopLocally)
+			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n", client.FirstLine(err))
+			if c.command.Stops() {
+				fmt.Fprintln(c.ErrOut, StopLocally)
+			}
 		}
 		if c.Pause(ctx, client.PollInterval) != nil {
 			return nil, err

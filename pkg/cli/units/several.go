@@ -57,6 +57,11 @@ func (c *unitCommand) runSeveral(ctx context.Context) error {
 		case <-ticks:
 		}
 	}
+	return c.report(results)
+}
+
+// report prints the successes, and returns an error if a Unit has failed.
+func (c *unitCommand) report(results []unitResult) error {
 	c.progress.End()
 	c.printSuccesses(results)
 	var succeeded []string
@@ -77,6 +82,9 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 	single.Terminal = c.Silent()
 	single.progress = single.NewProgress()
 	single.ErrOut = unitWriter{shared, c.ErrOut, label}
+	if unit.held != nil {
+		single.confirmedHold = client.HoldVersion(unit.held)
+	}
 
 	result := unitResult{Namespace: unit.namespace, Name: unit.name}
 	var response *v1alpha1.UnitCommand

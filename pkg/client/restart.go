@@ -1,0 +1,96 @@
+package client
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+const (
+	// maxConflicts is how often a command is sent to a Unit that changes between the read and the command.
+	maxConflicts = 3
+	// shownCauses is the number of causes that DescribeCauses names.
+	shownCauses = 3
+)
+
+// ExcludedFromGroup returns why a Unit cannot be one of several that a user restarts together, or "".
+func ExcludedFromGroup(unit *physical.Unit) string {
+	switch status := &unit.Status; {
+	case status.State != physical.UnitHeld || status.Hold == nil:
+		return "it is " + OrUnknown(string(status.State))
+	case status.Run != nil && status.Run.Manual != nil:
+		return "it was held in a manual run"
+	default:
+		return ""
+	}
+}
+
+// ExcludedFromRecovery returns why the restart of all Units that devices have held leaves a Unit out, or "".
+func ExcludedFromRecovery(unit *physical.Unit) string {
+	if why := ExcludedFromGroup(unit); why != "" {
+		return why
+	}
+	hold := unit.Status.Hold
+	switch others := slices.DeleteFunc(slices.Clone(hold.Causes), physical.UnitHoldCause.ByDevice); {
+	case len(others) > 0:
+		return "it is held by " + DescribeCauses(others)
+	case len(hold.Causes) == 0, len(hold.Causes) >= physical.MaxHoldCauses:
+		return "its hold may have causes that are not listed"
+	case hold.PreviousState != physical.UnitRunning && hold.PreviousState != physical.UnitRestarting:
+		// RESTART does not continue the sequence of that state.
+		return "it was held while " + OrUnknown(string(hold.PreviousState))
+	default:
+		return ""
+	}
+}
+
+// DescribeCauses returns a text such as "Device pump, Interlock overfill (no value)".
+func DescribeCauses(causes []physical.UnitHoldCause) string {
+	var texts []string
+	for _, cause := range causes {
+		text := join(" ", string(cause.Cause), cause.Object)
+		if cause.BlindTag != "" {
+			text += " (no value)"
+		}
+		texts = append(texts, text)
+	}
+	return Clean(shortlist.Join(texts, shownCauses))
+}
+
+// HoldVersion identifies the hold that a user has seen. It changes with each new hold, cause and command, such as a repeated HOLD.
+func HoldVersion(unit *physical.Unit) string {
+	hash := sha256.New()
+	if hold := unit.Status.Hold; hold != nil {
+		// A hold never loses a cause.
+		fmt.Fprintln(hash, hold.Episode, len(hold.Causes))
+	}
+	if last := unit.Status.LastCommand; last != nil {
+		fmt.Fprintln(hash, last.ID)
+	}
+	return fmt.Sprintf("%.12x", hash.Sum(nil))
+}
+
+// sendIfSameHold sends the command if the Unit still has the confirmed hold. The server refuses it if the Unit changes after that check.
+func (c Command) sendIfSameHold(ctx context.Context, retrying func(error)) (*physical.UnitCommand, error) {
+	for attempt := 1; ; attempt++ {
+		unit, err := GetUnit(ctx, c.Target, c.Unit)
+		if err != nil {
+			return nil, ReadRequest("read the Unit, so "+string(c.Spec.Command)+" was not sent", c.Namespace, c.Unit).Explain(err)
+		}
+		if HoldVersion(unit) != c.ConfirmedHold {
+			return nil, NewError(string(c.Spec.Command)+" was not sent: the Unit got another cause or command after it was listed",
+				"Check it with: "+PluginCommand(c.Namespace, "status", c.Unit))
+		}
+		c.resourceVersion = unit.ResourceVersion
+		response, err := c.send(ctx, retrying)
+		if attempt == maxConflicts || !apierrors.HasStatusCause(err, physical.CauseUnitChanged) {
+			return response, err
+		}
+	}
+}

@@ -35,6 +35,12 @@ type Action struct {
 		// ManualMinutes is the length of the manual run that START or RESTART begins. It is absent for an automatic run.
 		ManualMinutes *int16 `json:"manualMinutes,omitempty"`
 	} `json:"command,omitempty"`
+	// Recover restarts a Unit if it still has the hold of its Recoverable.
+	Recover *struct {
+		Unit   string `json:"unit"`
+		Hold   string `json:"hold"`
+		Reason string `json:"reason,omitempty"`
+	} `json:"recover,omitempty"`
 	Write *struct {
 		Unit string `json:"unit"`
 		// Tag is MODULE/TAG.
@@ -138,6 +144,13 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 		}
 		command := client.Command{Timers: timers, Target: t, Unit: a.Command.Unit, Spec: spec, Timeout: client.CommandTimeout}
 		return nil, execute(ctx, command)
+	case a.Recover != nil:
+		spec := physical.UnitCommandSpec{
+			Command: physical.CommandRestart, Reason: strings.TrimSpace(a.Recover.Reason), ID: string(uuid.NewUUID()),
+		}
+		return nil, recoverUnit(ctx, client.Command{
+			Timers: timers, Target: t, Unit: a.Recover.Unit, Spec: spec, Timeout: client.CommandTimeout, ConfirmedHold: a.Recover.Hold,
+		})
 	case a.Write != nil:
 		writes := []physical.TagWrite{{Tag: a.Write.Tag, Value: a.Write.Value}}
 		return nil, client.WriteTags(ctx, t, a.Write.Unit, strings.TrimSpace(a.Write.Reason), writes)

@@ -63,6 +63,8 @@ type UnitRow struct {
 	Values  []TagValue `json:"values,omitempty"`
 	// Awaited is the value that the step waits for, unless it is one of Values.
 	Awaited *TagValue `json:"awaited,omitempty"`
+	// Recoverable is set if the Unit can restart together with others.
+	Recoverable *Recoverable `json:"recoverable,omitempty"`
 	// Old is true if the values are not current.
 	Old bool `json:"old,omitempty"`
 }
@@ -71,6 +73,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	row := UnitRow{
 		Standing: standingOf(s, a, unit), Area: unit.Spec.Area, Since: milliseconds(unit.Status.LastTransitionTime),
 		Command:     offeredCommand(s, unit),
+		Recoverable: recoverableOf(s, unit),
 		Description: unit.Spec.Description, RunParameters: client.DescribeParameters(unit), Unlocked: client.UnlockedFor(unit, now),
 	}
 	if client.RunningSequence(unit) != nil {

@@ -46,6 +46,8 @@ type site struct {
 	// answers delays the answer to each command, unless it is nil.
 	answers chan struct{}
 	tags    map[string][]physical.TagValue
+	// staysRestarting is true if the test ends each restart sequence.
+	staysRestarting bool
 	// change edits each tag that a runtime reports, unless it is nil.
 	change atomic.Pointer[func(*physical.TagValue)]
 	// records are the journal, oldest first.
@@ -70,7 +72,8 @@ func newSite(objects ...runtime.Object) *site {
 			return true, nil, apierrors.NewConflict(resource.GroupResource(), create.Name,
 				fmt.Errorf("%s is not allowed in %s", command.Spec.Command, unit.Status.State))
 		}
-		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) {
+		stays := s.staysRestarting && next == isa88.Restarting
+		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) && !stays {
 			next = done
 		}
 		record := physical.UnitCommandRecord{

@@ -129,26 +129,35 @@ export const Duration = ({ of }: { of: Signal<number> }) => (
   </label>
 )
 
-type FormProps = { verb: string; what: string; title?: string; run: () => Promise<void>; children: ComponentChildren }
+type FormProps = {
+  verb: string
+  what: string
+  title?: string
+  once?: boolean
+  run: (isOpen: () => boolean) => Promise<void>
+  children: ComponentChildren
+}
 
-// Form asks before it runs an action, and closes if the action succeeds.
-export function Form({ verb, what, title = `${verb} ${what}`, run, children }: FormProps) {
+// Form asks before it runs an action, and closes if the action succeeds. With once, the user cannot repeat a failed action.
+export function Form({ verb, what, title = `${verb} ${what}`, once, run, children }: FormProps) {
   const form = useRef<HTMLFormElement>(null)
   const busy = useSignal(false)
   const problem = useSignal('')
+  const ended = once && problem.value !== ''
   useEffect(() => {
     const opener = document.activeElement as HTMLElement | null
-    form.current?.querySelector<HTMLElement>('input, select, button[type=button]')?.focus()
+    form.current?.querySelector<HTMLElement>('[tabindex], input, select, button[type=button]')?.focus()
     return () => opener?.focus({ preventScroll: true })
   }, [])
   const send = async (event: Event) => {
     event.preventDefault()
-    if (busy.value) return
+    if (busy.value || ended) return
     const asked = question.value
+    const isOpen = () => question.value === asked
     busy.value = true
     try {
-      await run()
-      if (question.value === asked) close()
+      await run(isOpen)
+      if (isOpen()) close()
     } catch (error) {
       problem.value = (error as Error).message
     }
@@ -172,11 +181,13 @@ export function Form({ verb, what, title = `${verb} ${what}`, run, children }: F
         </p>
       )}
       <div class="buttons">
-        <button type="submit" class="main" aria-busy={busy.value}>
-          {verb}
-        </button>
+        {!ended && (
+          <button type="submit" class="main" aria-busy={busy.value}>
+            {verb}
+          </button>
+        )}
         <button type="button" onClick={close}>
-          Cancel
+          {ended ? 'Close' : 'Cancel'}
         </button>
       </div>
     </form>

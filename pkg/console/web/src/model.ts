@@ -27,6 +27,11 @@ export interface Action {
     parameters?: { [key: string]: number /* float64 */ }
     manualMinutes?: number /* int16 */
   }
+  recover?: {
+    unit: string
+    hold: string
+    reason?: string
+  }
   write?: {
     unit: string
     tag: string
@@ -419,6 +424,7 @@ export interface UnitRow extends Standing {
   command?: string
   values?: TagValue[]
   awaited?: TagValue
+  recoverable?: Recoverable
   old?: boolean
 }
 
@@ -444,6 +450,15 @@ export const MarkSpecification = 'S'
 export const MarkMaintenance = 'M'
 export const MarkUnknown = '?'
 export type Mark = typeof MarkFailure | typeof MarkFunctionCheck | typeof MarkSpecification | typeof MarkMaintenance | typeof MarkUnknown
+
+//////////
+// source: recovery.go
+
+export interface Recoverable {
+  hold: string
+  causes: string
+  blocker?: string
+}
 
 //////////
 // source: safestate.go

@@ -5,6 +5,7 @@ import { byPlace, layoutOf, rowsOf } from './layout'
 import { List, screen, useSteady } from './list'
 import type { PlantHead, UnitRow } from './model'
 import { Search, State, stateWord } from './parts'
+import { RestartMany } from './recovery'
 import { to } from './route'
 import { counted } from './text'
 import { Tile } from './tile'
@@ -57,6 +58,7 @@ function States({ of, notices }: { of: UnitRow[]; notices: number }) {
           <State of={{ state }} /> {byState.get(state)?.length ?? 0}
         </span>
       ))}
+      <RestartMany units={of} />
       {unsafe > 0 && <b class="unsafe">NOT SAFE {unsafe}</b>}
       {notices > 0 && <a href={to(frame.value!.site, 'machines')}>{counted(notices, 'notice')}</a>}
     </p>

@@ -1,0 +1,53 @@
+package console
+
+import (
+	"context"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// Recoverable is a Unit that only devices have held, and that the user may restart.
+type Recoverable struct {
+	// Hold is the client.HoldVersion of the Unit.
+	Hold    string `json:"hold"`
+	Causes  string `json:"causes"`
+	Blocker string `json:"blocker,omitempty"`
+}
+
+// recoverableOf returns nil for all other Units.
+func recoverableOf(s *snapshot, unit *physical.Unit) *Recoverable {
+	if client.ExcludedFromRecovery(unit) != "" || !s.permissions.allowCommand(string(physical.CommandRestart), unit.Name) {
+		return nil
+	}
+	found := &Recoverable{Hold: client.HoldVersion(unit), Causes: client.DescribeCauses(unit.Status.Hold.Causes)}
+	if len(unit.Status.Blockers) > 0 {
+		found.Blocker = firstBlocker(unit)
+	}
+	return found
+}
+
+// recoverUnit sends a RESTART and waits for the end of its sequence, so that the page can then restart the next Unit.
+func recoverUnit(ctx context.Context, c client.Command) error {
+	if err := execute(ctx, c); err != nil {
+		return err
+	}
+	unknown := client.NewUnfinished("RESTART was executed, but it is unknown whether the Unit runs", "Watch the Unit.")
+	for started := c.Clock.Now(); ; {
+		unit, err := client.GetUnit(ctx, c.Target, c.Unit)
+		if err != nil {
+			return unknown
+		}
+		switch state := unit.Status.State; state {
+		case physical.UnitRunning, physical.UnitCompleting, physical.UnitComplete:
+			return nil
+		case physical.UnitRestarting:
+		default:
+			return client.NewUnfinished("the Unit did not reach Running: it is "+string(state), "Open the Unit.")
+		}
+		limit := c.Timeout + unit.Spec.Sequences.TotalWait(physical.SequenceRestart)
+		if c.Clock.Since(started) >= limit || c.Pause(ctx, client.FollowEvery) != nil {
+			return unknown
+		}
+	}
+}

@@ -1,0 +1,60 @@
+// The restart of all Units that only devices have held.
+import { useSignal } from '@preact/signals'
+import { Ask, Form } from './answers'
+import { act } from './connection'
+import type { UnitRow } from './model'
+import { Field } from './parts'
+import { counted } from './text'
+
+// RestartMany is the button. A single Unit has its own.
+export function RestartMany({ units }: { units: UnitRow[] }) {
+  const held = units.filter(unit => unit.recoverable)
+  return held.length > 1 ? <Ask form={() => <Recovery key={Symbol()} units={held} />}>Restart {held.length} Units</Ask> : null
+}
+
+type Result = { text: string; failed?: boolean }
+
+// Recovery keeps the Units as they were at the click. The page sends each RESTART, so no further Unit starts after the form has closed.
+function Recovery({ units }: { units: UnitRow[] }) {
+  const reason = useSignal('')
+  const results = useSignal(new Map<string, Result>())
+  const show = (unit: string, result: Result) => (results.value = new Map(results.value).set(unit, result))
+  const restart = async (isOpen: () => boolean) => {
+    const failed = []
+    for (const { name, recoverable } of units) {
+      if (!isOpen()) return
+      show(name, { text: 'Restarting…' })
+      try {
+        await act({ recover: { unit: name, hold: recoverable!.hold, reason: reason.value } })
+        show(name, { text: 'Restarted.' })
+      } catch (error) {
+        show(name, { text: (error as Error).message, failed: true })
+        failed.push(name)
+      }
+    }
+    if (failed.length) throw new Error(`RESTART has not succeeded for ${failed.length} of ${units.length} Units.`)
+  }
+  return (
+    <Form verb="Restart" what={counted(units.length, 'Unit')} run={restart} once>
+      <p>
+        Only devices have held these Units. They start one after the other: <b>check the equipment first.</b> If you cancel, or open another
+        page or form, no further Unit starts.
+      </p>
+      <ol class="recovery" tabIndex={0} aria-label="Units to restart">
+        {units.map(unit => (
+          <Entry key={unit.name} unit={unit} result={results.value.get(unit.name)} />
+        ))}
+      </ol>
+      {!results.value.size && <Field of={reason} label="Reason (optional)" />}
+    </Form>
+  )
+}
+
+const Entry = ({ unit: { name, recoverable, bypassed }, result }: { unit: UnitRow; result?: Result }) => (
+  <li>
+    <b>{name}</b> <span class="dim">{recoverable!.causes}</span>
+    {bypassed && <div>Bypassed interlocks: {bypassed.join(', ')}.</div>}
+    {!result && recoverable!.blocker && <div>Not ready – {recoverable!.blocker}</div>}
+    {result && <div>{result.failed ? <b>{result.text}</b> : result.text}</div>}
+  </li>
+)

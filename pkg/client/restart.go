@@ -50,17 +50,21 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 	}
 }
 
-// DescribeCauses returns a text such as "Device pump, Interlock overfill (no value)".
+// DescribeCauses returns a text such as "Operator bob, Device pump". Devices come last, so that they hide no other cause.
 func DescribeCauses(causes []physical.UnitHoldCause) string {
-	var texts []string
+	var devices, others []string
 	for _, cause := range causes {
 		text := join(" ", string(cause.Cause), cause.Object)
 		if cause.BlindTag != "" {
 			text += " (no value)"
 		}
-		texts = append(texts, text)
+		if cause.ByDevice() {
+			devices = append(devices, text)
+		} else {
+			others = append(others, text)
+		}
 	}
-	return Clean(shortlist.Join(texts, shownCauses))
+	return Clean(shortlist.Join(slices.Concat(others, devices), shownCauses))
 }
 
 // HoldVersion identifies the hold that a user has seen. It changes with each new hold, cause and command, such as a repeated HOLD.

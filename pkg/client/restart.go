@@ -31,7 +31,7 @@ func ExcludedFromGroup(unit *physical.Unit) string {
 	}
 }
 
-// ExcludedFromRecovery returns why the restart of all Units that devices have held leaves a Unit out, or "".
+// ExcludedFromRecovery returns why --held-by-devices and the console skip a Unit, or "".
 func ExcludedFromRecovery(unit *physical.Unit) string {
 	if why := ExcludedFromGroup(unit); why != "" {
 		return why

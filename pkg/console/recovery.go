@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
-// Recoverable is a Unit that only devices have held, and that the user may restart.
+// Recoverable is a Unit held only by devices, and that the user may restart.
 type Recoverable struct {
 	// Hold is the client.HoldVersion of the Unit.
 	Hold    string `json:"hold"`

@@ -56,14 +56,14 @@ An idle Unit refuses HOLD. To reach its equipment too, use stop.` + safeLong,
 The run keeps its parameters, except those that --set changes. Outputs keep their hold values until a step or a user writes them.
 After restart --manual, hold and restart continue the automatic run. A run that began with start --manual stays manual.
 
-With several names or --held-by-devices, the command lists the Units, asks once, and restarts them one after the other. It skips
+With several names or --held-by-devices, the command instead lists the Units, asks once, and restarts them one after the other. It skips
 a Unit that was held in a manual run, or that gets another cause or command before its turn. A failure does not stop the others,
 but Ctrl-C does. The exit code is 2 if only some Units restart. You also need the right to get the Units, and for
 --held-by-devices to list them. --manual, --override and --set are only for one Unit.`,
 			example: `  # Restart a Unit after the repair
   kubectl fieldplane restart mixing --reason 'pump 3 is tight again'
 
-  # After a network outage, restart all Units that only devices have held
+  # After a network outage, restart all Units held only by devices
   kubectl fieldplane restart --held-by-devices
 
   # Continue with a smaller batch
@@ -128,7 +128,7 @@ The Unit keeps its state. The exit code is 0 when the equipment has stood still 
 }
 
 // startLong is the common help of commands that lead to Running.
-const startLong = ` For one Unit, it asks nothing. The server refuses it while the Unit has a blocker, such as an
+const startLong = ` The command asks nothing. The server refuses it while the Unit has a blocker, such as an
 IOModule that is not Online, or while the tags of its conditions do not permit a start. It names the cause. If completeWhen ends
 the run at once, the command waits for Complete and the safe state. You need the verbs create and start on units/command.
 

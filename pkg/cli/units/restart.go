@@ -92,7 +92,7 @@ func (c *unitCommand) readHeld(ctx context.Context, name string) (*v1alpha1.Unit
 	return unit, nil
 }
 
-// readHeldByDevices returns the Units that only devices have held, and warns of the other held ones.
+// readHeldByDevices returns the Units held only by devices, and warns of the other held ones.
 func (c *unitCommand) readHeldByDevices(ctx context.Context) ([]selectedUnit, error) {
 	list, err := c.listUnits(ctx, c.Namespace)
 	if err != nil {
@@ -115,6 +115,12 @@ func (c *unitCommand) readHeldByDevices(ctx context.Context) ([]selectedUnit, er
 // confirmRestart shows the Units that will get RESTART, and asks the user.
 func (c *unitCommand) confirmRestart(selected []selectedUnit) error {
 	held := slices.DeleteFunc(slices.Clone(selected), func(unit selectedUnit) bool { return unit.held == nil })
+	now := c.Clock.Now()
+	for _, unit := range held {
+		for _, override := range client.ActiveOverrides(unit.held.Status.TimedOverrides, now) {
+			c.Warn("%s: %s", unit.name, client.DescribeOverride(unit.name, override, now))
+		}
+	}
 	if c.yes || len(held) == 0 {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -108,6 +109,7 @@ func TestRecoveryTakesOnlyUnitsHeldByDevices(t *testing.T) {
 	o := newOutage(t)
 	blind := alsoHeldBy(v1alpha1.HoldCauseInterlock, "overfill", "tank/level")
 	o.edit("b", blind)
+	o.edit("c", plugintest.Bypassed(time.Hour))
 	o.edit("c", func(u *v1alpha1.Unit) {
 		u.Status.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceFailed}
 	})

@@ -59,3 +59,16 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 		}
 	}
 }
+
+// Req: S-12
+func TestBlindInterlockDoesNotHideAPowerCut(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","above":90}]`, time.Second)
+		plc.with(func(f *fakeDevice) { f.refused["level"] = deviceFailure })
+		s.restartProgram()
+		after(time.Minute)
+		s.next(isa88.Running, inPhase(runtimeapi.PhaseUnwatched))
+		assert.Contains(t, s.causes(), "no good value")
+		assert.Contains(t, s.causes(), "power cut")
+	})
+}

@@ -1,4 +1,4 @@
-// The restart of all Units that only devices have held.
+// The restart of all Units held only by devices.
 import { useSignal } from '@preact/signals'
 import { Ask, Form } from './answers'
 import { act } from './connection'

@@ -63,6 +63,7 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 		found.stoppedByOther = o.stop.suspicion.observe(m, o.options.Conditions.Feedback())
 		found.lost = o.lostOutputs(m)
 		latch = m.causeOfLatch(found, now)
+		m.addHiddenCauses(latch, found, now)
 	}
 	quiet := m.isActive() && m.config.Hash != "" && latch == nil && m.latch == nil
 	sawBeginning := quiet && (found.verdict.Settled || m.switchedOver || !isa88.Holdable(m.desired.State))
@@ -139,6 +140,20 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "the last stop failed just before the command")
 	default:
 		return nil
+	}
+}
+
+// addHiddenCauses adds the other causes, such as a power cut, to a latch that names only devices. Users restart Units that are held only
+// by devices in one step.
+func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time.Time) {
+	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
+	if !latch.Holds() || slices.ContainsFunc(latch.Causes, notByDevice) {
+		return
+	}
+	found.verdict.Tripped = nil
+	found.failed = nil
+	if hidden := m.causeOfLatch(found, now); hidden != nil {
+		latch.Causes = append(latch.Causes, hidden.Causes...)
 	}
 }
 

@@ -1348,6 +1348,13 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref common.Refer
 							Format:      "",
 						},
 					},
+					"monitorOnly": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the values are only shown, published and alarmed. The tags are then read-only, and no condition or step can use them. A device that only such ControlModules use neither holds the Unit nor blocks a start.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"unitRef"},
 			},
@@ -2861,12 +2868,18 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 							Ref:         ref(v1alpha1.DeviceHeartbeat{}.OpenAPIModelName()),
 						},
 					},
+					"faultTime": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long the device may be away. It has failed when its requests have failed without a break for this long, and one more attempt has failed too. A shorter gap holds no Unit. Default 5s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
 				},
 				Required: []string{"protocol"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceHeartbeat{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.S7Connection{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName()},
+			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceHeartbeat{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.S7Connection{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 

@@ -8,8 +8,14 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// SetDefaults_IOModuleSpec gives every IOModule probe settings. With their defaults, a silent device becomes Fault within 5 s.
+// DefaultFaultTime is the default of an IOModule's spec.faultTime.
+const DefaultFaultTime = 5 * time.Second
+
+// SetDefaults_IOModuleSpec gives every IOModule a fault time and probe settings.
 func SetDefaults_IOModuleSpec(spec *IOModuleSpec) {
+	if spec.FaultTime == nil {
+		spec.FaultTime = &metav1.Duration{Duration: DefaultFaultTime}
+	}
 	if spec.Probe == nil {
 		spec.Probe = &ProbeSettings{}
 	}

@@ -1222,6 +1222,14 @@ func (m *ControlModuleSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.MonitorOnly {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x28
 	i -= len(m.Description)
 	copy(dAtA[i:], m.Description)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Description)))
@@ -2694,6 +2702,20 @@ func (m *IOModuleSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.FaultTime != nil {
+		{
+			size, err := m.FaultTime.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x82
+	}
 	if m.S7 != nil {
 		{
 			size, err := m.S7.MarshalToSizedBuffer(dAtA[:i])
@@ -7518,6 +7540,7 @@ func (m *ControlModuleSpec) Size() (n int) {
 	}
 	l = len(m.Description)
 	n += 1 + l + sovGenerated(uint64(l))
+	n += 2
 	return n
 }
 
@@ -8110,6 +8133,10 @@ func (m *IOModuleSpec) Size() (n int) {
 	if m.S7 != nil {
 		l = m.S7.Size()
 		n += 1 + l + sovGenerated(uint64(l))
+	}
+	if m.FaultTime != nil {
+		l = m.FaultTime.Size()
+		n += 2 + l + sovGenerated(uint64(l))
 	}
 	return n
 }
@@ -10027,6 +10054,7 @@ func (this *ControlModuleSpec) String() string {
 		`Tags:` + repeatedStringForTags + `,`,
 		`TagsFrom:` + repeatedStringForTagsFrom + `,`,
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
+		`MonitorOnly:` + fmt.Sprintf("%v", this.MonitorOnly) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10470,6 +10498,7 @@ func (this *IOModuleSpec) String() string {
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
 		`Heartbeat:` + strings.Replace(this.Heartbeat.String(), "DeviceHeartbeat", "DeviceHeartbeat", 1) + `,`,
 		`S7:` + strings.Replace(this.S7.String(), "S7Connection", "S7Connection", 1) + `,`,
+		`FaultTime:` + strings.Replace(fmt.Sprintf("%v", this.FaultTime), "Duration", "v1.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -15073,6 +15102,26 @@ func (m *ControlModuleSpec) Unmarshal(dAtA []byte) error {
 			}
 			m.Description = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MonitorOnly", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.MonitorOnly = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -19954,6 +20003,42 @@ func (m *IOModuleSpec) Unmarshal(dAtA []byte) error {
 				m.S7 = &S7Connection{}
 			}
 			if err := m.S7.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 16:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field FaultTime", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.FaultTime == nil {
+				m.FaultTime = &v1.Duration{}
+			}
+			if err := m.FaultTime.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

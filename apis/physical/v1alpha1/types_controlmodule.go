@@ -65,6 +65,11 @@ type ControlModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,4,opt,name=description"`
+	// Whether the values are only shown, published and alarmed. The tags are then read-only, and no condition or step
+	// can use them. A device that only such ControlModules use neither holds the Unit nor blocks a start.
+	// +optional
+	// +k8s:optional
+	MonitorOnly bool `json:"monitorOnly,omitempty" protobuf:"varint,5,opt,name=monitorOnly"`
 }
 
 // TagSource makes a read-only tag of each channel that an IOModule or its profile declares and that matches a pattern.

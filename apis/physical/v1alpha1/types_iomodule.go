@@ -130,6 +130,11 @@ type IOModuleSpec struct {
 	// +optional
 	// +k8s:optional
 	Heartbeat *DeviceHeartbeat `json:"heartbeat,omitempty" protobuf:"bytes,14,opt,name=heartbeat"`
+	// How long the device may be away. It has failed when its requests have failed without a break for this
+	// long, and one more attempt has failed too. A shorter gap holds no Unit. Default 5s.
+	// +optional
+	// +k8s:optional
+	FaultTime *metav1.Duration `json:"faultTime,omitempty" protobuf:"bytes,16,opt,name=faultTime"`
 }
 
 // DeviceHeartbeat is a counter or a toggling bit in a device. Set either address or channel.

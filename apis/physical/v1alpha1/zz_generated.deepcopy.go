@@ -1281,6 +1281,11 @@ func (in *IOModuleSpec) DeepCopyInto(out *IOModuleSpec) {
 		*out = new(DeviceHeartbeat)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.FaultTime != nil {
+		in, out := &in.FaultTime, &out.FaultTime
+		*out = new(v1.Duration)
+		**out = **in
+	}
 	return
 }
 

@@ -2399,6 +2399,34 @@ func Validate_ControlModuleSpec(
 		errs = append(errs, fn(fldPath.Child("description"), &obj.Description, oldVal, oldObj != nil)...)
 	}
 
+	{ // field ControlModuleSpec.MonitorOnly
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ControlModuleSpec) *bool {
+				return &oldObj.MonitorOnly
+			})
+		errs = append(errs, fn(fldPath.Child("monitorOnly"), &obj.MonitorOnly, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -5252,6 +5280,34 @@ func Validate_IOModuleSpec(
 				return oldObj.Heartbeat
 			})
 		errs = append(errs, fn(fldPath.Child("heartbeat"), obj.Heartbeat, oldVal, oldObj != nil)...)
+	}
+
+	{ // field IOModuleSpec.FaultTime
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *IOModuleSpec) *v1.Duration {
+				return oldObj.FaultTime
+			})
+		errs = append(errs, fn(fldPath.Child("faultTime"), obj.FaultTime, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -299,6 +299,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: description
       type:
         scalar: string
+    - name: monitorOnly
+      type:
+        scalar: boolean
     - name: tags
       type:
         list:
@@ -718,6 +721,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: ethernetip
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.EtherNetIPConnection
+    - name: faultTime
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
     - name: heartbeat
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceHeartbeat

@@ -17,6 +17,9 @@ type ControlModuleSpecApplyConfiguration struct {
 	TagsFrom []TagSourceApplyConfiguration `json:"tagsFrom,omitempty"`
 	// What the ControlModule is, in the words of the operators, at most 256 characters.
 	Description *string `json:"description,omitempty"`
+	// Whether the values are only shown, published and alarmed. The tags are then read-only, and no condition or step
+	// can use them. A device that only such ControlModules use neither holds the Unit nor blocks a start.
+	MonitorOnly *bool `json:"monitorOnly,omitempty"`
 }
 
 // ControlModuleSpecApplyConfiguration constructs a declarative configuration of the ControlModuleSpec type for use with
@@ -64,5 +67,13 @@ func (b *ControlModuleSpecApplyConfiguration) WithTagsFrom(values ...*TagSourceA
 // If called multiple times, the Description field is set to the value of the last call.
 func (b *ControlModuleSpecApplyConfiguration) WithDescription(value string) *ControlModuleSpecApplyConfiguration {
 	b.Description = &value
+	return b
+}
+
+// WithMonitorOnly sets the MonitorOnly field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the MonitorOnly field is set to the value of the last call.
+func (b *ControlModuleSpecApplyConfiguration) WithMonitorOnly(value bool) *ControlModuleSpecApplyConfiguration {
+	b.MonitorOnly = &value
 	return b
 }

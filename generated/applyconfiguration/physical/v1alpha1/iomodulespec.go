@@ -4,6 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // IOModuleSpecApplyConfiguration represents a declarative configuration of the IOModuleSpec type for use
@@ -50,6 +51,9 @@ type IOModuleSpecApplyConfiguration struct {
 	// Value that the program of the device keeps changing. While it stands still, the device is halted: it holds its Units,
 	// and its values prove nothing.
 	Heartbeat *DeviceHeartbeatApplyConfiguration `json:"heartbeat,omitempty"`
+	// How long the device may be away. It has failed when its requests have failed without a break for this
+	// long, and one more attempt has failed too. A shorter gap holds no Unit. Default 5s.
+	FaultTime *v1.Duration `json:"faultTime,omitempty"`
 }
 
 // IOModuleSpecApplyConfiguration constructs a declarative configuration of the IOModuleSpec type for use with
@@ -177,5 +181,13 @@ func (b *IOModuleSpecApplyConfiguration) WithDescription(value string) *IOModule
 // If called multiple times, the Heartbeat field is set to the value of the last call.
 func (b *IOModuleSpecApplyConfiguration) WithHeartbeat(value *DeviceHeartbeatApplyConfiguration) *IOModuleSpecApplyConfiguration {
 	b.Heartbeat = value
+	return b
+}
+
+// WithFaultTime sets the FaultTime field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the FaultTime field is set to the value of the last call.
+func (b *IOModuleSpecApplyConfiguration) WithFaultTime(value v1.Duration) *IOModuleSpecApplyConfiguration {
+	b.FaultTime = &value
 	return b
 }

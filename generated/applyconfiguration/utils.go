@@ -168,6 +168,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.UnitSpecApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitStatus"):
 		return &physicalv1alpha1.UnitStatusApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("UnitStop"):
+		return &physicalv1alpha1.UnitStopApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UntilStep"):
 		return &physicalv1alpha1.UntilStepApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ValueRange"):

@@ -124,6 +124,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.UnitRun{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref),
 		v1alpha1.UnitSpec{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref),
 		v1alpha1.UnitStatus{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref),
+		v1alpha1.UnitStop{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitStop(ref),
 		v1alpha1.UnitTags{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref),
 		v1alpha1.UntilStep{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref),
 		v1alpha1.ValueRange{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref),
@@ -6162,7 +6163,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online. Requires a reason and the verb override on units/command. It never ignores an interlock.",
+							Description: "Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online. CLEAR needs it if status.stop.clear is NeedsOverride. Requires a reason and the verb override on units/command. It never ignores an interlock.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -7101,11 +7102,60 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 					},
+					"stop": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Result of the stop while the Unit holds, and whether the server accepts CLEAR.",
+							Ref:         ref(v1alpha1.UnitStop{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.FailedStop{}.OpenAPIModelName(), v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.FailedStop{}.OpenAPIModelName(), v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1alpha1.UnitStop{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_UnitStop(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UnitStop is what the server knows about the stop of a Unit. It outlives runtimes and servers.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Last result of the stop. Absent while it has none. Only the condition SafeState shows whether the equipment is safe now.\n\nPossible enum values:\n - `\"Confirmed\"` means that the equipment has shown its safe state, and that nothing has contradicted it since.\n - `\"Overdue\"` means that the equipment has not stopped in time, so that all watchdogs pause.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Confirmed", "Overdue"},
+						},
+					},
+					"clear": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not answer.\n\nPossible enum values:\n - `\"Allowed\"` means that the server accepts CLEAR.\n - `\"NeedsOverride\"` means that CLEAR could keep equipment running that a watchdog is about to stop.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Allowed", "NeedsOverride"},
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why CLEAR needs override, in a sentence.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"clearUnconfirmed": {
+						SchemaProps: spec.SchemaProps{
+							Description: "True from CLEAR until the equipment shows its safe state.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
 	}
 }
 

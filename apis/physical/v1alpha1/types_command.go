@@ -44,6 +44,7 @@ type UnitCommandSpec struct {
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
 	// Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online.
+	// CLEAR needs it if status.stop.clear is NeedsOverride.
 	// Requires a reason and the verb override on units/command. It never ignores an interlock.
 	// +optional
 	// +k8s:optional

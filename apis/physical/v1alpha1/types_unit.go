@@ -300,6 +300,10 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=80
 	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,22,rep,name=timedOverrides"`
+	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
+	// +optional
+	// +k8s:optional
+	Stop *UnitStop `json:"stop,omitempty" protobuf:"bytes,24,opt,name=stop"`
 }
 
 // UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
@@ -347,6 +351,50 @@ type ManualRun struct {
 	// +k8s:maxItems=65
 	Tolerated []string `json:"tolerated,omitempty" protobuf:"bytes,3,rep,name=tolerated"`
 }
+
+// UnitStop is what the server knows about the stop of a Unit. It outlives runtimes and servers.
+type UnitStop struct {
+	// Last result of the stop. Absent while it has none. Only the condition SafeState shows whether the equipment is safe now.
+	// +optional
+	// +k8s:optional
+	State StopState `json:"state,omitempty" protobuf:"bytes,1,opt,name=state,casttype=StopState"`
+	// Whether the server accepts CLEAR now. Absent if there is nothing to clear, or the runtime does not answer.
+	// +optional
+	// +k8s:optional
+	Clear ClearAcceptance `json:"clear,omitempty" protobuf:"bytes,2,opt,name=clear,casttype=ClearAcceptance"`
+	// Why CLEAR needs override, in a sentence.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,3,opt,name=message"`
+	// True from CLEAR until the equipment shows its safe state.
+	// +optional
+	// +k8s:optional
+	ClearUnconfirmed bool `json:"clearUnconfirmed,omitempty" protobuf:"varint,4,opt,name=clearUnconfirmed"`
+}
+
+// StopState is the result of a stop.
+// +enum
+// +k8s:enum
+type StopState string
+
+const (
+	// StopConfirmed means that the equipment has shown its safe state, and that nothing has contradicted it since.
+	StopConfirmed StopState = "Confirmed"
+	// StopOverdue means that the equipment has not stopped in time, so that all watchdogs pause.
+	StopOverdue StopState = "Overdue"
+)
+
+// ClearAcceptance shows what CLEAR needs.
+// +enum
+// +k8s:enum
+type ClearAcceptance string
+
+const (
+	// ClearAllowed means that the server accepts CLEAR.
+	ClearAllowed ClearAcceptance = "Allowed"
+	// ClearNeedsOverride means that CLEAR could keep equipment running that a watchdog is about to stop.
+	ClearNeedsOverride ClearAcceptance = "NeedsOverride"
+)
 
 // FailedStop is the latch of equipment that did not stop. The watchdogs stay stopped until CLEAR.
 type FailedStop struct {

@@ -531,6 +531,11 @@ func (in UnitStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UnitStop) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitStop"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in UnitTags) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitTags"
 }

@@ -2045,6 +2045,21 @@ func Validate_ChannelListOptions(
 	return errs
 }
 
+var symbolsForClearAcceptance = sets.New(ClearAllowed, ClearNeedsOverride)
+
+// Validate_ClearAcceptance validates an instance of ClearAcceptance according
+// to declarative validation rules in the API schema.
+func Validate_ClearAcceptance(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ClearAcceptance) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForClearAcceptance, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 var symbolsForCommandOutcome = sets.New(CommandAccepted, CommandDone, CommandExpired, CommandRefused, CommandSuperseded)
 
 // Validate_CommandOutcome validates an instance of CommandOutcome according
@@ -9762,6 +9777,21 @@ func Validate_Step(
 	return errs
 }
 
+var symbolsForStopState = sets.New(StopConfirmed, StopOverdue)
+
+// Validate_StopState validates an instance of StopState according
+// to declarative validation rules in the API schema.
+func Validate_StopState(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *StopState) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForStopState, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 // Validate_Tag validates an instance of Tag according
 // to declarative validation rules in the API schema.
 func Validate_Tag(
@@ -15593,6 +15623,161 @@ func Validate_UnitStatus(
 				return oldObj.TimedOverrides
 			})
 		errs = append(errs, fn(fldPath.Child("timedOverrides"), obj.TimedOverrides, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitStatus.Stop
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *UnitStop,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_UnitStop(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) *UnitStop {
+				return oldObj.Stop
+			})
+		errs = append(errs, fn(fldPath.Child("stop"), obj.Stop, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_UnitStop validates an instance of UnitStop according
+// to declarative validation rules in the API schema.
+func Validate_UnitStop(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *UnitStop) (errs field.ErrorList) {
+
+	{ // field UnitStop.State
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *StopState,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_StopState(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStop) *StopState {
+				return &oldObj.State
+			})
+		errs = append(errs, fn(fldPath.Child("state"), &obj.State, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitStop.Clear
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ClearAcceptance,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ClearAcceptance(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStop) *ClearAcceptance {
+				return &oldObj.Clear
+			})
+		errs = append(errs, fn(fldPath.Child("clear"), &obj.Clear, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitStop.Message
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStop) *string {
+				return &oldObj.Message
+			})
+		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitStop.ClearUnconfirmed
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStop) *bool {
+				return &oldObj.ClearUnconfirmed
+			})
+		errs = append(errs, fn(fldPath.Child("clearUnconfirmed"), &obj.ClearUnconfirmed, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -1892,6 +1892,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: state
       type:
         scalar: string
+    - name: stop
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitStop
     - name: timedOverrides
       type:
         list:
@@ -1904,6 +1907,21 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagWriteRecord
           elementRelationship: atomic
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitStop
+  map:
+    fields:
+    - name: clear
+      type:
+        scalar: string
+    - name: clearUnconfirmed
+      type:
+        scalar: boolean
+    - name: message
+      type:
+        scalar: string
+    - name: state
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UntilStep
   map:
     fields:

@@ -58,6 +58,8 @@ type UnitStatusApplyConfiguration struct {
 	FailedStop *FailedStopApplyConfiguration `json:"failedStop,omitempty"`
 	// Bypasses of interlocks, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
+	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
+	Stop *UnitStopApplyConfiguration `json:"stop,omitempty"`
 }
 
 // UnitStatusApplyConfiguration constructs a declarative configuration of the UnitStatus type for use with
@@ -258,5 +260,13 @@ func (b *UnitStatusApplyConfiguration) WithTimedOverrides(values ...*TimedOverri
 		}
 		b.TimedOverrides = append(b.TimedOverrides, *values[i])
 	}
+	return b
+}
+
+// WithStop sets the Stop field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Stop field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithStop(value *UnitStopApplyConfiguration) *UnitStatusApplyConfiguration {
+	b.Stop = value
 	return b
 }

@@ -5051,7 +5051,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 					},
 					"when": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.\n\nPossible enum values:\n - `\"Always\"` : in all states of the Unit.\n - `\"Running\"` : only while the Unit is Running.",
+							Description: "When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump. In a Unit that only monitors, they always apply.\n\nPossible enum values:\n - `\"Always\"` : in all states of the Unit.\n - `\"Running\"` : only while the Unit is Running.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Always", "Running"},
@@ -7106,6 +7106,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 						SchemaProps: spec.SchemaProps{
 							Description: "Result of the stop while the Unit holds, and whether the server accepts CLEAR.",
 							Ref:         ref(v1alpha1.UnitStop{}.OpenAPIModelName()),
+						},
+					},
+					"monitorOnly": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether all ControlModules of the Unit have monitorOnly. It then needs no START, and clients show Idle as Monitoring.",
+							Type:        []string{"boolean"},
+							Format:      "",
 						},
 					},
 				},

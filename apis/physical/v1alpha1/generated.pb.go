@@ -6751,6 +6751,16 @@ func (m *UnitStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xc2
 	}
+	i--
+	if m.MonitorOnly {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x1
+	i--
+	dAtA[i] = 0xb8
 	if len(m.TimedOverrides) > 0 {
 		for iNdEx := len(m.TimedOverrides) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -9745,6 +9755,7 @@ func (m *UnitStatus) Size() (n int) {
 			n += 2 + l + sovGenerated(uint64(l))
 		}
 	}
+	n += 3
 	if m.Stop != nil {
 		l = m.Stop.Size()
 		n += 2 + l + sovGenerated(uint64(l))
@@ -11662,6 +11673,7 @@ func (this *UnitStatus) String() string {
 		`Run:` + strings.Replace(this.Run.String(), "UnitRun", "UnitRun", 1) + `,`,
 		`FailedStop:` + strings.Replace(this.FailedStop.String(), "FailedStop", "FailedStop", 1) + `,`,
 		`TimedOverrides:` + repeatedStringForTimedOverrides + `,`,
+		`MonitorOnly:` + fmt.Sprintf("%v", this.MonitorOnly) + `,`,
 		`Stop:` + strings.Replace(this.Stop.String(), "UnitStop", "UnitStop", 1) + `,`,
 		`}`,
 	}, "")
@@ -34077,6 +34089,26 @@ func (m *UnitStatus) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 23:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MonitorOnly", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.MonitorOnly = bool(v != 0)
 		case 24:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Stop", wireType)

@@ -283,6 +283,7 @@ type TagAlarm struct {
 	// +k8s:maxLength=256
 	Instruction string `json:"instruction" protobuf:"bytes,5,opt,name=instruction"`
 	// When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.
+	// In a Unit that only monitors, they always apply.
 	// +optional
 	// +k8s:optional
 	When AlarmWhen `json:"when,omitempty" protobuf:"bytes,6,opt,name=when,casttype=AlarmWhen"`

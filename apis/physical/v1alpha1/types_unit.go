@@ -304,6 +304,10 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	Stop *UnitStop `json:"stop,omitempty" protobuf:"bytes,24,opt,name=stop"`
+	// Whether all ControlModules of the Unit have monitorOnly. It then needs no START, and clients show Idle as Monitoring.
+	// +optional
+	// +k8s:optional
+	MonitorOnly bool `json:"monitorOnly,omitempty" protobuf:"varint,23,opt,name=monitorOnly"`
 }
 
 // UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.

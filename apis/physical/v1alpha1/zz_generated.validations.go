@@ -15655,6 +15655,34 @@ func Validate_UnitStatus(
 		errs = append(errs, fn(fldPath.Child("stop"), obj.Stop, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitStatus.MonitorOnly
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) *bool {
+				return &oldObj.MonitorOnly
+			})
+		errs = append(errs, fn(fldPath.Child("monitorOnly"), &obj.MonitorOnly, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 

@@ -1859,6 +1859,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: lastTransitionTime
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: monitorOnly
+      type:
+        scalar: boolean
     - name: observedGeneration
       type:
         scalar: numeric

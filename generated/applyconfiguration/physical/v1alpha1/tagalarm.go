@@ -25,6 +25,7 @@ type TagAlarmApplyConfiguration struct {
 	// What the operator does. For example: close valve V7, then check the level sensor.
 	Instruction *string `json:"instruction,omitempty"`
 	// When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.
+	// In a Unit that only monitors, they always apply.
 	When *physicalv1alpha1.AlarmWhen `json:"when,omitempty"`
 	// How far a value that has crossed a limit must come back before it is normal again, in
 	// engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.

@@ -60,6 +60,8 @@ type UnitStatusApplyConfiguration struct {
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
 	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
 	Stop *UnitStopApplyConfiguration `json:"stop,omitempty"`
+	// Whether all ControlModules of the Unit have monitorOnly. It then needs no START, and clients show Idle as Monitoring.
+	MonitorOnly *bool `json:"monitorOnly,omitempty"`
 }
 
 // UnitStatusApplyConfiguration constructs a declarative configuration of the UnitStatus type for use with
@@ -268,5 +270,13 @@ func (b *UnitStatusApplyConfiguration) WithTimedOverrides(values ...*TimedOverri
 // If called multiple times, the Stop field is set to the value of the last call.
 func (b *UnitStatusApplyConfiguration) WithStop(value *UnitStopApplyConfiguration) *UnitStatusApplyConfiguration {
 	b.Stop = value
+	return b
+}
+
+// WithMonitorOnly sets the MonitorOnly field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the MonitorOnly field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithMonitorOnly(value bool) *UnitStatusApplyConfiguration {
+	b.MonitorOnly = &value
 	return b
 }

@@ -59,7 +59,7 @@ func WritableRoles(state physical.UnitState) []physical.TagRole {
 	}
 }
 
-// ReservedTags returns the tags that users cannot write now, because they belong to the steps of an automatic run.
+// ReservedTags returns the tags that belong to the steps of an automatic run now. Of these, users can write only Setpoints.
 func ReservedTags(unit *physical.Unit) []string {
 	if unit.Status.State != physical.UnitRunning || effective.ManualRun(&unit.Status) != nil {
 		return nil

@@ -19,7 +19,9 @@ import (
 const writeLong = `Write values to tags of a Unit, in engineering units. The journal records each value with user and reason.
 
 You can write a Setpoint while the Unit is Idle, Held or Running, and an Output or a Command only while it is Running.
-In an automatic run, you cannot write a tag that a step writes. To move such equipment by hand, use start --manual or restart --manual.
+If a step takes a Setpoint from a parameter, your value also becomes that parameter of the automatic run, so RESTART keeps it.
+In an automatic run, you cannot write an Output or a Command that a step writes.
+To move such equipment by hand, use start --manual or restart --manual.
 A Command with a pulse returns to 0 or false by itself.
 
 Each value is sent once. If no answer comes, the journal shows the result.`
@@ -86,7 +88,8 @@ func isWritable(unit *v1alpha1.Unit, name string, role v1alpha1.TagRole) bool {
 	if unit == nil {
 		return slices.Contains(client.WritableRoles(v1alpha1.UnitRunning), role)
 	}
-	return slices.Contains(client.WritableRoles(unit.Status.State), role) && !slices.Contains(client.ReservedTags(unit), name)
+	reserved := role != v1alpha1.TagRoleSetpoint && slices.Contains(client.ReservedTags(unit), name)
+	return slices.Contains(client.WritableRoles(unit.Status.State), role) && !reserved
 }
 
 // parseAssignment reads CONTROLMODULE/TAG=VALUE. A tag name may contain =, so declared names win.

@@ -85,6 +85,36 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	return errs
 }
 
+// ParameterSetBy returns the parameter of an automatic run that a user's write of a Setpoint changes, or nil. It is the parameter from
+// which the Setpoint would get its value at a RESTART. rule is not empty if the parameter cannot have the value.
+func ParameterSetBy(unit *v1alpha1.Unit, write v1alpha1.TagWrite) (parameter *v1alpha1.ParameterValue, rule string) {
+	run := unit.Status.Run
+	if run == nil || unit.Status.State == v1alpha1.UnitIdle {
+		return nil, ""
+	}
+	if run.ManualOnly || ManualRun(&unit.Status) != nil {
+		return nil, ""
+	}
+	var name string
+	sequences := unit.Spec.Sequences
+	for _, step := range slices.Concat(sequences.Steps(v1alpha1.SequenceStart), sequences.Steps(v1alpha1.SequenceRestart)) {
+		if step.Write != nil && step.Write.Tag == write.Tag {
+			name = step.Write.ValueParameter
+		}
+	}
+	for _, declared := range unit.Spec.Parameters {
+		if declared.Name != name {
+			continue
+		}
+		number, isNumber := numberOf(write.Value)
+		if !isNumber || rangeRule(declared, number) != "" {
+			return nil, fmt.Sprintf("sets the parameter %s of this run, so it must be from %s", name, DescribeRange(declared))
+		}
+		return &v1alpha1.ParameterValue{Name: name, Value: number}, ""
+	}
+	return nil, ""
+}
+
 // DescribeParameter returns a value of a parameter with its unit, such as "40 l".
 func DescribeParameter(declared v1alpha1.UnitParameter, value float64) string {
 	return strings.TrimSpace(v1alpha1.FormatNumber(value) + " " + declared.EngineeringUnit)

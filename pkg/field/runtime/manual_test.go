@@ -3,6 +3,7 @@ package runtime
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -85,6 +86,7 @@ func TestOverfullTankCanBeDrained(t *testing.T) {
 				assert.Equal(t, []string{"overfill"}, s.ReportedState().Tolerated)
 
 				s.measure(80)
+				after(6 * time.Second)
 				assert.Empty(t, s.ReportedState().Tolerated)
 				assert.True(t, s.mayWrite("pump=true"))
 				require.Empty(t, s.causes())
@@ -93,6 +95,46 @@ func TestOverfullTankCanBeDrained(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Req: E-11
+func TestOneManualRunDrainsThroughWaves(t *testing.T) {
+	for period := 3; period <= 5; period++ {
+		// The operator starts at each phase of a wave.
+		for startsAt := 10; startsAt < 10+period; startsAt++ {
+			bubble(t, func(t *testing.T, s *site) {
+				s.equip(overfillWithDrain, time.Second)
+				for n := range 60 {
+					mean := 93 - float64(n)/5
+					wave := 1.5 * math.Sin(2*math.Pi*float64(n)/float64(period))
+					s.measure(uint16(math.Round(mean + wave)))
+					if n == startsAt {
+						s.startByHand()
+					}
+					require.Empty(t, s.causes(), "period %d, start at %d, reading %d", period, startsAt, n)
+				}
+				assert.Empty(t, s.ReportedState().RecentlyTrue)
+				s.measure(91)
+				assert.Contains(t, s.causes(), "Interlock overfill")
+			})
+		}
+	}
+}
+
+func TestNewParameterRestartsNoDelay(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.equip(`"parameters":[{"name":"limit","default":90,"range":{"low":0,"high":100}}],`+
+			`"interlocks":[{"name":"high","tag":"m/level","aboveParameter":"limit","for":"5s"}]`, time.Second)
+		s.measure(80)
+		startedAt := metav1.Now()
+		for _, limit := range []float64{90, 70, 71, 72, 73, 74, 75, 76} {
+			s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
+				d.Run = &v1alpha1.UnitRun{StartedAt: startedAt, Parameters: []v1alpha1.ParameterValue{{Name: "limit", Value: limit}}}
+			})
+			after(time.Second)
+		}
+		assert.Contains(t, s.causes(), "Interlock high")
+	})
 }
 
 // Req: E-11
@@ -169,6 +211,7 @@ func TestManualRunIsHeldWhenCompleteWhenBecomesTrue(t *testing.T) {
 			for _, level := range levels {
 				require.Nil(t, s.ReportedState().Latch, levels)
 				s.measure(level)
+				after(6 * time.Second)
 			}
 			assert.Contains(t, s.causes(), "Manual completeWhen")
 			assert.Equal(t, holdValues, plc.writes(), "no complete sequence")
@@ -193,7 +236,7 @@ func TestWhoMayWriteWhat(t *testing.T) {
 	table := map[situation]string{
 		{state: isa88.Idle}:          setpoints,
 		{state: isa88.Held}:          setpoints,
-		{state: isa88.Running}:       "valve=50 valve=0 speed=5",
+		{state: isa88.Running}:       "valve=50 valve=0 " + setpoints,
 		{isa88.Running, true, ""}:    all,
 		{isa88.Running, true, "a"}:   "pump=false valve=50 valve=0 command=1 command=4 command=0 " + setpoints,
 		{isa88.Running, true, "b"}:   "pump=true pump=false valve=50 valve=0 command=4 command=0 " + setpoints,

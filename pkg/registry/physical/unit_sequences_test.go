@@ -14,6 +14,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // writeOnes writes 1 to tags of the ControlModule drive.
@@ -97,22 +98,76 @@ func TestAdviceNamesInterlockAndStep(t *testing.T) {
 func TestTagsOfStepsNeedAManualRun(t *testing.T) {
 	sequences := reflect.TypeFor[physical.Sequences]()
 	for i := range sequences.NumField() {
-		for _, name := range []string{"count", "size"} {
+		unit := in(physical.UnitRunning)
+		unit.Spec.Sequences = &physical.Sequences{}
+		steps := []physical.Step{
+			{}, {Write: &physical.WriteStep{Tag: "drive/count", Value: "0"}}, {Write: &physical.WriteStep{Tag: "drive/size", Value: "0"}},
+		}
+		reflect.ValueOf(unit.Spec.Sequences).Elem().Field(i).Set(reflect.ValueOf(steps))
+		r := &runtimes{}
+		tags, store := serve(unit, r)
+		assert.ErrorContains(t, writeOnes(tags, "speed", "count"), "--manual", sequences.Field(i).Name)
+		assert.Empty(t, r.sent)
+		assert.NoError(t, writeOnes(tags, "speed"))
+		assert.NoError(t, writeOnes(tags, "size"), "a Setpoint")
+
+		store.unit.Status.Run = &physical.UnitRun{Manual: &physical.ManualRun{}}
+		assert.NoError(t, writeOnes(tags, "count"))
+		store.meanwhile = func(unit *physical.Unit) { unit.Status.Run.Manual = nil }
+		assert.ErrorContains(t, writeOnes(tags, "count"), "--manual", "the run has become automatic")
+	}
+}
+
+func TestWriteOfSetpointChangesItsParameter(t *testing.T) {
+	type change func(*physical.Unit)
+	enters := func(state physical.UnitState) change { return func(u *physical.Unit) { u.Status.State = state } }
+	manual := func(u *physical.Unit) { u.Status.Run.Manual = &physical.ManualRun{} }
+	newRun := func(u *physical.Unit) { u.Status.Run.ID = "next" }
+	endsWithConstant := func(u *physical.Unit) {
+		u.Spec.Sequences.Restart = []physical.Step{{Write: &physical.WriteStep{Tag: "drive/size", Value: "5"}}}
+	}
+	for name, tc := range map[string]struct {
+		before, during change
+		value, failure string
+		deviceRefuses  bool
+		want           float64
+	}{
+		"Running":               {value: "70", want: 70},
+		"Held":                  {value: "70", before: enters(physical.UnitHeld), want: 70},
+		"held during the write": {value: "70", during: enters(physical.UnitHolding), want: 70},
+		"outside the range":     {value: "20", failure: "sets the parameter size of this run, so it must be from 30 to 100", want: 80},
+		"refused by the device": {value: "70", deviceRefuses: true, failure: "refused", want: 80},
+		"Idle":                  {value: "20", before: enters(physical.UnitIdle), want: 80},
+		"a manual run":          {value: "20", before: manual, want: 80},
+		"another run":           {value: "70", during: newRun, want: 80},
+		"a later constant":      {value: "20", before: endsWithConstant, want: 80},
+	} {
+		t.Run(name, func(t *testing.T) {
 			unit := in(physical.UnitRunning)
-			unit.Spec.Sequences = &physical.Sequences{}
-			steps := []physical.Step{{}, {Write: &physical.WriteStep{Tag: "drive/" + name, Value: "0"}}}
-			reflect.ValueOf(unit.Spec.Sequences).Elem().Field(i).Set(reflect.ValueOf(steps))
+			limits := &physical.ValueRange{Low: new(30.), High: new(100.)}
+			unit.Spec.Parameters = []physical.UnitParameter{{Name: "size", Default: new(50.), Range: limits}}
+			step := physical.Step{Write: &physical.WriteStep{Tag: "drive/size", ValueParameter: "size"}}
+			unit.Spec.Sequences = &physical.Sequences{Start: []physical.Step{step}}
+			unit.Status.Run = &physical.UnitRun{Parameters: []physical.ParameterValue{{Name: "size", Value: 80}}}
+			if tc.before != nil {
+				tc.before(unit)
+			}
 			r := &runtimes{}
 			tags, store := serve(unit, r)
-			assert.ErrorContains(t, writeOnes(tags, "speed", name), "--manual", sequences.Field(i).Name)
-			assert.Empty(t, r.sent)
-			assert.NoError(t, writeOnes(tags, "speed"))
-
-			store.unit.Status.Run = &physical.UnitRun{Manual: &physical.ManualRun{}}
-			assert.NoError(t, writeOnes(tags, name))
-			store.meanwhile = func(unit *physical.Unit) { unit.Status.Run.Manual = nil }
-			assert.ErrorContains(t, writeOnes(tags, name), "--manual", "the run has become automatic")
-		}
+			r.answer = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
+				store.unit = store.unit.DeepCopy()
+				if tc.during != nil {
+					tc.during(store.unit)
+				}
+				return []runtimeapi.WriteResult{{TagKey: writes[0].TagKey, Done: !tc.deviceRefuses}}
+			}
+			if err := put(t, tags, "ann", writing("drive/size", tc.value)); tc.failure == "" {
+				assert.NoError(t, err)
+			} else {
+				assert.ErrorContains(t, err, tc.failure)
+			}
+			assert.Equal(t, []physical.ParameterValue{{Name: "size", Value: tc.want}}, store.unit.Status.Run.Parameters)
+		})
 	}
 }
 

@@ -228,6 +228,7 @@ func (t *Tags) write(
 	outcomes := outcomesOf(writes, results)
 	_, err = t.status.ChangeStatus(recording, unit.Name, nil, func(obj runtime.Object) error {
 		recordOutcomes(obj.(*physical.Unit), at, outcomes)
+		recordParameters(obj.(*physical.Unit), changed.(*physical.Unit), at)
 		return nil
 	})
 	if failure := failureOf(unit, outcomes); failure != nil {
@@ -340,6 +341,24 @@ func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutc
 		}
 	}
 	unit.Status.Writes = effective.KeptWrites(unit.Status.Writes)
+}
+
+// recordParameters gives the run the parameters that one request has set. before is the Unit when the request was accepted. Call it after
+// recordOutcomes, which drops the writes that were refused or replaced by later ones.
+func recordParameters(unit, before *physical.Unit, at metav1.MicroTime) {
+	run := unit.Status.Run
+	if run == nil {
+		return
+	}
+	for _, record := range unit.Status.Writes {
+		if !at.Equal(record.RequestedAt) {
+			continue
+		}
+		parameter, _ := effective.ParameterSetBy(before, physical.TagWrite{Tag: record.Tag, Value: record.Value})
+		if parameter != nil && before.Status.Run.ID == run.ID {
+			run.Parameters = physical.ParameterValues(unit.Spec.Parameters, run.Parameters, []physical.ParameterValue{*parameter})
+		}
+	}
 }
 
 // failureOf returns an error that lists the values that were not written, or nil.

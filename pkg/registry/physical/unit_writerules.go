@@ -38,8 +38,9 @@ func checkAllowed(unit *physical.Unit, writes []declaredWrite, now time.Time) er
 func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string {
 	state := unit.Status.State
 	switch {
-	case state != physical.UnitRunning && write.role == physical.TagRoleSetpoint:
-		return ""
+	case write.role == physical.TagRoleSetpoint:
+		_, rule := effective.ParameterSetBy(unit, write.TagWrite)
+		return rule
 	case state == physical.UnitIdle:
 		return "is not a Setpoint, so it can only be written in state Running. To move equipment by hand, use start --manual"
 	case state == physical.UnitHeld:
@@ -71,12 +72,12 @@ func toleranceRule(unit *physical.Unit, write declaredWrite, now time.Time) stri
 	return ""
 }
 
-// startsNothing reports whether the write sets a Setpoint or a hold value, sends a stop Command, or ends a pulse.
+// startsNothing reports whether the write sets a hold value, sends a stop Command, or ends a pulse.
 func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {
 	switch {
 	case w.holdValue != nil:
 		return effective.SameValue(w.Value, *w.holdValue)
-	case w.role == physical.TagRoleSetpoint, effective.SameValue(w.Value, "0"):
+	case effective.SameValue(w.Value, "0"):
 		return true
 	}
 	isWrite := func(step physical.Step) bool {

@@ -36,7 +36,6 @@ func needlessStops() map[scenario.EventKind]needlessStop {
 		"mobile-radio":        {checker.Held, 9, 1},
 		"late-readback":       {checker.Held, 12, 4},
 		"noisy-flow-at-rest":  {checker.Latched, 12, 1},
-		"new-step-setpoint":   {checker.Refused, 12, 1},
 		"lost-probe":          {checker.Held, 12, 1},
 		"absent-shared-probe": {checker.Expired, 2, 1},
 		"busy-upgrade":        {checker.Held, 4, 3},

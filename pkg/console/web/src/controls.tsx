@@ -11,8 +11,12 @@ type Props = { tag: TagValue; unit: UnitHead }
 
 const write = ({ tag, unit }: Props, value: string, reason = '') => act({ write: { unit: unit.name, tag: tag.name, value, reason } })
 
-export const mayWrite = ({ tag, unit }: Props) =>
-  Boolean(unit.write && tag.role && unit.writableRoles?.includes(tag.role) && !unit.reservedTags?.includes(tag.name))
+const isReserved = ({ tag, unit }: Props) => tag.role !== 'Setpoint' && unit.reservedTags?.includes(tag.name)
+
+export function mayWrite({ tag, unit }: Props) {
+  const stateAllows = unit.writableRoles?.includes(tag.role ?? '') && !isReserved({ tag, unit })
+  return Boolean(unit.write && stateAllows)
+}
 
 // commandedOf returns the value that a tag should have, if that is known.
 const commandedOf = ({ tag, unit }: Props) => unit.commanded?.[tag.name] ?? tag.holdValue

@@ -17,8 +17,6 @@ const (
 	maxReportedText = 320
 	// maxReportedName limits the names and short details in a report of a runtime.
 	maxReportedName = 256
-	// minTripShown is how long a trip stays in the status. A value that hovers at its limit must not flood the store.
-	minTripShown = 2 * time.Second
 )
 
 // tripped returns the declared interlocks that the runtime reports as tripped now, including bypassed ones.
@@ -131,7 +129,7 @@ func (d *draft) setInterlocks() {
 			next = append(next, current[reported])
 		case !d.runtime.inContact || reported >= 0:
 			next = append(next, stored)
-		case !d.stateChanged && d.trippedRecently(stored):
+		case d.inOffDelay(stored):
 			next = append(next, stored)
 		}
 	}
@@ -143,9 +141,16 @@ func (d *draft) setInterlocks() {
 	d.status.Interlocks = next
 }
 
-// trippedRecently reports whether a trip is more recent than minTripShown.
-func (d *draft) trippedRecently(trip v1alpha1.TrippedInterlock) bool {
-	return trip.TrippedAt != nil && !trip.TrippedAt.After(d.now.Time) && !d.elapsed(minTripShown, 0, trip.TrippedAt)
+// inOffDelay reports whether a trip that has ended stays in the status. A value that hovers at its limit must neither repeat the alarm
+// nor flood the store.
+func (d *draft) inOffDelay(trip v1alpha1.TrippedInterlock) bool {
+	runBegins := d.stateChanged && d.holdable()
+	manual := d.manual()
+	tolerated := manual != nil && slices.Contains(manual.Tolerated, trip.Name)
+	if runBegins && !tolerated {
+		return false
+	}
+	return trip.BlindTag == "" && slices.Contains(d.runtime.reported.RecentlyTrue, trip.Name)
 }
 
 // expireOverrides removes the timed overrides that have ended, and asks for another decision when the next one ends.

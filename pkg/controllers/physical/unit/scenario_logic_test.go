@@ -57,7 +57,12 @@ func logicEvents() []phrase[eventFunc] {
 		{"disarmed interlock may be first", func(s *scene, _ []string) {
 			s.runtime().Reported.Disarmed = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: at(s.now), Simultaneous: true}}
 		}},
+		{"interlock just became false", func(s *scene, _ []string) {
+			s.runtime().Reported.Interlocks = nil
+			s.runtime().Reported.RecentlyTrue = []string{"overfill"}
+		}},
 		{"interlock clears", func(s *scene, _ []string) {
+			s.runtime().Reported.RecentlyTrue = nil
 			s.runtime().Reported.Interlocks = nil
 			s.runtime().Reported.Tolerated = nil
 			s.runtime().Reported.UndecidedInterlocks = nil

@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
+// offDelay is how long a condition must be false before it has cleared. Waves and noise cross a limit many times.
+const offDelay = 5 * time.Second
+
 // interlock decides whether an interlock is tripped.
 type interlock struct {
 	watch
@@ -17,8 +20,10 @@ type interlock struct {
 	whileRunning bool
 	// ignoredInManual is true if a manual run does not check it. A manual run can begin while it is tripped if it has allows.
 	ignoredInManual, hasAllows bool
-	// tolerated is true while it holds nothing, because it has been true since the manual run began.
+	// tolerated is true while it holds nothing, because it has not cleared since the manual run began.
 	tolerated bool
+	// clearsAt is the end of the off delay.
+	clearsAt time.Time
 	// badSince is when a tag lost its usable value, or zero.
 	badSince time.Time
 	// known is true once the interlock was decided.
@@ -62,6 +67,19 @@ func (i *interlock) missed(change values.Reading) bool {
 	matches, typeFits := Compare(i.comparisons[0], change.Value, i.limit(i.comparisons[0]))
 	return matches && typeFits
 }
+
+// followOffDelay restarts the off delay while the condition is true, and ends the tolerance after that delay.
+func (i *interlock) followOffDelay(now time.Time) {
+	if i.isTrue() || i.trippedByValue() {
+		i.clearsAt = now.Add(offDelay)
+	}
+	if i.isFalse() && !i.recentlyTrue(now) {
+		i.tolerated = false
+	}
+}
+
+// recentlyTrue reports whether the condition has been true within the off delay.
+func (i *interlock) recentlyTrue(now time.Time) bool { return i.isTrue() || now.Before(i.clearsAt) }
 
 // trippedByValue reports whether the condition has tripped the interlock, and not a missing value.
 func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.BlindTag == "" }

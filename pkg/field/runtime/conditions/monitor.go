@@ -43,6 +43,8 @@ type Run struct {
 type Verdict struct {
 	// Tripped are the tripped interlocks, the first to trip first. During a run, a completeWhen without a good value counts as one.
 	Tripped []v1alpha1.TrippedInterlock
+	// RecentlyTrue are the armed interlocks whose condition has been true within the last 5 s.
+	RecentlyTrue []string
 	// Disarmed are the interlocks that the present hold has disarmed, and that may have tripped before its first cause.
 	Disarmed []v1alpha1.TrippedInterlock
 	// Undecided are the interlocks that were not observed for long enough.
@@ -145,6 +147,7 @@ func (m *Monitor) apply(set *values.Set) {
 			// Frequent edits must not hide that a tag has no value.
 			i.badSince = previous.badSince
 			i.tolerated = previous.tolerated
+			i.clearsAt = previous.clearsAt
 		}
 		return i
 	}
@@ -253,10 +256,6 @@ func (m *Monitor) record(readings []values.Reading) {
 		m.step = nil
 	}
 	for _, i := range m.holding() {
-		if i.tolerated && i.isFalse() {
-			i.tolerated = false
-			i.trip = nil
-		}
 		// The runtime's own connection has delivered the value, although the quality shows the lost probe.
 		if d != nil && d.ProbeAway() && !i.unusable() && !i.badSince.IsZero() && !i.readAt.Before(i.badSince) {
 			i.badSince = time.Time{}
@@ -277,12 +276,18 @@ func (m *Monitor) Judge(run Run) Verdict {
 	now := m.clock.Now()
 	m.enter(run, now)
 	m.continueProgress()
+	for _, i := range m.holding() {
+		i.followOffDelay(now)
+	}
 	verdict := Verdict{Disarmed: m.disarmed}
 	m.qualityDue = time.Time{}
 	for _, i := range m.interlocks {
 		m.update(i, i.armed(run), now)
 		if !i.known {
 			verdict.Undecided = append(verdict.Undecided, i.name)
+		}
+		if i.armed(run) && i.recentlyTrue(now) {
+			verdict.RecentlyTrue = append(verdict.RecentlyTrue, i.name)
 		}
 	}
 	verdict.Settled = len(verdict.Undecided) == 0
@@ -333,11 +338,14 @@ func (m *Monitor) enter(run Run, now time.Time) {
 		m.joinedRun = run.StartedAt
 	}
 	if !slices.Equal(run.Parameters, previous.Parameters) {
+		if previous.State == isa88.Running {
+			m.moveLimits()
+		}
 		m.apply(m.set)
 		m.Changes.Notify()
 	}
 	m.followCounter()
-	m.followManual()
+	m.followManual(now)
 	if run.State == previous.State {
 		return
 	}
@@ -371,8 +379,20 @@ func (m *Monitor) enter(run Run, now time.Time) {
 	}
 }
 
+// moveLimits gives the conditions the parameters of the run, and keeps their history. Otherwise a program that keeps writing a Setpoint
+// would restart their delays for ever.
+func (m *Monitor) moveLimits() {
+	logic := m.set.Config.Logic.With(m.run.Parameters)
+	for n, i := range m.interlocks {
+		i.setLimits(&logic.Interlocks[n].TagCondition)
+	}
+	if m.completion != nil {
+		m.completion.setLimits(&logic.CompleteWhen.TagCondition)
+	}
+}
+
 // followManual tolerates conditions when a manual run begins, and as soon as there is a config. Afterwards the list only gets shorter.
-func (m *Monitor) followManual() {
+func (m *Monitor) followManual(now time.Time) {
 	manual := ptr.Deref(m.run.Manual, v1alpha1.ManualRun{})
 	if m.set.Config.Hash == "" {
 		return
@@ -381,6 +401,10 @@ func (m *Monitor) followManual() {
 	m.manualID = manual.CommandID
 	for _, i := range m.holding() {
 		i.tolerated = (begins || i.tolerated) && slices.Contains(manual.Tolerated, i.name)
+		if begins && i.tolerated {
+			// A new runtime has not seen the last wave.
+			i.clearsAt = now.Add(offDelay)
+		}
 	}
 }
 

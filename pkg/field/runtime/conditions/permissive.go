@@ -42,6 +42,7 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	result := runtimeapi.Permissive{Check: start.ID}
+	tolerates := func(i *interlock) bool { return start.Manual && i.recentlyTrue(m.clock.Now()) }
 	block := func(kind, name, problem string) {
 		result.Blockers = append(result.Blockers, v1alpha1.UnitBlocker{
 			Reason: v1alpha1.ReasonPermissiveNotMet, Object: name, Message: kind + name + ": " + problem,
@@ -52,10 +53,9 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		case !start.checks(i):
 		case unmeasured != "":
 			block("interlock ", i.name, unmeasured)
-		case !i.isTrue():
-		case start.Manual && i.hasAllows:
+		case i.hasAllows && tolerates(i):
 			result.Tolerated = append(result.Tolerated, i.name)
-		case i.whileRunning:
+		case !i.isTrue(), i.whileRunning:
 		case i.met():
 			block("interlock ", i.name, m.describe(&i.watch))
 		default:
@@ -66,9 +66,9 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		switch unmeasured := m.unmeasured(&c.watch, start.Since); {
 		case unmeasured != "":
 			block("", c.name, unmeasured)
-		case !c.isTrue():
-		case start.Manual:
+		case tolerates(c):
 			result.Tolerated = append(result.Tolerated, c.name)
+		case !c.isTrue():
 		case start.Command == v1alpha1.CommandStart && c.condition.Delay() == 0:
 			block(
 				"",

@@ -91,6 +91,12 @@ func (w *watch) restart(now time.Time) {
 	*w = next
 }
 
+// setLimits replaces the condition by one that differs only in its limits. They apply from the next reading on.
+func (w *watch) setLimits(condition *v1alpha1.TagCondition) {
+	w.condition = condition
+	w.comparisons = condition.Comparisons()
+}
+
 // input returns the input for a tag, or nil.
 func (w *watch) input(key runtimeapi.TagKey) *input {
 	for i := range w.inputs {

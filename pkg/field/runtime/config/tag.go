@@ -33,7 +33,7 @@ type Tag struct {
 	Index int32
 	// InCondition is true if an interlock, completeWhen, safeWhen or a step compares the value.
 	InCondition bool
-	// WrittenByStep is true if a step writes the tag. Users then cannot write it in an automatic run.
+	// WrittenByStep is true if a step writes the tag. Users then cannot write it in an automatic run, unless it is a Setpoint.
 	WrittenByStep bool
 	*settings
 }

@@ -29,6 +29,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.SteppedDown = m.steppedDown && drained
 	reported.IsActiveRuntime = m.fresh && m.isNamed()
 	reported.Interlocks = m.verdict.Tripped
+	reported.RecentlyTrue = m.verdict.RecentlyTrue
 	reported.Disarmed = m.verdict.Disarmed
 	reported.Tolerated = m.verdict.Tolerated
 	reported.UndecidedInterlocks = m.verdict.Undecided

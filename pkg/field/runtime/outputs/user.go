@@ -114,11 +114,11 @@ func (m *mode) checkWrite(t *config.Tag, value string, now time.Time) *wire.Erro
 	switch {
 	case m.desired.State != isa88.Running && !isSetpoint:
 		return conflict("the Unit is %s: values can be written only while it is Running, Setpoints also in Idle and Held", m.desired.State)
-	case m.desired.State != isa88.Running:
+	case isSetpoint:
 		return nil
 	case m.desired.Manual() == nil && t.WrittenByStep:
 		return conflict("%s belongs to the Unit's sequences: to write it, send HOLD, then RESTART with --manual", t.Path())
-	case isSetpoint || m.stops(t, value, v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort):
+	case m.stops(t, value, v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort):
 		return nil
 	case t.Role == v1alpha1.TagRoleCommand && effective.SameValue(value, "0"):
 		return nil

@@ -47,6 +47,8 @@ type ReportedState struct {
 	// runtime has not observed for long enough.
 	Interlocks          []v1alpha1.TrippedInterlock `json:"interlocks,omitempty"`
 	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
+	// RecentlyTrue are the armed interlocks whose condition has been true within the last 5 s.
+	RecentlyTrue []string `json:"recentlyTrue,omitempty"`
 	// Disarmed are further causes of the present hold. It has disarmed them, and they may have tripped before its first cause.
 	Disarmed []v1alpha1.TrippedInterlock `json:"disarmed,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.

@@ -21,7 +21,7 @@ func seconds(n int) *metav1.Duration {
 // Req: P-16, P-05
 func TestDefaults(t *testing.T) {
 	probe := &physical.ProbeSettings{
-		Period: seconds(1), Timeout: seconds(1), FailureThreshold: ptr.To[int32](3), SuccessThreshold: ptr.To[int32](2),
+		Period: seconds(1), Timeout: seconds(1), SuccessThreshold: ptr.To[int32](2),
 	}
 	unit := physical.UnitSpec{
 		UnknownHoldAfter: seconds(60),
@@ -40,13 +40,11 @@ func TestDefaults(t *testing.T) {
 			obj: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{
 				Period:           seconds(5),
 				Timeout:          &metav1.Duration{Duration: 50 * time.Millisecond},
-				FailureThreshold: ptr.To[int32](1),
 				SuccessThreshold: ptr.To[int32](1),
 			}}},
 			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{
 				Period:           seconds(5),
 				Timeout:          &metav1.Duration{Duration: 50 * time.Millisecond},
-				FailureThreshold: ptr.To[int32](1),
 				SuccessThreshold: ptr.To[int32](1),
 			}}},
 		},
@@ -54,7 +52,7 @@ func TestDefaults(t *testing.T) {
 			name: "incomplete probe settings are completed",
 			obj:  &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{Period: seconds(5)}}},
 			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{
-				Period: seconds(5), Timeout: seconds(1), FailureThreshold: ptr.To[int32](3), SuccessThreshold: ptr.To[int32](2),
+				Period: seconds(5), Timeout: seconds(1), SuccessThreshold: ptr.To[int32](2),
 			}}},
 		},
 		{

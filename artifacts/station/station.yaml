@@ -7,6 +7,8 @@ spec:
   description: Level transmitter of the well
   protocol: modbus
   modbus: {endpoint: "tcp://127.0.51.13:5020"}
+  # A shorter gap in the network holds no pump. The well must tolerate this time without a level.
+  faultTime: 10s
   # The device counts this value up. If it stands still, the level proves nothing, and both pumps are held.
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
   channels:
@@ -19,6 +21,7 @@ spec:
   description: Drive of pump 1
   protocol: modbus
   modbus: {endpoint: "tcp://127.0.51.11:5020"}
+  faultTime: 10s
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -85,6 +88,7 @@ spec:
   description: Drive of pump 2
   protocol: modbus
   modbus: {endpoint: "tcp://127.0.51.12:5020"}
+  faultTime: 10s
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1

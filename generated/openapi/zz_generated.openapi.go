@@ -2828,7 +2828,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					},
 					"probe": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How often the probe checks the device, and how many results change the state.",
+							Description: "How often the probe checks the device, and how many successes make it Online.",
 							Ref:         ref(v1alpha1.ProbeSettings{}.OpenAPIModelName()),
 						},
 					},
@@ -2871,7 +2871,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					},
 					"faultTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the device may be away. It has failed when its requests have failed without a break for this long, and one more attempt has failed too. A shorter gap holds no Unit. Default 5s.",
+							Description: "How long the device may be away. It has failed when its requests have failed without a break for this long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -2977,12 +2977,6 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 							},
 						},
 					},
-					"faultTime": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Longest time until a silent device becomes Fault. It depends on spec.probe and on the other devices on the same line.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
 					"serverCertificate": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Certificate that the OPC UA server last presented. Compare its thumbprint with the device before you trust it.",
@@ -3017,7 +3011,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.DeviceBaseline{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.ServerCertificate{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.DeviceBaseline{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.ServerCertificate{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -4297,15 +4291,8 @@ func schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref common.Reference
 					},
 					"timeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time within which the device must respond, 50ms to 30s. Default 1s. With more than 1s, a silent device can take longer than 5s to become Fault: see status.faultTime.",
+							Description: "Time within which the device must respond, 50ms to 30s. Default 1s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"failureThreshold": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Number of consecutive failures (1 to 10) after which the IOModule is Fault. Default 3.",
-							Type:        []string{"integer"},
-							Format:      "int32",
 						},
 					},
 					"successThreshold": {

@@ -263,7 +263,6 @@ func storedIOModule() *physical.IOModule {
 		Probe: &physical.ProbeSettings{
 			Period:           &metav1.Duration{Duration: 500 * time.Millisecond},
 			Timeout:          &metav1.Duration{Duration: 500 * time.Millisecond},
-			FailureThreshold: ptr.To(int32(2)),
 			SuccessThreshold: ptr.To(int32(3)),
 		},
 	}}

@@ -63,6 +63,8 @@ type Sample struct {
 	// Age is 0 if the device was asked during the call. Otherwise the value is from a subscription, and was current at most this long
 	// before the call. It must not confirm or refute anything. Only reads with a Schedule get such values.
 	Age time.Duration
+	// Delay is how long after the start of the call the value was requested, at least. A read may need many requests.
+	Delay time.Duration
 	// Changes is nil unless a subscription has reported a change since the last read of Schedule.Reader.
 	Changes *Changes
 	// Range and Unit are the range and the engineering unit that the device reports for the raw value, if Channel.WithProperties asked for

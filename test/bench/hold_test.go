@@ -108,7 +108,7 @@ func BenchmarkHold(b *testing.B) {
 	})
 	b.Run("one-fault-of-all", func(b *testing.B) {
 		await := follow(b, 1, sharingUnits, func(module string) bool { return module == sharedModule })
-		defer profile(b, "one-fault", 4*time.Second)()
+		defer profile(b, "one-fault", 8*time.Second)()
 		pids := serverPIDs(b)
 		before := cpuOf(b, pids)
 		devices[ownUnits].Stop()

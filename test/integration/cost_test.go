@@ -91,7 +91,7 @@ func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) *modbust
 		ObjectMeta: metav1.ObjectMeta{Name: "tank"},
 		Spec: v1alpha1.IOModuleSpec{
 			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: device.Endpoint()},
-			Probe: &v1alpha1.ProbeSettings{FailureThreshold: new(int32(2)), SuccessThreshold: new(int32(1))},
+			FaultTime: &metav1.Duration{Duration: time.Second}, Probe: &v1alpha1.ProbeSettings{SuccessThreshold: new(int32(1))},
 		},
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)

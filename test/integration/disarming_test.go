@@ -49,7 +49,7 @@ func disarmings() []disarming {
 			spec["modbus"] = fields{"endpoint": "tcp://127.0.0.1:1"}
 		}},
 		{"a shorter probe timeout", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["timeout"] = "50ms" }},
-		{"more failures forgiven", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["failureThreshold"] = int64(10) }},
+		{"a longer fault time", "IOModule", "tank", func(spec fields) { spec["faultTime"] = "20s" }},
 		{"fewer successes asked for", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["successThreshold"] = int64(1) }},
 	}
 }

@@ -142,7 +142,7 @@ func TestPolicyTypeCheckingKnowsOurTypes(t *testing.T) {
 		"unit-wrong":    {"units", `object.spec.nonsense == 1`, "nonsense"},
 		"machine-right": {"talosmachines", `object.spec.identity.macAddresses.size() > 0 && object.spec.approved`, ""},
 		"machine-wrong": {"talosmachines", `object.spec.identity.nonsense == 1`, "nonsense"},
-		"module-right":  {"iomodules", `object.spec.probe.failureThreshold < 4`, ""},
+		"module-right":  {"iomodules", `object.spec.probe.successThreshold < 4`, ""},
 		"cluster-right": {"talosclusters", `object.spec.discovery.cidrs.size() < 3`, ""},
 		"cmod-right":    {"controlmodules", `object.spec.tags.all(t, t.name != '')`, ""},
 		"ctlr-right":    {"controllers", `object.spec.nodeName != ''`, ""},

@@ -27,7 +27,6 @@ const (
 	ReasonStartUnfinished  = "StartUnfinished"
 	ReasonAlarmsActive     = "AlarmsActive"
 	ReasonEquipmentMayMove = "EquipmentMayMove"
-	ReasonFaultTimeLong    = "FaultTimeLong"
 )
 
 // Reasons of the alarms of a Unit, besides NotSafe. ValueLost is also a blocker.

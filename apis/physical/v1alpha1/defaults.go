@@ -29,9 +29,6 @@ func SetDefaults_ProbeSettings(probe *ProbeSettings) {
 	if probe.Timeout == nil {
 		probe.Timeout = &metav1.Duration{Duration: time.Second}
 	}
-	if probe.FailureThreshold == nil {
-		probe.FailureThreshold = ptr.To[int32](3)
-	}
 	if probe.SuccessThreshold == nil {
 		probe.SuccessThreshold = ptr.To[int32](2)
 	}

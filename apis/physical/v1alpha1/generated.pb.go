@@ -2937,18 +2937,6 @@ func (m *IOModuleStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x62
 	}
-	if m.FaultTime != nil {
-		{
-			size, err := m.FaultTime.MarshalToSizedBuffer(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = encodeVarintGenerated(dAtA, i, uint64(size))
-		}
-		i--
-		dAtA[i] = 0x5a
-	}
 	if len(m.Conditions) > 0 {
 		for iNdEx := len(m.Conditions) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -4115,11 +4103,6 @@ func (m *ProbeSettings) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i = encodeVarintGenerated(dAtA, i, uint64(*m.SuccessThreshold))
 		i--
 		dAtA[i] = 0x20
-	}
-	if m.FailureThreshold != nil {
-		i = encodeVarintGenerated(dAtA, i, uint64(*m.FailureThreshold))
-		i--
-		dAtA[i] = 0x18
 	}
 	if m.Timeout != nil {
 		{
@@ -8247,10 +8230,6 @@ func (m *IOModuleStatus) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
-	if m.FaultTime != nil {
-		l = m.FaultTime.Size()
-		n += 1 + l + sovGenerated(uint64(l))
-	}
 	if m.ServerCertificate != nil {
 		l = m.ServerCertificate.Size()
 		n += 1 + l + sovGenerated(uint64(l))
@@ -8680,9 +8659,6 @@ func (m *ProbeSettings) Size() (n int) {
 	if m.Timeout != nil {
 		l = m.Timeout.Size()
 		n += 1 + l + sovGenerated(uint64(l))
-	}
-	if m.FailureThreshold != nil {
-		n += 1 + sovGenerated(uint64(*m.FailureThreshold))
 	}
 	if m.SuccessThreshold != nil {
 		n += 1 + sovGenerated(uint64(*m.SuccessThreshold))
@@ -10621,7 +10597,6 @@ func (this *IOModuleStatus) String() string {
 		`LastTransitionTime:` + strings.Replace(fmt.Sprintf("%v", this.LastTransitionTime), "Time", "v1.Time", 1) + `,`,
 		`ProbePodName:` + fmt.Sprintf("%v", this.ProbePodName) + `,`,
 		`Conditions:` + repeatedStringForConditions + `,`,
-		`FaultTime:` + strings.Replace(fmt.Sprintf("%v", this.FaultTime), "Duration", "v1.Duration", 1) + `,`,
 		`ServerCertificate:` + strings.Replace(this.ServerCertificate.String(), "ServerCertificate", "ServerCertificate", 1) + `,`,
 		`Baseline:` + strings.Replace(this.Baseline.String(), "DeviceBaseline", "DeviceBaseline", 1) + `,`,
 		`TimedOverrides:` + repeatedStringForTimedOverrides + `,`,
@@ -10920,7 +10895,6 @@ func (this *ProbeSettings) String() string {
 	s := strings.Join([]string{`&ProbeSettings{`,
 		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "v1.Duration", 1) + `,`,
 		`Timeout:` + strings.Replace(fmt.Sprintf("%v", this.Timeout), "Duration", "v1.Duration", 1) + `,`,
-		`FailureThreshold:` + valueToStringGenerated(this.FailureThreshold) + `,`,
 		`SuccessThreshold:` + valueToStringGenerated(this.SuccessThreshold) + `,`,
 		`}`,
 	}, "")
@@ -20505,42 +20479,6 @@ func (m *IOModuleStatus) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 11:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field FaultTime", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if m.FaultTime == nil {
-				m.FaultTime = &v1.Duration{}
-			}
-			if err := m.FaultTime.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		case 12:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field ServerCertificate", wireType)
@@ -24609,26 +24547,6 @@ func (m *ProbeSettings) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 3:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field FailureThreshold", wireType)
-			}
-			var v int32
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int32(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.FailureThreshold = &v
 		case 4:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field SuccessThreshold", wireType)

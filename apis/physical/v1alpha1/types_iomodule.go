@@ -102,7 +102,7 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=4096
 	Channels []Channel `json:"channels,omitempty" protobuf:"bytes,8,rep,name=channels"`
-	// How often the probe checks the device, and how many results change the state.
+	// How often the probe checks the device, and how many successes make it Online.
 	// +optional
 	// +k8s:optional
 	Probe *ProbeSettings `json:"probe,omitempty" protobuf:"bytes,9,opt,name=probe"`
@@ -131,7 +131,7 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	Heartbeat *DeviceHeartbeat `json:"heartbeat,omitempty" protobuf:"bytes,14,opt,name=heartbeat"`
 	// How long the device may be away. It has failed when its requests have failed without a break for this
-	// long, and one more attempt has failed too. A shorter gap holds no Unit. Default 5s.
+	// long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.
 	// +optional
 	// +k8s:optional
 	FaultTime *metav1.Duration `json:"faultTime,omitempty" protobuf:"bytes,16,opt,name=faultTime"`
@@ -726,17 +726,10 @@ type ProbeSettings struct {
 	// +optional
 	// +k8s:optional
 	Period *metav1.Duration `json:"period,omitempty" protobuf:"bytes,1,opt,name=period"`
-	// Time within which the device must respond, 50ms to 30s. Default 1s. With more
-	// than 1s, a silent device can take longer than 5s to become Fault: see status.faultTime.
+	// Time within which the device must respond, 50ms to 30s. Default 1s.
 	// +optional
 	// +k8s:optional
 	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
-	// Number of consecutive failures (1 to 10) after which the IOModule is Fault. Default 3.
-	// +optional
-	// +k8s:optional
-	// +k8s:minimum=1
-	// +k8s:maximum=10
-	FailureThreshold *int32 `json:"failureThreshold,omitempty" protobuf:"varint,3,opt,name=failureThreshold"`
 	// Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.
 	// +optional
 	// +k8s:optional
@@ -828,11 +821,6 @@ type IOModuleStatus struct {
 	// +k8s:listType=map
 	// +k8s:listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty" patchStrategy:"merge" patchMergeKey:"type" protobuf:"bytes,10,rep,name=conditions"`
-	// Longest time until a silent device becomes Fault. It depends on spec.probe and
-	// on the other devices on the same line.
-	// +optional
-	// +k8s:optional
-	FaultTime *metav1.Duration `json:"faultTime,omitempty" protobuf:"bytes,11,opt,name=faultTime"`
 	// Certificate that the OPC UA server last presented. Compare its thumbprint with the
 	// device before you trust it.
 	// +optional

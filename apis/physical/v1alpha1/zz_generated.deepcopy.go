@@ -1323,11 +1323,6 @@ func (in *IOModuleStatus) DeepCopyInto(out *IOModuleStatus) {
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}
 	}
-	if in.FaultTime != nil {
-		in, out := &in.FaultTime, &out.FaultTime
-		*out = new(v1.Duration)
-		**out = **in
-	}
 	if in.ServerCertificate != nil {
 		in, out := &in.ServerCertificate, &out.ServerCertificate
 		*out = new(ServerCertificate)
@@ -1821,11 +1816,6 @@ func (in *ProbeSettings) DeepCopyInto(out *ProbeSettings) {
 	if in.Timeout != nil {
 		in, out := &in.Timeout, &out.Timeout
 		*out = new(v1.Duration)
-		**out = **in
-	}
-	if in.FailureThreshold != nil {
-		in, out := &in.FailureThreshold, &out.FailureThreshold
-		*out = new(int32)
 		**out = **in
 	}
 	if in.SuccessThreshold != nil {

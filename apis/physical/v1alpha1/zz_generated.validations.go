@@ -5630,34 +5630,6 @@ func Validate_IOModuleStatus(
 		errs = append(errs, fn(fldPath.Child("conditions"), obj.Conditions, oldVal, oldObj != nil)...)
 	}
 
-	{ // field IOModuleStatus.FaultTime
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *IOModuleStatus) *v1.Duration {
-				return oldObj.FaultTime
-			})
-		errs = append(errs, fn(fldPath.Child("faultTime"), obj.FaultTime, oldVal, oldObj != nil)...)
-	}
-
 	{ // field IOModuleStatus.ServerCertificate
 		fn := func(
 			fldPath *field.Path,
@@ -8359,40 +8331,6 @@ func Validate_ProbeSettings(
 				return oldObj.Timeout
 			})
 		errs = append(errs, fn(fldPath.Child("timeout"), obj.Timeout, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ProbeSettings.FailureThreshold
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.Maximum(ctx, op, fldPath, obj, oldObj, 10); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			if e := validate.Minimum(ctx, op, fldPath, obj, oldObj, 1); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ProbeSettings) *int32 {
-				return oldObj.FailureThreshold
-			})
-		errs = append(errs, fn(fldPath.Child("failureThreshold"), obj.FailureThreshold, oldVal, oldObj != nil)...)
 	}
 
 	{ // field ProbeSettings.SuccessThreshold

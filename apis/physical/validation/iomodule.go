@@ -10,13 +10,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// Limits of spec.probe. With a timeout above 1 s, a silent device can take longer than 5 s
-// to become Fault: see status.faultTime.
+// Limits of spec.probe.
 const (
 	minProbePeriod  = 250 * time.Millisecond
 	maxProbePeriod  = 60 * time.Second
 	minProbeTimeout = 50 * time.Millisecond
 	maxProbeTimeout = 30 * time.Second
+)
+
+// Limits of spec.faultTime.
+const (
+	minFaultTime = 250 * time.Millisecond
+	maxFaultTime = 10 * time.Minute
 )
 
 // Limits of spec.heartbeat.timeout.
@@ -65,6 +70,7 @@ func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.E
 		errs = append(errs, ValidateChannel(&spec.Channels[i], spec, path.Child("channels").Index(i))...)
 	}
 	errs = append(errs, validateChannelNames(spec.Channels, spec.ProfileRef != nil, path.Child("channels"))...)
+	errs = append(errs, validateDuration(path.Child("faultTime"), spec.FaultTime, minFaultTime, maxFaultTime)...)
 	if probe := spec.Probe; probe != nil {
 		errs = append(errs, validateDuration(path.Child("probe", "period"), probe.Period, minProbePeriod, maxProbePeriod)...)
 		errs = append(errs, validateDuration(path.Child("probe", "timeout"), probe.Timeout, minProbeTimeout, maxProbeTimeout)...)

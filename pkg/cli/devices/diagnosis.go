@@ -199,9 +199,7 @@ func describe(module *v1alpha1.IOModule, c check) string {
 	case checkNamespaces:
 		return meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionNamespacesChanged).Message
 	case checkTiming:
-		if status.FaultTime != nil {
-			return fmt.Sprintf("a silent device is Fault after %s at the latest", status.FaultTime.Duration)
-		}
+		return fmt.Sprintf("a gap of less than %s holds no Unit", effective.FaultTime(spec))
 	}
 	return ""
 }

@@ -24,7 +24,6 @@ func meter(edits ...func(*v1alpha1.IOModule)) *v1alpha1.IOModule {
 			State:        v1alpha1.ModuleOnline,
 			Reason:       "Connected",
 			ProbePodName: "network-io-probe",
-			FaultTime:    &metav1.Duration{Duration: 4 * time.Second},
 			Identity:     &v1alpha1.DeviceIdentity{Vendor: "Acme", Product: "M3"},
 		},
 	}

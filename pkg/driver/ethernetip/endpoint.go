@@ -45,6 +45,7 @@ type endpoint struct {
 	transport
 	context     uint64
 	connections uint16
+	sent        time.Time
 
 	mu sync.Mutex
 	batching
@@ -386,7 +387,7 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 
 	e.context++
 	f.context = e.context
-	sent := time.Now()
+	e.sent = time.Now()
 	if _, err := conn.Write(f.encode()); err != nil {
 		return frame{}, err
 	}
@@ -397,7 +398,7 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 				return frame{}, err
 			}
 			if e.silentSince.IsZero() && !errors.Is(ctx.Err(), context.Canceled) {
-				e.silentSince = sent
+				e.silentSince = e.sent
 			}
 			return frame{}, noReplyError{err}
 		}

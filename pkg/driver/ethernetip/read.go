@@ -49,6 +49,8 @@ type tagRead struct {
 	kind deviceKind
 	// response is the number of the response on its endpoint.
 	response uint32
+	// sent is the time of its request.
+	sent time.Time
 }
 
 // request returns the request for one element of a tag, or for an attribute.
@@ -79,6 +81,7 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 			indexes = append(indexes, i)
 		}
 	}
+	began := time.Now()
 	places := placesOf(values)
 	if err := d.readPackets(ctx, places); err != nil {
 		return nil, err
@@ -95,7 +98,7 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 			samples[i] = driver.Refused(failure)
 			continue
 		}
-		samples[i] = driver.Sample{Value: value, Request: v.response}
+		samples[i] = driver.Sample{Value: value, Request: v.response, Delay: v.sent.Sub(began)}
 	}
 	return samples, nil
 }
@@ -257,6 +260,7 @@ func (e *endpoint) store(r *tagRead, response reply) (err error) {
 	r.refused = nil
 	r.kind = e.kind
 	r.response = uint32(e.context)
+	r.sent = e.sent
 	switch {
 	case response.status.tooLarge():
 		// The parts of a value could be from different times, so they are never joined.

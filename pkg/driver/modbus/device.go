@@ -119,7 +119,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 	} else {
 		_, err = d.fetchAgainIfBusy(ctx, r, purpose{trial: trial})
 	}
-	if driver.ReasonOf(err) == driver.ReasonNotMeasured && d.endpoint.keepsMissing(d.unit) {
+	if driver.ReasonOf(err) == driver.ReasonNotMeasured && d.endpoint.keepsMissing(d, err) {
 		// The late replies to the unit's reads could keep each of its checks waiting.
 		err = d.endpoint.silenceOf(d.unit)
 	}

@@ -47,6 +47,8 @@ type unit struct {
 	// misses is the number of unanswered requests since the last response.
 	misses  int
 	askedAt time.Time
+	// ambiguousSince is when a check first gave up its wait for the late replies to these requests, or zero.
+	ambiguousSince time.Time
 	// gatewayCode is the gateway's last exception 10 or 11 for the unit since then, or 0. It came after gatewayMisses misses.
 	gatewayCode   byte
 	gatewayMisses int
@@ -305,11 +307,18 @@ func (e *endpoint) disconnectAfterPoll(d *device) {
 	}
 }
 
-// keepsMissing reports whether the last three requests of a unit have had no response in time.
-func (e *endpoint) keepsMissing(u *unit) bool {
+// keepsMissing reports whether the last three requests of a unit have had no response in time. err is why its check measured nothing.
+func (e *endpoint) keepsMissing(d *device, err error) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return u.misses >= 3
+	u := d.unit
+	missing := u.misses >= 3
+	if missing && errors.Is(err, errMustWait) {
+		// After a gap, a healthy unit also waits once for the replies to the lost requests.
+		u.ambiguousSince = cmp.Or(u.ambiguousSince, time.Now())
+		return time.Since(u.ambiguousSince) > toleratedDelay(d.timeout)
+	}
+	return missing
 }
 
 func (e *endpoint) isSuspect(u *unit) bool {

@@ -75,6 +75,7 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 	case answered(err):
 		d.unit.responsive = true
 		d.unit.misses = 0
+		d.unit.ambiguousSince = time.Time{}
 		d.unit.gatewayCode = 0
 		d.unit.responsiveToHolds = true
 	case driver.IsSilence(err) && !q.optional:

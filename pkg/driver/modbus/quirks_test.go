@@ -70,6 +70,7 @@ func TestAdvisedSettingsCureGeneratedQuirks(t *testing.T) {
 			samples, err := open(t, newDriver(), c).Read(t.Context(), c.Channels)
 			for i := range samples {
 				samples[i].Request = 0
+				samples[i].Delay = 0
 			}
 			require.NoError(t, err, seed)
 			require.Equal(t, want, samples, seed)

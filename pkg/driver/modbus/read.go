@@ -160,6 +160,7 @@ func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driv
 
 func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tracker *backoff.Tracker) ([]driver.Sample, error) {
 	defer d.endpoint.disconnectAfterPoll(d)
+	began := time.Now()
 	samples := d.recycled.New(len(channels))
 	all, planned := d.plans.Get(channels, layout{d.addressing, d.wordOrder}, samples)
 	var ids []driver.Channel
@@ -183,6 +184,7 @@ func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tra
 		Count: len(blocks),
 		Key:   func(i int) string { return fmt.Sprint(rangeOf(blockRequest(blocks[i]))) },
 		Send: func(ctx context.Context, i int, trial time.Duration) error {
+			defer setDelay(blocks[i], samples, time.Since(began))
 			return d.readBlock(ctx, blocks[i], samples, purpose{more: true, trial: trial})
 		},
 		Refuse: func(i int, err *driver.Error) { refuse(blocks[i], samples, err) },
@@ -317,6 +319,14 @@ func (d *device) fetchAgainIfBusy(ctx context.Context, r request, p purpose) ([]
 		return d.fetch(ctx, r, p)
 	}
 	return raw, err
+}
+
+func setDelay(block []span, samples []driver.Sample, delay time.Duration) {
+	for _, s := range block {
+		for i := range s.channels {
+			samples[s.channels[i].index].Delay = delay
+		}
+	}
 }
 
 // refuse makes the samples of a block Bad.

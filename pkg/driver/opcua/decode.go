@@ -311,8 +311,9 @@ func (d *decoder) builtin(t ua.TypeID, depth int) any {
 type sample struct {
 	variant
 	status ua.StatusCode
-	// request is driver.Sample.Request.
+	// request and delay are as in driver.Sample.
 	request uint32
+	delay   time.Duration
 	source  time.Time
 	// unanswered is set if the server has not returned the sample. status is then our own.
 	unanswered *driver.Error

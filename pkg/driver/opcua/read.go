@@ -279,7 +279,7 @@ func (s sample) failure() *driver.Error { return cmp.Or(s.unanswered, statusErro
 
 // driver converts the sample of a location to the value of a channel.
 func (s sample) driver(channel driver.Channel, at *location) driver.Sample {
-	result := driver.Sample{Status: driver.StatusCode(s.status), Request: s.request, SourceTime: s.source}
+	result := driver.Sample{Status: driver.StatusCode(s.status), Request: s.request, Delay: s.delay, SourceTime: s.source}
 	v, err := at.part(s.variant)
 	if err == nil {
 		result.Value, err = valueOf(v, channel.DataType)

@@ -91,18 +91,18 @@ type flight struct {
 	cancel  context.CancelFunc
 	samples []sample
 	err     error
+	started time.Time
 	took    time.Duration
 }
 
 func (r *nodeReader) start(ctx context.Context, attributes []attribute) *flight {
 	ctx, cancel := context.WithCancel(ctx)
-	f := &flight{done: make(chan struct{}), cancel: cancel}
+	f := &flight{done: make(chan struct{}), cancel: cancel, started: time.Now()}
 	go func() {
 		defer close(f.done)
 		defer f.ended.Store(true)
-		started := time.Now()
 		f.samples, f.err = r.session.read(ctx, attributes, r.timeout)
-		f.took = time.Since(started)
+		f.took = time.Since(f.started)
 		// A gateway that runs out of time may give up all remaining nodes. Its own namespace array is the last one.
 		last := len(f.samples) - 1
 		if last > 0 && attributes[last] == namespaceArray() && f.samples[last].bad() && len(r.session.namespaces()) > 0 {
@@ -253,6 +253,7 @@ func (r *nodeReader) store(f *flight, attributes []attribute, indexes []int, sam
 	for i := range f.samples {
 		samples[indexes[i]] = f.samples[i]
 		samples[indexes[i]].request = request
+		samples[indexes[i]].delay = f.started.Sub(r.began)
 		if f.took > r.patience && r.lateAndBad(f, i) {
 			r.stall(attributes[i], r.began)
 			usable = false

@@ -92,6 +92,7 @@ func (p *plant) follow(seconds int) (samples []driver.Sample) {
 	for i := range samples {
 		// Tests compare whole samples.
 		samples[i].Request = 0
+		samples[i].Delay = 0
 	}
 	return samples
 }
@@ -174,7 +175,7 @@ func TestReadWithoutScheduleAsksTheServer(t *testing.T) {
 		require.NoError(t, p.device.Write(t.Context(), p.channels[0], 7))
 		samples, err := p.device.Read(t.Context(), p.channels)
 		require.NoError(t, err)
-		assert.Equal(t, []driver.Sample{{Value: int32(7), Request: samples[0].Request}}, samples)
+		assert.Equal(t, []driver.Sample{{Value: int32(7), Request: samples[0].Request, Delay: samples[0].Delay}}, samples)
 	})
 }
 

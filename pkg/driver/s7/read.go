@@ -19,16 +19,22 @@ type reading struct {
 	*device
 	limits
 	samples []driver.Sample
+	// delay is the time from the start of the call to the current request.
+	delay time.Duration
 }
 
 // Read implements driver.Device. It joins values into blocks, and blocks into requests. It splits what the CPU refuses.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	r := reading{d, limits{pdu: int(d.endpoint.pduSize.Load()), gap: d.maxGap}, d.driver.samples.New(len(channels))}
+	r := reading{device: d, limits: limits{pdu: int(d.endpoint.pduSize.Load()), gap: d.maxGap}, samples: d.driver.samples.New(len(channels))}
 	requests := r.pack(d.refused.join(d.driver.valuesOf(channels, r.samples), r.limits))
+	began := time.Now()
 	err := d.reads.Read(ctx, backoff.Requests{
-		Count:  len(requests),
-		Key:    func(i int) string { return string(readRequest(requests[i]).parameters) },
-		Send:   func(ctx context.Context, i int, trial time.Duration) error { return r.read(ctx, requests[i], trial) },
+		Count: len(requests),
+		Key:   func(i int) string { return string(readRequest(requests[i]).parameters) },
+		Send: func(ctx context.Context, i int, trial time.Duration) error {
+			r.delay = time.Since(began)
+			return r.read(ctx, requests[i], trial)
+		},
 		Refuse: func(i int, err *driver.Error) { r.refuse(err, requests[i]...) },
 	})
 	if err != nil {
@@ -106,6 +112,7 @@ func (r reading) store(ctx context.Context, b block, data []byte, response uint3
 		if !longText {
 			r.samples[v.index] = decode(&v.Value, raw)
 			r.samples[v.index].Request = response
+			r.samples[v.index].Delay = r.delay
 		} else if r.samples[v.index], err = r.readLongText(ctx, &v.Value, trial); err != nil {
 			return err
 		}

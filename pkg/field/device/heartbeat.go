@@ -21,8 +21,6 @@ const (
 	maxValues = 16
 	// Two readings leave a gap if they are further apart than the timeout divided by gapShare.
 	gapShare = 8
-	// unreadableAfter is the number of failed readings in a row that halt a device, if they also last for the timeout.
-	unreadableAfter = 3
 
 	// The mean pause between two readings is usually a quarter of the timeout, up to maxPause.
 	// It is hurriedPause while a proof of life is wanted, for at most hurryFor.
@@ -77,8 +75,9 @@ type heartbeatSource struct {
 //
 // After a gap, the readings must go on for as long as it has lasted. A line may be too slow for that. Then many gaps are enough.
 type heartbeat struct {
-	source  heartbeatSource
-	timeout time.Duration
+	source    heartbeatSource
+	timeout   time.Duration
+	tolerance Tolerance
 	// invalid is why the heartbeat has no channel, or nil.
 	invalid error
 
@@ -94,9 +93,8 @@ type heartbeat struct {
 	changedAt, coveredAt time.Time
 	// readings and gaps count from changedAt.
 	readings, gaps int
-	// failures counts the failed readings in a row. The first one ended at failingSince.
-	failures     int
-	failingSince time.Time
+	// unreadable is open while the readings fail.
+	unreadable Gap
 
 	// The last attempt began at started and ended at ended. jitter is a random number from 0 to 1 for the pause after it.
 	started, ended time.Time
@@ -109,7 +107,7 @@ func heartbeatOf(spec *v1alpha1.IOModuleSpec) *heartbeat {
 	if declared == nil {
 		return nil
 	}
-	h := &heartbeat{timeout: declared.Timeout.Duration, Program: Program{Unproven: true}}
+	h := &heartbeat{timeout: declared.Timeout.Duration, tolerance: toleranceOf(spec), Program: Program{Unproven: true}}
 	tag := effective.Tag{Address: declared.Address, Channel: declared.Channel, DataType: declared.DataType}
 	resolved, problem := effective.ChannelsOf(spec).Resolve(&tag)
 	if problem != nil {
@@ -124,6 +122,7 @@ func heartbeatOf(spec *v1alpha1.IOModuleSpec) *heartbeat {
 func (h *heartbeat) inherit(previous heartbeat) {
 	if previous.source == h.source {
 		previous.timeout = h.timeout
+		previous.tolerance = h.tolerance
 		previous.invalid = h.invalid
 		previous.values = slices.Clone(previous.values)
 		*h = previous
@@ -153,7 +152,7 @@ func (h *heartbeat) record(value string, err error, started, ended time.Time) {
 	h.ended = ended
 	switch reason := driver.ReasonOf(err); {
 	case err == nil:
-		h.failures = 0
+		h.unreadable = Gap{}
 		h.recordValue(value)
 	case reason != driver.ReasonNotMeasured && reason != driver.ReasonProbeUnavailable:
 		h.recordFailure(err)
@@ -161,10 +160,8 @@ func (h *heartbeat) record(value string, err error, started, ended time.Time) {
 }
 
 func (h *heartbeat) recordFailure(err error) {
-	if h.failures++; h.failures == 1 {
-		h.failingSince = h.ended
-	}
-	if h.failures >= unreadableAfter && h.started.Sub(h.failingSince) >= h.timeout {
+	h.unreadable.Record(Failure{Started: h.started, Ended: h.ended, Err: err}, h.tolerance)
+	if h.unreadable.Exceeded {
 		h.Stopped = "the program counts as stopped, because spec.heartbeat cannot be read: " + driver.CauseOf(err)
 	}
 }
@@ -207,9 +204,12 @@ func (h *heartbeat) needed() int {
 	return int(math.Ceil(certainty / math.Log2(float64(max(2, len(h.values))))))
 }
 
+// followed reports whether the last reading has succeeded, and the device is not halted.
+func (h *heartbeat) followed() bool { return h.Stopped == "" && !h.unreadable.Open() }
+
 // stillFor reports whether the readings have shown the same value for a duration, although the device is not halted.
 func (h *heartbeat) stillFor(d time.Duration) bool {
-	return h.Stopped == "" && h.failures == 0 && !h.changedAt.IsZero() && h.ended.Sub(h.changedAt) >= d
+	return h.followed() && !h.changedAt.IsZero() && h.ended.Sub(h.changedAt) >= d
 }
 
 func (h *heartbeat) inDoubt() bool { return h.stillFor(h.timeout / 2) }
@@ -219,7 +219,7 @@ func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
 
 // hurried reports whether a proof of life is wanted.
 func (h *heartbeat) hurried() bool {
-	return h.Stopped == "" && h.failures == 0 && h.aliveAt.Before(h.wantedAt) && h.ended.Sub(h.wantedAt) < hurryFor
+	return h.followed() && h.aliveAt.Before(h.wantedAt) && h.ended.Sub(h.wantedAt) < hurryFor
 }
 
 // usualPause returns the mean pause while nothing is in doubt.
@@ -227,6 +227,10 @@ func (h *heartbeat) usualPause() time.Duration { return min(max(h.timeout/4, min
 
 // due returns the time of the next reading. paced is the period of checks on an overloaded line, or 0.
 func (h *heartbeat) due(paced time.Duration) time.Time {
+	if h.Stopped == "" && h.unreadable.Open() {
+		// After a longer pause, two gaps could look like one.
+		return h.ended.Add(h.usualPause())
+	}
 	took := h.ended.Sub(h.started)
 	pause := max(h.usualPause(), usualRest*took, paced)
 	if h.hurried() {

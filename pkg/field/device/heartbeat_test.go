@@ -134,7 +134,7 @@ func TestUnusableHeartbeatIsNoSignOfLife(t *testing.T) {
 		"busy line":         {err: failure(driver.ReasonNotMeasured)},
 		"unavailable probe": {err: failure(driver.ReasonProbeUnavailable)},
 	} {
-		h := heartbeat{timeout: beatTimeout, Program: Program{Unproven: true}}
+		h := heartbeat{timeout: beatTimeout, tolerance: Tolerance{FaultTime: beatTimeout}, Program: Program{Unproven: true}}
 		began := time.Unix(1e6, 0)
 		for since := time.Duration(0); since < time.Minute; since += 100 * time.Millisecond {
 			value, err := heartbeatValue([]driver.Sample{c.sample}, c.err)

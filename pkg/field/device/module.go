@@ -124,7 +124,7 @@ func NewModule(raw encodingjson.RawMessage, entry configfile.Module, profiles Pr
 		canonical = append(canonical, shared.digest[:]...)
 	}
 	m.digest = sha256.Sum256(append([]byte(m.UID+"\n"), canonical...))
-	if err := checkSettings(m.Spec.Probe); err != nil {
+	if err := checkSettings(&m.Spec); err != nil {
 		m.Err = err
 	}
 	return m
@@ -138,14 +138,14 @@ func canonicalOf(spec v1alpha1.IOModuleSpec) ([]byte, error) {
 
 // checkSettings rejects settings that a supervisor cannot work with. Admission rejects them too, but one wrong number must not stop all
 // measurements.
-func checkSettings(p *v1alpha1.ProbeSettings) *driver.Error {
-	switch {
+func checkSettings(spec *v1alpha1.IOModuleSpec) *driver.Error {
+	switch p := spec.Probe; {
 	case p.Period.Duration < minPeriod || p.Period.Duration > maxPeriod:
 		return driver.ConfigurationError("spec.probe.period is %s: must be from %s to %s", p.Period.Duration, minPeriod, maxPeriod)
 	case p.Timeout.Duration <= 0 || p.Timeout.Duration > maxTimeout:
 		return driver.ConfigurationError("spec.probe.timeout is %s: must be positive and at most %s", p.Timeout.Duration, maxTimeout)
-	case *p.FailureThreshold < 1:
-		return driver.ConfigurationError("spec.probe.failureThreshold is %d: must be at least 1", *p.FailureThreshold)
+	case spec.FaultTime.Duration <= 0:
+		return driver.ConfigurationError("spec.faultTime is %s: must be positive", spec.FaultTime.Duration)
 	case *p.SuccessThreshold < 1:
 		return driver.ConfigurationError("spec.probe.successThreshold is %d: must be at least 1", *p.SuccessThreshold)
 	}

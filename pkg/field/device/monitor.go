@@ -21,8 +21,8 @@ const (
 	// lostBackoff multiplies the time between checks of a lost device: a silent device delays others on its line. It must be below 3,
 	// because a probe's measurement is stale after three periods.
 	lostBackoff = 2
-	// maxFirstInterval is the longest time between checks of a new device.
-	maxFirstInterval = time.Second
+	// maxUndecidedInterval is the longest time between checks of a new device, and during a gap.
+	maxUndecidedInterval = time.Second
 	// stalledAfter is how late a call of the driver may return before the device counts as lost.
 	stalledAfter = 5 * time.Second
 	// pausedShare is the part of a request timeout for which this process may be paused. If it was paused longer, a timeout does not count.
@@ -63,7 +63,8 @@ type Monitor struct {
 	options Options
 	name    string
 	// settings have all defaults.
-	settings v1alpha1.ProbeSettings
+	settings  v1alpha1.ProbeSettings
+	tolerance Tolerance
 	// connectDelay is how long the device accepts no request after a connect.
 	connectDelay time.Duration
 	// requestDelay is the pause before each request.
@@ -77,7 +78,7 @@ type Monitor struct {
 	pace driver.Pace
 	// lastCallStalled is true if the last call returned later than stalledAfter.
 	lastCallStalled bool
-	// concurrentTimeout is the end of the last call that ran concurrently with the exchanges and got no response.
+	// concurrentTimeout is the end of a concurrent call that got no response: the first one after an exchange.
 	concurrentTimeout time.Time
 
 	// finish stops the polling after the current exchange. cancel stops everything at once.
@@ -95,7 +96,7 @@ type history struct {
 	reason, message string
 	// lastMeasurement is the end of the last exchange that measured the device.
 	lastMeasurement time.Time
-	// lastObservation is the start of the last exchange that debounce observed.
+	// lastObservation is the start of the last successful exchange that debounce has counted.
 	lastObservation time.Time
 	// nextCheck is the time of the next check.
 	nextCheck time.Time
@@ -133,14 +134,12 @@ func NewMonitor(m Module, o Options) *Monitor {
 	monitor.requestDelay = protocol.SettingsOf(&m.Spec).RequestDelay
 	monitor.heartbeat = heartbeatOf(&m.Spec)
 	monitor.proofWanted = make(chan struct{}, 1)
-	monitor.setThresholds()
+	monitor.tolerance = toleranceOf(&m.Spec)
 	return monitor
 }
 
-func (m *Monitor) setThresholds() {
-	m.debounce.failureThreshold = int(*m.settings.FailureThreshold)
-	m.debounce.successThreshold = int(*m.settings.SuccessThreshold)
-}
+// Tolerance returns the settings that decide whether a gap of the device is too long.
+func (m *Monitor) Tolerance() Tolerance { return m.tolerance }
 
 // Inherit copies the history of an earlier Monitor of the same device, which must have stopped.
 func (m *Monitor) Inherit(previous *Monitor) {
@@ -154,7 +153,6 @@ func (m *Monitor) Inherit(previous *Monitor) {
 	if m.heartbeat != nil {
 		m.heartbeat.inherit(*previousHeartbeat)
 	}
-	m.setThresholds()
 }
 
 // State returns the state of the device. A device whose driver hangs is lost.
@@ -201,9 +199,9 @@ func (m *Monitor) Interval() time.Duration {
 func (m *Monitor) interval() time.Duration {
 	period := m.settings.Period.Duration
 	switch {
-	case m.debounce.connectivity == undetermined:
-		return min(period, maxFirstInterval)
-	case m.debounce.connectivity == disconnected && m.failing:
+	case m.debounce.connectivity == undetermined, m.debounce.connectivity == connected && m.failing:
+		return min(period, maxUndecidedInterval)
+	case m.failing:
 		return max(lostBackoff*period, m.pace.Period)
 	default:
 		return max(period, m.pace.Period)
@@ -232,9 +230,6 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	defer m.updatePace()
 	now := m.options.Clock.Now()
 	limit := m.unmeasuredLimit()
-	// Calls that wait at the same time are one failure.
-	apart := m.settings.Timeout.Duration * 9 / 10
-	delayed := m.concurrentTimeout.Sub(m.lastMeasurement) >= apart && now.Sub(m.concurrentTimeout) >= apart
 	switch {
 	case err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		m.lastMeasurement = now
@@ -249,12 +244,12 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	}
 	change := Change{Measured: true, Returned: err == nil && (m.failing || m.lastCallStalled)}
 	before := m.debounce.connectivity
-	if err != nil && delayed {
-		m.debounce.observe(now, false)
-	}
-	// Exchanges may come faster than checks. They must not change the connectivity sooner.
-	if err != nil || m.failing || started.Sub(m.lastObservation) >= m.interval()*9/10 {
-		m.debounce.observe(now, err == nil)
+	// Exchanges may come faster than checks. They must not connect the device sooner.
+	checkDue := started.Sub(m.lastObservation) >= m.interval()*9/10
+	if err != nil {
+		m.recordFailure(Failure{Started: started, Ended: now, Err: err})
+	} else if m.failing || checkDue {
+		m.debounce.recordSuccess(now, int(*m.settings.SuccessThreshold))
 		m.lastObservation = started
 	}
 	current := m.debounce.connectivity
@@ -274,12 +269,22 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	return change
 }
 
+// recordFailure records a failed exchange. If it has waited for a concurrent call without a response, the gap begins with that call.
+func (m *Monitor) recordFailure(f Failure) {
+	waited := m.concurrentTimeout.After(f.Started.Add(-m.tolerance.Timeout / 10))
+	if waited {
+		m.debounce.recordFailure(Failure{Started: m.lastObservation, Ended: m.concurrentTimeout}, m.tolerance)
+	}
+	m.debounce.recordFailure(f, m.tolerance)
+}
+
 // RecordConcurrent records the result of a call that runs concurrently with the exchanges. Its timeout counts only if the next exchange
 // fails too. That exchange has waited for the line, and the device must not be lost later because of it.
 func (m *Monitor) RecordConcurrent(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if driver.ReasonOf(err) == driver.ReasonTimeout {
+	first := !m.concurrentTimeout.After(m.lastMeasurement)
+	if first && driver.ReasonOf(err) == driver.ReasonTimeout {
 		m.concurrentTimeout = m.options.Clock.Now()
 	}
 }

@@ -21,8 +21,7 @@ var (
 	silent      = &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
 	notMeasured = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("busy line")}
 	connect     = []error{nil, nil}
-	lose        = []error{silent, silent, silent}
-	loseSoon    = `"failureThreshold":1,"successThreshold":1`
+	lose        = []error{silent, silent, silent, silent, silent, silent, silent}
 )
 
 // newTestMonitor returns a Monitor in fake time, with probe settings in JSON.
@@ -58,6 +57,7 @@ func (m *Monitor) exchange(results ...error) (last Change) {
 func TestMonitorStateFollowsExchanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestMonitor("")
+		m.tolerance.FaultTime = 2 * time.Second
 		for i, step := range []struct {
 			err    error
 			change Change
@@ -114,7 +114,7 @@ func TestMonitorIntervalsAndCallTimes(t *testing.T) {
 			{"first contact, long period", `"period":"10s"`, nil, time.Second},
 			{"first contact, short period", `"period":"100ms"`, nil, 100 * time.Millisecond},
 			{"connected", `"period":"10s"`, connect, 10 * time.Second},
-			{"connected, one failure", `"period":"10s"`, append(connect, silent), 10 * time.Second},
+			{"connected, one failure", `"period":"10s"`, append(connect, silent), time.Second},
 			{"lost", `"period":"10s"`, lose, 20 * time.Second},
 			{"lost, answers again", `"period":"10s"`, append(lose, nil), 10 * time.Second},
 		} {
@@ -162,11 +162,11 @@ func TestUnmeasuredDevicesAreLostAfterLimit(t *testing.T) {
 			// An edit of the IOModule does not restart the limit.
 			next := newTestMonitor("", func(o *Options) { o.UnmeasuredLimit = limit })
 			next.Inherit(m)
-			for range 10 {
+			for range 15 {
 				next.exchange(notMeasured)
 			}
 			s = next.State()
-			assert.Equal(t, lost, s.Lost(), "limit %s, after 65 s", limit)
+			assert.Equal(t, lost, s.Lost(), "limit %s, after 70 s", limit)
 		})
 	}
 }
@@ -181,14 +181,15 @@ func TestMonitorInheritsStateButNotSettings(t *testing.T) {
 			want    State
 		}{
 			{"connected", connect, nil, State{Known: true, Connected: true}},
-			{"connected, with its own threshold", connect, silent,
+			{"failing, with its own fault time", append(connect, silent, silent), silent,
 				State{Known: true, Failing: true, Reason: "Timeout", Message: "no answer"}},
 			{"lost, and not stable yet", lose, nil, State{Known: true, Reason: "Timeout", Message: "no answer"}},
 		} {
 			previous := newTestMonitor("")
 			previous.exchange(c.results...)
 			previous.CheckAfter(time.Now())
-			m := newTestMonitor(loseSoon)
+			m := newTestMonitor(`"successThreshold":1`)
+			m.tolerance.FaultTime = time.Second
 			m.Inherit(previous)
 			assert.Equal(t, previous.State(), m.State(), c.name)
 			m.spread()
@@ -235,7 +236,7 @@ func TestCallReturnsTypedErrors(t *testing.T) {
 // Otherwise, edits of its IOModule could hide that a device is lost.
 func TestFinishWaitsForCurrentExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newTestMonitor(loseSoon)
+		m := newTestMonitor("")
 		m.Start(func(ctx, _ context.Context) {
 			m.Record(time.Now(), m.Call(ctx, 0, func(ctx context.Context) error {
 				<-ctx.Done()
@@ -245,7 +246,7 @@ func TestFinishWaitsForCurrentExchange(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		Finish(clock.RealClock{}, []*Monitor{m})
 		s := m.State()
-		assert.True(t, s.Lost())
+		assert.True(t, s.Failing)
 		assert.Equal(t, "Timeout", s.Reason)
 		m.Stop(func() {})
 	})
@@ -290,7 +291,7 @@ func TestHangingDriverDoesNotBlockStop(t *testing.T) {
 func TestPausedProgramLosesNoDevice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pause = time.Minute
-		m := newTestMonitor(loseSoon, func(o *Options) { o.Stalls = &fakeStalls{longest: pause} })
+		m := newTestMonitor("", func(o *Options) { o.Stalls = &fakeStalls{longest: pause} })
 		m.exchange(connect...)
 		_ = m.Call(t.Context(), 0, func(context.Context) error {
 			time.Sleep(pause)
@@ -306,10 +307,10 @@ func TestPausedProgramLosesNoDevice(t *testing.T) {
 // Req: P-07
 func TestDeviceWithLongPeriodMayMissOneCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newTestMonitor(`"period":"60s",`+loseSoon, func(o *Options) { o.UnmeasuredLimit = time.Minute })
+		m := newTestMonitor(`"period":"60s"`, func(o *Options) { o.UnmeasuredLimit = time.Minute })
 		m.exchange(nil, nil, notMeasured)
-		assert.True(t, m.State().Connected, "after one missed check")
+		assert.False(t, m.State().Failing, "after one missed check")
 		m.exchange(notMeasured)
-		assert.True(t, m.State().Lost(), "after a minute without a check")
+		assert.True(t, m.State().Failing, "after a minute without a check")
 	})
 }

@@ -89,7 +89,7 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
 	const requests = 3
 	connection := protocol.SettingsOf(spec)
-	timeout := probeOf(spec).Timeout.Duration
+	timeout := RequestTimeout(spec)
 	return timeout + connection.LostReplyWait(timeout) + connection.ConnectDelay + requests*connection.RequestDelay
 }
 

@@ -131,6 +131,7 @@ func TestNumberedStationsHaveNoFindings(t *testing.T) {
 // mistakes replace a text of testdata/plant.yaml.
 var mistakes = map[string][2]string{
 	"limit in another unit":       {"above: 4.8", "above: 480"},
+	"long fault time":             {"{name: plc}\nspec:", "{name: plc}\nspec:\n  faultTime: 31s"},
 	"limit at the end":            {"below: 2,", "below: 0,"},
 	"limit that always trips":     {"above: 25", "above: -1"},
 	"narrower channel":            {"{low: 0, high: 5}", "{low: 0, high: 4.6}"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -53,9 +54,34 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 		}
 	}
 	c.startsSomething(references, tags)
+	c.faultTimes(unit, tags)
 	c.contradictions(config.Logic.With(nil))
 	if complete {
 		c.tagPatterns(unit, members)
+	}
+}
+
+// maxBlindTime is the longest fault time without a warning at a device that an interlock or a counter needs.
+const maxBlindTime = 30 * time.Second
+
+// faultTimes warns once about each device whose fault time lets the Unit run blind for long.
+func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*effective.Tag) {
+	guards := effective.Logic{Interlocks: unit.Spec.Interlocks}
+	if end := unit.Spec.CompleteWhen; end != nil && end.Counter {
+		guards.CompleteWhen = end
+	}
+	checked := sets.New[string]()
+	for _, r := range guards.References() {
+		tag := tags[r.Tag]
+		compared := tag != nil && r.Condition != nil
+		if !compared || checked.Has(tag.IOModule) {
+			continue
+		}
+		checked.Insert(tag.IOModule)
+		if spec := c.specOf(tag.IOModule); spec != nil && effective.FaultTime(spec) > maxBlindTime {
+			c.warn(r.Path, tag.Path(), "can be blind for %s while the Unit runs: set spec.faultTime of IOModule %s to at most %s",
+				effective.FaultTime(spec), tag.IOModule, maxBlindTime)
+		}
 	}
 }
 

@@ -41,8 +41,8 @@ func TestParseConfigKeepsValidModulesBesideInvalidOnes(t *testing.T) {
 		{"a timeout beyond 30 s", `{"name":"bad","spec":{"protocol":"modbus","probe":{"timeout":"31s"}}}`, "spec.probe.timeout"},
 		{"a very short period", `{"name":"bad","spec":{"protocol":"modbus","probe":{"period":"1ns"}}}`, "spec.probe.period"},
 		{"a very long period", `{"name":"bad","spec":{"protocol":"modbus","probe":{"period":"2562047h"}}}`, "spec.probe.period"},
-		{"a threshold of zero", `{"name":"bad","spec":{"protocol":"modbus","probe":{"failureThreshold":0}}}`,
-			"spec.probe.failureThreshold"},
+		{"a fault time of zero", `{"name":"bad","spec":{"protocol":"modbus","faultTime":"0s"}}`,
+			"spec.faultTime"},
 		{"a success threshold of zero", `{"name":"bad","spec":{"protocol":"modbus","probe":{"successThreshold":0}}}`,
 			"spec.probe.successThreshold"},
 	} {
@@ -78,7 +78,6 @@ func TestParseConfigSetsDefaults(t *testing.T) {
 	p := m.Spec.Probe
 	assert.Equal(t, time.Second, p.Period.Duration)
 	assert.Equal(t, time.Second, p.Timeout.Duration)
-	assert.EqualValues(t, 3, *p.FailureThreshold)
 	assert.EqualValues(t, 2, *p.SuccessThreshold)
 	assert.EqualValues(t, 1, *m.Spec.Modbus.UnitID)
 	assert.Len(t, config.Hash, 64)

@@ -248,9 +248,8 @@ func asReader[A any](ctx context.Context, s *supervisor, do func(context.Context
 			return result, err
 		}
 		defer func() {
-			if driver.OptionsOf(ctx).Condition {
-				s.RecordConcurrent(err)
-			}
+			// The probe must lose the device no later than this reader. The hold of its Unit would delay the checks for other Units.
+			s.RecordConcurrent(err)
 			s.precedence.endRead(ctx, err)
 		}()
 	}

@@ -18,7 +18,8 @@ import (
 //   - readers run one at a time, and none starts while a check waits or runs;
 //   - readers of conditions have their own queue. They also start while a check waits, because that may be long;
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
-//   - while checks get no response, readers fail at once without asking the device.
+//   - while checks get no response, readers fail with the next check. An older result would make a gap look longer to them;
+//   - once the device is lost, they fail at once.
 //
 // Writes and the calls of a hold do not wait here: a hold value is always sent.
 type precedence struct {
@@ -27,9 +28,9 @@ type precedence struct {
 
 	mu                   sync.Mutex
 	ordinary, conditions readers
-	// suspect is true if a reader got no response, and no check has ended since.
+	// suspect is true if the last reader or check got no response.
 	suspect bool
-	// silence is the error of the last check if the device did not respond.
+	// silence is the error of the last check if a lost device did not respond.
 	silence error
 }
 
@@ -97,18 +98,21 @@ func (p *precedence) beginCheck(ctx context.Context, c clock.Clock, maxWait time
 }
 
 // endCheck starts the next reader, or returns the device's silence to all of them.
-func (p *precedence) endCheck(err error) {
+func (p *precedence) endCheck(err error, lost bool) {
 	p.update(func() {
 		p.ordinary.blocked = false
 		p.conditions.blocked = false
-		p.suspect = false
+		p.suspect = driver.IsSilence(err)
 		if err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured {
 			p.silence = nil
 		}
-		if driver.IsSilence(err) {
+		if p.suspect {
 			p.silence = err
 		}
 	})
+	if !lost {
+		p.update(func() { p.silence = nil })
+	}
 }
 
 // beginRead waits until a reader may start. It returns the device's error if the device is known to be silent.

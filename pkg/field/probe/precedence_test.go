@@ -84,8 +84,8 @@ func TestReadersDoNotDelayFault(t *testing.T) {
 					o.silent.Store(true)
 					timeouts.Store(0)
 					took := s.until(t, "a", "fault", fault)
-					assert.LessOrEqual(t, took, 5*time.Second, "want 2 s to 5 s")
-					assert.GreaterOrEqual(t, took, 2*time.Second)
+					assert.LessOrEqual(t, took, 8*time.Second)
+					assert.GreaterOrEqual(t, took, 5*time.Second)
 					assert.GreaterOrEqual(t, timeouts.Load(), int32(readers), "%d readers: want at least one each", readers)
 					// Now only the supervisor sends requests.
 					time.Sleep(5 * time.Second)

@@ -246,8 +246,8 @@ func TestTimesToFaultAndBack(t *testing.T) {
 					time.Sleep(time.Minute + time.Duration(phase)*100*time.Millisecond)
 					d.setCheck(c.fault)
 					took := s.until(t, "a", "fault", fault)
-					assert.LessOrEqual(t, took, 5*time.Second, "want 2 s to 5 s")
-					assert.GreaterOrEqual(t, took, 2*time.Second)
+					assert.LessOrEqual(t, took, 7*time.Second)
+					assert.GreaterOrEqual(t, took, 5*time.Second)
 					m := s.state(t, "a")
 					assert.Equal(t, string(c.reason), m.Reason, "state in fault")
 					assert.Equal(t, driver.HealthFailure, m.Health, "state in fault")
@@ -272,16 +272,16 @@ func TestTimesToFaultAndBack(t *testing.T) {
 }
 
 // Req: P-06
-func TestNewDeviceNeedsFullThreshold(t *testing.T) {
+func TestNewDeviceNeedsFullFaultTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		d := s.device("tcp://a")
 		d.setCheck(refuses)
 		s.apply(t, entry("a", "tcp://a", 1))
 		took := s.until(t, "a", "found", func(m probeapi.ModuleState) bool { return m.Found })
-		assert.Equal(t, 3, d.checks)
+		assert.Equal(t, 6, d.checks)
 		assert.True(t, fault(s.state(t, "a")), "after %s and %d checks", took, d.checks)
-		assert.LessOrEqual(t, took, 4*time.Second)
+		assert.LessOrEqual(t, took, 6*time.Second)
 	})
 }
 
@@ -458,7 +458,7 @@ func TestApplyTouchesOnlyChangedModules(t *testing.T) {
 // Req: P-06, P-11, P-16 (edits do not split a fault into several episodes)
 func TestEditsOfSameDeviceKeepItsState(t *testing.T) {
 	const edit = `{"name":"a","uid":%q,"generation":%d,"spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://a","unitID":%d},` +
-		`"channels":[{"name":"c","address":"holding:%d"}],"probe":{"failureThreshold":%d}}}`
+		`"channels":[{"name":"c","address":"holding:%d"}],"faultTime":"%ds"}}`
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		s.apply(t, fmt.Sprintf(edit, "uid-1", 1, 1, 0, 3))
@@ -473,8 +473,7 @@ func TestEditsOfSameDeviceKeepItsState(t *testing.T) {
 		assert.True(t, m.Since.Equal(before.Since), "connected device after an edit of its channels: %+v", m)
 		assert.True(t, m.MeasuredAt.Equal(before.MeasuredAt), "connected device after an edit of its channels: %+v", m)
 		s.device("tcp://a").setCheck(refuses)
-		// Two failures, by the new threshold.
-		assert.LessOrEqual(t, s.until(t, "a", "fault", fault), 2500*time.Millisecond, "want at most 2.5 s with a threshold of 2")
+		assert.LessOrEqual(t, s.until(t, "a", "fault", fault), 2600*time.Millisecond, "with the new fault time of 2 s")
 		before = s.state(t, "a")
 		s.apply(t, fmt.Sprintf(edit, "uid-1", 3, 1, 8, 2))
 		m = s.state(t, "a")

@@ -207,10 +207,9 @@ func TestOverloadedLineKeepsModulesOnline(t *testing.T) {
 			})
 		}
 		watch(t, p, 5*time.Minute, every)
-		used, _ := p.states.find("uid-1")
 		unused, _ := p.states.find("uid-10")
-		assert.Greater(t, unused.Pace.Period, time.Second, "want the longer period without tags")
-		assert.LessOrEqual(t, used.Pace.Period, unused.Pace.Period)
+		assert.Greater(t, p.supervisors["unit-10"].Pace().Period, time.Second, "want the longer period without tags")
+		assert.LessOrEqual(t, p.supervisors["unit-1"].Pace().Period, p.supervisors["unit-10"].Pace().Period)
 		assert.Equal(t, string(driver.ReasonLineOverloaded), unused.Reason)
 		assert.Contains(t, unused.Message, "line gateway:502", unused.Reason)
 	})
@@ -233,7 +232,7 @@ func TestDeviceWithConnectDelayStaysOnline(t *testing.T) {
 // Req: F-04
 func TestSilentDeviceIsFaultWithinFaultTime(t *testing.T) {
 	for _, settings := range []string{
-		"", `,"probe":{"timeout":"2s"}`, `,"probe":{"timeout":"30s"}`, `,"probe":{"timeout":"3s","period":"10s","failureThreshold":1}`,
+		"", `,"probe":{"timeout":"2s"}`, `,"probe":{"timeout":"30s"}`, `,"probe":{"timeout":"3s","period":"10s"},"faultTime":"1s"`,
 	} {
 		t.Run(settings, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -243,7 +242,7 @@ func TestSilentDeviceIsFaultWithinFaultTime(t *testing.T) {
 				time.Sleep(time.Minute)
 				watch(t, p, time.Minute, every)
 				bus.set(func() { bus.silent = true })
-				limit := effective.FaultTime(&p.supervisors["unit-1"].module.Spec, driver.Pace{})
+				limit := faultBound(p.supervisors["unit-1"])
 				time.Sleep(limit)
 				m, _ := p.states.find("uid-1")
 				assert.False(t, m.Connected, "%s after the last response", limit)
@@ -251,4 +250,9 @@ func TestSilentDeviceIsFaultWithinFaultTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+// faultBound returns the longest time from the silence of a device to its Fault, as in docs/reference/units.md.
+func faultBound(s *supervisor) time.Duration {
+	return s.Interval() + s.Tolerance().FaultTime + 2*effective.BlockingTime(&s.module.Spec)
 }

@@ -103,7 +103,7 @@ func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
 				worst = max(worst, s.until(t, fmt.Sprint("returns", i), "lost", fault))
 			}
 			t.Logf("%d silent: lost after %s at most", silent, worst)
-			assert.LessOrEqual(t, worst, 5*time.Second, "%d silent devices: want at most 5 s", silent)
+			assert.LessOrEqual(t, worst, 8*time.Second, "%d silent devices: want at most 8 s", silent)
 		})
 	}
 }

@@ -17,9 +17,8 @@ import (
 
 // supervisor measures one IOModule. Its device is used by the supervisor's goroutine, by its discovery, and by clients through sharing.
 //
-// Times with the defaults (period 1 s, timeout 1 s, thresholds 3 and 2), see P-16. effective.FaultTime computes the first one for all
-// settings.
-//   - silent → Fault: at most 4 s, that is up to 1 s until the next check and three checks of 1 s each;
+// Times with the defaults (period 1 s, timeout 1 s, fault time 5 s, success threshold 2), see P-16:
+//   - silent → Fault: 7 s, that is up to 1 s until the next check, the fault time, and 1 s for one more check;
 //   - back → Online: at most 9 s, that is up to 2 s until the next check, 1 s for the current one, 5 s of stable answers and 1 s for the
 //     last check;
 //   - new → Online: at most 2 s, that is up to 1 s of jitter and 1 s until the second check. A device that ignores the request for
@@ -69,9 +68,6 @@ func (s *supervisor) inherit(old *supervisor) {
 // publish stores the current state for clients.
 func (s *supervisor) publish() {
 	s.state.Generation = s.generation.Load()
-	s.state.Pace = s.Pace()
-	// Round it, so that it does not change with every check.
-	s.state.Pace.Wait = s.state.Pace.Wait.Round(time.Second)
 	s.states.set(s.state, s.StaleAfter())
 }
 
@@ -139,7 +135,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 	if err == nil {
 		s.lastAnswer.set(answer, s.clock.Now())
 	}
-	s.precedence.endCheck(err)
+	s.precedence.endCheck(err, s.State().Lost())
 	if ctx.Err() != nil {
 		return
 	}

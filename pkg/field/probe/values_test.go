@@ -22,7 +22,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -102,9 +101,9 @@ func TestReadingValuesKeepsSupervision(t *testing.T) {
 		defer bus.stop(p)
 		time.Sleep(5 * time.Minute)
 		watch(t, p, 10*time.Second, every)
-		paces := func() (all []driver.Pace) {
+		paces := func() (all []time.Duration) {
 			for _, m := range p.List().Modules {
-				all = append(all, m.Pace)
+				all = append(all, p.supervisors[m.Name].Pace().Period)
 			}
 			return all
 		}
@@ -136,8 +135,7 @@ func TestReadingValuesKeepsSupervision(t *testing.T) {
 		go p.readValues(t.Context(), page)
 		time.Sleep(time.Second)
 		bus.set(func() { bus.silent = true })
-		state, _ := p.states.find("uid-2")
-		time.Sleep(effective.FaultTime(&p.supervisors["unit-2"].module.Spec, state.Pace))
+		time.Sleep(faultBound(p.supervisors["unit-2"]))
 		for _, uid := range []string{"uid-1", "uid-2"} {
 			m, _ := p.states.find(uid)
 			assert.False(t, m.Connected)
@@ -188,7 +186,7 @@ func TestProbeFindsPauseAndKeepsFaultTime(t *testing.T) {
 
 			require.True(t, p.List().Modules[0].Connected)
 			meter.Blackhole(true)
-			time.Sleep(effective.FaultTime(&module.Spec, driver.Pace{}))
+			time.Sleep(faultBound(p.supervisors["meter"]))
 			assert.False(t, p.List().Modules[0].Connected)
 		})
 	}

@@ -225,7 +225,7 @@ func TestInvalidAndOldDesiredStatesAreRefused(t *testing.T) {
 			_, _ = s.PutDesiredState(t.Context(), runtimeapi.DesiredState{UID: "unit-1", Revision: 6, State: isa88.Running})
 		}
 		s.device("uid-io").cut()
-		after(5 * time.Second)
+		after(7 * time.Second)
 		assert.NotNil(t, s.ReportedState().Latch, "want one: desired states of a previous leader are no contact")
 	})
 }

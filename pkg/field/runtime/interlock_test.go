@@ -250,8 +250,8 @@ func TestRunCompletesAfterHoldWhileCompleting(t *testing.T) {
 	})
 }
 
-// Req: E-03
-func TestTimeWithoutDeviceDoesNotCompleteRun(t *testing.T) {
+// Req: E-03, S-22
+func TestGapOnlyPausesDelayOfCompletion(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"completeWhen":{"tag":"m/level","above":80,"for":"20s"}`, time.Second)
 		s.next(isa88.Running)
@@ -262,9 +262,9 @@ func TestTimeWithoutDeviceDoesNotCompleteRun(t *testing.T) {
 		plc.cut()
 		after(2 * time.Second)
 		plc.restore()
-		after(19 * time.Second)
+		after(17900 * time.Millisecond)
 		assert.Nil(t, s.ReportedState().Latch)
-		after(10 * time.Second)
+		after(1600 * time.Millisecond)
 		assert.NotNil(t, s.ReportedState().Latch)
 	})
 }

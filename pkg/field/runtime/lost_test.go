@@ -37,7 +37,7 @@ func (s *site) permissive(state isa88.State, changes ...func(*runtimeapi.Desired
 	s.next(state, changes...)
 	after(time.Millisecond)
 	for began := time.Now(); s.ReportedState().Permissive == nil; after(10 * time.Millisecond) {
-		require.Less(s.t, time.Since(began), 2*time.Second, "no permissive")
+		require.Less(s.t, time.Since(began), 6*time.Second, "no permissive")
 	}
 	return *s.ReportedState().Permissive
 }
@@ -291,7 +291,7 @@ func TestRestartRightAfterThatOfThePLCIsRefused(t *testing.T) {
 					return
 				}
 				s.next(isa88.Restarting, written)
-				after(3 * time.Second)
+				after(6 * time.Second)
 				assert.NotContains(t, plc.writes(), "command=2", name)
 				assert.Contains(t, s.causes(), "m/speed has lost its value", name)
 			})
@@ -401,7 +401,7 @@ func TestUncertainWriteAllowsBothValues(t *testing.T) {
 				}
 				plc.with(func(f *fakeDevice) { f.ignored = nil })
 				plc.set("valve", shown)
-				after(6 * time.Second)
+				after(10 * time.Second)
 				assert.Equal(t, holds, s.causes() != "", "%d attempts, the device shows %d", attempts, shown)
 				plc.set("valve", uint16(1))
 				after(3 * time.Second)
@@ -454,7 +454,7 @@ func TestCompleteSequenceRefreshesNoLostOutput(t *testing.T) {
 		after(11 * time.Second)
 		require.Equal(t, "fan=true", plc.writes())
 		plc.cut()
-		after(3500 * time.Millisecond)
+		after(6500 * time.Millisecond)
 		plc.restore()
 		after(time.Minute)
 		require.Contains(t, s.sequence(), "step 1 of 1")

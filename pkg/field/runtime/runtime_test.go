@@ -66,7 +66,7 @@ func TestDeviceWithoutReadableTagsIsChecked(t *testing.T) {
 		assert.Equal(t, "- Bad_NotReadable", s.show("m/out"))
 		d.cut()
 		slow.cut()
-		after(5 * time.Second)
+		after(7 * time.Second)
 		for _, m := range s.ReportedState().Modules {
 			assert.False(t, m.Connected)
 			assert.Equal(t, "Refused", m.Reason)
@@ -90,8 +90,8 @@ func TestShortPeriodsDoNotLoseDeviceSooner(t *testing.T) {
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"period":"100ms"`)))
 		after(5 * time.Second)
 		d.cut()
-		after(1900 * time.Millisecond)
-		assert.True(t, s.ReportedState().Modules[0].Connected, "after 1.9 s")
+		after(4900 * time.Millisecond)
+		assert.True(t, s.ReportedState().Modules[0].Connected, "after 4.9 s")
 		assert.Equal(t, "true Bad_NoCommunication", s.show("m/a"))
 		after(1200 * time.Millisecond)
 		assert.False(t, s.ReportedState().Modules[0].Connected, "after the limit")
@@ -406,7 +406,7 @@ func TestDeviceWithInvalidTagsIsChecked(t *testing.T) {
 			// Reads of the invalid channel do not reach the device. Now checks fail too.
 			d.link = linkDown
 		})
-		after(4 * time.Second)
+		after(7 * time.Second)
 		assert.False(t, s.ReportedState().Modules[0].Connected)
 	})
 }

@@ -154,7 +154,7 @@ func TestHoldValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
 					require.Nil(t, refused)
 				}
 				io.set("set", tc.later)
-				after(5 * time.Second)
+				after(8 * time.Second)
 				assert.Equal(t, tc.want, s.heldFor())
 			})
 		})

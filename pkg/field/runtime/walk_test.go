@@ -138,7 +138,7 @@ func (w *walker) step() {
 	case n < 12:
 		w.note("reload")
 		w.apply(strings.Replace(plantConfig(), `"generation":1,"spec":{`,
-			fmt.Sprintf(`"generation":%d,"spec":{"probe":{"failureThreshold":3,"successThreshold":%d},`,
+			fmt.Sprintf(`"generation":%d,"spec":{"probe":{"successThreshold":%d},`,
 				w.random.IntN(9), 1+w.random.IntN(3)), 1))
 		w.changed = time.Now()
 	case n < 15:

@@ -30,6 +30,8 @@ const (
 type Client struct {
 	// requests opens a connection for each request. desiredStates keeps its connection, because it is used every few seconds.
 	requests, desiredStates wire.Client
+	// writes waits longer for a response than requests, because the runtime waits for its devices.
+	writes wire.Client
 }
 
 // New returns a client of the runtime at address (host:port) in the namespace. It reads the credentials again for every connection. For the
@@ -39,7 +41,9 @@ func New(address, namespace string, credentials wire.Credentials, dial wire.Dial
 	requests.HTTP = wire.HTTPClient(namespace, credentials, dial, false, 0)
 	desiredStates := requests
 	desiredStates.HTTP = wire.HTTPClient(namespace, credentials, dial, true, 0)
-	return &Client{requests: requests, desiredStates: desiredStates}
+	writes := requests
+	writes.HTTP = wire.HTTPClient(namespace, credentials, dial, false, writeTimeout)
+	return &Client{requests: requests, writes: writes, desiredStates: desiredStates}
 }
 
 // Close closes the connection that Put keeps.
@@ -91,7 +95,7 @@ func (c *Client) Tags(ctx context.Context, query runtimeapi.TagQuery) (*runtimea
 // After any other error, values may or may not have been written.
 func (c *Client) WriteTags(ctx context.Context, writes runtimeapi.WriteRequest) (*runtimeapi.WriteResponse, error) {
 	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.TagsPath, Body: writes, Timeout: writeTimeout, Limit: maxReportedState}
-	return wire.Call[runtimeapi.WriteResponse](ctx, c.requests, request)
+	return wire.Call[runtimeapi.WriteResponse](ctx, c.writes, request)
 }
 
 // WatchReportedState calls handle with the current reported state and every later one. It ends like wire.Watch.

@@ -54,7 +54,7 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 		{Name: "Channels", Description: "Number of channels.", Wide: true, Cell: func(m *physical.IOModule) any { return channelsCell(m) }},
 		{
 			Name:        "Fault time",
-			Description: "Longest time until a silent device becomes Fault.",
+			Description: "How long the device may be away before it has failed.",
 			Wide:        true,
 			Cell:        func(m *physical.IOModule) any { return faultTimeCell(m) },
 		},
@@ -115,8 +115,8 @@ func channelsCell(m *physical.IOModule) string {
 }
 
 func faultTimeCell(m *physical.IOModule) string {
-	if m.Status.FaultTime == nil {
+	if m.Spec.FaultTime == nil {
 		return ""
 	}
-	return m.Status.FaultTime.Duration.String()
+	return m.Spec.FaultTime.Duration.String()
 }

@@ -29,11 +29,11 @@ func TestTableOfIOModules(t *testing.T) {
 				ObjectMeta: metav1.ObjectMeta{Name: "plc1", CreationTimestamp: ago(time.Hour)},
 				Spec: physical.IOModuleSpec{
 					Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.10"},
+					FaultTime: &metav1.Duration{Duration: 4 * time.Second},
 				},
 				Status: physical.IOModuleStatus{
 					State: physical.ModuleFault, Reason: "Timeout", Message: "no answer within 1s", Health: physical.HealthFailure,
 					ChannelCount: ptr.To[int32](12), LastTransitionTime: ptr.To(ago(90 * time.Second)), ProbePodName: "network-io-probe",
-					FaultTime: &metav1.Duration{Duration: 4 * time.Second},
 				},
 			},
 			want: []any{

@@ -173,7 +173,7 @@ func setpointLost(s *site) {
 	s.makeSetpoints(pump, discharge)
 	s.tags[discharge].OnDifference = v1alpha1.DifferenceAccept
 	// On a busy machine, the power cycle must still be shorter than the fault time.
-	s.module.Probe = &v1alpha1.ProbeSettings{FailureThreshold: new(int32(10))}
+	s.module.FaultTime = &metav1.Duration{Duration: 10 * time.Second}
 	s.run()
 	cycled := time.Now()
 	require.NoError(s, s.device.Restart(1500*time.Millisecond, map[int]float64{pump: 100, discharge: 100}))

@@ -135,5 +135,6 @@ func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 		}
 		return ""
 	})
-	s.waitForHoldCause(t, settleLimit, "mixing", v1alpha1.HoldCauseDevice, "pump", "Fault")
+	s.waitForHoldCause(t, settleLimit, "mixing", v1alpha1.HoldCauseDevice, "pump", "pump")
+	s.waitForModule(t, settleLimit, "pump", v1alpha1.ModuleFault)
 }

@@ -27,7 +27,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant"
 )
 
-// faultLimit and onlineLimit are the limits of P-16, which tests in virtual time check exactly. The other limits end a wait that hangs.
+// faultLimit is the time until a device of addModule has failed. Tests in virtual time check it and onlineLimit exactly. The other limits
+// end a wait that hangs.
 const (
 	faultLimit  = 5 * time.Second
 	onlineLimit = 15 * time.Second
@@ -130,6 +131,8 @@ func (s site) addModule(t *testing.T, name string, d device, unit int32, more ..
 		Spec: v1alpha1.IOModuleSpec{
 			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: d.Endpoint(), UnitID: ptr.To(unit)},
 			Channels: []v1alpha1.Channel{{Name: "temperature", Address: temperature, DataType: v1alpha1.DataTypeUint16}},
+			// Many tests wait for a fault.
+			FaultTime: &metav1.Duration{Duration: 2 * time.Second},
 		},
 	}
 	for _, change := range more {
@@ -139,11 +142,12 @@ func (s site) addModule(t *testing.T, name string, d device, unit int32, more ..
 	require.NoError(t, err)
 }
 
-// fastProbe sets the shortest probe periods and thresholds, so that a device can fail and recover often.
+// fastProbe sets the shortest probe period and fault time, so that a device can fail and recover often.
 func fastProbe(spec *v1alpha1.IOModuleSpec) {
+	spec.FaultTime = &metav1.Duration{Duration: 250 * time.Millisecond}
 	spec.Probe = &v1alpha1.ProbeSettings{
 		Period: &metav1.Duration{Duration: 250 * time.Millisecond}, Timeout: &metav1.Duration{Duration: 250 * time.Millisecond},
-		FailureThreshold: ptr.To[int32](1), SuccessThreshold: ptr.To[int32](1),
+		SuccessThreshold: ptr.To[int32](1),
 	}
 }
 

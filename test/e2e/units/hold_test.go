@@ -93,13 +93,15 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 				valveHeld.Sub(fault.At).Round(time.Millisecond), held.At.Sub(fault.At).Round(time.Millisecond))
 			assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 			hold := holding.Object.Status.Hold
-			expectDeviceHold(t, hold, "pump", string(pump.state))
+			// The probe or the runtime may be the first to report the loss.
+			expectDeviceHold(t, hold, "pump", "pump")
 			require.NotNil(t, hold.StartedAt)
 			require.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
 			require.NotEmpty(t, hold.Episode)
 			require.Len(t, hold.Causes, 1)
 			require.NotNil(t, hold.Causes[0].DetectedAt)
-			assert.Equal(t, "False ModuleFault", condition(holding.Object.Status.Conditions, "EquipmentHealthy"))
+			assert.Regexp(t, "^False ", condition(holding.Object.Status.Conditions, "EquipmentHealthy"))
+			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy False ModuleFault")
 			lines := waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "Held")
 			require.Len(t, lines, 1, "unexpected Events")
 			assert.Contains(t, lines[0], "pump", "unexpected Events")

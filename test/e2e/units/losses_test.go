@@ -413,7 +413,7 @@ func TestFaultHoldsUnitWithoutKubeAPIServer(t *testing.T) {
 	})
 	resume()
 	hold := c.site.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld).Status.Hold
-	expectDeviceHold(t, hold, "level", "Fault")
+	expectDeviceHold(t, hold, "level", "level")
 }
 
 // A runtime hangs before or after it gets the desired state Holding. It wakes up when the Unit runs again with a new runtime.

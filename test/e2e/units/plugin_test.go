@@ -92,6 +92,7 @@ func TestOperatorControlsUnitWithPlugin(t *testing.T) {
 
 	d.cut(t, "silent")
 	s.waitForState(t, faultLimit+settleLimit, "mixing", v1alpha1.UnitHeld)
+	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy False ModuleFault")
 	s.runPlugin(t, 0, []string{"status"}, "mixing", "Held", "pump", "Fault")
 	s.runPlugin(t, 0, []string{"tags", "mixing"}, "333", "Bad")
 	s.runPlugin(t, 1, []string{"restart", "mixing", "--reason", "let us see"}, "pump", "Fault")

@@ -294,7 +294,7 @@ func TestFaultWinsRaceWithRestart(t *testing.T) {
 					began := time.Now()
 					answered := make(chan error)
 					go func() {
-						// The device fails during this time. The Fault follows within half a second.
+						// The device fails during this time. The Fault follows within a second.
 						time.Sleep(rand.N(2 * early))
 						ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), settleLimit)
 						defer cancel()

@@ -32,7 +32,7 @@ import (
 const (
 	loaded       = 10 * time.Second
 	firstContact = 5 * time.Second
-	toFault      = 5 * time.Second
+	toFault      = 9 * time.Second
 	toOnline     = 15 * time.Second
 )
 

@@ -31,7 +31,7 @@ func startProxy(t testing.TB, s *server) (*faultproxy.Proxy, opcua.Config) {
 	}
 }
 
-// waitForFault checks once per second until three checks in a row have failed, like the probe. It returns how long that
+// waitForFault checks once per second until three checks in a row have failed. It returns how long that
 // took, and the reasons.
 func waitForFault(t testing.TB, device driver.Device) (time.Duration, []driver.Reason) {
 	t.Helper()

@@ -21,7 +21,7 @@ func (m *moment) supervised(u *unit) []*module {
 
 // holdTime returns the longest time from the first failed request to the hold.
 func (m *moment) holdTime(required *module) time.Duration {
-	bound := required.faultTime() + graceTime
+	bound := required.faultTime()
 	if m.disturbed(m.last(0), history.Probe) {
 		bound += probeLossTime
 	}

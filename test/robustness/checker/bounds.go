@@ -18,7 +18,7 @@ const (
 	lostRetry = 10 * time.Second
 	// probeLossTime is the delay of a fault by a lost probe.
 	probeLossTime = 5 * time.Second
-	// graceTime is the time from the runtime's verdict on a device to the hold.
+	// graceTime is the time from a halt or an edit to the hold.
 	graceTime = 5 * time.Second
 	// contactTimeout is the time after which a runtime holds a Unit with a failed device by itself.
 	contactTimeout = 10 * time.Second
@@ -162,9 +162,8 @@ func (m *module) haltTime() time.Duration {
 
 // faultTime is the longest time until a silent device counts as lost.
 func (m *module) faultTime() time.Duration {
-	probe := m.spec.Probe
-	interval := max(probe.Period.Duration, probe.Timeout.Duration) + m.connectDelay()
-	return time.Duration(*probe.FailureThreshold)*interval + probe.Timeout.Duration + m.requestDelay() + m.lateReplyTime()
+	attempt := m.spec.Probe.Timeout.Duration + m.connectDelay() + m.requestDelay()
+	return m.spec.Probe.Period.Duration + m.spec.FaultTime.Duration + 3*attempt
 }
 
 // lateReplyTime is how long a request over Modbus RTU can wait for the reply to one that has timed out.

@@ -32,16 +32,10 @@ type needlessStop struct {
 // needlessStops returns the kinds of event that the product does not ride through. Each entry is a bug of the product.
 func needlessStops() map[scenario.EventKind]needlessStop {
 	return map[scenario.EventKind]needlessStop{
-		"long-gap":            {checker.Held, 12, 5},
-		"mobile-radio":        {checker.Held, 9, 1},
-		"late-readback":       {checker.Held, 12, 4},
 		"noisy-flow-at-rest":  {checker.Latched, 12, 1},
 		"lost-probe":          {checker.Held, 12, 1},
 		"absent-shared-probe": {checker.Expired, 2, 1},
 		"busy-upgrade":        {checker.Held, 4, 3},
-		"short-gap-rtu":       {checker.Held, 16, 12},
-		"upgrade-rtu":         {checker.Held, 16, 3},
-		"moved-probe-rtu":     {checker.Held, 16, 4},
 	}
 }
 

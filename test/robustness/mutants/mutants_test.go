@@ -61,8 +61,8 @@ func mutants() []mutant {
 	}, {
 		name:    "an interlock without a good value never trips",
 		file:    "pkg/field/runtime/conditions/monitor.go",
-		correct: `case remaining <= 0:`,
-		faulty:  `case remaining <= 0: if i != m.completion { break };`,
+		correct: `case blindTooLong:`,
+		faulty:  `case blindTooLong: if i != m.completion { break };`,
 		rule:    `Awake/blind`,
 	}, {
 		name:    "a stop command is sent only once",

@@ -28,8 +28,8 @@ import (
 )
 
 var (
-	gap  = flag.Duration("gap", 500*time.Millisecond, "the length of each gap")
-	gaps = flag.Int("gaps", 3, "the number of gaps for each protocol")
+	gap  = flag.Duration("gap", 4*time.Second, "the length of each gap")
+	gaps = flag.Int("gaps", 2, "the number of gaps for each protocol")
 )
 
 // slack is the time for the store and the watches of a busy machine.

@@ -31,6 +31,9 @@ type day struct {
 
 // Day returns the ordinary day of a seed, with a number of events of some kinds. It has none if no kind fits its plant.
 func Day(seed uint64, count int, kinds []EventKind) Scenario {
+	if seed%radioSeeds == 0 && slices.Contains(kinds, mobileRadio) {
+		return RadioDay(seed, count)
+	}
 	r := rand.New(rand.NewPCG(seed, 8))
 	d := beginDay(r, dayDevices(r, seed), pick(r, 1, 1, 2))
 	d.Seed = seed

@@ -36,8 +36,7 @@ func ordinaryEvents() []ordinaryEvent {
 		{"long-gap", anyPlant, func(d *day) { d.gap(d.between(shortGapTime, faultTime)) }},
 		{"packet-loss", anyPlant, func(d *day) { d.slowDown(history.LosesPackets, 200*ms, 8*time.Second) }},
 		{"latency", anyPlant, func(d *day) { d.slowDown(history.Lags, d.between(10*ms, 30*ms), 8*time.Second) }},
-		// One connection has no time for the requests of several clients over such a link.
-		{"mobile-radio", ownConnections, func(d *day) { d.slowDown(history.Lags, 500*ms, long) }},
+		{mobileRadio, func(p Plant) bool { return p.SlowLink }, (*day).lag},
 		{"slow-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(100*ms, time.Second), faultTime) }},
 		{"late-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(time.Second, faultTime), 2*faultTime) }},
 		{"noisy-level", anyPlant, (*day).waves},

@@ -30,6 +30,9 @@ func (p Plant) Manifests(started []history.Device) []history.Object {
 		}
 		declared[unit.Namespace] = true
 	}
+	if p.SlowLink {
+		declareSlowLink(objects)
+	}
 	if p.UnitLast {
 		return append(objects[1:], objects[0])
 	}

@@ -20,6 +20,8 @@ const pointsPerUnit = devices.GroupSize
 type Plant struct {
 	Devices []Device
 	Units   []Unit
+	// SlowLink gives all IOModules and tags the settings for mobile radio.
+	SlowLink bool
 	// Equipment is the process behind the devices. If it is nil, only the test changes their values.
 	Equipment *equipment.Design
 	// UnitLast creates the only Unit after its tags, so that the server can check their use.

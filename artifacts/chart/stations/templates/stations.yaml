@@ -9,6 +9,7 @@ spec:
   description: Level transmitter of the well
   protocol: modbus
   modbus: {endpoint: {{ quote $station.well }}}
+  faultTime: 10s
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
   channels:
   - {name: level, address: "input:0", dataType: uint16, scaling: {factor: 0.01}, engineeringUnit: m, range: {low: 0, high: 5}}
@@ -23,6 +24,7 @@ spec:
   description: Drive of pump {{ $number }}
   protocol: modbus
   modbus: {endpoint: {{ quote $endpoint }}}
+  faultTime: 10s
   heartbeat: {address: "input:1", dataType: uint16, timeout: 3s}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1

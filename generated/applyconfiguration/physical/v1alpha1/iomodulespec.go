@@ -36,7 +36,7 @@ type IOModuleSpecApplyConfiguration struct {
 	// map of a Modbus device, or the channels of a simulation. At most 4096.
 	// Patches and server-side apply treat the list as one value.
 	Channels []ChannelApplyConfiguration `json:"channels,omitempty"`
-	// How often the probe checks the device, and how many results change the state.
+	// How often the probe checks the device, and how many successes make it Online.
 	Probe *ProbeSettingsApplyConfiguration `json:"probe,omitempty"`
 	// DeviceProfile in the same namespace with the device model's channels and protocol
 	// settings. Settings of the IOModule override it. A channel of the IOModule replaces
@@ -52,7 +52,7 @@ type IOModuleSpecApplyConfiguration struct {
 	// and its values prove nothing.
 	Heartbeat *DeviceHeartbeatApplyConfiguration `json:"heartbeat,omitempty"`
 	// How long the device may be away. It has failed when its requests have failed without a break for this
-	// long, and one more attempt has failed too. A shorter gap holds no Unit. Default 5s.
+	// long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.
 	FaultTime *v1.Duration `json:"faultTime,omitempty"`
 }
 

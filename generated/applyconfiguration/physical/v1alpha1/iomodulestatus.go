@@ -34,9 +34,6 @@ type IOModuleStatusApplyConfiguration struct {
 	ProbePodName *string `json:"probePodName,omitempty"`
 	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []metav1.ConditionApplyConfiguration `json:"conditions,omitempty"`
-	// Longest time until a silent device becomes Fault. It depends on spec.probe and
-	// on the other devices on the same line.
-	FaultTime *v1.Duration `json:"faultTime,omitempty"`
 	// Certificate that the OPC UA server last presented. Compare its thumbprint with the
 	// device before you trust it.
 	ServerCertificate *ServerCertificateApplyConfiguration `json:"serverCertificate,omitempty"`
@@ -134,14 +131,6 @@ func (b *IOModuleStatusApplyConfiguration) WithConditions(values ...*metav1.Cond
 		}
 		b.Conditions = append(b.Conditions, *values[i])
 	}
-	return b
-}
-
-// WithFaultTime sets the FaultTime field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the FaultTime field is set to the value of the last call.
-func (b *IOModuleStatusApplyConfiguration) WithFaultTime(value v1.Duration) *IOModuleStatusApplyConfiguration {
-	b.FaultTime = &value
 	return b
 }
 

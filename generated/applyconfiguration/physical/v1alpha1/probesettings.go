@@ -13,11 +13,8 @@ import (
 type ProbeSettingsApplyConfiguration struct {
 	// Time between two checks, 250ms to 60s. Default 1s.
 	Period *v1.Duration `json:"period,omitempty"`
-	// Time within which the device must respond, 50ms to 30s. Default 1s. With more
-	// than 1s, a silent device can take longer than 5s to become Fault: see status.faultTime.
+	// Time within which the device must respond, 50ms to 30s. Default 1s.
 	Timeout *v1.Duration `json:"timeout,omitempty"`
-	// Number of consecutive failures (1 to 10) after which the IOModule is Fault. Default 3.
-	FailureThreshold *int32 `json:"failureThreshold,omitempty"`
 	// Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.
 	SuccessThreshold *int32 `json:"successThreshold,omitempty"`
 }
@@ -41,14 +38,6 @@ func (b *ProbeSettingsApplyConfiguration) WithPeriod(value v1.Duration) *ProbeSe
 // If called multiple times, the Timeout field is set to the value of the last call.
 func (b *ProbeSettingsApplyConfiguration) WithTimeout(value v1.Duration) *ProbeSettingsApplyConfiguration {
 	b.Timeout = &value
-	return b
-}
-
-// WithFailureThreshold sets the FailureThreshold field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the FailureThreshold field is set to the value of the last call.
-func (b *ProbeSettingsApplyConfiguration) WithFailureThreshold(value int32) *ProbeSettingsApplyConfiguration {
-	b.FailureThreshold = &value
 	return b
 }
 

@@ -144,10 +144,6 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 	v.observedGeneration = module.Generation
 	v.otherDevice = e == notLoaded && f.entry != nil
 	v.confirmed = e == connected
-	if e == connected {
-		// Only for a connected device: a silent one is checked less often, which does not change its fault time.
-		v.pace = &f.entry.Pace
-	}
 	if f.pod.uid != "" {
 		v.probePod = probe.Name
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
@@ -30,8 +29,6 @@ type assessment struct {
 	otherDevice        bool
 	probePod           string
 	observedGeneration int64
-	// pace is the schedule of the device's line, or nil if unknown.
-	pace *driver.Pace
 	// confirmed is true if the IOModule is Online according to results since this controller started.
 	confirmed bool
 	// controllerFound is nil for an IOModule without a Controller.
@@ -75,7 +72,6 @@ func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alph
 	status.ChannelCount = channelCount(module, v)
 	status.ObservedGeneration = v.observedGeneration
 	status.ProbePodName = v.probePod
-	status.FaultTime = faultTime(module, v)
 	// Keep the nameplate while the device is silent.
 	if v.identity != nil || v.otherDevice {
 		status.Identity = v.identity
@@ -105,19 +101,6 @@ func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alph
 	}
 	compareWithBaseline(&status, module, v, now)
 	return status
-}
-
-// faultTime returns the longest time from the silence of the device to state Fault. It is nil for a simulation. Without a new schedule it
-// stays.
-func faultTime(module *v1alpha1.IOModule, v assessment) *metav1.Duration {
-	previous := module.Status.FaultTime
-	switch {
-	case module.Spec.Protocol == v1alpha1.ProtocolSimulation:
-		return nil
-	case v.pace == nil && previous != nil && module.Status.ObservedGeneration == v.observedGeneration:
-		return previous
-	}
-	return &metav1.Duration{Duration: effective.FaultTime(&module.Spec, ptr.Deref(v.pace, driver.Pace{}))}
 }
 
 func readiness(state v1alpha1.ModuleState) metav1.ConditionStatus {

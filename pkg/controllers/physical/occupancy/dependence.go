@@ -15,7 +15,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
-	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -160,12 +159,10 @@ func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
 
 // unknownTime returns how long an IOModule can be Unknown while its probe moves.
 func unknownTime(module *v1alpha1.IOModule) time.Duration {
-	// The checks that make an IOModule Online take no longer than as many failed ones.
-	spec := module.Spec
-	spec.Probe = cmp.Or(spec.Probe.DeepCopy(), &v1alpha1.ProbeSettings{})
-	v1alpha1.SetDefaults_ProbeSettings(spec.Probe)
-	spec.Probe.FailureThreshold = spec.Probe.SuccessThreshold
-	return probeRestart + effective.FaultTime(&spec, driver.Pace{})
+	probe := cmp.Or(module.Spec.Probe.DeepCopy(), &v1alpha1.ProbeSettings{})
+	v1alpha1.SetDefaults_ProbeSettings(probe)
+	interval := max(probe.Period.Duration, probe.Timeout.Duration)
+	return probeRestart + time.Duration(*probe.SuccessThreshold)*interval + effective.BlockingTime(&module.Spec)
 }
 
 // needsProbeForNow reports whether the runtime of a Unit cannot supervise the devices alone yet. Runtimes move before probes, because

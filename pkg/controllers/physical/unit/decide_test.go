@@ -943,7 +943,7 @@ func TestSafeStateCondition(t *testing.T) {
 }
 
 // Req: P-16b
-func TestLostDeviceAlarmsAtOnce(t *testing.T) {
+func TestConditionsFollowRuntimeAndDevice(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline), moduleIn("level", v1alpha1.ModuleOnline))
 	f.modules[0].connection = connection{connected: true, answers: true}
 	d := decide(f)
@@ -954,11 +954,10 @@ func TestLostDeviceAlarmsAtOnce(t *testing.T) {
 	f.modules[0].connection = connection{lost: true, reason: "Timeout"}
 	d = decide(f)
 	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionEquipmentHealthy)
-	assert.Equal(t, v1alpha1.UnitRunning, d.status.State, d.events)
+	assert.Equal(t, v1alpha1.UnitHolding, d.status.State, d.events)
 	assert.Equal(t, v1alpha1.ReasonDeviceLost, c.Reason)
 	assert.Contains(t, c.Message, "flow (Timeout)")
-	assert.Equal(t, []string{v1alpha1.ReasonDeviceLost}, reasons(d))
-	f = storedFacts(f, d)
+	assert.Equal(t, []string{v1alpha1.ReasonHeld}, reasons(d))
 	f.modules[0].connection = connection{}
 	d = decide(f)
 	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionEquipmentHealthy),

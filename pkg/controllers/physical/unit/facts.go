@@ -62,8 +62,6 @@ type module struct {
 	outdated bool
 	// outOfServiceUntil is the end of the out-of-service period as a Unix time; 0 without one.
 	outOfServiceUntil int64
-	// faultTime is the longest time until a silent device is Fault; 0 if unknown.
-	faultTime time.Duration
 	// confirmed: the device was measured Online since this leader started.
 	confirmed bool
 	// unknownFor is how long this process has seen the IOModule Unknown.
@@ -101,9 +99,6 @@ func moduleOf(m *v1alpha1.IOModule) module {
 	result := module{
 		name: m.Name, found: true, uid: m.UID, state: m.Status.State, reason: m.Status.Reason,
 		since: m.Status.LastTransitionTime, outdated: m.Status.ObservedGeneration < m.Generation,
-	}
-	if m.Status.FaultTime != nil {
-		result.faultTime = m.Status.FaultTime.Duration
 	}
 	// The decision compares the end with its own time.
 	if out := m.OutOfServiceAt(time.Time{}); out != nil {

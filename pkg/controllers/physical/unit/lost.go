@@ -4,42 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
-
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-const (
-	// deviceLostLimit is the time after which a device that the runtime has lost holds the Unit.
-	deviceLostLimit = 5 * time.Second
-	// unprobedLostLimit applies instead while the IOModule is Unknown, because no probe will report the fault.
-	unprobedLostLimit = 2 * time.Second
-)
-
-// lostLimit returns how long the runtime may have lost the device of the IOModule.
-func (m module) lostLimit() time.Duration {
-	if m.state == v1alpha1.ModuleUnknown {
-		return unprobedLostLimit
-	}
-	return deviceLostLimit
-}
-
 // connection is the state of the runtime's connection to the device of an IOModule.
 type connection struct {
-	// connected and lost come from the thresholds of the device. Neither is set before the runtime has enough measurements.
+	// connected and lost are the verdict of the runtime. Neither is set before the runtime has enough measurements.
 	connected, lost bool
 	// answers: the device answered the last request. A lost device is connected again only after some seconds of answers.
 	answers bool
 	reason  string
-	// lostFor is how long this process has seen the device lost.
-	lostFor time.Duration
 	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
 	problem runtimeapi.DeviceProblem
 	detail  string
@@ -116,14 +93,13 @@ func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
 }
 
 // addConnections adds the runtime's connections to the IOModules.
-func (c *Controller) addConnections(f *facts) {
+func (f *facts) addConnections() {
 	for i := range f.modules {
 		f.modules[i].connection = connection{}
 	}
 	if !f.runtimeReports() {
 		return
 	}
-	lost := map[string]bool{}
 	for _, reported := range f.runtime.reported.Modules {
 		// A binary search, because a manipulated runtime may list more IOModules than exist.
 		i, required := slices.BinarySearchFunc(f.modules, reported.Name, func(m module, name string) int {
@@ -131,12 +107,7 @@ func (c *Controller) addConnections(f *facts) {
 		})
 		if required && f.modules[i].found && string(f.modules[i].uid) == reported.UID {
 			f.modules[i].connection = connectionOf(reported, f.modules[i])
-			lost[reported.Name] = f.modules[i].connection.lost
 		}
-	}
-	ages := c.timers.losses.ages(work.Key(f.unit), lost)
-	for i := range f.modules {
-		f.modules[i].connection.lostFor = ages[f.modules[i].name]
 	}
 }
 
@@ -149,7 +120,7 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 		if !m.connection.failed() || d.outOfService(m) || holdsOn(m.state) || covered {
 			continue
 		}
-		if m.connection.problem.Holds() || (m.connection.unreachable() && d.elapsed(m.lostLimit(), m.connection.lostFor, nil)) {
+		if m.connection.problem.Holds() || m.connection.unreachable() {
 			causes = append(causes, v1alpha1.UnitHoldCause{
 				Cause: v1alpha1.HoldCauseDevice, Object: m.name, Message: notice.Bounded(m.connection.describe(m.name)),
 			})
@@ -163,36 +134,4 @@ func (d *draft) lossOverridden(m module) bool {
 	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
 		return o.Name == m.name && overrideApplies(o, m) && (o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil)
 	})
-}
-
-// losses has the time since which each runtime has lost each device.
-type losses struct {
-	clock clock.PassiveClock
-
-	mu    sync.Mutex
-	since map[types.NamespacedName]map[string]time.Time
-}
-
-// ages returns how long each device of a Unit has been lost, and forgets the devices that are not lost.
-func (l *losses) ages(unit types.NamespacedName, lost map[string]bool) map[string]time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	since := map[string]time.Time{}
-	ages := map[string]time.Duration{}
-	for module, isLost := range lost {
-		if !isLost {
-			continue
-		}
-		at, known := l.since[unit][module]
-		if !known {
-			at = l.clock.Now()
-		}
-		since[module] = at
-		ages[module] = l.clock.Since(at)
-	}
-	delete(l.since, unit)
-	if len(since) > 0 {
-		l.since[unit] = since
-	}
-	return ages
 }

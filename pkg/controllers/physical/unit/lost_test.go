@@ -42,38 +42,12 @@ func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 		name  string
 		steps []step
 	}{
-		{"device lost for 5 s",
-			[]step{{notReached, online, 4900 * time.Millisecond, isa88.Running}, {notReached, online, 200 * time.Millisecond, isa88.Held}}},
-		{"device responds again in time",
-			[]step{{notReached, online, 4 * time.Second, isa88.Running}, {answersAgain, online, time.Minute, isa88.Running}}},
-		{
-			"unstable device",
-			[]step{
-				{notReached, online, 4 * time.Second, isa88.Running},
-				{answersAgain, online, 2 * time.Second, isa88.Running},
-				{notReached, online, 0, isa88.Held},
-			},
-		},
-		{
-			"two short losses",
-			[]step{
-				{notReached, online, 4 * time.Second, isa88.Running},
-				{reached, online, time.Second, isa88.Running},
-				{notReached, online, 4 * time.Second, isa88.Running},
-			},
-		},
+		{"device lost", []step{{notReached, online, 0, isa88.Held}}},
+		{"unstable device", []step{{answersAgain, online, 2 * time.Second, isa88.Running}, {notReached, online, 0, isa88.Held}}},
 		{"probe responds only to the server", []step{{probeLost, online, 6 * time.Second, isa88.Held}}},
 		{"probe of the device lost",
 			[]step{{probeLost, unknown, 50 * time.Second, isa88.Running}, {probeLost, unknown, 15 * time.Second, isa88.Held}}},
-		{
-			"probe responds again before the runtime connects to it",
-			[]step{
-				{probeLost, unknown, 50 * time.Second, isa88.Running},
-				{probeLost, online, 4 * time.Second, isa88.Running},
-				{reached, online, time.Minute, isa88.Running},
-			},
-		},
-		{"device and probe lost", []step{{notReached, unknown, 2100 * time.Millisecond, isa88.Held}}},
+		{"device and probe lost", []step{{notReached, unknown, 0, isa88.Held}}},
 		{"previous module with the same name", []step{{otherLost, online, time.Minute, isa88.Running}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -87,6 +61,7 @@ func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 				p.want("reactor", isa88.Running)
 				for _, s := range tc.steps {
 					p.module("flow", s.module)
+					time.Sleep(time.Second)
 					p.connection(s.connection)
 					time.Sleep(s.after)
 					unit := p.want("reactor", s.want)

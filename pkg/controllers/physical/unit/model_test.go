@@ -56,13 +56,11 @@ const (
 const (
 	linkConnected = iota
 	linkLost
-	// linkLostLong has been lost for longer than deviceLostLimit.
-	linkLostLong
 )
 
 // modelLink returns the connection as a fact.
 func modelLink(is uint8) connection {
-	return [...]connection{{connected: true, answers: true}, {lost: true}, {lost: true, lostFor: time.Hour}}[is]
+	return [...]connection{{connected: true, answers: true}, {lost: true}}[is]
 }
 
 func everyState() []uint8 {
@@ -410,7 +408,7 @@ func (m *model) endangered(w *world) string {
 			return moduleName(i)
 		}
 	}
-	if w.contact && w.connection == linkLostLong && !w.unit.lossPassed(0, w.modules[0]) {
+	if w.contact && w.connection == linkLost && !w.unit.lossPassed(0, w.modules[0]) {
 		return "the device that the runtime lost"
 	}
 	if w.heardLatch {
@@ -697,7 +695,6 @@ func (m *model) otherSteps(w world, add func(world)) {
 	crashed.moduleNews = [mostModules]bool{}
 	crashed.confirmed = [mostModules]bool{}
 	crashed.queued = true
-	crashed.connection = min(w.connection, linkLost)
 	crashed.silent = false
 	crashed.contact = false
 	crashed.received = false
@@ -735,9 +732,9 @@ func (m *model) otherSteps(w world, add func(world)) {
 	}
 	add(n)
 	if w.contact {
-		// The runtime loses the device, time passes, and the runtime reaches it again, whatever the probe reports.
+		// The runtime loses the device, and reaches it again, whatever the probe reports.
 		n := w
-		n.connection = (w.connection + 1) % (linkLostLong + 1)
+		n.connection = (w.connection + 1) % (linkLost + 1)
 		n.queued = true
 		add(n)
 	}
@@ -861,7 +858,7 @@ func (m *model) begins(left uint8, add func(world)) {
 					n.heardLatch = latched && contact
 					modules(0, n)
 					if contact {
-						n.connection = linkLostLong
+						n.connection = linkLost
 						modules(0, n)
 					}
 				}

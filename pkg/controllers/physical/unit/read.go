@@ -166,7 +166,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	} else {
 		f.runtime.lostFor = c.timers.runtimesLost.age(work.Key(unit), observedState{uid: unit.UID})
 	}
-	c.addConnections(&f)
+	f.addConnections()
 	if isa88.Holds(stateOf(unit)) {
 		f.holdPlan = c.cachedHoldPlan(unit)
 	}

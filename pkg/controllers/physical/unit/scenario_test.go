@@ -334,9 +334,6 @@ func (s *scene) pass(d time.Duration) {
 		if m.state == v1alpha1.ModuleUnknown {
 			m.unknownFor += d
 		}
-		if m.connection.lost {
-			m.connection.lostFor += d
-		}
 	}
 	answers := false
 	for i := range s.runtimes {
@@ -455,7 +452,6 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.device(args[0]).outOfServiceUntil = at(s.now + duration(args[1])).Unix()
 		}},
 		{"DEVICE back in service", func(s *scene, args []string) { s.device(args[0]).outOfServiceUntil = 0 }},
-		{"DEVICE is Fault after TIME", func(s *scene, args []string) { s.device(args[0]).faultTime = duration(args[1]) }},
 		{"DEVICE refuses its watchdog value", func(s *scene, args []string) {
 			s.runtime().Reported.Watchdogs = []runtimeapi.HoldWrite{{
 				ControlModule: args[0], Name: "alive", IOModule: args[0], Reason: "IllegalAddress",
@@ -501,7 +497,6 @@ func scenarioEvents() []phrase[eventFunc] {
 			for i := range s.devices {
 				s.devices[i].confirmed = false
 				s.devices[i].unknownFor = 0
-				s.devices[i].connection.lostFor = 0
 			}
 			s.inState = 0
 			s.runtimeLostFor = 0

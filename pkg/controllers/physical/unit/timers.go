@@ -21,7 +21,6 @@ type timers struct {
 	blockerAges *stateAges
 	// runtimesLost has the Units without a runtime in contact.
 	runtimesLost *stateAges
-	losses       *losses
 	failures     *failures
 }
 
@@ -34,7 +33,6 @@ func newTimers(c clock.WithTicker, wall func() time.Time) timers {
 		moduleAges:   newStateAges(c),
 		blockerAges:  newStateAges(c),
 		runtimesLost: newStateAges(c),
-		losses:       &losses{clock: c, since: map[types.NamespacedName]map[string]time.Time{}},
 		failures:     newFailures(),
 	}
 }
@@ -47,7 +45,6 @@ func (t *timers) uptime() time.Duration { return t.clock.Since(t.startTime()) }
 func (t *timers) forgetUnit(key types.NamespacedName) {
 	t.unitAges.forget(key)
 	t.blockerAges.forget(key)
-	t.losses.ages(key, nil)
 	t.runtimesLost.forget(key)
 	t.failures.take(key)
 }

@@ -1,13 +1,11 @@
 package unit
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -17,7 +15,7 @@ const maxWarningList = 80
 
 // warnings returns the warnings of a START or RESTART that is about to be executed.
 func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
-	var alarms, late, bypassed []string
+	var alarms, bypassed []string
 	for _, i := range d.unit.Spec.Interlocks {
 		if !d.inEffect(i.Name) {
 			bypassed = append(bypassed, i.Name)
@@ -30,11 +28,6 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 	}
 	for _, a := range reported[:min(len(reported), maxWarningList)] {
 		alarms = append(alarms, notice.Printable(a.Summary, maxReportedText))
-	}
-	for _, m := range d.modules {
-		if m.faultTime > effective.MaxFaultTime {
-			late = append(late, fmt.Sprintf("%s %s", m.name, m.faultTime))
-		}
 	}
 	var all []v1alpha1.CommandWarning
 	add := func(reason, problem string, names []string, unlisted int) {
@@ -52,8 +45,6 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 	add(v1alpha1.ReasonBypassed, "bypassed interlocks", bypassed, 0)
 	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",
 		qualifiedNames(d.writtenElsewhere), 0)
-	add(v1alpha1.ReasonFaultTimeLong, fmt.Sprintf("these devices are Fault only after more than %s of silence", effective.MaxFaultTime),
-		late, 0)
 	return all
 }
 

@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -15,22 +14,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
-
-// Req: F-04
-func TestStartWarnsAboutLateFaults(t *testing.T) {
-	for _, tc := range []struct {
-		faultTime time.Duration
-		warns     bool
-	}{{0, false}, {5 * time.Second, false}, {6 * time.Second, true}} {
-		unit := unitIn(isa88.Idle)
-		unit.Status.LastCommand = command(v1alpha1.CommandStart)
-		meter := moduleIn("meter", v1alpha1.ModuleOnline)
-		meter.faultTime = tc.faultTime
-		last := decide(factsOf(unit, meter)).status.LastCommand
-		assert.Equal(t, v1alpha1.CommandDone, last.Outcome, "Fault time %s", tc.faultTime)
-		assert.Equal(t, tc.warns, strings.Contains(fmt.Sprint(last.Warnings), "meter 6s"), "Fault time %s", tc.faultTime)
-	}
-}
 
 // Req: S-13
 func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
@@ -76,12 +59,11 @@ func TestWarningsAreShort(t *testing.T) {
 		d.unit.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: name, Until: *at(time.Hour)}}
 		for range 100 {
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, v1alpha1.Interlock{Name: name})
-			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
 			d.runtime.reported.Alarms = append(d.runtime.reported.Alarms, runtimeapi.Alarm{Summary: name})
 			d.writtenElsewhere = append(d.writtenElsewhere, runtimeapi.TagKey{Name: name})
 		}
 		warnings := d.warnings(command(v1alpha1.CommandStart))
-		require.Len(t, warnings, 4)
+		require.Len(t, warnings, 3)
 		for _, warning := range warnings {
 			require.LessOrEqual(t, len(warning.Message), 200)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -24,8 +25,8 @@ type interlock struct {
 	tolerated bool
 	// clearsAt is the end of the off delay.
 	clearsAt time.Time
-	// badSince is when a tag lost its usable value, or zero.
-	badSince time.Time
+	// blindSince has the time at which each blind tag lost its usable value.
+	blindSince map[runtimeapi.TagKey]time.Time
 	// known is true once the interlock was decided.
 	known bool
 	// trip is set while the interlock is tripped. It stays until a verdict has reported it, so that a short trip is not lost.
@@ -46,7 +47,7 @@ type onset struct {
 }
 
 func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
-	i := &interlock{watch: newWatch(condition, now), name: name}
+	i := &interlock{watch: newWatch(condition, now), name: name, blindSince: map[runtimeapi.TagKey]time.Time{}}
 	// Time without readings must not shorten the delay of completeWhen, such as a soak time.
 	i.countsGaps = name != v1alpha1.ObjectCompleteWhen
 	return i
@@ -93,16 +94,4 @@ func (i *interlock) setTripped(now time.Time, at onset, message, blindTag string
 		i.onset = at
 		i.reported = false
 	}
-}
-
-// recordQuality records whether all tags have a usable value. It returns the time until that trips the interlock.
-func (i *interlock) recordQuality(now time.Time, good bool, faultTime time.Duration) (remaining time.Duration) {
-	if good {
-		i.badSince = time.Time{}
-		return faultTime
-	}
-	if i.badSince.IsZero() {
-		i.badSince = now
-	}
-	return faultTime - now.Sub(i.badSince)
 }

@@ -4,7 +4,6 @@ package conditions
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -145,7 +144,7 @@ func (m *Monitor) apply(set *values.Set) {
 				return previous
 			}
 			// Frequent edits must not hide that a tag has no value.
-			i.badSince = previous.badSince
+			i.blindSince = previous.blindSince
 			i.tolerated = previous.tolerated
 			i.clearsAt = previous.clearsAt
 		}
@@ -241,7 +240,8 @@ func (m *Monitor) record(readings []values.Reading) {
 		m.judgeDisarmed(i)
 	}
 	if c := m.completion; c != nil {
-		if c.confirms(readings) && m.mayComplete() {
+		measured := c.record(readings) && !c.unusable()
+		if met := measured && c.met(); met && m.mayComplete() {
 			m.completed = cmp.Or(m.completed, m.describe(&c.watch))
 		}
 		for _, r := range readings {
@@ -256,10 +256,7 @@ func (m *Monitor) record(readings []values.Reading) {
 		m.step = nil
 	}
 	for _, i := range m.holding() {
-		// The runtime's own connection has delivered the value, although the quality shows the lost probe.
-		if d != nil && d.ProbeAway() && !i.unusable() && !i.badSince.IsZero() && !i.readAt.Before(i.badSince) {
-			i.badSince = time.Time{}
-		}
+		i.endBlindTimes(readings)
 	}
 }
 
@@ -292,9 +289,6 @@ func (m *Monitor) Judge(run Run) Verdict {
 	}
 	verdict.Settled = len(verdict.Undecided) == 0
 	if c := m.completion; c != nil {
-		if slices.ContainsFunc(c.keys(), m.failing) {
-			c.interrupt()
-		}
 		m.update(c, isa88.Holdable(run.State), now)
 		verdict.Completion = m.completed
 		verdict.Settled = verdict.Settled && c.decided(now)
@@ -316,12 +310,6 @@ func (m *Monitor) Judge(run Run) Verdict {
 		}
 	}
 	return verdict
-}
-
-// failing reports whether the device of a tag does not answer.
-func (m *Monitor) failing(key runtimeapi.TagKey) bool {
-	_, d := m.source(key)
-	return d != nil && d.State().Failing && !d.ProbeAway()
 }
 
 // Enter begins the conditions that apply to new parameters, or in a new state. Judge does that too.
@@ -364,7 +352,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 		if i.armed(run) != i.armed(previous) {
 			i.mayBeFirst = held && m.mayHaveTrippedFirst(i, now)
 			i.restart(now)
-			i.badSince = time.Time{}
+			clear(i.blindSince)
 			i.trip = nil
 		}
 	}
@@ -410,31 +398,28 @@ func (m *Monitor) followManual(now time.Time) {
 
 // update trips an armed interlock that has a tag without a good value, and clears one whose condition is false.
 func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
-	key, problem := m.problem(&i.watch)
-	faultTime := effective.MaxFaultTime
-	if _, d := m.source(key); d != nil {
-		faultTime = effective.FaultTime(&d.Module().Spec, d.Pace())
-		if d.Subscribes() && m.store.Current(key).Waiting {
-			// No read has failed, and the first value waits for the subscription.
-			faultTime = max(faultTime, driver.MaxPending)
-		}
-	}
-	remaining := i.recordQuality(now, problem == "", faultTime)
+	blind := m.followBlindTags(i, now)
+	isBlind := blind.path != ""
+	blindTooLong := isBlind && !now.Before(blind.tripsAt)
+	// On a slow link, each reading may be too old when it arrives.
+	readSinceTrip := blind.since.After(i.tripAt) && !blindTooLong
+	sees := !isBlind || readSinceTrip
+	cleared := sees && !i.met()
 	switch {
-	case !armed, problem == "" && i.reported && !i.met():
+	case !armed, cleared && i.reported:
 		i.trip = nil
-	case remaining <= 0:
+	case blindTooLong:
 		if i.tolerated {
 			// The operator can no longer see whether it gets better.
 			i.tolerated = false
 			i.trip = nil
 		}
-		message := fmt.Sprintf("%s has had no good value for %s (%s)", key.Path(), faultTime, problem)
-		i.setTripped(now, onset{now, now, now}, message, key.Path())
-	case problem != "":
-		m.qualityDue = earliest(m.qualityDue, now.Add(remaining))
+		i.setTripped(now, onset{now, now, now}, blind.message, blind.path)
 	}
-	if remaining <= 0 || i.decided(now) || (!armed && !i.readAt.IsZero()) {
+	if isBlind && !blindTooLong {
+		m.qualityDue = earliest(m.qualityDue, blind.tripsAt)
+	}
+	if blindTooLong || i.decided(now) || (!armed && !i.readAt.IsZero()) {
 		i.known = true
 	}
 }
@@ -442,19 +427,28 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 // problem returns the first tag of a watch that has no usable value now, and why. Without a problem, it returns the first tag and "".
 func (m *Monitor) problem(w *watch) (runtimeapi.TagKey, string) {
 	for _, in := range w.inputs {
-		_, d := m.source(in.key)
-		switch status := m.store.Current(in.key).Status; {
-		case !status.Good():
-			return in.key, status.String()
-		case d != nil && d.Halted() != nil:
-			return in.key, driver.CauseOf(d.Halted())
-		case in.unusable:
-			return in.key, "its last reading is not Good, has the wrong type, or is a limit outside its range"
-		case !in.value.Exists():
-			return in.key, "not read yet"
+		if problem := m.problemOf(in); problem != "" {
+			return in.key, problem
 		}
 	}
 	return w.inputs[0].key, ""
+}
+
+// problemOf returns why a tag has no usable value now, or "".
+func (m *Monitor) problemOf(in input) string {
+	_, d := m.source(in.key)
+	switch status := m.store.Current(in.key).Status; {
+	case !status.Good():
+		return status.String()
+	case d != nil && d.Halted() != nil:
+		return driver.CauseOf(d.Halted())
+	case in.unusable:
+		return "its last reading is not Good, has the wrong type, or is a limit outside its range"
+	case !in.value.Exists():
+		return "not read yet"
+	default:
+		return ""
+	}
 }
 
 // source returns a tag and its device. Each may be nil.

@@ -33,6 +33,8 @@ type watch struct {
 	inputs []input
 	// countsGaps is true if time without readings counts for the delay.
 	countsGaps bool
+	// wasBlind is true if a tag has lost its usable value since readAt.
+	wasBlind bool
 	// polled is true if the tags are read at least once in each FeedbackPeriod, whatever their own periods are.
 	polled bool
 	// began is the time before which readings do not count.
@@ -62,6 +64,8 @@ type input struct {
 	value    reading.Value
 	readAt   time.Time
 	unusable bool
+	// failedAt is when that reading was requested.
+	failedAt time.Time
 	period   time.Duration
 }
 
@@ -159,6 +163,7 @@ func (w *watch) record(readings []values.Reading) (counts bool) {
 		}
 		counts = true
 		in.unusable = true
+		in.failedAt = r.At
 		if w.usable(r) {
 			*in = input{key: in.key, value: r.Value, readAt: r.At, period: r.Tag.Period}
 		}
@@ -186,14 +191,17 @@ func (w *watch) evaluate() {
 		isTrue, _ := Compare(c, w.input(runtimeapi.ParseTagKey(c.Tag)).value, w.limit(c))
 		return !isTrue
 	})
-	switch gap := oldest.Sub(w.readAt); {
+	gap := oldest.Sub(w.readAt)
+	unobserved := w.wasBlind || gap > max(gapPeriods*period, minGap)
+	w.wasBlind = false
+	switch {
 	case !matches:
 		w.since = time.Time{}
 		w.falseAt = oldest
 	case w.since.IsZero():
 		w.since = newest
-	case gap > max(gapPeriods*period, minGap) && !w.countsGaps:
-		w.since = earliest(w.since.Add(gap-period), newest)
+	case unobserved && !w.countsGaps:
+		w.since = earliest(w.since.Add(max(gap-period, 0)), newest)
 	}
 	if matches {
 		w.falseSince = time.Time{}
@@ -205,7 +213,7 @@ func (w *watch) evaluate() {
 	w.continuePrevious()
 }
 
-// confirms records readings, and reports whether they end a step or a run. A value that is not usable begins the delay again.
+// confirms records readings, and reports whether they end a step or a stop. A value that is not usable begins the delay again.
 func (w *watch) confirms(readings []values.Reading) bool {
 	if !w.record(readings) {
 		return false
@@ -217,10 +225,7 @@ func (w *watch) confirms(readings []values.Reading) bool {
 }
 
 // interrupt begins the delay again, because a value is not observed.
-func (w *watch) interrupt() {
-	w.since = time.Time{}
-	w.previous = nil
-}
+func (w *watch) interrupt() { w.since = time.Time{} }
 
 // isTrue and isFalse report what the last values show, without the delay. Without values, neither is true.
 func (w *watch) isTrue() bool  { return !w.since.IsZero() }

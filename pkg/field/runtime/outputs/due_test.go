@@ -20,7 +20,7 @@ func pointOf(t *testing.T, members, value string, now time.Time) *point {
 	p := &point{tag: c.Tags[0]}
 	require.True(t, p.tag.Writable(), p.tag.Problem)
 	if value != "" {
-		p.recordWrite(&request{value: value}, writeResult{response: accepted}, now, now)
+		p.recordWrite(&request{value: value}, writeResult{response: accepted}, now, now, time.Second)
 	}
 	return p
 }

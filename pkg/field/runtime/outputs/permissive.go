@@ -3,7 +3,6 @@ package outputs
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
+
+// maxReadbackWait is how long a start waits until a device shows a new Setpoint. The command must not expire meanwhile.
+const maxReadbackWait = 5 * time.Second
 
 // recheckPeriod is how often the permissive is checked again while its command waits for something else.
 const recheckPeriod = 500 * time.Millisecond
@@ -71,19 +73,31 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 		}
 	})
 	m.readAll(ctx, keys)
-	// A PLC may not show yet what was written a moment ago.
-	unsettled := func(p *point) bool {
-		return p.compared() && p.level.shownAt.Before(start.Since) && start.Since.Sub(p.level.writtenAt) < settleTime
-	}
-	var waits bool
-	o.locked(func() { waits = slices.ContainsFunc(o.neededSetpoints(check), unsettled) })
-	if waits && notify.Wait(ctx, o.options.Clock, settleTime, nil) {
+	// A device may not show yet what was written a moment ago.
+	for o.now().Sub(start.Since) < maxReadbackWait && len(o.awaitedSetpoints(check)) > 0 {
+		if !notify.Wait(ctx, o.options.Clock, settleTime, nil) {
+			break
+		}
 		m.readAll(ctx, keys)
 	}
 	result := o.options.Conditions.Permissive(start)
 	// One reading is enough to refuse a start: the device may have restarted a moment ago.
 	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, 1)...) })
+	result.Blockers = append(result.Blockers, o.awaitedSetpoints(check)...)
 	return result
+}
+
+// awaitedSetpoints returns a blocker for the first Setpoint of a command that its device does not show yet.
+func (o *Outputs) awaitedSetpoints(check runtimeapi.Check) []v1alpha1.UnitBlocker {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.neededSetpoints(check) {
+		if p.level.awaited() {
+			message := p.tag.Path() + " does not show its new value yet. Wait, and send the command again"
+			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.tag.Path(), Message: message}}
+		}
+	}
+	return nil
 }
 
 // readAll reads tags at all their devices.

@@ -44,13 +44,16 @@ type heldOutput struct {
 
 // level is a value that a device must keep.
 type level struct {
-	// value is in engineering units. Only readings from settleTime after writtenAt can differ from it.
+	// value is in engineering units. Only readings from writtenAt on can differ from it.
 	value     string
 	writtenAt time.Time
+	// changes end with value. They explain the readings of a device that shows writes late.
+	changes changes
 	// uncertain is true until a reading shows a value that may not have arrived. If readings differ, the last certain one counts again.
 	uncertain bool
 	previous  *level
-	// readAt is the time of the last Good reading, and shownAt that of the last one with the value. differences counts those since.
+	// readAt is the time of the last Good reading, and shownAt that of the last one with the value. differences counts those in a
+	// row that changes do not explain.
 	readAt, shownAt time.Time
 	differences     int
 	// difference describes the first of them.
@@ -61,6 +64,17 @@ type level struct {
 	// renewedAt is the start of the last accepted write or refresh. retryAt is when a refresh that has failed since is due again.
 	renewedAt, retryAt time.Time
 }
+
+// reliable reports whether the device has accepted the level, and has not lost it. l may be nil.
+func (l *level) reliable() bool {
+	if l == nil {
+		return false
+	}
+	return !l.uncertain && l.lost == ""
+}
+
+// awaited reports whether the last reading has not shown the level, although the device still has time for that.
+func (l *level) awaited() bool { return l.readAt.After(l.shownAt) && l.differences == 0 }
 
 // pulse is a Command that must be set back.
 type pulse struct {
@@ -100,13 +114,19 @@ func (p *point) lose(cause string, now time.Time) {
 }
 
 // recordWrite records the result of a write that was sent at a time and has ended now.
-func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Time) {
+func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Time, faultTime time.Duration) {
 	if result.response != accepted && !result.uncertain() {
 		return
 	}
 	switch {
 	case p.tag.IsLevel():
 		next := &level{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
+		if p.compared() && p.level.reliable() {
+			next.changes = p.level.changes
+			next.differences = p.level.differences
+			next.difference = p.level.difference
+		}
+		next.changes = next.changes.with(r.value, now.Add(faultTime))
 		if next.uncertain && p.level != nil {
 			next.previous = p.level
 			if p.level.uncertain {
@@ -142,6 +162,7 @@ func (p *point) inherit(m *mode, d *values.Device, written map[runtimeapi.TagKey
 	case p.level == nil || p.level.value != value:
 		uncertain := (!known || last.Uncertain) && p.compared()
 		p.level = &level{value: value, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod), uncertain: uncertain}
+		p.level.changes = changes{{value, now.Add(settleTime)}}
 		if p.blind() && !(m.switchedOver && slices.Contains(m.refreshed, p.checksum(d))) {
 			p.lose("its refresh was interrupted by an edit or a new runtime", now)
 		}
@@ -164,11 +185,17 @@ func (p *point) observe(r values.Reading) {
 		return
 	}
 	l.readAt = r.At
-	if p.tag.Shows(r.Raw, l.value) {
-		*l = level{value: l.value, writtenAt: l.writtenAt, readAt: r.At, shownAt: r.At, renewedAt: l.renewedAt, retryAt: l.retryAt}
+	shows := func(value string) bool { return p.tag.Shows(r.Raw, value) }
+	explained := l.changes.explain(r.At, shows)
+	if shows(l.value) {
+		*l = level{
+			value: l.value, writtenAt: l.writtenAt, changes: l.changes,
+			readAt: r.At, shownAt: r.At, renewedAt: l.renewedAt, retryAt: l.retryAt,
+		}
 		return
 	}
-	if r.At.Sub(l.writtenAt) < settleTime {
+	if explained {
+		l.differences = 0
 		return
 	}
 	if l.differences++; l.differences == 1 {

@@ -1,23 +1,21 @@
 package outputs
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// watchdogSilences is how many values in a row may get no response before that is reported. By then a lost device is known to be lost.
-const watchdogSilences = 5
-
 // watchdog is the history of a tag with a changing value. The device uses it to check that this runtime works.
 type watchdog struct {
 	// count is the number of values that the device has accepted.
 	count uint64
 	due   time.Time
-	// failure explains why the last value failed. silences is the number of failed attempts in a row.
-	failure  outputProblem
-	silences int
+	// failure explains why the last value failed. failingSince is the start of the first of the failed attempts in a row.
+	failure      outputProblem
+	failingSince time.Time
 }
 
 // nextValue returns the value after count others: a bool toggles, and an integer counts up from 0 to the largest value of its type.
@@ -33,7 +31,7 @@ func nextValue(dataType driver.DataType, count uint64) string {
 }
 
 // record records the result of a write that began at a time.
-func (dog *watchdog) record(started time.Time, period time.Duration, result writeResult) {
+func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, result writeResult) {
 	switch {
 	case result.superseded():
 		// A desired state came first. If the value is still needed, it is still due.
@@ -41,8 +39,10 @@ func (dog *watchdog) record(started time.Time, period time.Duration, result writ
 		*dog = watchdog{count: dog.count + 1, due: started.Add(period)}
 	default:
 		dog.due = started.Add(min(period, retryDelay))
-		dog.silences++
-		if result.response == refused || dog.silences >= watchdogSilences {
+		dog.failingSince = cmp.Or(dog.failingSince, started)
+		// By then, a lost device is known to be lost, and has its own alarm.
+		ignored := started.Sub(dog.failingSince) > faultTime+retryDelay
+		if result.response == refused || ignored {
 			dog.failure = outputProblem{result.outcome(), result.problem().message}
 		}
 	}

@@ -223,7 +223,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 	})
 	started := w.now()
 	result := w.write(driver.With(ctx, driver.Options{Condition: true}), r)
-	w.locked(func() { p.watchdog.record(started, r.tag.Period, result) })
+	w.locked(func() { p.watchdog.record(started, r.tag.Period, w.device.Tolerance().FaultTime, result) })
 }
 
 // endPulse sets a Command back.
@@ -386,7 +386,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	defer w.mu.Unlock()
 	w.sending = nil
 	if r.kind != kindRefresh {
-		p.recordWrite(r, result, sentAt, w.now())
+		p.recordWrite(r, result, sentAt, w.now(), d.Tolerance().FaultTime)
 	}
 	if p.blind() && !(d.SameSource(w.device) && p.tag.SameHold(r.tag)) {
 		p.lose(causeEdit, w.now())

@@ -86,7 +86,7 @@ func TestNotifiedValuesDoNotHideSilence(t *testing.T) {
 			require.True(t, u.status("level").Good())
 			server.Blackhole(true)
 			within(t, 3*time.Second, "not Good", func() bool { return !u.status("level").Good() })
-			within(t, 2200*time.Millisecond, "lost", func() bool { return u.device().State().Lost() })
+			within(t, 6100*time.Millisecond, "lost", func() bool { return u.device().State().Lost() })
 			require.Error(t, u.device().ReadNow(t.Context(), u.device().Driver, []*config.Tag{u.current.Load().Config.Tags[0]}))
 			server.Blackhole(false)
 		}

@@ -249,8 +249,8 @@ func TestConcurrentReadsKeepTheFaultTime(t *testing.T) {
 				within(t, 20*time.Second, "connected", func() bool { return u.device().State().Connected })
 				time.Sleep(5*time.Second + time.Duration(random.IntN(1000))*time.Millisecond)
 				d.blackhole(true)
-				during(1900*time.Millisecond, func() { require.False(t, u.device().State().Lost(), "lost too early") })
-				within(t, 2300*time.Millisecond, "lost", func() bool { return u.device().State().Lost() })
+				during(5000*time.Millisecond, func() { require.False(t, u.device().State().Lost(), "lost too early") })
+				within(t, 3000*time.Millisecond, "lost", func() bool { return u.device().State().Lost() })
 				assert.Equal(t, driver.StatusBadNoCommunication, u.status("other-1"))
 				d.blackhole(false)
 			}
@@ -501,6 +501,25 @@ func TestIgnoredOutputLeavesConditionGood(t *testing.T) {
 				require.Equal(t, driver.StatusGood, u.status("level"))
 				require.Equal(t, steady, u.Connections())
 			})
+		})
+	}
+}
+
+// Req: S-22
+func TestAgeCountsFromOwnRequest(t *testing.T) {
+	const requests = 10
+	for name, start := range slowDevices {
+		onBothPaths(t, name, func(t *testing.T, p *plant, shared bool) {
+			d := start(p, requests, 200*time.Millisecond, 0)
+			p.share(shared, "a")
+			var tags []string
+			for i := range requests * d.perRequest {
+				tags = append(tags, tagEntry(fmt.Sprintf("t%02d", i), "a", d.address(i), 500*time.Millisecond))
+			}
+			u := p.newUnit(1)
+			u.apply([]string{"a"}, false, tags...)
+			within(t, time.Minute, "the last value is Good", func() bool { return u.status(fmt.Sprintf("t%02d", len(tags)-1)).Good() })
+			assert.False(t, u.status("t00").Good(), "the first value")
 		})
 	}
 }

@@ -180,7 +180,8 @@ func (all *Devices) Connections() []runtimeapi.ModuleConnection {
 func (all *Devices) Failed() []string {
 	var failed []string
 	for name, d := range all.current.Load().Devices {
-		if len(d.settings.Load().latest) > 0 && !d.OutOfService() && (d.State().Lost() || d.moduleConnection().Problem.Holds()) {
+		required := len(d.settings.Load().latest) > 0 && !d.OutOfService()
+		if required && d.Failed() {
 			failed = append(failed, name)
 		}
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// unreadableAfter is how long the reads of a tag must fail until the status names it.
+const unreadableAfter = 5 * time.Second
+
 // failedTags are the tags of a group that had no value in the last response.
 type failedTags struct {
 	first runtimeapi.TagKey

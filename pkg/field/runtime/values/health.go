@@ -8,15 +8,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 const (
-	// unreadableAfter is added to the fault time of an IOModule. If all reads fail for that long, its device is unreadable.
-	unreadableAfter = 5 * time.Second
-	// unreadableWithoutProbe is added instead while the probe is away, because the runtime needs some seconds to notice that.
-	unreadableWithoutProbe = time.Second
 	// briefFailures is the number of refused reads in a row that do not count as an interruption.
 	briefFailures = 2
 
@@ -57,9 +52,11 @@ func pendingError(samples []driver.Sample) error {
 
 // health follows whether a device delivers values. For a device without readable tags, checks count as reads.
 type health struct {
-	// failingSince is the start of the first failed read after the last successful one, or zero. failures counts these reads.
-	failingSince time.Time
-	failures     int
+	// failures counts the failed reads since the last successful one. gap begins when no tag delivers values.
+	failures int
+	gap      device.Gap
+	// unreadable is true once each tag has also failed after the fault time.
+	unreadable bool
 	// failure is the error with which the last of the tags stopped delivering values, or nil.
 	failure error
 	// interruptedAt is the last time at which the whole device failed. recoveredFrom is its value at the last successful read.
@@ -71,18 +68,23 @@ func (h *health) recordSuccess() {
 }
 
 // recordFailure records a failed read. whole is true if no other tag of the device delivers values.
-func (h *health) recordFailure(started, ended time.Time, err error, whole bool) {
-	if h.failingSince.IsZero() {
-		h.failingSince = started
-	}
+func (h *health) recordFailure(f device.Failure, t device.Tolerance, whole bool) {
 	h.failures++
-	if whole {
-		h.failure = cmp.Or(h.failure, err)
+	if !whole {
+		return
 	}
+	h.gap.Record(f, t)
+	h.failure = cmp.Or(h.failure, f.Err)
 	// A device that is busy for a moment, for example after a write, has not restarted.
-	if whole && (!Answered(err) || h.failures > briefFailures) {
-		h.interruptedAt = ended
+	if !Answered(f.Err) || h.failures > briefFailures {
+		h.interruptedAt = f.Ended
 	}
+}
+
+// Failed reports whether the device is lost, unreadable, halted or exchanged.
+func (d *Device) Failed() bool {
+	problem, _ := d.problem()
+	return d.State().Lost() || problem.Holds()
 }
 
 // problem returns why a Unit must not rely on the device although it may answer, or "".
@@ -100,12 +102,7 @@ func (d *Device) problem() (runtimeapi.DeviceProblem, string) {
 	if h.failure == nil {
 		return "", ""
 	}
-	grace := unreadableAfter
-	if d.ProbeAway() {
-		grace = unreadableWithoutProbe
-	}
-	// One failure is not enough: the line may have had no time for another read since.
-	if h.failures < 2 || d.options.Clock.Since(h.failingSince) < effective.FaultTime(&d.Module().Spec, d.Pace())+grace {
+	if !h.unreadable {
 		return runtimeapi.DeviceWithoutValues, driver.CauseOf(h.failure)
 	}
 	return runtimeapi.DeviceUnreadable, driver.CauseOf(h.failure)

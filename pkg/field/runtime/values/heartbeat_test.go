@@ -156,7 +156,7 @@ func TestEditOfHeartbeatProvesNothing(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		edit(r.missing)
 		assert.Equal(t, runtimeapi.DeviceUnproven, u.problem())
-		within(t, stillLimit, "halted", u.halted)
+		within(t, 7*time.Second, "halted", u.halted)
 		assert.ErrorContains(t, u.device().Halted(), "spec.heartbeat")
 		edit(r.still)
 		during(10*time.Second, func() { require.True(t, u.halted()) })

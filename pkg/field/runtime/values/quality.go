@@ -82,7 +82,7 @@ func (c *cell) agesAt(now, limit moment) moment {
 	if first := c.valueAt + uncertainAfter*period; first >= now {
 		return min(first, limit)
 	}
-	for _, at := range []moment{c.valueAt + badAfter*period, c.answeredAt + badAfter*period} {
+	for _, at := range []moment{c.valueAt + badAfter*period, c.askedAt() + badAfter*period} {
 		if at >= now {
 			return min(at, limit)
 		}

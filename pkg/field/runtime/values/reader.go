@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
@@ -404,7 +405,13 @@ func (r *reader) recordHealth(started time.Time, err error, whole bool) {
 	case err == nil:
 		r.health.recordSuccess()
 	case reason != driver.ReasonNotMeasured && reason != driver.ReasonProbeUnavailable:
-		r.health.recordFailure(started, r.now(), err, whole)
+		h := &r.health
+		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), whole)
+		// The first read after a gap may be that of a tag that is always Bad.
+		allTried := r.State().Failing || r.schedule.allFailedSince(h.gap.Since.Add(r.Tolerance().FaultTime))
+		if h.gap.Exceeded && allTried {
+			h.unreadable = true
+		}
 	}
 }
 

@@ -178,3 +178,8 @@ func (s *schedule) retry(groups []*group, at time.Time) {
 func (s *schedule) allFailed() bool {
 	return !slices.ContainsFunc(s.groups, func(g *group) bool { return g.failedAt.IsZero() })
 }
+
+// allFailedSince reports whether the last read of each group failed, and began no earlier than a time.
+func (s *schedule) allFailedSince(at time.Time) bool {
+	return !slices.ContainsFunc(s.groups, func(g *group) bool { return g.failedAt.Before(at) })
+}

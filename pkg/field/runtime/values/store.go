@@ -48,7 +48,7 @@ type cell struct {
 	observed bool
 	// stamped is true if sourceTime comes from the device.
 	stamped bool
-	// answeredAt is when the last response was requested, and valueAt when the value was requested.
+	// answeredAt is the start of the last read with a response. valueAt is when that read, or an earlier one, requested the value.
 	answeredAt, valueAt moment
 	// optional is nil until the tag has extras.
 	optional *extras
@@ -76,6 +76,9 @@ func (c *cell) editExtras() *extras {
 	}
 	return c.optional
 }
+
+// askedAt returns when the last response was requested.
+func (c *cell) askedAt() moment { return max(c.answeredAt, c.valueAt) }
 
 // unit returns the engineering unit: the declared one, or else the one that the device reports.
 func (c *cell) unit() string {
@@ -171,7 +174,7 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
 	current.Frozen = c.source.halted
 	if status.Bad() {
-		overdue := c.sampled && now.moment-c.answeredAt > badAfter*c.tag.Period
+		overdue := c.sampled && now.moment-c.askedAt() > badAfter*c.tag.Period
 		current.Silent = c.unanswered || overdue || c.source.problem != "" || c.source.down != outage{}
 	} else {
 		current.Value = c.value
@@ -264,7 +267,9 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 			s.announce(c, now, afterPulses)
 			continue
 		}
-		value, change := c.setSample(sample, currentAt)
+		c.answeredAt = currentAt.moment
+		delay := min(sample.Delay, now.moment-requested.moment)
+		value, change := c.setSample(sample, instant{currentAt.time.Add(delay), currentAt.moment + delay})
 		s.announce(c, now, max(change, afterPulses))
 		if c.observed || c.tag.Supervised() {
 			r := Reading{Tag: c.tag, At: at, Value: value, Good: value.Exists() && c.status.Good(), Frozen: from.halted}
@@ -281,7 +286,6 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 // setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.
 func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, changeKind) {
 	if c.repeats(sample) {
-		c.answeredAt = at.moment
 		c.valueAt = at.moment
 		return c.value, unchanged
 	}
@@ -296,7 +300,6 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 	}
 	c.sampled = true
 	c.unanswered = status == driver.StatusBadNoCommunication && sample.Err != nil && !sample.Err.Answered
-	c.answeredAt = at.moment
 	c.status = status
 	if !value.Exists() {
 		return value, change
@@ -374,7 +377,7 @@ func (c *cell) quality(now instant) quality {
 		s.problem = c.source.problem
 	}
 	if c.sampled {
-		s.answerAge = now.moment - c.answeredAt
+		s.answerAge = now.moment - c.askedAt()
 	}
 	if s.hasValue {
 		s.valueAge = now.moment - c.valueAt

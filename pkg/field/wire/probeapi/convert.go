@@ -43,7 +43,7 @@ func (e *DeviceError) Driver() *driver.Error {
 
 // SampleOf converts a driver's sample for the API.
 func SampleOf(s driver.Sample) Sample {
-	sample := Sample{Status: s.Status, Request: s.Request, SourceTime: s.SourceTime, Age: s.Age, Range: s.Range, Unit: s.Unit}
+	sample := Sample{Status: s.Status, Request: s.Request, SourceTime: s.SourceTime, Age: s.Age, Delay: s.Delay, Range: s.Range, Unit: s.Unit}
 	if s.Changes != nil {
 		sample.Changes = &Changes{Before: SampleOf(s.Changes.Before)}
 		for _, change := range s.Changes.Samples {
@@ -68,7 +68,7 @@ func SampleOf(s driver.Sample) Sample {
 func (s Sample) Driver() (sample driver.Sample, err error) {
 	sample = driver.Sample{
 		Status: s.Status, Request: s.Request, SourceTime: s.SourceTime, Age: max(s.Age, 0), Range: s.Range, Unit: s.Unit,
-		Err: s.Error.Driver(),
+		Delay: max(s.Delay, 0), Err: s.Error.Driver(),
 	}
 	if s.Value != nil {
 		sample.Value, err = s.Value.Raw()

@@ -120,6 +120,7 @@ type Sample struct {
 	Request    uint32            `json:"request,omitempty"`
 	SourceTime time.Time         `json:"sourceTime,omitzero"`
 	Age        time.Duration     `json:"age,omitempty"`
+	Delay      time.Duration     `json:"delay,omitempty"`
 	Changes    *Changes          `json:"changes,omitempty"`
 	Range      *driver.Range     `json:"range,omitempty"`
 	Unit       string            `json:"unit,omitempty"`

@@ -56,8 +56,6 @@ type ModuleState struct {
 	Episode string `json:"episode,omitempty"`
 	// Stale is true if the device was not measured for more than three periods. The probe decides that, so clocks need not agree.
 	Stale bool `json:"stale,omitempty"`
-	// Pace is how often the device's line has time for a check. Its fields are zero if the line has time for all checks.
-	Pace driver.Pace `json:"pace,omitzero"`
 }
 
 // Equal reports whether two states are equal. Time zones do not matter.

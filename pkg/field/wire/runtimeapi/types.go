@@ -311,7 +311,7 @@ type DeviceProblem string
 const (
 	// DeviceWithoutValues means that the last read of each tag failed.
 	DeviceWithoutValues DeviceProblem = "NoValues"
-	// DeviceUnreadable means that this has lasted for the fault time of the IOModule and 5 s more.
+	// DeviceUnreadable means that this has lasted for the fault time of the IOModule.
 	DeviceUnreadable DeviceProblem = "Unreadable"
 	// DeviceExchanged means that the device reports an identity that its IOModule does not allow.
 	DeviceExchanged DeviceProblem = "Exchanged"

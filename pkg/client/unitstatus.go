@@ -98,13 +98,22 @@ func SafeStateLabel(unit *physical.Unit) string {
 // ClearWarning is what a user must know before CLEAR.
 const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. Repair the cause first, and keep people away."
 
-// DescribeFailedStop returns what a failed stop has shown, and what must happen next. It returns "" if the Unit has none.
+// DescribeFailedStop returns what a failed stop or a pause of the watchdogs has shown, and what must happen next. It returns "" if the Unit
+// has neither.
 func DescribeFailedStop(unit *physical.Unit) string {
+	next := "Repair the equipment, then send CLEAR."
+	if stop := effective.StopOf(unit); stop.Clear == physical.ClearNeedsOverride {
+		next = "Make the equipment safe locally. CLEAR needs override, because " + stop.Message + "."
+	}
 	switch failed := unit.Status.FailedStop; {
+	case failed.Latched():
+		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped", next)
+	case effective.StopOf(unit).Clear == physical.ClearAllowed:
+		return "Watchdogs pause until the equipment is safe. If a device needs its watchdog first, send CLEAR."
+	case effective.Clearable(unit):
+		return "Watchdogs pause until the equipment is safe. " + next
 	case failed == nil:
 		return ""
-	case failed.Latched():
-		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped. Repair the equipment, then send CLEAR.")
 	default:
 		return fmt.Sprintf("CLEAR was sent. RESET and RESTART wait until the equipment has stood still for %s.",
 			effective.LogicOf(&unit.Spec).TimeToStop())

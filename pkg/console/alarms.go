@@ -166,6 +166,10 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		if unit := s.units[spec.Name]; alarm.NotSafe && unit != nil && client.Unsafe(unit) != nil {
 			alarm.Command = offeredCommand(s, unit)
 		}
+		// The banner shows alarms on every page. CLEAR can start equipment, so users must not find it where they silence an alarm.
+		if alarm.Command == string(physical.CommandClear) {
+			alarm.Command = ""
+		}
 	case isa18.KindTalosMachine, isa18.KindTalosCluster, isa18.KindServer:
 		alarm.Machine = true
 	}

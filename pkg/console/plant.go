@@ -223,7 +223,7 @@ func nextCommand(unit *physical.Unit) string {
 	state := unit.Status.State
 	hasSteps := effective.HasSteps(unit, state)
 	switch {
-	case unit.Status.FailedStop.Latched():
+	case unit.Status.FailedStop.Latched() && effective.StopOf(unit).Clear == physical.ClearAllowed:
 		return string(isa88.Clear)
 	case client.Unsafe(unit) != nil:
 		return repeatedStop(unit)

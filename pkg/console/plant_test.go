@@ -68,13 +68,13 @@ func TestUnsafeUnitOffersTheCommandThatHelps(t *testing.T) {
 		physical.UnitStopping: "STOP", physical.UnitStopped: "STOP", physical.UnitAborting: "ABORT", physical.UnitAborted: "ABORT",
 	} {
 		for reason, want := range map[string]string{
-			physical.ReasonNotReached: repeated, physical.ReasonHoldValuesUnreachable: repeated, physical.ReasonStopFailed: "CLEAR",
+			physical.ReasonNotReached: repeated, physical.ReasonHoldValuesUnreachable: repeated, physical.ReasonStopFailed: repeated,
 			physical.ReasonHoldValuesSkipped: "", physical.ReasonHoldPlanOutdated: "",
 		} {
 			unit := mixer("mixing", plugintest.InState(state),
 				plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, reason, "see plc"))
 			if reason == physical.ReasonStopFailed {
-				unit.Status.FailedStop = &physical.FailedStop{}
+				plugintest.StillMoves(unit)
 			}
 			alarm := raised("unsafe", "Unit/mixing", high)
 			alarm.Spec.Reason = physical.ReasonNotSafe
@@ -159,4 +159,15 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 	have := fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))
 	assert.Equal(t, "[mixer network-io-probe pump Fnetwork-io-probe]", have)
 	assert.True(t, unitHeadOf(s, alarmsOf(s), "absent", now).Missing, "a Unit that does not exist is not missing")
+}
+
+// Req: S-23
+func TestTileOffersClearButNoAlarmDoes(t *testing.T) {
+	unit := mixer("mixing", plugintest.InState(physical.UnitHeld), plugintest.StopFailed)
+	alarm := raised("unsafe", "Unit/mixing", high)
+	alarm.Spec.Reason = physical.ReasonNotSafe
+	s := plantOf(unit, alarm)
+	a := alarmsOf(s)
+	assert.Equal(t, "CLEAR", rowOf(s, a, unit, now).Command)
+	assert.Empty(t, a.list[0].Command)
 }

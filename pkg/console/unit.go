@@ -32,7 +32,7 @@ type UnitHead struct {
 	Parameters    []Parameter        `json:"parameters,omitempty"`
 	// Commanded has the last value that a user or a step has written to a tag. An Output without one should have its hold value.
 	Commanded map[string]string `json:"commanded,omitempty"`
-	// FailedStop is a sentence about a failed stop, and what must happen next.
+	// FailedStop is a sentence about a failed stop or a pause of the watchdogs, and what must happen next.
 	FailedStop string      `json:"failedStop,omitempty"`
 	Sequence   *Sequence   `json:"sequence,omitempty"`
 	Interlocks []Interlock `json:"interlocks,omitempty"`

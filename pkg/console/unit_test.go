@@ -39,6 +39,9 @@ func TestManualAndClearNeedTheirVerbs(t *testing.T) {
 		"without manual":        {[]right{rightCommand, rightStart}, held, nil},
 		"without start":         {[]right{rightCommand, rightManual}, held, nil},
 		"latched":               {all, latched, []string{"CLEAR"}},
+		"still moving":          {all, func(u *physical.Unit) { held(u); plugintest.StillMoves(u) }, nil},
+		"without a runtime":     {all, func(u *physical.Unit) { latched(u); u.Status.Stop = nil }, nil},
+		"paused":                {all, func(u *physical.Unit) { latched(u); u.Status.FailedStop = nil }, []string{"CLEAR", "RESTART"}},
 		"latched without start": {[]right{rightCommand, rightManual}, latched, nil},
 	} {
 		var offered []string

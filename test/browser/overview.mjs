@@ -69,7 +69,7 @@ await run(
     await page.setViewportSize(telephone)
     await page.mouse.wheel(0, 1500)
     await inSight(banner.locator('.sentence', { hasText: /has not stopped.*then send CLEAR/ }))
-    await inSight(banner.getByRole('link', { name: 'CLEAR homogenizer' }))
+    assert.equal(await banner.getByRole('link', { name: 'CLEAR homogenizer' }).count(), 0)
     await picture(page, 'fifty-in-alarm-390')
 
     // The banner goes on to the longest texts. NOT SAFE stays in sight, also on another page.

@@ -48,7 +48,7 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 		errs = append(errs, field.Required(name, ""))
 	case !slices.Contains(UnitCommands(), spec.Command):
 		errs = append(errs, field.NotSupported(name, Cut(string(spec.Command)), UnitCommands()))
-	case spec.Override && (spec.Command.Stops() || spec.Command == physical.CommandClear):
+	case spec.Override && spec.Command.Stops():
 		errs = append(errs, field.Forbidden(path.Child("override"),
 			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
 	}

@@ -74,7 +74,7 @@ func TestOnlyStartAndRestartHaveRunSettings(t *testing.T) {
 		want string
 	}{
 		{spec{Command: physical.CommandClear}, ""},
-		{spec{Command: physical.CommandClear, Override: true, Reason: "r"}, "spec.override: Forbidden"},
+		{spec{Command: physical.CommandClear, Override: true, Reason: "r"}, ""},
 		{spec{Command: physical.CommandReset, ManualFor: lasting(time.Minute)}, "spec.manualFor: Forbidden"},
 		{spec{Command: start, ManualFor: lasting(time.Minute)}, "spec.manualFor: Forbidden"},
 		{spec{Command: start, Manual: true, ManualFor: lasting(time.Second)}, ""},

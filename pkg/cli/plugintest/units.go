@@ -298,9 +298,16 @@ func InManualRun(tolerated ...string) func(*v1alpha1.Unit) {
 	}
 }
 
+// StillMoves latches a failed stop whose CLEAR needs override.
+func StillMoves(u *v1alpha1.Unit) {
+	StopFailed(u)
+	u.Status.Stop = &v1alpha1.UnitStop{Clear: v1alpha1.ClearNeedsOverride, Message: "the equipment has not stopped"}
+}
+
 // StopFailed latches a failed stop.
 func StopFailed(u *v1alpha1.Unit) {
 	const message = "pump-3/flow is 12, not below 1"
 	u.Status.FailedStop = &v1alpha1.FailedStop{ID: "f-1", DetectedAt: *Ago(time.Minute), Tag: "pump-3/flow", Message: message}
+	u.Status.Stop = &v1alpha1.UnitStop{Clear: v1alpha1.ClearAllowed}
 	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonStopFailed, message)(u)
 }

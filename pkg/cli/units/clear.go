@@ -19,11 +19,17 @@ func (c *unitCommand) confirmClear(ctx context.Context) error {
 	if unit != nil && unit.Status.FailedStop != nil {
 		fmt.Fprintln(c.Preview(c.yes), "The stop has failed: "+client.Clean(unit.Status.FailedStop.Message))
 	}
+	if stop := effective.StopOf(unit); stop.Clear == v1alpha1.ClearNeedsOverride {
+		if !c.override {
+			return client.NewError("CLEAR is refused: "+client.Clean(stop.Message), c.adviceIfUnsafe(unit))
+		}
+		c.Warn("--override ignores: %s", stop.Message)
+	}
 	c.Warn(client.ClearWarning)
 	return c.ConfirmUnless(c.yes, fmt.Sprintf("Clear the failed stop of %s?", c.unit), "sent")
 }
 
-// awaitProvenStop waits after CLEAR until the server has removed the failed stop, or the stop has failed again.
+// awaitProvenStop waits after CLEAR until the equipment is safe and the failed stop is removed, or the stop has failed again.
 func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) error {
 	limit := c.timeout
 	for {
@@ -33,10 +39,12 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 			return c.unconfirmed(err)
 		case err != nil:
 			c.progress.Show(0, 0, "no answer from the server; trying again")
-		case unit.Status.FailedStop == nil:
+		case unit.Status.FailedStop == nil && !effective.StopOf(unit).ClearUnconfirmed:
 			return nil
 		case unit.Status.FailedStop.Latched():
 			return client.NewUnfinished("the stop has failed again: "+client.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
+		case effective.StopOf(unit).Clear == v1alpha1.ClearNeedsOverride:
+			return client.NewUnfinished("the watchdogs pause again: "+client.Clean(unit.Status.Stop.Message), c.adviceIfUnsafe(unit))
 		default:
 			safeWithin := effective.LogicOf(&unit.Spec).TimeToStop()
 			if !c.timeoutGiven {
@@ -54,12 +62,21 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 
 // adviceIfUnsafe returns what a user must do about equipment that is not safe.
 func (c *unitCommand) adviceIfUnsafe(unit *v1alpha1.Unit) string {
+	clearCommand := client.PluginCommand(c.Namespace, "clear", c.unit)
+	needs := effective.StopOf(unit).Clear
+	if c.command == v1alpha1.CommandClear && needs == v1alpha1.ClearNeedsOverride {
+		return MakeSafeLocally + " If it needs its watchdog to become safe: " + clearCommand + " --override --reason TEXT"
+	}
 	if unit.Status.FailedStop.Latched() {
-		return MakeSafeLocally + " Repair it. Then: " + client.PluginCommand(c.Namespace, "clear", c.unit)
+		return MakeSafeLocally + " Repair it. Then: " + clearCommand
 	}
 	again := c.name()
 	if c.completes {
 		again = "stop"
 	}
-	return MakeSafeLocally + " To send the hold values and stop commands again: " + client.PluginCommand(c.Namespace, again, c.unit)
+	advice := MakeSafeLocally + " To send the hold values and stop commands again: " + client.PluginCommand(c.Namespace, again, c.unit)
+	if needs == v1alpha1.ClearAllowed {
+		advice += "\nIf a device needs its watchdog first: " + clearCommand
+	}
+	return advice
 }

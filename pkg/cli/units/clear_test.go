@@ -27,7 +27,11 @@ func TestClearWaitsUntilEquipmentStandsStill(t *testing.T) {
 	}{
 		"proven":       {func(u *v1alpha1.Unit) { u.Status.FailedStop = nil }, terminal.ExitDone},
 		"failed again": {plugintest.StopFailed, terminal.ExitUnfinished},
-		"unproven":     {func(*v1alpha1.Unit) {}, terminal.ExitUnfinished},
+		"paused again": {func(u *v1alpha1.Unit) {
+			u.Status.FailedStop = nil
+			u.Status.Stop = &v1alpha1.UnitStop{Clear: v1alpha1.ClearNeedsOverride, Message: "not safe since CLEAR", ClearUnconfirmed: true}
+		}, terminal.ExitUnfinished},
+		"unproven": {func(*v1alpha1.Unit) {}, terminal.ExitUnfinished},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitStopped), plugintest.StopFailed))
@@ -52,5 +56,17 @@ func TestStopCommandsFailWhileLatched(t *testing.T) {
 			assert.Equal(t, terminal.ExitUnfinished, s.Code, command)
 			assert.Contains(t, s.ErrOut, "clear mixer", command)
 		}
+	}
+}
+
+// Req: S-23
+func TestClearOfMovingEquipmentNeedsOverride(t *testing.T) {
+	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), plugintest.StillMoves))
+	s.Run(t, "clear", "mixer", "--yes")
+	assert.Empty(t, s.Commands())
+	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)
+	s.Run(t, "clear", "mixer", "--yes", "--no-wait", "--override", "--reason", "the valve needs its coupler")
+	if assert.Len(t, s.Commands(), 1) {
+		assert.True(t, s.Commands()[0].Override)
 	}
 }

@@ -115,13 +115,16 @@ A reset sequence moves equipment. If the Unit has one, the server refuses RESET 
   # Reset it although the equipment does not show its safe state
   kubectl fieldplane reset mixing --override --reason 'the drive is switched off and locked'`},
 		{command: v1alpha1.CommandClear, short: "Clear the failed stop of a Unit",
-			long: `Clear the failed stop of a Unit. A stop has failed if the equipment still contradicts safeWhen or a hold value after
-safeWithin. The Unit then stops its watchdogs, and refuses RESET and RESTART. Only CLEAR ends that.
+			long: `Clear the failed stop of a Unit. A stop has failed if the equipment has contradicted safeWhen or a hold value for
+safeWithin. The Unit then stops its watchdogs, and refuses RESET and RESTART. Only CLEAR ends that. CLEAR also ends a pause of the
+watchdogs, for a device that takes no hold value until its watchdog runs.
 
-After CLEAR the watchdogs run again, so equipment may move. Repair the cause first. The command shows the failed stop and asks before it
-sends CLEAR. You need the verbs create and start on units/command.
+CLEAR sends the stop again, and lets the watchdogs run for safeWithin, so equipment may move. Repair the cause first. The command asks
+before it sends CLEAR. You need the verbs create and start on units/command. You need --override while the equipment contradicts
+safeWhen, or if it has not been safe since the last CLEAR.
 
-The Unit keeps its state. The exit code is 0 when the equipment has stood still for safeWithin, and 2 if the stop fails again.`,
+The Unit keeps its state. The exit code is 0 when the equipment is safe, and 2 if it does not stop. After a failed stop, it must stand
+still for safeWithin.`,
 			example: `  # Clear a failed stop after the repair
   kubectl fieldplane clear mixing --reason 'contactor of pump 3 replaced'`},
 	}
@@ -254,6 +257,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 		cmd.Flags().BoolVar(&c.override, "override", false, "Reset although the equipment does not show its safe state. Needs --reason")
 	}
 	if c.command == v1alpha1.CommandClear {
+		cmd.Flags().BoolVar(&c.override, "override", false, "Let the watchdogs run although the equipment may still move. Needs --reason")
 		cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "Do not ask for confirmation")
 	}
 	cmd.Flags().StringVar(&c.id, "id", "", "Id of the command. The server executes an id only once. The default is a new id")
@@ -298,15 +302,15 @@ func (c *unitCommand) start(ctx context.Context) error {
 }
 
 func (c *unitCommand) run(ctx context.Context) error {
-	if c.override {
-		if err := c.warnOfOverride(ctx); err != nil {
-			return err
-		}
+	var err error
+	switch {
+	case c.command == v1alpha1.CommandClear:
+		err = c.confirmClear(ctx)
+	case c.override:
+		err = c.warnOfOverride(ctx)
 	}
-	if c.command == v1alpha1.CommandClear {
-		if err := c.confirmClear(ctx); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
 	response, err := c.send(ctx)
 	if err != nil {

@@ -49,12 +49,11 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		}
 		add("Safe state", describeSafeState(unit), tone)
 	}
-	if failed := unit.Status.FailedStop; failed != nil {
-		tone := terminal.Warning
-		if failed.Latched() {
-			tone = terminal.Alarm
-		}
-		add("Failed stop", client.DescribeFailedStop(unit), tone)
+	switch text := client.DescribeFailedStop(unit); {
+	case unit.Status.FailedStop.Latched():
+		add("Failed stop", text, terminal.Alarm)
+	case text != "":
+		add("Stop", text, terminal.Warning)
 	}
 	if running := client.RunningSequence(unit); running != nil {
 		add("Sequence", running.Describe(), terminal.Plain)

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -60,6 +61,9 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	f := finding{
 		priority: v1alpha1.AlarmHigh, instruction: "Make the equipment safe locally. " + instructionFor(safe.Reason),
 		details: notice.Sentence(safe.Message), since: safe.LastTransitionTime.Time,
+	}
+	if paused := effective.StopOf(unit).Clear != ""; paused && safe.Reason == v1alpha1.ReasonHoldValuesRefused {
+		f.instruction += " If the device needs its watchdog first, send CLEAR."
 	}
 	form := "NAME lacks its hold values"
 	switch {

@@ -37,6 +37,8 @@ const (
 type Program struct {
 	// Stopped is why the device is halted, or empty. Only a change of the heartbeat ends that.
 	Stopped string
+	// StoodStill is true if readings have shown that. Otherwise the heartbeat could not be read.
+	StoodStill bool
 	// Unproven is true until the heartbeat has changed once.
 	Unproven bool
 }
@@ -128,6 +130,7 @@ func (h *heartbeat) inherit(previous heartbeat) {
 		*h = previous
 	}
 	h.Stopped = previous.Stopped
+	h.StoodStill = previous.StoodStill
 	h.aliveAt = previous.aliveAt
 }
 
@@ -196,6 +199,7 @@ func (h *heartbeat) recordValue(value string) {
 	covered := !h.started.Before(h.coveredAt) || h.gaps >= h.needed()
 	if agreed && covered && h.started.Sub(h.changedAt) >= h.timeout {
 		h.Stopped = fmt.Sprintf("the program is stopped (its heartbeat has stood still for %s)", h.timeout)
+		h.StoodStill = true
 	}
 }
 

@@ -30,9 +30,11 @@ func NextState(state isa88.State, command *v1alpha1.UnitCommandRecord) (isa88.St
 
 // AllowedCommands returns the commands that a Unit allows in a state. The Unit may be nil.
 func AllowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Command {
-	latched := unit != nil && unit.Status.FailedStop.Latched()
 	refused := func(command isa88.Command) bool {
-		return (command == isa88.Restart && NoRunToContinue(unit)) || (command == isa88.Clear && !latched)
+		if command == isa88.Clear {
+			return StopOf(unit).Clear != v1alpha1.ClearAllowed
+		}
+		return command == isa88.Restart && NoRunToContinue(unit)
 	}
 	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
 }

@@ -24,6 +24,19 @@ func NotSafe(unit *v1alpha1.Unit) bool {
 	return missed || unit.Status.FailedStop.Latched()
 }
 
+// StopOf returns status.stop, or an empty one. The Unit may be nil.
+func StopOf(unit *v1alpha1.Unit) v1alpha1.UnitStop {
+	if unit == nil || unit.Status.Stop == nil {
+		return v1alpha1.UnitStop{}
+	}
+	return *unit.Status.Stop
+}
+
+// Clearable reports whether a failed stop is latched, or CLEAR would end a pause of the watchdogs.
+func Clearable(unit *v1alpha1.Unit) bool {
+	return unit.Status.FailedStop.Latched() || StopOf(unit).Clear != ""
+}
+
 // AwaitsSafeWhen reports whether a Unit has safeWhen and is not known to be safe. Devices that are not supervised do not count.
 func AwaitsSafeWhen(unit *v1alpha1.Unit) bool {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)

@@ -16,11 +16,15 @@ import (
 
 const watchdogBit = `"dataType":"bool","access":"Write","role":"Watchdog"`
 
-// cleared returns the change of a desired state after the CLEAR of a failed stop.
+// cleared returns the change of a desired state after CLEAR. The failed stop may be nil.
 func cleared(failed *v1alpha1.FailedStop) func(*runtimeapi.DesiredState) {
 	return func(d *runtimeapi.DesiredState) {
-		d.FailedStop = failed.DeepCopy()
-		d.FailedStop.ClearedAt = new(metav1.Now())
+		repeatedCommand(d)
+		d.Clear = true
+		if failed != nil {
+			d.FailedStop = failed.DeepCopy()
+			d.FailedStop.ClearedAt = new(metav1.Now())
+		}
 	}
 }
 
@@ -69,7 +73,7 @@ func (m *runaway) expect(t *testing.T, starts int, step string) {
 func withRunaway(t *testing.T, test func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop)) {
 	byCommand := safeWhenStopped + `,"sequences":{"stop":[` + write("command", "4") + `]}`
 	commanded := []string{tagEntry("m/command", "plc", commandWord), tagEntry("m/state", "plc", "")}
-	owned := []string{tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`)}
+	owned := []string{tagEntry("m/pump", "plc", pumpOutput)}
 	for name, tc := range map[string]struct {
 		logic        string
 		tags         []string
@@ -127,7 +131,7 @@ func TestFailedStopStaysLatchedUntilClear(t *testing.T) {
 func TestStopFailsAgainAtOnceAfterClear(t *testing.T) {
 	withRunaway(t, func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop) {
 		s.next(isa88.Held, cleared(failed))
-		after(2 * time.Second)
+		after(3 * time.Second)
 		again := s.ReportedState().FailedStop
 		require.NotNil(t, again)
 		assert.NotEqual(t, failed.ID, again.ID)
@@ -154,9 +158,11 @@ func TestClearedStopIsProvenAfterSafeWithin(t *testing.T) {
 		motor.with(func(*fakeDevice) { motor.repaired = true })
 		motor.writes()
 		s.next(isa88.Held, cleared(failed))
-		assert.Equal(t, safeAfter(0), s.observeFor(7900*time.Millisecond, motor.fakeDevice))
+		got := s.observeFor(7900*time.Millisecond, motor.fakeDevice)
+		assert.Equal(t, "True", got.safeState)
+		assert.True(t, got.fed)
 		assert.Empty(t, s.ReportedState().ProvenStop)
-		after(500 * time.Millisecond)
+		after(2 * time.Second)
 		assert.Equal(t, failed.ID, s.ReportedState().ProvenStop)
 		s.restartProgram()
 		assert.Nil(t, s.ReportedState().FailedStop, "after a restart")
@@ -170,12 +176,12 @@ func TestMovingEquipmentGetsTimeAfterClear(t *testing.T) {
 		obey(plc, false)
 		s.next(isa88.Holding)
 		after(time.Minute)
-		s.next(isa88.Held, cleared(s.ReportedState().FailedStop))
 		plc.writes()
-		assert.Equal(t, observed{safeState: "False", fed: true}, s.observeFor(7900*time.Millisecond, plc))
+		s.next(isa88.Held, cleared(s.ReportedState().FailedStop))
+		assert.Equal(t, observed{commands: 1, safeState: "False", fed: true}, s.observeFor(7900*time.Millisecond, plc))
 		assert.Nil(t, s.ReportedState().FailedStop)
 		assert.False(t, s.outputs.Standing().StopFailed)
-		assert.Equal(t, notSafeAfter(0), s.observeFor(3*time.Second, plc))
+		assert.Equal(t, notSafeAfter(1), s.observeFor(3*time.Second, plc))
 		assert.NotNil(t, s.ReportedState().FailedStop)
 	})
 }
@@ -198,20 +204,16 @@ func TestMissingValuesStopWatchdogsWithoutLatch(t *testing.T) {
 
 // Req: E-08
 func TestNewRuntimeContinuesTimeToStop(t *testing.T) {
-	for delay, fails := range map[time.Duration]bool{time.Second: false, 8 * time.Second: true} {
-		bubble(t, func(t *testing.T, s *site) {
-			plc := s.equip(overfill, time.Second, tagEntry("m/lamp", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`))
-			s.next(isa88.Holding)
-			after(2 * time.Second)
-			previous := &runtimeapi.PreviousProgress{Progress: s.ReportedState().Progress}
-			s.replacePod()
-			s.next(isa88.Held, func(d *runtimeapi.DesiredState) { d.Previous = previous })
-			after(delay)
-			plc.set("lamp", true)
-			after(3 * time.Second)
-			assert.Equal(t, fails, s.ReportedState().FailedStop != nil, "after %s", delay)
-		})
-	}
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"safeWhen":[{"tag":"m/level","below":1}]`, time.Second, tagEntry("m/alive", "plc", watchdogBit))
+		s.next(isa88.Holding)
+		after(4 * time.Second)
+		previous := &runtimeapi.PreviousProgress{Progress: s.ReportedState().Progress}
+		s.replacePod()
+		s.next(isa88.Held, func(d *runtimeapi.DesiredState) { d.Previous = previous })
+		assert.True(t, s.observeFor(6*time.Second, plc).fed)
+		assert.False(t, s.observeFor(2*time.Second, plc).fed)
+	})
 }
 
 // Req: E-08
@@ -222,8 +224,9 @@ func TestOnlyEnforcedHoldValueFailsStop(t *testing.T) {
 				tagEntry("m/lamp", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false","onDifference":"`+policy+`"`))
 			s.next(isa88.Holding)
 			after(time.Minute)
+			plc.with(func(f *fakeDevice) { f.onWrite = func(string, any) { f.values["lamp"] = true } })
 			plc.set("lamp", true)
-			after(2 * time.Second)
+			after(13 * time.Second)
 			assert.Equal(t, fails, s.ReportedState().FailedStop != nil, policy)
 		})
 	}

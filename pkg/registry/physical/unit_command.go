@@ -278,8 +278,8 @@ func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, stat
 			"and RESTART in Held", name, unit.Status.State)
 	case !allowed:
 		return refuseCommand(unit, "%s is not allowed in state %s; %s", name, unit.Status.State, advice(unit, name))
-	case name == physical.CommandClear && !unit.Status.FailedStop.Latched():
-		return refuseCommand(unit, "CLEAR has nothing to clear: no failed stop is latched; %s", allowedCommands(unit))
+	case name == physical.CommandClear && !effective.Clearable(unit):
+		return refuseCommand(unit, "CLEAR has nothing to clear: no failed stop, and no paused watchdog; %s", allowedCommands(unit))
 	case name == physical.CommandStart, name == physical.CommandRestart:
 		if errs := effective.CheckRunParameters(unit, command); len(errs) > 0 {
 			return apierrors.NewInvalid(physical.Kind("UnitCommand"), unit.Name, errs)

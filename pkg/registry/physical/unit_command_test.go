@@ -132,7 +132,10 @@ func last(id string, command physical.UnitCommandName, outcome physical.CommandO
 
 func deleted(unit *physical.Unit) { unit.DeletionTimestamp = &metav1.Time{Time: now} }
 
-func failedToStop(unit *physical.Unit) { unit.Status.FailedStop = &physical.FailedStop{ID: "failed"} }
+func failedToStop(unit *physical.Unit) {
+	unit.Status.FailedStop = &physical.FailedStop{ID: "failed"}
+	unit.Status.Stop = &physical.UnitStop{Clear: physical.ClearAllowed}
+}
 
 func as(name string) context.Context {
 	return genericapirequest.WithUser(genericapirequest.WithNamespace(context.Background(), "site-a"), &user.DefaultInfo{Name: name})
@@ -672,6 +675,7 @@ func TestRefusalHasBlockersAsCauses(t *testing.T) {
 // Req: E-08
 func TestClearNeedsALatch(t *testing.T) {
 	cleared := in(physical.UnitHeld, failedToStop)
+	cleared.Status.Stop = nil
 	cleared.Status.FailedStop.ClearedAt = &metav1.Time{Time: now}
 	for _, unit := range []*physical.Unit{in(physical.UnitHeld), cleared} {
 		err := acceptCommand(unit, physical.UnitCommandSpec{ID: "1", Command: physical.CommandClear}, "ada", now)

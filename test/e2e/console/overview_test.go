@@ -55,6 +55,7 @@ func dairy(t testing.TB, count int) (s *site, fault func() error) {
 	}
 	return s, func() error {
 		units["homogenizer"].Status.State = physical.UnitHeld
+		units["homogenizer"].Status.Stop = &physical.UnitStop{Clear: physical.ClearAllowed}
 		units["homogenizer"].Status.FailedStop = &physical.FailedStop{Message: "homogenizer/flow is not below 1"}
 		units["homogenizer"].Status.Conditions = append(units["homogenizer"].Status.Conditions, metav1.Condition{
 			Type: physical.ConditionSafeState, Status: metav1.ConditionFalse, Reason: physical.ReasonStopFailed,

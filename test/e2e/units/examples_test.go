@@ -157,10 +157,14 @@ func TestHeldMachineIsKeptSafe(t *testing.T) {
 	e.do("packer", "local")
 	e.do("packer", "unhold")
 	e.waitForConditions(t, settleLimit, e.unit, "SafeState False StopFailed")
+	expectConflict(t, "CLEAR", e.command(t, e.unit, v1alpha1.CommandClear), "has not stopped")
 	e.runPlugin(t, 2, []string{"hold", e.unit}, "plc/state")
 	e.waitForAlarm(t, e.unit+".not-safe", v1alpha1.AlarmUnacknowledged)
 	e.waitForMachine(process.Aborted)
 	e.do("packer", "remote")
+	harness.Within(settleLimit).For(t, "the server accepts CLEAR", func() bool {
+		return e.site.unit(t, e.unit).Status.Stop.Clear == v1alpha1.ClearAllowed
+	})
 	e.send("clear", "--yes")
 	e.send("stop")
 	e.commandMachine("reset", process.Idle)

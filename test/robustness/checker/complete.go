@@ -118,7 +118,7 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 		// The hold, the runtime's own hold before it, and each repetition of its command allow a first write.
 		allowed := 0
 		for _, command := range m.Commands {
-			if command.Event.Unit == u.Name && isStop(command.Event.Name) && command.Overlaps(m.last(rewriteWindow+aftermath)) {
+			if command.Event.Unit == u.Name && sendsStop(command.Event.Name) && command.Overlaps(m.last(rewriteWindow+aftermath)) {
 				allowed++
 			}
 		}

@@ -321,7 +321,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	}
 	allowed := 1 + count(s.Faults, span) + 2*count(s.Disturbances, span) + count(s.Incidents, span)
 	for _, command := range s.Commands {
-		if (isStop(command.Event.Name) || command.Event.Name == v1alpha1.CommandClear) && command.Overlaps(span) {
+		if sendsStop(command.Event.Name) && command.Overlaps(span) {
 			allowed++
 		}
 	}
@@ -332,7 +332,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 		allowed *= 1 + maxRewrites
 	}
 	last := sent[len(sent)-1]
-	isOwn := func(c history.Command) bool { return isStop(c.Name) }
+	isOwn := func(c history.Command) bool { return sendsStop(c.Name) }
 	switch {
 	case len(sent) > allowed:
 		report(0, "the PLC has got more than %d stop commands since its start", allowed)

@@ -275,10 +275,15 @@ func byRuntime(hold *v1alpha1.UnitHold) bool {
 
 // executedStop returns the id of the last command if it is an executed HOLD, STOP or ABORT.
 func executedStop(u *v1alpha1.Unit) string {
-	if last := u.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandDone && isStop(last.Command) {
+	if last := u.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandDone && sendsStop(last.Command) {
 		return last.ID
 	}
 	return ""
+}
+
+// sendsStop reports whether a command sends the hold values and stop commands.
+func sendsStop(name v1alpha1.UnitCommandName) bool {
+	return isStop(name) || name == v1alpha1.CommandClear
 }
 
 func isStop(name v1alpha1.UnitCommandName) bool {

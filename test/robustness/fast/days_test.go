@@ -32,7 +32,6 @@ type needlessStop struct {
 // needlessStops returns the kinds of event that the product does not ride through. Each entry is a bug of the product.
 func needlessStops() map[scenario.EventKind]needlessStop {
 	return map[scenario.EventKind]needlessStop{
-		"noisy-flow-at-rest":  {checker.Latched, 12, 1},
 		"lost-probe":          {checker.Held, 12, 1},
 		"absent-shared-probe": {checker.Expired, 2, 1},
 		"busy-upgrade":        {checker.Held, 4, 3},

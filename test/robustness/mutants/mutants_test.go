@@ -115,7 +115,7 @@ func mutants() []mutant {
 	}, {
 		name:    "a failed stop feeds its watchdogs",
 		file:    "pkg/field/runtime/outputs/watchdog.go",
-		correct: `c.silent || c.stopFailed:`,
+		correct: `c.silent, c.stop == stopFailed:`,
 		faulty:  `c.silent:`,
 		rule:    `Complete/(latched|starved)|Quiet/revived`,
 	}, {

@@ -111,15 +111,14 @@ const Key = ({ name, unit }: { name: string; unit: UnitHead }) => (
 
 // Now has all that comes and goes, the most urgent first. It is as high as its text.
 function Now({ unit, site }: { unit: UnitHead; site: string }) {
-  const offered = unit.alarms?.some(alarm => alarm.command === 'CLEAR')
-  const clear = !offered && unit.commands?.find(command => command.name === 'CLEAR')
+  const clear = unit.commands?.find(command => command.name === 'CLEAR')
   const safe = unit.safeState
   return (
     <section class={`panel now ${urgencyOf(unit)}`} aria-label="What needs attention">
       <AlarmsInBrief of={unit} label={`Alarms of ${unit.name}`} unit={unit.name} />
       {unit.failedStop && (
         <p class="warning">
-          <b>The stop has failed.</b> {unit.failedStop} {clear && <Send unit={unit} command={clear} site={site} />}
+          <b>The stop needs attention.</b> {unit.failedStop} {clear && <Send unit={unit} command={clear} site={site} />}
         </p>
       )}
       {!unit.priority && unit.what && (

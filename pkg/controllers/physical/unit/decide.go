@@ -70,6 +70,7 @@ func decide(f facts) decision {
 	d.setEquipmentHealthy()
 	d.setRuntimeConditions()
 	d.setPublishing()
+	d.setStop()
 	d.setSafeState()
 	d.setReady()
 	d.checkTimeout()

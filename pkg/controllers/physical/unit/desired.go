@@ -31,7 +31,10 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		desired.Skipped = r.skipped
 	}
 	if isa88.Holds(desired.State) {
-		desired.Command = holdCommand(&unit.Status)
+		command := holdCommand(&unit.Status)
+		desired.Command = command.ID
+		desired.Clear = command.Command == v1alpha1.CommandClear
+		desired.Stop = effective.StopOf(unit).State
 	}
 	if hold := unit.Status.Hold; isa88.HoldOf(desired.State) == isa88.Held && hold != nil {
 		desired.Episode = hold.Episode

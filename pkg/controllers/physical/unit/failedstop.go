@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -47,26 +48,81 @@ func (d *draft) setFailedStop() {
 	}
 }
 
+// setStop sets status.stop.
+func (d *draft) setStop() {
+	stop := ptr.Deref(d.status.Stop, v1alpha1.UnitStop{})
+	reported := d.runtime.reported.Stop
+	active := d.runtimeReports() && d.runtime.reported.IsActiveRuntime
+	newState := d.stateChanged && isa88.Transient(d.state())
+	newStop := newState || holdCommand(&d.status).ID != holdCommand(&d.unit.Status).ID
+	switch {
+	case active && d.reportsOnHold():
+		stop.State = ""
+		// The runtime may be compromised.
+		if reported.State == v1alpha1.StopConfirmed || reported.State == v1alpha1.StopOverdue {
+			stop.State = reported.State
+		}
+		stop.ClearUnconfirmed = stop.ClearUnconfirmed && !reported.Safe
+	case newStop && stop.State == v1alpha1.StopConfirmed:
+		stop.State = ""
+	}
+	stop.Clear, stop.Message = d.clearAcceptance(stop.ClearUnconfirmed)
+	d.status.Stop = nil
+	if isa88.Holds(d.state()) && stop != (v1alpha1.UnitStop{}) {
+		d.status.Stop = &stop
+	}
+}
+
+// clearAcceptance returns what CLEAR needs now, and why it needs override. The command and the status both use it.
+func (d *draft) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, message string) {
+	reported := d.runtime.reported.Stop
+	// A report from before the last CLEAR still shows the pause.
+	outdated := unconfirmed && !d.reportsOnHold()
+	paused := reported.Paused && !outdated
+	switch {
+	case !d.runtimeReports(), !paused && !d.status.FailedStop.Latched():
+		return "", ""
+	case reported.Contradiction != "":
+		return v1alpha1.ClearNeedsOverride, "the equipment has not stopped: " + notice.Printable(reported.Contradiction, maxReportedText)
+	case unconfirmed:
+		return v1alpha1.ClearNeedsOverride, "the equipment has not shown its safe state since the last CLEAR"
+	default:
+		return v1alpha1.ClearAllowed, ""
+	}
+}
+
 // clear executes CLEAR.
 func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
+	d.setStop()
+	stop := d.status.Stop
 	switch {
-	case !d.status.FailedStop.Latched():
-		d.refuseCommand(c, "no failed stop is latched")
-		return
 	case !d.runtimeReports():
 		// The watchdogs would run again whenever a runtime returns.
 		d.refuseCommand(c, "the runtime does not answer. Send CLEAR again when it does")
 		return
+	case stop == nil || stop.Clear == "":
+		d.refuseCommand(c, "no failed stop is latched, and no watchdog pauses")
+		return
+	case stop.Clear == v1alpha1.ClearNeedsOverride:
+		blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonNotSafe, Overridable: true, Message: stop.Message}
+		c.Blockers, c.BlockerCount = storableBlockers([]v1alpha1.UnitBlocker{blocker})
+		if !c.Override {
+			d.refuseCommand(c, "%s. Make it safe locally, or send CLEAR with override", stop.Message)
+			return
+		}
 	}
-	// A new runtime may have latched by itself before it got the stored latch.
-	if reported := d.reportedFailedStop(); reported != nil {
-		d.status.FailedStop.ID = reported.ID
+	stop.ClearUnconfirmed = true
+	if failed := d.status.FailedStop; failed.Latched() {
+		failed.ClearedAt = new(d.now)
+		// A new runtime may have latched by itself before it got the stored latch.
+		if reported := d.reportedFailedStop(); reported != nil {
+			failed.ID = reported.ID
+		}
 	}
-	d.status.FailedStop.ClearedAt = new(d.now)
 	c.Warnings = []v1alpha1.CommandWarning{{
 		Reason: v1alpha1.ReasonEquipmentMayMove, Message: "the watchdogs run again, so equipment that ignores its stop may move",
 	}}
-	d.finishCommand(v1alpha1.CommandDone, "the failed stop is cleared, and the Unit stays %s", d.state())
+	d.finishCommand(v1alpha1.CommandDone, "the stop is sent again, and the Unit stays %s", d.state())
 	d.event(corev1.EventTypeWarning, v1alpha1.ReasonEquipmentMayMove, "%s", describeCommand(string(c.Command), c))
 }
 

@@ -48,12 +48,12 @@ func TestManualRunEndsAlthoughClockIsSetBack(t *testing.T) {
 	})
 }
 
-// A new command in the desired state would repeat all stop commands.
-//
-// Req: E-08
-func TestClearKeepsTheCommandOfTheHold(t *testing.T) {
+// Req: S-23
+func TestClearSendsTheStopAgain(t *testing.T) {
 	unit := unitIn(isa88.Stopped)
 	unit.Status.LastCommand = &v1alpha1.UnitCommandRecord{ID: "clear", Command: v1alpha1.CommandClear, Outcome: v1alpha1.CommandDone}
 	unit.Status.RecentCommands = []v1alpha1.UnitCommandRecord{{ID: "stop", Command: v1alpha1.CommandStop, Outcome: v1alpha1.CommandDone}}
-	assert.Equal(t, "stop", desiredStateOf(unit, runtime{}).Command)
+	desired := desiredStateOf(unit, runtime{})
+	assert.Equal(t, "clear", desired.Command)
+	assert.True(t, desired.Clear)
 }

@@ -24,7 +24,7 @@ func (d *draft) setSafeState() {
 		return
 	}
 	known := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState) != nil
-	sameHold := !d.stateChanged && holdCommand(&d.status) == holdCommand(&d.unit.Status)
+	sameHold := !d.stateChanged && holdCommand(&d.status).ID == holdCommand(&d.unit.Status).ID
 	if known && sameHold && d.runtime.awaited && !d.status.FailedStop.Latched() {
 		// Keep the condition until the runtime has had time to report to the new controllers.
 		d.recheckIn(awaitLimit)
@@ -72,7 +72,11 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		if equipment.Message != "" {
 			unknown = append(unknown, equipment.Message)
 		}
-		return metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised, "equipment is not supervised: " + joinSome(unknown)
+		problem := "equipment is not supervised: "
+		if !reported.AtGoal() {
+			problem = "the stop was confirmed, but values are missing now: "
+		}
+		return metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised, strings.TrimSuffix(problem+joinSome(unknown), ": ")
 	}
 	reason, message = describeSafe(reported, len(d.unit.Spec.SafeWhen) > 0)
 	for _, m := range d.modules {
@@ -120,6 +124,8 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 		return v1alpha1.ReasonHoldValuesSkipped, fmt.Sprintf("%s (skipped: %s)", name, v1alpha1.ConditionOutputTaken)
 	case output.Reason == runtimeapi.ReasonOutOfService:
 		return v1alpha1.ReasonNotSupervised, name + " (out of service)"
+	case output.Reason == runtimeapi.ReasonUnobserved:
+		return v1alpha1.ReasonNotSupervised, name
 	case output.Reason == runtimeapi.ReasonNotKept:
 		return v1alpha1.ReasonHoldValuesNotKept, fmt.Sprintf("%s (%s)", name, output.Message)
 	case output.Unreachable:
@@ -139,26 +145,26 @@ func (d *draft) reportsOnHold() bool {
 	}
 	wanted := isa88.HoldOf(d.state())
 	reported := isa88.HoldOf(desired.State)
-	command := holdCommand(&d.status)
+	command := holdCommand(&d.status).ID
 	sameEpisode := wanted != isa88.Held || d.status.Hold == nil || desired.Episode == d.status.Hold.Episode
 	return reported == wanted && sameEpisode && (command == "" || desired.Command == command)
 }
 
-// holdCommand returns the ID of the last executed command if it is HOLD, STOP or ABORT, and otherwise "". CLEAR does not count.
-func holdCommand(status *v1alpha1.UnitStatus) string {
+// holdCommand returns the last executed command if it is HOLD, STOP, ABORT or CLEAR, and otherwise an empty one.
+func holdCommand(status *v1alpha1.UnitStatus) (none v1alpha1.UnitCommandRecord) {
 	if status.LastCommand == nil {
-		return ""
+		return none
 	}
 	for _, c := range append([]v1alpha1.UnitCommandRecord{*status.LastCommand}, status.RecentCommands...) {
 		switch {
-		case c.Outcome != v1alpha1.CommandDone, c.Command == v1alpha1.CommandClear:
-		case c.Command == v1alpha1.CommandHold, c.Command == v1alpha1.CommandStop, c.Command == v1alpha1.CommandAbort:
-			return c.ID
+		case c.Outcome != v1alpha1.CommandDone:
+		case c.Command.Stops(), c.Command == v1alpha1.CommandClear:
+			return c
 		default:
-			return ""
+			return none
 		}
 	}
-	return ""
+	return none
 }
 
 // planProblem returns why the runtime will not get the expected hold plan without a user. The reason is empty if it will.

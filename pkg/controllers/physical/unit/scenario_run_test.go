@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -43,6 +44,9 @@ func runEvents() []phrase[eventFunc] {
 			s.permissive = &runtimeapi.Permissive{Blockers: blockers}
 		}
 	}
+	reportsStop := func(stop runtimeapi.Stop) eventFunc {
+		return func(s *scene, _ []string) { s.runtime().Reported.Stop = stop }
+	}
 	return []phrase[eventFunc]{
 		{"stop fails", func(s *scene, _ []string) {
 			s.failedStops++
@@ -52,6 +56,13 @@ func runEvents() []phrase[eventFunc] {
 		}},
 		{"runtime has no failed stop", func(s *scene, _ []string) { s.runtime().Reported.FailedStop = nil }},
 		{"stop proven", func(s *scene, _ []string) { s.runtime().Reported.ProvenStop = s.unit.Status.FailedStop.ID }},
+		{"watchdogs pause", reportsStop(runtimeapi.Stop{State: v1alpha1.StopOverdue, Paused: true})},
+		{"machine moves", reportsStop(runtimeapi.Stop{State: v1alpha1.StopOverdue, Paused: true, Contradiction: "plc/state is not 11"})},
+		{"machine stands still", reportsStop(runtimeapi.Stop{State: v1alpha1.StopOverdue, Paused: true, Safe: true})},
+		{"stop confirmed", reportsStop(runtimeapi.Stop{State: v1alpha1.StopConfirmed, Safe: true})},
+		{"values missing", func(s *scene, _ []string) {
+			s.runtime().Reported.Equipment = &runtimeapi.Equipment{State: runtimeapi.EquipmentUnobserved}
+		}},
 		{"output lost", func(s *scene, _ []string) {
 			s.runtime().Reported.Latch = latchOf(v1alpha1.HoldCauseOutput, "valve/open has lost its value", "valve/open")
 		}},
@@ -92,6 +103,12 @@ func runExpectations() []phrase[expectationFunc] {
 			default:
 				return "failed stop: cleared"
 			}
+		}},
+		{"stop: TEXT", func(s *scene, _ []string) string {
+			return "stop: " + cmp.Or(string(effective.StopOf(s.unit).State), "none")
+		}},
+		{"clear: TEXT", func(s *scene, _ []string) string {
+			return "clear: " + cmp.Or(string(effective.StopOf(s.unit).Clear), "none")
 		}},
 		{"size: TEXT", func(s *scene, _ []string) string {
 			return fmt.Sprint("size: ", s.runtime().Reported.Desired.Run.Parameters[0].Value)

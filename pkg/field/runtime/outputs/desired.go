@@ -68,7 +68,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 // change puts a new desired state in force. The caller holds commitMu.
 func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) {
 	o.locked(func() {
-		o.followStatus(desired.FailedStop, o.now())
+		o.stop.adopt(desired.FailedStop)
 		if desired.Check != nil {
 			o.current.override = desired.Check.Override
 		}
@@ -164,11 +164,13 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 	}
 	defer activate(true)
 	s := State{Desired: desired, Latch: latch, FailedStop: o.failedStop()}
-	if s.sameTask(o.saved) {
+	sameTask := s.sameTask(o.saved)
+	if sameTask && desired.Stop == o.saved.Desired.Stop {
 		// The revision changes with every write of the status. A hold must not wait until a slow disk has stored that.
 		return
 	}
-	if desired == nil || desired.State != isa88.Running || latch != nil {
+	running := desired != nil && desired.State == isa88.Running
+	if forbidsWrites := !running || latch != nil; forbidsWrites && !sameTask {
 		activate(false)
 	}
 	o.saved = s

@@ -20,10 +20,11 @@ type circumstances struct {
 	active, operates, enforced, leased bool
 	// stopping is true from the beginning of a hold, stop or abort sequence. supervised is true while a lost Output holds the Unit.
 	stopping, supervised bool
-	// stopFailed is true while a failed stop is latched. hasTime is true until readings have shown whether the stop has failed.
-	stopFailed, hasTime bool
-	// unconfirmed is true while the equipment should be safe and values are missing, or the device does not answer its stop commands.
-	unconfirmed bool
+	stop                 stopPhase
+	// hasTime is true until readings have shown whether the stop is overdue. trial is true while CLEAR lets all watchdogs run.
+	hasTime, trial bool
+	// unanswered is true while the device does not answer its stop commands.
+	unanswered bool
 	// silent is true if the device is lost or exchanged.
 	silent, outOfService bool
 	// attempted is true once the hold values were tried in this round.
@@ -190,7 +191,9 @@ func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] 
 func compareOutput(p *point, c circumstances) comparison {
 	inputs := c.holdInputs
 	inputs.readable = p.tag.Readable()
-	inputs.writeOnce = p.writeOnce()
+	// The device may have refused the only write because its watchdog had expired.
+	retry := c.trial && p.hold.response == refused
+	inputs.writeOnce = p.writeOnce() && !retry
 	inputs.refreshPeriod = p.tag.RefreshPeriod
 	inputs.refreshes = c.active && goalOfTag(p, c) == reachHoldValue
 	switch result := compare(p.hold.history, inputs); {

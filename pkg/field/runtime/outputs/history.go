@@ -58,6 +58,9 @@ func (h *history) dependsOnRequest() bool {
 	return h.readback != holdValue && (h.response == refused || !h.wasRead)
 }
 
+// answered reports whether the device has accepted or refused the last write.
+func (h *history) answered() bool { return h.response == accepted || h.response == refused }
+
 // recordWrite records a write that ended at a time.
 func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.response = r

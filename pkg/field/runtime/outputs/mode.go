@@ -242,6 +242,7 @@ func (o *Outputs) update(change func(*mode)) {
 	stillStops := m.goal.Stops() && !m.steppedDown
 	m.enforced = m.holds() || (stillStops && (before.enforced || holdEnded))
 	o.followRound(&before, now)
+	o.followCommands(&before, now)
 	o.followLevels(&before, now)
 	o.assessStop(now)
 }
@@ -271,7 +272,7 @@ func (o *Outputs) followRound(before *mode, now time.Time) {
 	case !m.holds():
 		o.stop.round = nil
 	case repeated:
-		o.stop.round = previous.repeated(m, now)
+		o.stop.round = previous.repeated(m, o.stop.standsStill(), now)
 	case begins:
 		o.stop.round = newRound(m, now)
 	case m.config.HoldPlan != before.config.HoldPlan || !maps.Equal(m.skipped, before.skipped):
@@ -306,6 +307,9 @@ func (o *Outputs) followLevels(before *mode, now time.Time) {
 	}
 	for _, w := range m.writers {
 		for _, p := range w.points {
+			if !m.enforced {
+				p.evidence = evidence{}
+			}
 			if tookOver && !m.enforced {
 				// The hold values that this program has written are from an earlier hold.
 				p.level = nil

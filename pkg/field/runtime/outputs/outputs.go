@@ -114,7 +114,7 @@ func New(options Options) *Outputs {
 		options.Log.Info("Loaded the previous desired state",
 			"state", state.Desired.State, "revision", state.Desired.Revision, "latched", state.Latch != nil)
 	}
-	o.stop.failed = state.FailedStop
+	o.stop.adopt(state.FailedStop)
 	o.update(func(m *mode) {
 		m.desired = state.Desired
 		m.latch = state.Latch

@@ -26,7 +26,8 @@ const causeEdit = "an edit has changed the tag or its IOModule"
 type point struct {
 	tag *config.Tag
 	// hold is the history of an Output during the present round of a hold.
-	hold heldOutput
+	hold     heldOutput
+	evidence evidence
 	// level is the last written value of an Output or a Setpoint, or nil. written is true once this runtime has written one.
 	level   *level
 	written bool
@@ -40,6 +41,15 @@ type heldOutput struct {
 	history
 	// disconnects counts the writes after which the device no longer answered. If that repeats, the output is written last.
 	disconnects int
+}
+
+// evidence is what Good readings have shown of an Output since the Unit began to hold. A repeated command does not erase it.
+type evidence struct {
+	wasSafe bool
+	// leftAt is the first reading of another value after the hold value, or zero.
+	leftAt time.Time
+	// contradiction is the last reading, or nil if that does not count against the stop.
+	contradiction *contradiction
 }
 
 // level is a value that a device must keep.

@@ -37,9 +37,8 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.Progress = o.options.Conditions.Progress()
 	reported.Progress.FromHold = m.fromHold
 	reported.Progress.StopTimeLeft = max(o.stopDeadline().Sub(o.now()), 0)
-	if o.stop.proven && o.stop.failed == nil {
-		reported.ProvenStop = o.stop.cleared
-	}
+	reported.Stop = o.stop.report
+	reported.ProvenStop = o.stop.proven
 	if m.execution != nil {
 		reported.Sequence = &m.execution.SequenceStatus
 	}
@@ -88,6 +87,10 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 			default:
 				entry := entryOf(p.tag, c.outputProblem)
 				entry.Unreachable = c.state == unreachable
+				onlyMissing := entry.Unreachable && p.hold.difference == ""
+				if wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised(); wasConfirmed && onlyMissing {
+					entry.Reason = runtimeapi.ReasonUnobserved
+				}
 				if len(reported.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
 					entry.Message = ""
 				}

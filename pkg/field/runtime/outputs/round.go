@@ -22,8 +22,6 @@ type round struct {
 	firstStep int
 	// since is when the time to stop began. It is zero until the stop sequence has run once.
 	since time.Time
-	// strictFrom is the time from which a contradiction is a failed stop, even if the time to stop is not over. It may be zero.
-	strictFrom time.Time
 	// stopped is true once the stop sequence has run. Later repetitions do not extend the time to stop. repeating is true during one.
 	stopped, repeating bool
 	// late is true if the hold had ended before this runtime took over, until this runtime sends commands.
@@ -80,7 +78,6 @@ func newRound(m *mode, now time.Time) *round {
 	switch {
 	case m.arrivedLate():
 		r.late = true
-		r.strictFrom = now
 		for module, d := range r.deliveries {
 			// A new runtime must not surprise people who work on a device.
 			d.owed = !m.outOfService(module)
@@ -129,10 +126,10 @@ func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
 }
 
 // repeated returns the round for a repeated command. Users who repeat a command must not postpone the alarm.
-func (r *round) repeated(m *mode, now time.Time) *round {
+func (r *round) repeated(m *mode, standsStill bool, now time.Time) *round {
 	next := owingRound(m, now)
 	switch {
-	case r.safeSince.IsZero() && !r.since.IsZero():
+	case !standsStill && !r.since.IsZero():
 		next.since = r.since
 		next.stopped = true
 	case !next.owes():
@@ -174,6 +171,26 @@ func (r *round) owes() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(r.deliveries)), func(d *delivery) bool { return d.owed })
 }
 
+// delivered reports whether each device in service has accepted or refused the stop commands that it needs.
+func (r *round) delivered(p *plan) bool {
+	for module, d := range r.deliveries {
+		if missing := d.needed && !d.refused(); missing && !p.outOfService(module) {
+			return false
+		}
+	}
+	return true
+}
+
+// retries reports whether a device is back, and is about to get the stop commands that it has missed.
+func (r *round) retries(p *plan) bool {
+	for module, d := range r.deliveries {
+		if back := r.unanswered(module) && d.recovered.After(d.triedAt); back && !p.outOfService(module) {
+			return true
+		}
+	}
+	return false
+}
+
 // readAfter returns the time from which a reading can show the safe state. A PLC shows the effect of a command only after its next scan.
 func (r *round) readAfter() time.Time {
 	if r.responded || len(r.deliveries) == 0 {
@@ -187,15 +204,23 @@ func (r *round) over(at time.Time, timeToStop time.Duration) bool {
 	return !r.since.IsZero() && at.Sub(r.since) >= timeToStop
 }
 
-// deadline returns the time from which a contradiction is a failed stop, or zero if that is not known yet. r may be nil.
+// deadline returns the end of the time to stop, or zero if that is not known yet. r may be nil.
 func (r *round) deadline(timeToStop time.Duration) time.Time {
 	switch {
 	case r == nil || r.since.IsZero():
 		return time.Time{}
-	case r.strictFrom.IsZero():
-		return r.since.Add(timeToStop)
+	case r.late:
+		return r.since
 	default:
-		return r.strictFrom
+		return r.since.Add(timeToStop)
+	}
+}
+
+// restartTime begins the time to stop again, if it has begun. r may be nil.
+func (r *round) restartTime(now time.Time) {
+	if r != nil && r.over(now, 0) {
+		r.since = now
+		r.late = false
 	}
 }
 
@@ -208,7 +233,6 @@ func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstS
 	if !r.stopped && (r.late || !r.over(now, timeToStop)) {
 		// The equipment may pass through states that are not safe, such as Stopping.
 		r.since = time.Time{}
-		r.strictFrom = time.Time{}
 	}
 	r.stopped = true
 	r.repeating = true
@@ -240,7 +264,7 @@ func (r *round) record(module string, result writeResult, now time.Time) {
 	}
 	if d.owed || result.response == accepted {
 		r.wroteAt = now
-		r.responded = r.notSafe
+		r.responded = r.notSafe && !d.needed
 	}
 	if result.response == accepted {
 		r.safeSince = time.Time{}

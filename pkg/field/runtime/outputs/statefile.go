@@ -33,7 +33,7 @@ type State struct {
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 }
 
-// sameTask reports whether a restarted program would do the same with both states. States without a desired state never are the same.
+// sameTask reports whether both states ask for the same writes. States without a desired state never are the same.
 func (s State) sameTask(other State) bool {
 	if s.Desired == nil || other.Desired == nil || s.Latch != other.Latch || s.FailedStop != other.FailedStop {
 		return false
@@ -41,6 +41,7 @@ func (s State) sameTask(other State) bool {
 	desired := *s.Desired
 	desired.Revision = other.Desired.Revision
 	desired.Written = other.Desired.Written
+	desired.Stop = other.Desired.Stop
 	desired.Check = other.Desired.Check
 	return reflect.DeepEqual(&desired, other.Desired)
 }

@@ -1,7 +1,6 @@
 package outputs
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
@@ -26,16 +25,20 @@ type stop struct {
 	equipment *runtimeapi.Equipment
 	// due has the devices whose stop commands are due.
 	due map[string]bool
-	// unconfirmed is true from when the time to stop is over and no Good value shows the state of the equipment, until that is safe.
-	unconfirmed bool
+	// state is the result of all inputs so far, and inputs are the last ones.
+	state  stopState
+	inputs stopInputs
+	report runtimeapi.Stop
+	// holdPlan and outOfService are those of the last inputs.
+	holdPlan     string
+	outOfService []string
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
 	previousDeadline time.Time
-	// failed is set from a failed stop until its CLEAR.
+	// failed describes the latch in the phase stopFailed, and is nil in all others.
 	failed *v1alpha1.FailedStop
-	// cleared is the ID of the last failed stop that a user has cleared. The equipment has been safe since provingSince, if that is set.
-	cleared      string
+	// proven is runtimeapi.ReportedState.ProvenStop. Until it is set, the equipment has been safe since provingSince.
+	proven       string
 	provingSince time.Time
-	proven       bool
 	suspicion    suspicion
 }
 
@@ -63,47 +66,7 @@ func summarize(feedback []conditions.Feedback) summary {
 	return s
 }
 
-func (o *Outputs) failedStop() *v1alpha1.FailedStop {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.stop.failed
-}
-
-// followStatus takes over the failed stop that the server has stored, or ends it after its CLEAR. stored may be nil.
-// The caller holds the lock.
-func (o *Outputs) followStatus(stored *v1alpha1.FailedStop, now time.Time) {
-	switch s := &o.stop; {
-	case stored == nil:
-	case stored.Latched() && (s.failed == nil || s.failed.ID != stored.ID):
-		s.failed = &v1alpha1.FailedStop{ID: stored.ID, Tag: stored.Tag, Message: stored.Message}
-		// A restored store can latch the same one again.
-		s.cleared = ""
-	case !stored.Latched() && s.cleared != stored.ID:
-		s.cleared = stored.ID
-		s.provingSince = time.Time{}
-		s.proven = false
-		if s.failed != nil && s.failed.ID == stored.ID {
-			o.clear(now)
-		}
-	}
-}
-
-// clear ends a failed stop. Equipment that stands still must not move when its watchdogs run again. Other equipment gets its time to stop.
-func (o *Outputs) clear(now time.Time) {
-	o.stop.failed = nil
-	holdValues := o.reportSafeState()
-	holdValues.Equipment = nil
-	switch r := o.stop.round; {
-	case r == nil:
-	case holdValues.AtGoal() && (!r.safeSince.IsZero() || len(o.current.config.Logic.SafeWhen) == 0):
-		r.strictFrom = now
-	case !r.since.IsZero():
-		r.strictFrom = time.Time{}
-		r.since = now
-	}
-}
-
-// stopDeadline returns the time from which a contradiction is a failed stop, or zero. The caller holds the lock.
+// stopDeadline returns the end of the time to stop, or zero. The caller holds the lock.
 func (o *Outputs) stopDeadline() time.Time {
 	deadline := o.stop.round.deadline(o.current.config.Logic.TimeToStop())
 	if deadline.IsZero() {
@@ -117,50 +80,41 @@ func (o *Outputs) isOverdue(at time.Time) bool {
 	return !deadline.IsZero() && !at.Before(deadline)
 }
 
-// contradict records that a Good value from a time shows equipment that has not stopped. The caller holds the lock.
-func (o *Outputs) contradict(tag runtimeapi.TagKey, message string, at time.Time) {
-	if o.stop.failed == nil && o.current.isActive() && o.isOverdue(at) {
-		o.stop.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: tag.Path(), Message: message}
-		event := runtimeapi.Event{
-			Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: at, Subject: tag.Path(), Message: message,
-			CorrelationID: o.stop.failed.ID,
-		}
-		// A failed stop belongs to its run, even if that is finished. One that follows a CLEAR does not: a user could add lines that way.
-		if desired := o.current.desired; desired != nil && desired.Run != nil && desired.FailedStop == nil {
-			event.RunID = desired.Run.ID
-		}
-		o.options.Events.Add(event)
-		o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", o.stop.failed.ID, "message", message)
-		o.options.Conditions.Changes.Notify()
-	}
-}
-
 // assessStop compares the goal with what is observed now. Each reported state begins with it, so a claim expires even if a loop hangs.
 // The caller holds the lock.
 func (o *Outputs) assessStop(now time.Time) {
 	m := &o.current
 	s := &o.stop
-	before := s.equipment
+	before := *s
 	feedback := o.options.Conditions.Feedback()
-	s.due = nil
-	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
-	pulses, stuck := o.openPulses()
-	safe := false
+	// People may make the conditions of a device false on purpose if it is out of service or belongs to another Unit.
+	excused := func(f conditions.Feedback) bool { return m.outOfService(moduleOf(f)) || m.skipsCommands(moduleOf(f)) }
+	check := safeWhenCheck{all: feedback, supervised: slices.DeleteFunc(slices.Clone(feedback), excused)}
+	check.summary = summarize(check.supervised)
+	check.pulses, check.failures = o.openPulses()
 	// The conditions are those of another config for a moment, and after the program has stopped.
 	knowsConfig := m.config.Hash != "" && len(feedback) == len(m.config.Logic.SafeWhen)
+	inCharge := m.isActive() && knowsConfig
+	s.due = nil
+	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
+	if s.round != nil && inCharge {
+		o.assessRound(check, now)
+	} else {
+		o.advanceStop(stopInputs{now: now})
+	}
 	switch {
-	case !m.goal.EndsWithHoldValues(), len(m.commandedModules(m.goal))+len(m.config.Logic.SafeWhen)+len(pulses) == 0:
-		s.equipment = nil
-		safe = true
-	case s.round != nil && m.isActive() && knowsConfig:
-		o.compareSafeWhen(feedback, pulses, stuck, now)
-		safe = !s.round.safeSince.IsZero()
-	}
-	s.unconfirmed = s.unconfirmed && !safe
-	if s.failed != nil {
+	case s.failed != nil:
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
+	case !m.goal.EndsWithHoldValues(), len(m.commandedModules(m.goal))+len(m.config.Logic.SafeWhen)+len(check.pulses) == 0:
+		s.equipment = nil
 	}
-	if proven := o.proveStop(now); proven || !ptr.Equal(before, s.equipment) {
+	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
+	clearable := s.report.Paused || s.failed != nil
+	if i := slices.IndexFunc(check.supervised, func(f conditions.Feedback) bool { return f.False }); i >= 0 && clearable {
+		s.report.Contradiction = check.supervised[i].Message
+	}
+	changed := before.report != s.report || !ptr.Equal(before.equipment, s.equipment)
+	if proven := o.proveStop(now); proven || changed {
 		o.options.Changes.Notify()
 	}
 	if len(s.due) > 0 {
@@ -168,80 +122,123 @@ func (o *Outputs) assessStop(now time.Time) {
 	}
 }
 
-// compareSafeWhen compares the present round with the readings, and decides which stop commands are due.
-func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*config.Tag, stuck []string, now time.Time) {
+// safeWhenCheck is the state of safeWhen, the stop commands and the pulses at one moment.
+type safeWhenCheck struct {
+	all, supervised []conditions.Feedback
+	// summary is that of the supervised conditions.
+	summary
+	// pulses have not ended yet. failures describes the pulses and stop commands that devices do not take.
+	pulses   []*pulse
+	failures []string
+	timeOver bool
+}
+
+// fails reports whether safeWhen is not true, or a device does not take a write.
+func (c safeWhenCheck) fails() bool { return !c.met || len(c.failures) > 0 }
+
+// assessRound compares the present round with the readings, and decides which stop commands are due.
+func (o *Outputs) assessRound(check safeWhenCheck, now time.Time) {
 	m := &o.current
 	s := &o.stop
 	r := s.round
-	// People may make the conditions of a device false on purpose if it is out of service or belongs to another Unit.
-	excused := func(f conditions.Feedback) bool { return m.outOfService(moduleOf(f)) || m.skipsCommands(moduleOf(f)) }
-	shown := summarize(slices.DeleteFunc(slices.Clone(feedback), excused))
-	if f := shown.contradiction; f != nil {
-		o.contradict(f.Tag, f.Message, f.ReadAt)
+	check.failures = slices.Concat(r.undelivered(m.plan, check.met, check.all), check.failures)
+	foundUnsafe := r.late && check.doubted
+	check.timeOver = r.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
+	r.recordCheck(check, now)
+	o.advanceStop(o.stopInputs(check, now))
+	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
+	if wasRead := check.doubted || check.met; wasRead || !r.late {
+		stale := check.contradiction != nil && check.contradiction.ReadAt.Before(r.readAfter())
+		unsafe := check.doubted && !stale
+		safe := check.met || s.state.phase == stopConfirmed
+		s.due = r.dueCommands(m.plan, situation{now: now, safe: safe, unsafe: unsafe || check.timeOver})
 	}
-	r.responded = r.responded || shown.doubted
-	failures := slices.Concat(r.undelivered(m.plan, shown.met, feedback), stuck)
-	timeOver := r.over(now, m.config.Logic.TimeToStop()) || (shown.doubted && !r.strictFrom.IsZero())
-	wasSafe := !r.safeSince.IsZero()
-	// The memory of a stopped program keeps the values from before the commands.
-	current := !slices.ContainsFunc(feedback, func(f conditions.Feedback) bool {
-		return !excused(f) && (f.Device == nil || f.ReadAt.Before(r.readAfter()) || f.Device.AliveAt().Before(r.wroteAt))
-	})
+	s.equipment = o.describeEquipment(check)
+}
+
+// recordCheck follows whether the equipment is safe.
+func (r *round) recordCheck(check safeWhenCheck, now time.Time) {
+	r.responded = r.responded || check.doubted
+	expected := !r.safeSince.IsZero() || check.timeOver
+	sending := r.owes() || len(check.pulses) > 0
 	switch {
-	case len(failures) > 0, !shown.met && (wasSafe || timeOver):
+	case len(check.failures) > 0, !check.met && expected:
 		r.safeSince = time.Time{}
 		r.notSafe = true
-		s.unconfirmed = s.unconfirmed || (timeOver && shown.contradiction == nil)
-	case !wasSafe && shown.met && current && !r.owes() && len(pulses) == 0:
+	case !check.met, sending, slices.ContainsFunc(check.supervised, r.predatesCommands):
+	case r.safeSince.IsZero():
 		r.safeSince = now
 		r.notSafe = false
 	}
-	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
-	if !r.late || shown.doubted || shown.met {
-		stale := shown.contradiction != nil && shown.contradiction.ReadAt.Before(r.readAfter())
-		s.due = r.dueCommands(m.plan, situation{now: now, safe: shown.met, unsafe: (shown.doubted && !stale) || timeOver})
+}
+
+// predatesCommands reports whether a condition that is met cannot show their effect. The memory of a stopped program keeps its values.
+func (r *round) predatesCommands(f conditions.Feedback) bool {
+	return f.ReadAt.Before(r.readAfter()) || f.Device.AliveAt().Before(r.wroteAt)
+}
+
+// stopInputs returns what safeWhen and the Outputs show during a round.
+func (o *Outputs) stopInputs(check safeWhenCheck, now time.Time) stopInputs {
+	m := &o.current
+	r := o.stop.round
+	in := stopInputs{now: now, safeWithin: m.config.Logic.TimeToStop(), timeOver: o.isOverdue(now)}
+	untrusted := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return isUntrusted(f.Device) })
+	faulty := untrusted || slices.ContainsFunc(check.pulses, (*pulse).refused)
+	in.voided = o.scopeGrew() || faulty
+	switch f := check.contradiction; {
+	case f != nil:
+		in.motion = motionSeen
+		in.contradiction = contradiction{tag: f.Tag, message: f.Message, readAt: f.ReadAt, delivered: r.delivered(m.plan)}
+	case r.notSafe && check.fails():
+		in.motion = motionUnknown
+	case !r.safeSince.IsZero() && !r.retries(m.plan):
+		in.motion = motionEnded
 	}
-	all := summarize(feedback)
+	o.addHoldValues(&in)
+	// The waits of the stop sequence do not count.
+	in.contradiction.delivered = in.contradiction.delivered && r.over(now, 0)
+	return in
+}
+
+func (o *Outputs) describeEquipment(check safeWhenCheck) *runtimeapi.Equipment {
+	r := o.stop.round
+	all := summarize(check.all)
+	hasTime := !check.timeOver && !r.late
+	mayStillStop := hasTime && len(o.current.skipped) == 0
 	switch {
-	case r.notSafe && shown.met && len(failures) == 0:
-		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
+	case r.notSafe && o.stop.state.phase == stopConfirmed:
+		return equipment(runtimeapi.EquipmentUnobserved, append(check.messages, check.failures...))
+	case r.notSafe && check.fails():
+		return equipment(runtimeapi.EquipmentNotSafe, append(check.messages, check.failures...))
 	case r.notSafe:
-		s.equipment = equipment(runtimeapi.EquipmentNotSafe, append(shown.messages, failures...))
-	case r.safeSince.IsZero(), !all.met && !timeOver && !r.late && len(m.skipped) == 0:
-		s.equipment = equipment(runtimeapi.EquipmentPending, all.messages)
+		return equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
+	case r.safeSince.IsZero(), !all.met && mayStillStop:
+		return equipment(runtimeapi.EquipmentPending, all.messages)
 	case !all.met:
-		s.equipment = equipment(runtimeapi.EquipmentUnsupervised, all.messages)
-	case len(feedback) == 0 && len(r.deliveries) > 0:
-		s.equipment = equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})
+		return equipment(runtimeapi.EquipmentUnsupervised, all.messages)
+	case len(check.all) == 0 && len(r.deliveries) > 0:
+		return equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})
 	default:
-		s.equipment = equipment(runtimeapi.EquipmentSafe, nil)
+		return equipment(runtimeapi.EquipmentSafe, nil)
 	}
 }
 
-// proveStop follows how long the equipment has been safe since a CLEAR. It reports whether that has just become long enough.
-func (o *Outputs) proveStop(now time.Time) bool {
-	s := &o.stop
-	desired := o.current.desired
-	if desired == nil || desired.FailedStop == nil || desired.FailedStop.ID != s.cleared || s.proven {
+// isUntrusted reports whether a device has shown that it is halted or exchanged. The device may be nil.
+func isUntrusted(d *values.Device) bool {
+	if d == nil {
 		return false
 	}
-	if s.round == nil || !o.reportSafeState().AtGoal() {
-		s.provingSince = time.Time{}
-		return false
-	}
-	s.provingSince = cmp.Or(s.provingSince, now)
-	s.proven = now.Sub(s.provingSince) >= o.current.config.Logic.TimeToStop()
-	return s.proven
+	return d.ShowsHalt() || d.Exchanged() != nil
 }
 
-// openPulses returns the Commands whose pulse has not ended, and describes those that cannot be ended.
-func (o *Outputs) openPulses() (open []*config.Tag, stuck []string) {
+// openPulses returns the pulses that have not ended, and describes those that cannot be ended.
+func (o *Outputs) openPulses() (open []*pulse, stuck []string) {
 	for _, w := range o.current.sortedWriters {
 		for _, p := range w.points[w.outputs:] {
 			if p.pulse == nil || w.outOfService() {
 				continue
 			}
-			open = append(open, p.tag)
+			open = append(open, p.pulse)
 			if p.pulse.undeliverable(isLost(w.device)) {
 				stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", p.tag.Path(), p.pulse.failure.reason))
 			}

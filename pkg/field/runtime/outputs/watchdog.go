@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // watchdog is the history of a tag with a changing value. The device uses it to check that this runtime works.
@@ -52,29 +53,43 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 //   - A desired state since the start of the program names this pod as the active runtime. A replaced one must not vouch for the next.
 //   - The device answers, and was not exchanged.
 //   - No failed stop is latched.
-//   - While the Unit holds, each output that would be rewritten has its hold value, and no value is missing that shows the safe state.
-//     Otherwise the device must use its own safe state. This does not apply to a device that is out of service.
-//
-// Equipment that is seen to run keeps its watchdogs until its stop has failed. If they stopped it earlier, it would look safe, and start
-// again with their next value.
+//   - While the Unit holds, the stop is not overdue, and the device takes its stop commands and hold values. Otherwise it must use its own
+//     safe state. This does not apply to a device that is out of service, nor after CLEAR: some devices take no write until they are fed.
 //
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit.
 func feeds(points []*point, c circumstances) bool {
 	switch {
-	case !c.operates || c.silent || c.stopFailed:
+	case !c.operates, c.silent, c.stop == stopFailed:
 		return false
-	case c.outOfService:
+	case c.outOfService, c.trial:
 		return true
-	case c.unconfirmed:
+	case c.stop == stopOverdue, c.unanswered:
 		return false
 	}
 	for p, result := range compareAll(points, c) {
-		taken := p.hold.response == accepted
-		visible := result.state != unreachable && p.tag.Readable()
-		observed := c.hasTime && visible && (taken || p.hold.difference != "")
-		if exempt := p.writeOnce() && taken; !result.safe && !exempt && !observed {
+		if !result.safe && !tolerates(p, result, c) {
 			return false
 		}
 	}
 	return true
+}
+
+// tolerates reports whether the watchdogs go on although an Output is not known to have its hold value.
+func tolerates(p *point, result comparison, c circumstances) bool {
+	taken := p.hold.response == accepted
+	if p.writeOnce() && taken {
+		return true
+	}
+	if result.write {
+		return false
+	}
+	unreadable := result.reason == string(runtimeapi.DeviceUnreadable) && p.hold.readFailures > 0
+	if unreadable && c.stop == stopConfirmed {
+		return true
+	}
+	// If a watchdog stopped equipment that is seen to run, it would look safe, and start again with the next value.
+	visible := result.state != unreachable && p.tag.Readable()
+	tried := taken || p.hold.difference != ""
+	observed := visible && tried
+	return observed && c.hasTime
 }

@@ -41,6 +41,8 @@ type writer struct {
 	probeBusyUntil time.Time
 	commandedAt    time.Time
 	hold           deviceHold
+	// pausedSince is zero unless the Unit holds, and the watchdogs of the device get no values.
+	pausedSince time.Time
 }
 
 // deviceHold is the state of one device during one round of a hold.
@@ -79,6 +81,7 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 		unchanged := sameDevice && p.tag.SameHold(t) && p.tag.Access == t.Access
 		if !unchanged || (otherWrites && p.hold.dependsOnRequest()) {
 			p.hold = heldOutput{}
+			p.evidence = evidence{}
 		}
 		unchanged = unchanged && !otherWrites && p.tag.RefreshPeriod > 0
 		p.tag = t
@@ -169,6 +172,10 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 	if first := due(w.points, w.requests, c); !first.at.After(c.now) {
 		next = first
 	}
+	if next.action == feedWatchdog && !w.pausedSince.IsZero() {
+		// The probation must begin before this value can start anything.
+		w.assessStop(c.now)
+	}
 	return m, next, work
 }
 
@@ -227,7 +234,7 @@ func (w *writer) circumstances() circumstances {
 	c := circumstances{
 		holdInputs: holdInputs{now: now}, epoch: m.epoch, skipped: m.skipped,
 		active: m.isActive(), operates: m.operates(), enforced: m.enforced, leased: m.leaseLeft(now) > 0,
-		stopping: m.stopping(), supervised: m.supervisesOutputs(), stopFailed: w.stop.failed != nil,
+		stopping: m.stopping(), supervised: m.supervisesOutputs(), stop: w.stop.state.phase, trial: now.Before(w.stop.state.trialEnd),
 		silent: true, attempted: w.hold.attempted, commandedAt: w.commandedAt,
 	}
 	if d == nil {
@@ -254,7 +261,7 @@ func (w *writer) circumstances() circumstances {
 	}
 	c.maxAge = 2*c.readPeriod + d.HoldCallTime(w.outputs)
 	c.hasTime = !w.isOverdue(now.Add(-c.maxAge))
-	c.unconfirmed = w.stop.unconfirmed || w.stop.round.unanswered(d.Module().Name)
+	c.unanswered = w.stop.round.unanswered(d.Module().Name)
 	return c
 }
 
@@ -318,12 +325,31 @@ func (w *writer) observeHoldValue(p *point, r values.Reading) {
 		p.hold.recordReading(r.At, nothing, "")
 	case p.tag.IsHoldValue(r.Raw):
 		p.hold.recordReading(r.At, holdValue, "")
+		p.evidence = evidence{wasSafe: true}
 	default:
 		difference := describeDifference(p.tag, *p.tag.HoldValue, r.Raw)
 		p.hold.recordReading(r.At, otherValue, difference)
-		proves := r.Good && w.device != nil && w.device.Halted() == nil && p.hold.differedAt.Equal(r.At)
-		if proves && !p.writeOnce() && !w.outOfService() && !w.current.skipped[p.tag.TagKey] {
-			w.contradict(p.tag.TagKey, p.tag.Path()+" does not keep its hold value: "+difference, r.At)
-		}
+		w.recordContradiction(p, r, difference)
+	}
+}
+
+// recordContradiction records a reading that differs from the hold value, if it counts against the stop.
+func (w *writer) recordContradiction(p *point, r values.Reading, difference string) {
+	first := p.evidence.contradiction == nil
+	afterWrite := p.hold.answered() && !r.At.Before(p.hold.wroteAt)
+	switch {
+	case !r.Good, p.writeOnce(), w.device == nil, w.device.Halted() != nil:
+		return
+	case p.evidence == evidence{} && !afterWrite, r.At.Before(p.hold.readAt):
+		return
+	}
+	p.evidence.contradiction = &contradiction{
+		tag: p.tag.TagKey, message: p.tag.Path() + " does not keep its hold value: " + difference, readAt: r.At,
+		delivered: true, neverSafe: !p.evidence.wasSafe,
+	}
+	if first && p.evidence.wasSafe {
+		p.evidence.leftAt = r.At
+		// The next write may correct it before the next tick.
+		w.options.Conditions.Changes.Notify()
 	}
 }

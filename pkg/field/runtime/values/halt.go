@@ -118,5 +118,8 @@ func (d *Device) Halted() error {
 	return &driver.Error{Reason: driver.Reason(runtimeapi.DeviceHalted), Err: errors.New(h.cause)}
 }
 
+// ShowsHalt reports whether the device has shown that it is halted. A heartbeat that cannot be read shows nothing.
+func (d *Device) ShowsHalt() bool { return d.currentHalt().last.Halted() || d.Program().StoodStill }
+
 // ResumedAt returns when the runtime last saw that a halted device runs again, or zero. Its program may have loaded initial values then.
 func (d *Device) ResumedAt() time.Time { return d.currentHalt().resumedAt }

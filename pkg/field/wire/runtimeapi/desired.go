@@ -54,8 +54,12 @@ type DesiredState struct {
 	Episode string `json:"episode,omitempty"`
 	// Cause is the first cause of that hold. The runtime only publishes it.
 	Cause HoldCause `json:"cause,omitzero"`
-	// Command is the ID of the last HOLD, STOP or ABORT while the Unit holds. A new one repeats all hold values and stop commands.
+	// Command is the ID of the last HOLD, STOP, ABORT or CLEAR while the Unit holds. A new one repeats all hold values and stop commands.
 	Command string `json:"command,omitempty"`
+	// Clear is true if that command is CLEAR. Only the runtime that sees it arrive ends a pause of the watchdogs.
+	Clear bool `json:"clear,omitempty"`
+	// Stop is the state in the Unit's status. A new active runtime continues from it.
+	Stop v1alpha1.StopState `json:"stop,omitempty"`
 	// Skipped has the tags that get no hold value and no command, because their output belongs to another tag.
 	Skipped []TagKey `json:"skipped,omitempty"`
 	// FailedStop is the one in the Unit's status, or nil. Each runtime keeps it latched until it has ClearedAt.

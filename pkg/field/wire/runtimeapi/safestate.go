@@ -9,7 +9,8 @@ import (
 // SafeState reports whether the equipment of a Unit that holds shows its safe state. The Unit's condition and MQTT both use it.
 func (r *ReportedState) SafeState() metav1.ConditionStatus {
 	equipment := r.equipmentState()
-	missing := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return w.Reason != "" && w.Reason != ReasonOutOfService })
+	harmless := []string{"", ReasonOutOfService, ReasonUnobserved}
+	missing := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return !slices.Contains(harmless, w.Reason) })
 	switch {
 	case missing, equipment == EquipmentNotSafe:
 		return metav1.ConditionFalse
@@ -22,10 +23,14 @@ func (r *ReportedState) SafeState() metav1.ConditionStatus {
 
 // AtGoal reports whether the runtime of a Unit that holds has nothing left to do: all equipment that it supervises is safe.
 func (r *ReportedState) AtGoal() bool {
-	supervised := func(w HoldWrite) bool { return w.Reason != ReasonOutOfService && w.Reason != ReasonSkipped }
 	equipment := r.equipmentState()
 	stopped := equipment == EquipmentSafe || equipment == EquipmentUnsupervised
-	return !r.BeforeHoldValues && stopped && !slices.ContainsFunc(r.Outstanding, supervised)
+	return !r.BeforeHoldValues && stopped && !slices.ContainsFunc(r.Outstanding, HoldWrite.Supervised)
+}
+
+// Supervised reports whether the output is in service, and belongs to the Unit.
+func (w HoldWrite) Supervised() bool {
+	return w.Reason != ReasonOutOfService && w.Reason != ReasonSkipped
 }
 
 func (r *ReportedState) equipmentState() EquipmentState {

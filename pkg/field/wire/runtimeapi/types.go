@@ -59,6 +59,8 @@ type ReportedState struct {
 	Progress Progress `json:"progress,omitzero"`
 	// Blockers are the lost Setpoints and the fallen counter that refuse the next automatic START or RESTART.
 	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
+	// Stop is empty unless the Unit holds, or its stop has failed.
+	Stop Stop `json:"stop,omitzero"`
 	// FailedStop is the latch of equipment that has failed to stop, or nil. It has no times. It is nil after its CLEAR.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 	// ProvenStop is the ID of the cleared DesiredState.FailedStop once the equipment has been safe for safeWithin since the CLEAR.
@@ -154,6 +156,17 @@ type PreviousProgress struct {
 	Age time.Duration `json:"age"`
 }
 
+// Stop has the facts from which the server makes v1alpha1.UnitStop.
+type Stop struct {
+	State v1alpha1.StopState `json:"state,omitempty"`
+	// Safe is true if all supervised equipment shows its safe state now, even if a failed stop is latched.
+	Safe bool `json:"safe,omitempty"`
+	// Paused is true if the runtime pauses the watchdog of a device that answers.
+	Paused bool `json:"paused,omitempty"`
+	// Contradiction describes a condition of safeWhen that a Good value shows to be false. It is set only during a pause or a latch.
+	Contradiction string `json:"contradiction,omitempty"`
+}
+
 // Equipment is what the runtime knows about safeWhen and the stop commands.
 type Equipment struct {
 	State EquipmentState `json:"state"`
@@ -173,6 +186,8 @@ const (
 	EquipmentNotSafe EquipmentState = "NotSafe"
 	// EquipmentUnsupervised means that safeWhen is not true, and that a device is out of service or belongs to another Unit.
 	EquipmentUnsupervised EquipmentState = "Unsupervised"
+	// EquipmentUnobserved means that values are missing after a confirmed stop.
+	EquipmentUnobserved EquipmentState = "Unobserved"
 )
 
 // Publishing has the reason and the message of the Unit's condition Publishing. It has no counts, because the controllers store it.
@@ -228,6 +243,9 @@ const ReasonSkipped = "Skipped"
 
 // ReasonOutOfService means that the output does not show its hold value, and that its device is out of service.
 const ReasonOutOfService = "OutOfService"
+
+// ReasonUnobserved means that the output cannot be observed after a confirmed stop.
+const ReasonUnobserved = "Unobserved"
 
 // HoldWrite is a hold value or watchdog that its device has not confirmed, or that is out of range.
 type HoldWrite struct {

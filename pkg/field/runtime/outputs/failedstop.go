@@ -1,0 +1,219 @@
+package outputs
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+// This file connects stopState with commands, devices and the server. Except for failedStop, the callers hold the lock.
+
+// minPause is how long a watchdog must get no value until that counts as a pause. Each hold delays it for its first writes.
+const minPause = 2 * time.Second
+
+func (o *Outputs) failedStop() *v1alpha1.FailedStop {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.stop.failed
+}
+
+// adopt takes over a failed stop that the server or the state file has stored. stored may be nil.
+func (s *stop) adopt(stored *v1alpha1.FailedStop) {
+	if !stored.Latched() || s.isLatched(stored.ID) {
+		return
+	}
+	s.failed = &v1alpha1.FailedStop{ID: stored.ID, Tag: stored.Tag, Message: stored.Message}
+	s.state = stopState{phase: stopFailed}
+}
+
+func (s *stop) isLatched(id string) bool { return s.failed != nil && s.failed.ID == id }
+
+// standsStill reports whether the equipment is known to stand still, also during a latch.
+func (s *stop) standsStill() bool {
+	return s.state.phase == stopConfirmed || s.inputs.motion == motionEnded
+}
+
+// clearedStop returns the ID of the failed stop that a user has cleared, until the equipment has proven that it stays stopped.
+func (m *mode) clearedStop() string {
+	if m.desired == nil || m.desired.FailedStop == nil {
+		return ""
+	}
+	if m.desired.FailedStop.Latched() {
+		return ""
+	}
+	return m.desired.FailedStop.ID
+}
+
+// followCommands passes a change of the mode to the state of the stop.
+func (o *Outputs) followCommands(before *mode, now time.Time) {
+	m := &o.current
+	s := &o.stop
+	switch {
+	case s.isLatched(m.clearedStop()):
+		o.clear(now)
+	case s.failed != nil:
+	case !m.goal.EndsWithHoldValues(), !m.isActive():
+		s.state = stopState{}
+	case !before.isActive():
+		s.state = inheritedStop(m.desired.Stop)
+		if s.state.pausesWatchdogs() || m.clearedStop() != "" {
+			s.state.beginProbation(now, m.config.Logic.TimeToStop())
+		}
+	case m.goalNumber != before.goalNumber:
+		s.state.command(false)
+	case m.desired.Command == "", m.desired.Command == before.desired.Command:
+	case m.desired.Clear:
+		o.clear(now)
+	default:
+		s.state.command(true)
+	}
+}
+
+// clear ends a failed stop and a pause of the watchdogs. It does not end the alarm of equipment that is not safe.
+func (o *Outputs) clear(now time.Time) {
+	s := &o.stop
+	s.failed = nil
+	s.inputs.now = now
+	s.state.clear(s.inputs)
+	s.round.restartTime(now)
+	if s.round != nil && !s.state.clearing {
+		s.round.notSafe = true
+	}
+}
+
+// advanceStop passes the inputs to the state of the stop, and records a new latch.
+func (o *Outputs) advanceStop(in stopInputs) {
+	s := &o.stop
+	s.inputs = in
+	if s.state.observe(in) {
+		s.round.restartTime(in.now)
+	}
+	if s.state.phase != stopFailed || s.failed != nil {
+		return
+	}
+	cause := in.contradiction
+	s.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: cause.tag.Path(), Message: cause.message}
+	event := runtimeapi.Event{
+		Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: cause.readAt, Subject: s.failed.Tag, Message: cause.message,
+		CorrelationID: s.failed.ID,
+	}
+	// A failed stop belongs to its run, even if that is finished. One that follows a CLEAR does not: a user could add lines that way.
+	if desired := o.current.desired; desired.Run != nil && desired.FailedStop == nil {
+		event.RunID = desired.Run.ID
+	}
+	o.options.Events.Add(event)
+	o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", s.failed.ID, "message", cause.message)
+	o.options.Conditions.Changes.Notify()
+}
+
+// addHoldValues adds what the Outputs show to inputs that have the result of safeWhen.
+func (o *Outputs) addHoldValues(in *stopInputs) {
+	in.held = o.drained()
+	var newest contradiction
+	var waits, lostSight bool
+	for _, w := range o.current.sortedWriters {
+		c := w.catchUp()
+		if c.outOfService || w.outputs == 0 {
+			continue
+		}
+		untrusted := isUntrusted(w.device)
+		in.voided = in.voided || untrusted
+		for p, result := range compareAll(w.points, c) {
+			if c.skipped[p.tag.TagKey] {
+				continue
+			}
+			hasValue := result.state == confirmed || result.state == sent
+			in.held = in.held && hasValue
+			in.contradiction.delivered = in.contradiction.delivered && p.hold.answered()
+			in.leftAt = times.Later(in.leftAt, p.evidence.leftAt)
+			waits = waits || result.state == pending
+			switch found := p.evidence.contradiction; {
+			case found == nil:
+			case untrusted, in.now.Sub(found.readAt) > c.maxAge:
+				lostSight = lostSight || p.hold.difference != ""
+			case found.readAt.After(newest.readAt):
+				newest = *found
+			}
+		}
+	}
+	switch {
+	case in.contradiction.delivered:
+	case !newest.readAt.IsZero():
+		newest.neverSafe = newest.neverSafe && in.motion != motionSeen
+		in.motion = motionSeen
+		in.contradiction = newest
+	case in.motion != motionEnded:
+	case lostSight:
+		in.motion = motionUnknown
+	case waits:
+		in.motion = motionPending
+	}
+}
+
+// scopeGrew reports whether an edit, or a device that is back in service, has added something that no confirmation covers.
+func (o *Outputs) scopeGrew() bool {
+	m := &o.current
+	s := &o.stop
+	edited := s.holdPlan != "" && s.holdPlan != m.config.HoldPlan
+	returned := slices.ContainsFunc(s.outOfService, func(module string) bool { return !m.outOfService(module) })
+	s.holdPlan = m.config.HoldPlan
+	s.outOfService = nil
+	for module := range m.devices {
+		if m.outOfService(module) {
+			s.outOfService = append(s.outOfService, module)
+		}
+	}
+	return edited || returned
+}
+
+// followPauses begins a probation when a watchdog runs again. It reports whether CLEAR would end a pause.
+func (o *Outputs) followPauses(now time.Time) (paused bool) {
+	m := &o.current
+	stops := m.goal.EndsWithHoldValues() && m.operates()
+	isWatchdog := func(p *point) bool { return p.tag.Role == v1alpha1.TagRoleWatchdog }
+	for _, w := range m.sortedWriters {
+		since := cmp.Or(w.pausedSince, now)
+		w.pausedSince = time.Time{}
+		if !stops || !slices.ContainsFunc(w.points, isWatchdog) {
+			continue
+		}
+		long := now.Sub(since) >= minPause
+		switch c := w.circumstances(); {
+		case c.silent && c.stop == stopConfirmed:
+			// The first values of a device that is switched on again must not latch.
+		case c.silent:
+			w.pausedSince = since
+		case !feeds(w.points, c):
+			w.pausedSince = since
+			certain := long || c.stop == stopOverdue
+			paused = paused || certain
+		case long:
+			o.stop.state.beginProbation(now, m.config.Logic.TimeToStop())
+		}
+	}
+	return paused && !o.stop.state.clearing
+}
+
+// proveStop follows how long the equipment has been safe since a CLEAR. It reports whether that has just become long enough.
+func (o *Outputs) proveStop(now time.Time) bool {
+	s := &o.stop
+	cleared := o.current.clearedStop()
+	switch {
+	case cleared == "", s.failed != nil:
+		s.proven = ""
+		s.provingSince = time.Time{}
+	case s.proven == cleared:
+	case !s.inputs.safe():
+		s.provingSince = time.Time{}
+	case s.provingSince.IsZero():
+		s.provingSince = now
+	case now.Sub(s.provingSince) >= s.inputs.safeWithin:
+		s.proven = cleared
+		return true
+	}
+	return false
+}

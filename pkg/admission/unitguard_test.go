@@ -335,6 +335,7 @@ func writes() []write {
 			changed(dying, func(c *physical.ControlModule) { c.Finalizers = nil }), `delete ControlModule "drive"`},
 		{"ControlModule: one of two finalizers removed",
 			changed(dying, func(c *physical.ControlModule) { c.Finalizers = append(c.Finalizers, "a/b") }), dying, ""},
+		module("monitorOnly", "monitorOnly", func(c *physical.ControlModule) { c.Spec.MonitorOnly = true }),
 		module("moved to another Unit", heldFirst, func(c *physical.ControlModule) { c.Spec.UnitRef.Name = "press" }),
 		module("tag removed", "tag drive/level is removed", func(c *physical.ControlModule) { c.Spec.Tags = c.Spec.Tags[:1] }),
 		module("tag renamed", "tag drive/level is removed", func(c *physical.ControlModule) { c.Spec.Tags[1].Name = "height" }),

@@ -56,7 +56,7 @@ func newDependencies(
 	for _, name := range slices.Sorted(maps.Keys(controlModules)) {
 		unit := controlModules[name].Spec.UnitRef.Name
 		d.parts[unit] = append(d.parts[unit], controlModules[name])
-		d.needs[unit] = append(d.needs[unit], effective.Requires(controlModules[name])...)
+		d.needs[unit] = append(d.needs[unit], effective.ModulesOf(controlModules[name])...)
 	}
 	for _, unit := range slices.Sorted(maps.Keys(d.needs)) {
 		slices.Sort(d.needs[unit])

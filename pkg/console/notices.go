@@ -66,7 +66,7 @@ func suppressed(s *snapshot, now time.Time) []Notice {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.units)) {
-		if s.units[name].Status.State == physical.UnitRunning {
+		if status := &s.units[name].Status; status.State == physical.UnitRunning || status.MonitorOnly {
 			continue
 		}
 		var tags []string

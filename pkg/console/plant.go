@@ -144,7 +144,9 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 			return name, "is out of service: " + sentence(out.Reason)
 		case module.Status.State != physical.ModuleOnline:
 			text := explain.Module(module).What + "."
-			if after := unknownHoldAfter(unit); active && after > 0 && module.Status.State != physical.ModuleFault {
+			canHold := active && slices.Contains(effective.RequiredBy(unit, s.parts[unit.Name]), name)
+			waits := canHold && module.Status.State != physical.ModuleFault
+			if after := unknownHoldAfter(unit); waits && after > 0 {
 				text += fmt.Sprintf(" The Unit is held if this lasts longer than %s.", formatDuration(after))
 			}
 			return name, text
@@ -160,10 +162,12 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 		if len(status.Blockers) > 0 {
 			return "", "Not ready – " + firstBlocker(unit)
 		}
-		if meta.IsStatusConditionTrue(status.Conditions, physical.ConditionReady) {
+		if !meta.IsStatusConditionTrue(status.Conditions, physical.ConditionReady) {
+			return "", "Not ready yet."
+		}
+		if !status.MonitorOnly {
 			return "", "Ready to start."
 		}
-		return "", "Not ready yet."
 	case physical.UnitComplete:
 		return "", "The run has ended."
 	case physical.UnitStopped, physical.UnitAborted:
@@ -229,7 +233,7 @@ func nextCommand(unit *physical.Unit) string {
 		return repeatedStop(unit)
 	case isa88.Holdable(isa88.State(state)), hasSteps && (state == physical.UnitCompleting || state == physical.UnitResetting):
 		return string(isa88.Hold)
-	case state == physical.UnitIdle:
+	case state == physical.UnitIdle && !unit.Status.MonitorOnly:
 		return string(isa88.Start)
 	case state == physical.UnitHeld && effective.NoRunToContinue(unit):
 		return string(isa88.Stop)

@@ -171,3 +171,16 @@ func TestTileOffersClearButNoAlarmDoes(t *testing.T) {
 	assert.Equal(t, "CLEAR", rowOf(s, a, unit, now).Command)
 	assert.Empty(t, a.list[0].Command)
 }
+
+// Req: S-22
+func TestMonitoringUnitOffersNoCommand(t *testing.T) {
+	unit := mixer("hall", plugintest.InState(physical.UnitIdle),
+		plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "AsExpected", ""))
+	unit.Status.MonitorOnly = true
+	s := plantOf(unit)
+	head := unitHeadOf(s, alarmsOf(s), "hall", now)
+	assert.Equal(t, Standing{Name: "hall", State: "Monitoring"}, head.Standing)
+	assert.Empty(t, head.What)
+	assert.Empty(t, head.Command)
+	assert.Empty(t, head.Commands)
+}

@@ -40,7 +40,7 @@ type AbnormalUnits struct {
 }
 
 func standingOf(s *snapshot, a *alarms, unit *physical.Unit) Standing {
-	standing := Standing{Name: unit.Name, State: string(unit.Status.State), Mark: markOfUnit(s, unit)}
+	standing := Standing{Name: unit.Name, State: effective.DisplayState(unit), Mark: markOfUnit(s, unit)}
 	// After each edit, the hold plan is outdated for a moment. If that lasts, the alarm below marks the Unit.
 	if safe := client.SafeState(unit); safe != nil && safe.Reason != physical.ReasonHoldPlanOutdated {
 		standing.NotSafe = safe.Status == metav1.ConditionFalse

@@ -166,6 +166,9 @@ func parametersOf(unit *physical.Unit) []Parameter {
 
 // commandsOf returns the commands that a Unit allows, the safest first. A repetition is offered if it can help.
 func commandsOf(unit *physical.Unit) []AllowedCommand {
+	if effective.Monitoring(unit) {
+		return nil
+	}
 	state := unit.Status.State
 	safe := client.SafeState(unit)
 	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending

@@ -26,6 +26,10 @@ func ValidateControlModule(module *physical.ControlModule) field.ErrorList {
 
 // ValidateControlModuleUpdate checks a changed ControlModule.
 func ValidateControlModuleUpdate(module, _ *physical.ControlModule) field.ErrorList {
+	// The advice for a writable tag would mislead here.
+	if errs := validateMonitorOnly(&module.Spec); len(errs) > 0 {
+		return errs
+	}
 	errs := append(validateTags(module.Spec.Tags), validateTagsFrom(module.Spec.TagsFrom)...)
 	return append(errs, validateDescription(module.Spec.Description, field.NewPath("spec"))...)
 }
@@ -33,6 +37,20 @@ func ValidateControlModuleUpdate(module, _ *physical.ControlModule) field.ErrorL
 // ValidateControlModuleStatusUpdate checks a changed status.
 func ValidateControlModuleStatusUpdate(module, _ *physical.ControlModule) field.ErrorList {
 	return metavalidation.ValidateConditions(module.Status.Conditions, field.NewPath("status", "conditions"))
+}
+
+// validateMonitorOnly refuses writable tags in a ControlModule with monitorOnly.
+func validateMonitorOnly(spec *physical.ControlModuleSpec) field.ErrorList {
+	var errs field.ErrorList
+	for i := range spec.Tags {
+		access := spec.Tags[i].Access
+		writes := access == physical.AccessWrite || access == physical.AccessReadWrite
+		if spec.MonitorOnly && writes {
+			errs = append(errs, field.Invalid(field.NewPath("spec", "tags").Index(i).Child("access"), access,
+				"must be Read with spec.monitorOnly: move the tag to another ControlModule"))
+		}
+	}
+	return errs
 }
 
 func validateTagsFrom(sources []physical.TagSource) field.ErrorList {

@@ -869,3 +869,15 @@ func TestScaleFrom(t *testing.T) {
 	check(t, validateTags([]physical.Tag{scaledOutput}),
 		"spec.tags[0].scaleFrom")
 }
+
+// Req: S-22
+func TestMonitoredTagsAreReadOnly(t *testing.T) {
+	for _, access := range []physical.Access{physical.AccessRead, physical.AccessWrite, physical.AccessReadWrite} {
+		want := "spec.tags[0].access"
+		if access == physical.AccessRead {
+			want = ""
+		}
+		spec := physical.ControlModuleSpec{MonitorOnly: true, Tags: []physical.Tag{{Name: "power", Channel: "power", Access: access}}}
+		check(t, ValidateControlModuleUpdate(&physical.ControlModule{Spec: spec}, nil), want)
+	}
+}

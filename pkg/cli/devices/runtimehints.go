@@ -38,6 +38,6 @@ func mayUse(ctx context.Context, target client.Target, unit, module string) bool
 	options := metav1.ListOptions{FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit}
 	list, err := target.Client.PhysicalV1alpha1().ControlModules(target.Namespace).List(ctx, options)
 	return err != nil || slices.ContainsFunc(list.Items, func(c v1alpha1.ControlModule) bool {
-		return slices.Contains(effective.Requires(&c), module)
+		return slices.Contains(effective.ModulesOf(&c), module)
 	})
 }

@@ -33,14 +33,15 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	status := &unit.Status
 	notes, alarm := unitNotes(unit, active, now)
 	rank, emphasis := unitRank(status.State)
-	state := string(status.State)
+	state := effective.DisplayState(unit)
 	if effective.ManualRun(&unit.Status) != nil {
 		state += " (MANUAL)"
 		rank = rankUnderWay
 		emphasis = terminal.Warning
 	}
-	if alarm && rank > RankUnhealthy && isa88.Active(isa88.State(status.State)) {
-		rank = RankUnhealthy
+	inUse := isa88.Active(isa88.State(status.State)) || effective.Monitoring(unit)
+	if alarm && inUse {
+		rank = min(rank, RankUnhealthy)
 	}
 	if client.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		rank = RankAlarm

@@ -50,11 +50,13 @@ const (
 	lastRetry        = 2 * time.Second
 )
 
-// Index relates Units to the devices that they require.
+// Index relates Units to the devices that they use.
 type Index interface {
 	UnitsOf(module types.NamespacedName) []types.NamespacedName
 	// ModulesOf returns sorted names.
 	ModulesOf(unit types.NamespacedName) []string
+	// Requires is false for a device that the Unit only monitors.
+	Requires(unit *v1alpha1.Unit, module string) bool
 }
 
 // Options has the dependencies of the controller. All fields are required, except Problems.

@@ -122,7 +122,7 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 	s.raise(deviceOf(c.Name), f)
 }
 
-// deviceFinding returns the alarm of a device. It needs action soon only while a Unit uses the device.
+// deviceFinding returns the alarm of a device. It needs action soon only while a run requires the device.
 func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Explanation, details string) finding {
 	f := finding{
 		priority: v1alpha1.AlarmLow, summary: summarize(module.Name, "NAME "+explanation.What, "NAME cannot be used"),
@@ -134,7 +134,11 @@ func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Ex
 	// The Units of an IOModule and their states change without an event of the IOModule.
 	s.recheckIn(settle)
 	units := s.Index.UnitsOf(types.NamespacedName{Namespace: s.namespace, Name: module.Name})
-	if slices.ContainsFunc(units, func(key types.NamespacedName) bool { return inRun(s.Units.ByKey(key)) }) {
+	requiredInRun := func(key types.NamespacedName) bool {
+		unit := s.Units.ByKey(key)
+		return inRun(unit) && s.Index.Requires(unit, module.Name)
+	}
+	if slices.ContainsFunc(units, requiredInRun) {
 		f.priority = v1alpha1.AlarmMedium
 	}
 	return f

@@ -145,6 +145,9 @@ func (p *plant) ModulesOf(unit types.NamespacedName) []string {
 	return p.required[unit.Name]
 }
 
+// Requires implements Index. Units only monitor the device meter.
+func (p *plant) Requires(_ *v1alpha1.Unit, module string) bool { return module != "meter" }
+
 // addUnit adds a running Unit with a runtime. It requires the devices.
 func (p *plant) addUnit(namespace, name string, devices ...string) {
 	p.mu.Lock()

@@ -110,6 +110,7 @@ func unitCases() []ruleCase {
 	blind := func(u *v1alpha1.Unit) {
 		u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "full", BlindTag: "tank/level"}}
 	}
+	monitoring := func(u *v1alpha1.Unit) { u.Status = v1alpha1.UnitStatus{State: v1alpha1.UnitIdle, MonitorOnly: true} }
 	urgent := func(u *v1alpha1.Unit) { u.Spec.HoldPriority = v1alpha1.AlarmHigh }
 	return []ruleCase{
 		{"running", unit(), ""},
@@ -153,7 +154,12 @@ func unitCases() []ruleCase {
 		{"no node", unit(with("RuntimeDeployed", "False", "RuntimeUnschedulable", 0)),
 			"x.runtime-not-ready Medium† <x.references-unresolved"},
 		{"planned move", unit(with("RuntimeDeployed", "False", "RuntimeMoving", 0)), ""},
-		{"runtime lost at rest", unit(in("Idle"), with("RuntimeReady", "False", "RuntimeUnreachable", 0)), ""},
+		{"runtime lost at rest", unit(in("Idle"), with("RuntimeReady", "False", "RuntimeUnreachable", 0)),
+			"x.runtime-not-ready Medium† <x.references-unresolved"},
+		{"previous plan at rest", unit(in("Stopped"), with("RuntimeDeployed", "False", "HoldPlanIncomplete", 0)), ""},
+		{"planned move while monitoring", unit(monitoring, with("RuntimeDeployed", "False", "RuntimeMoving", 0)), ""},
+		{"restored while monitoring", unit(monitoring, with("Restored", "True", "Restored", 0)), ""},
+		{"slow line while monitoring", unit(monitoring, with("EquipmentHealthy", "False", "ValuesTooOld", 0)), "x.values-too-old Low†"},
 		{"slow line", unit(with("EquipmentHealthy", "False", "ValuesTooOld", 0)), "x.values-too-old Low†"},
 		{"device with its own alarm", unit(with("EquipmentHealthy", "False", "DeviceHalted", 0)), ""},
 	}
@@ -282,4 +288,36 @@ func TestManualOnlyRunAdvisesManualRestart(t *testing.T) {
 			assert.Equal(t, manualOnly, strings.Contains(instruction, "manual RESTART"), instruction)
 		}
 	}
+}
+
+// Req: S-22
+func TestMissingRuntimeIsAnAlarmAtRest(t *testing.T) {
+	for _, state := range []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete} {
+		for pod, wait := range map[types.UID]time.Duration{"silent": settle, "": startTime} {
+			inPlant(t, func(t *testing.T, p *plant) {
+				p.addUnit(site, "mixing")
+				p.wait(startTime)
+				p.changeUnit(func(s *v1alpha1.UnitStatus) { *s = v1alpha1.UnitStatus{State: state, RuntimePodUID: pod} })
+				p.changeUnit(setCondition("RuntimeReady", "False", "RuntimeUnreachable"))
+				p.wait(wait - time.Second)
+				assert.Empty(t, p.names(), "%s with pod %q", state, pod)
+				p.wait(2 * time.Second)
+				assert.Equal(t, []string{"mixing.runtime-not-ready"}, p.names(), "%s with pod %q", state, pod)
+			})
+		}
+	}
+}
+
+// Req: S-22
+func TestMonitoredDeviceHasAnAlarm(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.addUnit(site, "mixing", "meter")
+		p.wait(settle)
+		require.Equal(t, []string{"meter.not-online"}, p.names(), "its IOModule is missing")
+		p.addModule("meter", "10.0.0.1", "")
+		p.setModule("meter", v1alpha1.ModuleFault, "Timeout")
+		p.wait(startTime)
+		assert.True(t, p.alarm("meter.not-online").Active())
+		assert.Equal(t, v1alpha1.AlarmLow, p.alarm("meter.not-online").Status.Priority)
+	})
 }

@@ -32,6 +32,8 @@ func (s *survey) addRuntime(name string) {
 	if unit == nil {
 		return
 	}
+	// The loss of an IOModule that is not required changes the report, but not the Unit.
+	s.addMissingDevices(unit)
 	contacts := s.Contacts(key)
 	active := slices.IndexFunc(contacts, func(c runtimelink.Contact) bool { return knowsAlarms(&c, unit) })
 	if active < 0 {

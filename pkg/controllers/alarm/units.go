@@ -25,11 +25,7 @@ func (s *survey) addUnit(unit *v1alpha1.Unit) {
 	s.addNotSafe(unit)
 	s.addSequence(unit)
 	s.addBypasses(unit)
-	s.addMissingDevices(unit)
-	// The problems of a Unit at rest are its blockers.
-	if inUse(unit) {
-		s.addConditions(unit)
-	}
+	s.addConditions(unit)
 }
 
 func ofUnit(unit *v1alpha1.Unit, reason string) v1alpha1.AlarmSpec {
@@ -126,17 +122,16 @@ func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 	}
 }
 
-// addMissingDevices adds the devices whose IOModules a Unit in use lacks.
+// addMissingDevices adds the devices without an IOModule, if the Unit is in use or only monitors.
 func (s *survey) addMissingDevices(unit *v1alpha1.Unit) {
-	healthy := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
-	if !inUse(unit) || healthy == nil || healthy.Reason != v1alpha1.ReasonModuleMissing {
+	if !inUse(unit) && !unit.Status.MonitorOnly {
 		return
 	}
 	for _, name := range s.Index.ModulesOf(work.Key(unit)) {
 		if s.Modules.Get(s.namespace, name) == nil {
 			s.raise(deviceOf(name), finding{
 				priority: v1alpha1.AlarmMedium, summary: summarize(name, "The device NAME is not declared"), wait: verdictTime,
-				instruction: "Create the IOModule, or correct the tags.", details: "The Unit " + unit.Name + " requires it.",
+				instruction: "Create the IOModule, or correct the tags.", details: "The Unit " + unit.Name + " uses it.",
 			})
 		}
 	}
@@ -165,8 +160,29 @@ func conditionRules() []conditionRule {
 	}
 }
 
+// appliesTo reports whether the rule raises an alarm in the state of a Unit. The other problems of a Unit at rest are its blockers.
+func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
+	switch {
+	case inUse(unit):
+		return true
+	case unit.DeletionTimestamp != nil:
+		return false
+	case unit.Status.MonitorOnly:
+		return r.reason == isa18.ReasonRuntimeNotReady || r.reason == v1alpha1.ReasonValuesTooOld
+	default:
+		// Without a runtime, no tag raises its alarm.
+		return r.reason == isa18.ReasonRuntimeNotReady && meta.IsStatusConditionFalse(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady)
+	}
+}
+
+// awaitsNewPod reports whether a Unit at rest has no runtime pod yet, because it is new or its pod has ended.
+func awaitsNewPod(unit *v1alpha1.Unit) bool { return !inUse(unit) && unit.Status.RuntimePodUID == "" }
+
 func (s *survey) addConditions(unit *v1alpha1.Unit) {
 	for _, rule := range conditionRules() {
+		if !rule.appliesTo(unit) {
+			continue
+		}
 		source := ofUnit(unit, rule.reason)
 		c := meta.FindStatusCondition(unit.Status.Conditions, rule.condition)
 		if c != nil && c.Status == metav1.ConditionUnknown {
@@ -199,6 +215,9 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 				ofUnit(unit, isa18.ReasonRuntimeNotReady), ofUnit(unit, v1alpha1.ReasonNotSafe), ofUnit(unit, isa18.ReasonReconcileFailed),
 			})
 		case isa18.ReasonRuntimeNotReady:
+			if rule.condition == v1alpha1.ConditionRuntimeReady && awaitsNewPod(unit) {
+				f.wait = startTime
+			}
 			// If a probe of its devices is silent too, their node has probably failed.
 			f.mayBeStarting = true
 			f.causes = slices.Concat(probes, missing, []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonReferencesUnresolved)})
@@ -214,7 +233,7 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 	}
 }
 
-// sourcesOfDevices returns the sources of the devices that a Unit requires, of their probes and nodes, and of the devices without IOModule.
+// sourcesOfDevices returns the sources of the devices that a Unit uses, of their probes and nodes, and of the devices without IOModule.
 func (s *survey) sourcesOfDevices(unit *v1alpha1.Unit) (devices, probes, missing []v1alpha1.AlarmSpec) {
 	for _, name := range s.Index.ModulesOf(work.Key(unit)) {
 		if module := s.Modules.Get(s.namespace, name); module != nil {

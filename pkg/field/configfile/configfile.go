@@ -112,6 +112,8 @@ type RuntimeModule struct {
 	Probe string `json:"probe,omitempty"`
 	// OutOfServiceUntil is when the device is in service again, or zero.
 	OutOfServiceUntil time.Time `json:"outOfServiceUntil,omitzero"`
+	// MonitorOnly is true if the Unit does not require the device.
+	MonitorOnly bool `json:"monitorOnly,omitempty"`
 }
 
 // Via is the address of a probe.

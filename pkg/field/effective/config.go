@@ -32,6 +32,9 @@ type Config struct {
 	// Modules are the IOModules of the tags, sorted by name.
 	Modules []Module
 	Logic   Logic
+
+	// monitorOnly has the names of the ControlModules that declare it.
+	monitorOnly []string
 }
 
 // Tag is a tag in the runtime's config file. Channels.Resolve adds the settings of its channel.
@@ -62,9 +65,11 @@ type Tag struct {
 	Pulse         *metav1.Duration          `json:"pulse,omitempty"`
 }
 
-// Module is an IOModule that the Unit requires.
+// Module is an IOModule that the Unit uses.
 type Module struct {
 	*v1alpha1.IOModule
+	// MonitorOnly is true if the Unit does not require it.
+	MonitorOnly bool
 }
 
 // Of returns the effective configuration. It ignores ControlModules of other Units.
@@ -74,31 +79,50 @@ func Of(objects Objects) Config {
 		c.Unit = &objects.Unit.Spec
 		c.Logic = LogicOf(c.Unit)
 	}
-	referenced := map[string]bool{}
-	for _, controlModule := range objects.ControlModules {
-		if objects.Unit == nil || controlModule.Spec.UnitRef.Name != objects.Unit.Name {
-			continue
+	members := slices.DeleteFunc(slices.Clone(objects.ControlModules), func(controlModule *v1alpha1.ControlModule) bool {
+		return objects.Unit == nil || controlModule.Spec.UnitRef.Name != objects.Unit.Name
+	})
+	// required has an entry for each IOModule that the Unit uses.
+	required := map[string]bool{}
+	for _, controlModule := range members {
+		requires := !IsMonitorOnly(objects.Unit, controlModule)
+		for _, name := range ModulesOf(controlModule) {
+			required[name] = required[name] || requires
 		}
-		for _, name := range Requires(controlModule) {
-			referenced[name] = true
+		if controlModule.Spec.MonitorOnly {
+			c.monitorOnly = append(c.monitorOnly, controlModule.Name)
 		}
 		c.Tags = append(c.Tags, tagsOf(controlModule)...)
 		c.Sources = append(c.Sources, SourcesOf(controlModule)...)
 	}
 	slices.SortStableFunc(c.Tags, func(a, b Tag) int { return strings.Compare(a.ControlModule, b.ControlModule) })
 	slices.SortStableFunc(c.Sources, func(a, b Source) int { return strings.Compare(a.ControlModule, b.ControlModule) })
-	for _, name := range slices.Sorted(maps.Keys(referenced)) {
+	for _, name := range slices.Sorted(maps.Keys(required)) {
 		module := objects.IOModules[name]
 		if module == nil {
 			continue
 		}
-		c.Modules = append(c.Modules, Module{IOModule: module})
+		c.Modules = append(c.Modules, Module{IOModule: module, MonitorOnly: !required[name]})
+	}
+	if AllMonitorOnly(objects.Unit, members) {
+		// No user starts this Unit, so "when: Running" would switch an alarm off for good.
+		alarmAlways(c.Tags)
 	}
 	return c
 }
 
-// Requires returns the names of the IOModules that a ControlModule needs, sorted.
-func Requires(controlModule *v1alpha1.ControlModule) []string {
+// alarmAlways lets the alarms of the tags apply in every state.
+func alarmAlways(tags []Tag) {
+	for i := range tags {
+		if tag := &tags[i]; tag.Alarm != nil && tag.Alarm.When == v1alpha1.AlarmWhileRunning {
+			tag.Alarm = tag.Alarm.DeepCopy()
+			tag.Alarm.When = v1alpha1.AlarmAlways
+		}
+	}
+}
+
+// ModulesOf returns the names of the IOModules that a ControlModule uses, sorted.
+func ModulesOf(controlModule *v1alpha1.ControlModule) []string {
 	names := map[string]bool{}
 	for i := range controlModule.Spec.Tags {
 		names[controlModule.Spec.Tags[i].IOModuleRef.Name] = true

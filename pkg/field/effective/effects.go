@@ -275,7 +275,7 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 	count := countTags(after, modules)
 	e := &Effects{
 		Active: describe(subject, objectChanges(before, after, "tags"), "the tags of the Unit"),
-		AtRest: describe(subject, objectChanges(before, after, "tags", "tagsFrom"), "the tags of the Unit"),
+		AtRest: describe(subject, objectChanges(before, after, "tags", "tagsFrom", "monitorOnly"), "the tags of the Unit"),
 		Growth: count - countTags(before, modules),
 	}
 	onSourced := slices.Clone(e.Active)

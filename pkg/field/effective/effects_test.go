@@ -68,6 +68,7 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 	harmlessAtRest := []string{
 		"Unit.UnknownHoldAfter", "Unit.Interlocks", "Unit.CompleteWhen",
 		"Unit.KeyValues", "Unit.Metrics", "ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Alarm",
+		"ControlModule.MonitorOnly",
 	}
 	listed := func(list []string, path string) bool {
 		return slices.ContainsFunc(list, func(entry string) bool { return strings.HasPrefix(path, entry+".") })
@@ -128,7 +129,7 @@ func TestRuntimeGetsEveryFieldOfTags(t *testing.T) {
 	var c v1alpha1.ControlModule
 	f.Fill(&c.Spec)
 	encode := func() string {
-		text, err := json.Marshal([]any{unitOf(&c), tagsOf(&c), SourcesOf(&c)})
+		text, err := json.Marshal([]any{unitOf(&c), tagsOf(&c), SourcesOf(&c), IsMonitorOnly(&v1alpha1.Unit{}, &c)})
 		require.NoError(t, err)
 		return string(text)
 	}

@@ -37,7 +37,7 @@ type Index struct {
 // member is a ControlModule of a Unit.
 type member struct {
 	*v1alpha1.ControlModule
-	// modules are the sorted names of the IOModules that it requires.
+	// modules are the sorted names of the IOModules that it uses.
 	modules []string
 	// tagCount counts its tags at the first call. The caller must not hold mu.
 	tagCount func() int
@@ -121,7 +121,7 @@ func sameSpec(before, after metav1.Object) bool {
 func (x *Index) updateControlModule(change *Change, key types.NamespacedName, controlModule *v1alpha1.ControlModule) {
 	var added *member
 	if controlModule != nil {
-		added = &member{controlModule, Requires(controlModule), x.tagCounter(controlModule)}
+		added = &member{controlModule, ModulesOf(controlModule), x.tagCounter(controlModule)}
 	}
 	removed := x.setMember(key, added)
 	var units, modules []string

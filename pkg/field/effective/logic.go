@@ -59,7 +59,7 @@ type Reference struct {
 	// Parent is the field of Condition or Write.
 	Parent *field.Path
 
-	inSafeWhen, inAllows, isLimit bool
+	inSafeWhen, inAllows, inKeyValues, isLimit bool
 }
 
 // References returns all uses of tags, in the order of the spec.
@@ -175,7 +175,7 @@ func WritesTag(steps []v1alpha1.Step, tag string) bool {
 func ReferencesOf(spec *v1alpha1.UnitSpec) []Reference {
 	all := LogicOf(spec).References()
 	for i, tag := range spec.KeyValues {
-		all = append(all, Reference{Path: field.NewPath("spec", "keyValues").Index(i), Tag: runtimeapi.ParseTagKey(tag)})
+		all = append(all, Reference{inKeyValues: true}.to(tag, field.NewPath("spec", "keyValues").Index(i)))
 	}
 	return all
 }
@@ -255,6 +255,9 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 	var errs field.ErrorList
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
+		case !r.inKeyValues && slices.Contains(c.monitorOnly, r.Tag.ControlModule):
+			errs = append(errs, field.Invalid(r.Path, validation.Cut(r.Tag.Path()),
+				"is in a ControlModule with monitorOnly, which no condition or step can use: move the tag, or remove monitorOnly"))
 		case tag == nil:
 			errs = append(errs, c.unknownTag(r, channelsOf))
 		case r.Write != nil:

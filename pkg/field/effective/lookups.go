@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// ModulesOf returns the sorted names of the IOModules that a Unit requires. Some of them might not exist.
+// ModulesOf returns the sorted names of the IOModules that a Unit uses. Some of them might not exist.
 func (x *Index) ModulesOf(unit types.NamespacedName) []string {
 	var names []string
 	for _, m := range x.membersOf(unit) {
@@ -20,7 +20,7 @@ func (x *Index) ModulesOf(unit types.NamespacedName) []string {
 	return slices.Compact(names)
 }
 
-// UnitsOf returns the sorted Units that require an IOModule. Some of them might not exist.
+// UnitsOf returns the sorted Units that use an IOModule. Some of them might not exist.
 func (x *Index) UnitsOf(module types.NamespacedName) []types.NamespacedName {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -360,3 +360,32 @@ func BenchmarkEdit(b *testing.B) {
 		})
 	}
 }
+
+// Req: S-22
+func TestLogicCannotUseMonitoredTags(t *testing.T) {
+	const plant = `
+kind: IOModule
+metadata: {name: meter}
+spec: {protocol: modbus, modbus: {endpoint: "tcp://192.0.2.1:502"}, channels: [{name: power, address: "input:0", dataType: int16}]}
+---
+kind: ControlModule
+metadata: {name: energy}
+spec: {unitRef: {name: hall}, monitorOnly: true, tagsFrom: [{ioModuleRef: {name: meter}, channels: ["*"]}]}
+---
+kind: Unit
+metadata: {name: hall}
+spec: `
+	for spec, want := range map[string]int{
+		"{keyValues: [energy/power]}":                                                0,
+		"{interlocks: [{name: peak, tag: energy/power, above: 9}]}":                  1,
+		"{completeWhen: {tag: energy/power, above: 9}}":                              1,
+		"{safeWhen: [{tag: energy/power, below: 1}]}":                                1,
+		"{sequences: {stop: [{until: {tag: energy/power, below: 1, timeout: 1s}}]}}": 1,
+	} {
+		for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+			objects := parse(t, plant+spec)
+			found := texts(newServer().apply(t, objects[order[0]], objects[order[1]], objects[order[2]]))
+			assert.Equal(t, want, strings.Count(fmt.Sprint(found), "with monitorOnly"), "%s in order %v: %v", spec, order, found)
+		}
+	}
+}

@@ -106,7 +106,7 @@ func (c *check) membersOf(unit string) []*v1alpha1.ControlModule {
 // usersOf returns the ControlModules that use one of the IOModules.
 func (c *check) usersOf(modules sets.Set[string]) []*v1alpha1.ControlModule {
 	uses := func(m *v1alpha1.ControlModule) bool {
-		return len(modules) > 0 && modules.HasAny(effective.Requires(m)...)
+		return len(modules) > 0 && modules.HasAny(effective.ModulesOf(m)...)
 	}
 	return withRecent(c, c.Index.UsersOf(c.namespace, modules.UnsortedList()...), uses)
 }

@@ -408,3 +408,24 @@ func TestStoredAlarmDoesNotBeginAgain(t *testing.T) {
 		assert.Equal(t, stored.Occurrence, s.ReportedState().Alarms[0].Occurrence)
 	})
 }
+
+// Req: S-22
+func TestMonitoredDeviceOnlyAlarmsWithoutTheServer(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		_, _, history := s.startBroker()
+		s.apply(strings.Replace(publishingConfig(publishAll), `"uid":"uid-sensor"`, `"uid":"uid-sensor","monitorOnly":true`, 1))
+		s.putState(1, isa88.Running, "")
+		require.Nil(t, s.resumeAlarms())
+		after(5 * time.Second)
+		connected := s.ReportedState()
+		s.device("uid-sensor").cut()
+		after(time.Minute)
+		assert.Nil(t, s.ReportedState().Latch)
+		assert.Equal(t, map[string]string{"sensor.not-online": "Unacknowledged"}, publishedAlarms(t, history))
+		assert.True(t, s.ReportedState().CanReplace(connected), "a move does not wait for the device")
+
+		s.apply(publishingConfig(publishAll))
+		after(time.Second)
+		assert.True(t, s.ReportedState().Latch.Holds(), "the device is required again")
+	})
+}

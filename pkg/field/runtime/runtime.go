@@ -123,7 +123,7 @@ func New(o Options) *Runtime {
 	r.outputs = outputs.New(outputs.Options{
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
 		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
-		Conditions: conditions.New(r.store, o.Clock, r.events), Failed: r.devices.Failed, Events: r.events,
+		Conditions: conditions.New(r.store, o.Clock, r.events), Failed: r.devices.FailedRequired, Events: r.events,
 		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
 	})
 	return r

@@ -24,7 +24,7 @@ type unitTable = object.Table[*physical.Unit]
 func newUnitTable(clock clock.PassiveClock) unitTable {
 	table := unitTable{Clock: clock}
 	table.Columns = []object.Column[*physical.Unit]{
-		{Name: "State", Description: "ISA-88 state, and whether the Unit has a manual run, a bypass or an unlock.",
+		{Name: "State", Description: "ISA-88 state or Monitoring, and whether the Unit has a manual run, a bypass or an unlock.",
 			Cell: func(u *physical.Unit) any { return stateText(u, clock.Now()) }},
 		{Name: "Since", Description: "Time since the last change of state.",
 			Cell: func(u *physical.Unit) any { return table.SinceIfSet(u.Status.LastTransitionTime) }},
@@ -87,7 +87,7 @@ func stateText(u *physical.Unit, now time.Time) string {
 			details.Insert(string(override.Type))
 		}
 	}
-	return withDetail(string(u.Status.State), strings.Join(sets.List(details), ","))
+	return withDetail(effective.DisplayState(u), strings.Join(sets.List(details), ","))
 }
 
 // conditionText returns "True", a text such as "False(ModuleMissing)", or "" if the Unit does not have the condition.

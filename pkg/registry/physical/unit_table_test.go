@@ -135,3 +135,12 @@ func TestTableShowsOverridesUntilTheyEnd(t *testing.T) {
 	assert.Equal(t, "Running(Bypass)", stateText(unit, now.Add(time.Minute)))
 	assert.Equal(t, "Running", stateText(unit, now.Add(time.Hour)))
 }
+
+// Req: S-22
+func TestTableShowsMonitoringInPlaceOfIdle(t *testing.T) {
+	for state, want := range map[physical.UnitState]string{physical.UnitIdle: "Monitoring", physical.UnitRunning: "Running"} {
+		unit := in(state)
+		unit.Status.MonitorOnly = true
+		assert.Equal(t, want, stateText(unit, time.Now()))
+	}
+}

@@ -15,7 +15,9 @@ func (m *moment) supervised(u *unit) []*module {
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.modules), func(required *module) bool {
 		overridden := slices.ContainsFunc(u.Status.Overridden, func(o v1alpha1.OverriddenObject) bool { return o.Name == required.name })
-		return overridden || !required.plain || m.mayBeOutOfService(required)
+		excused := overridden || m.mayBeOutOfService(required)
+		promised := required.holds && required.plain
+		return excused || !promised
 	})
 }
 

@@ -132,6 +132,8 @@ func (m *moment) conditionOf(p *plan, declared *v1alpha1.TagCondition) *conditio
 		p.plain = false
 		return nil
 	}
+	// A Unit with such a condition cannot start.
+	p.plain = p.plain && !t.monitorOnly
 	c := &condition{tag: t, delay: declared.Delay(), gap: t.spec.Period.Duration + m.slack}
 	for _, stretch := range m.comparisons(t, declared) {
 		if stretch.Event {

@@ -37,6 +37,8 @@ type module struct {
 	spec     *v1alpha1.IOModuleSpec
 	channels []v1alpha1.Channel
 	plain    bool
+	// holds is false if only ControlModules with monitorOnly use the device.
+	holds bool
 	// tags and outputs are the numbers of the Unit's tags and outputs at this device.
 	tags, outputs int
 	// rewrites is the number of these outputs that need a read before their write.
@@ -57,6 +59,8 @@ type tag struct {
 	// hold is the raw hold value.
 	hold  float64
 	plain bool
+	// monitorOnly is that of its ControlModule.
+	monitorOnly bool
 	// group has the points that are read and written with this one, or none.
 	group []int
 }
@@ -92,9 +96,13 @@ func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 		if controlModule.Spec.UnitRef.Name != u.Name {
 			continue
 		}
-		p.complete = p.complete && hasOnly(controlModule.Spec, "UnitRef", "Tags")
+		p.complete = p.complete && hasOnly(controlModule.Spec, "UnitRef", "Tags", "MonitorOnly")
 		for _, spec := range controlModule.Spec.Tags {
 			t := &tag{name: controlModule.Name + "/" + spec.Name, spec: spec, module: m.require(p, u.Namespace, spec.IOModuleRef.Name)}
+			t.monitorOnly = controlModule.Spec.MonitorOnly
+			if t.module != nil && !t.monitorOnly {
+				t.module.holds = true
+			}
 			if t.module == nil || !t.locate(&m.Devices[t.module.device]) {
 				p.complete = false
 				continue

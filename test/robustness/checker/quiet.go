@@ -46,6 +46,9 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	commanded := requested(m.Commands, span, func(c history.Command) bool { return c.Unit == u.Name && isStop(c.Name) })
 	overridden := m.editedWithUnlock(m.since(span.From))
 	failed := slices.ContainsFunc(u.promised.modules, func(required *module) bool {
+		if !required.holds {
+			return false
+		}
 		// Conditions and steps need their devices, even those that are out of service.
 		ignored := required.outOfService.certain(span) && !u.promised.hasLogic()
 		return (m.lineFailed(required.device, span) && !ignored) || m.rebound(required.device)

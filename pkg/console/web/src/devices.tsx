@@ -94,7 +94,7 @@ function Details({ device, site }: { device: DeviceRow; site: string }) {
           {device.state}
           {device.since ? ` since ${clock(device.since)}` : ''}
         </dd>
-        <dt>Needed by</dt>
+        <dt>Used by</dt>
         <dd>
           {device.units?.length
             ? device.units.map((unit, index) => (

@@ -41,7 +41,9 @@ export function Tile({ name, layout: { size, values }, vacant }: { name: string;
       </div>
       <span class="state">
         <State of={unit} />
-        {large && !['Running', 'Idle'].includes(unit.state) && unit.since && <small class="dim">for {since(unit.since)}</small>}
+        {large && !['Running', 'Idle', 'Monitoring'].includes(unit.state) && unit.since && (
+          <small class="dim">for {since(unit.since)}</small>
+        )}
       </span>
       <span class="do">{unit.command && <Next unit={name} command={unit.command} />}</span>
     </div>

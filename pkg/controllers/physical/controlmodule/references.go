@@ -34,7 +34,7 @@ func resolve(
 ) (reason, message string, tags int) {
 	var missing, invalid []string
 	channels := map[string]effective.Channels{}
-	for _, name := range effective.Requires(controlModule) {
+	for _, name := range effective.ModulesOf(controlModule) {
 		if target := module(name); target != nil {
 			channels[name] = effective.ChannelsOf(&target.Spec)
 			// Admission cannot check a heartbeat whose profile comes later.

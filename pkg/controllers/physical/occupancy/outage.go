@@ -75,7 +75,7 @@ func (o Outages) blockers(unit types.NamespacedName, clusters []*talos.TalosClus
 	return found
 }
 
-// uses reports whether a node has a runtime of a Unit or a probe of its devices, also if the Unit is at rest.
+// uses reports whether a node has a runtime of a Unit or a probe of its required devices, also if the Unit is at rest.
 func (p *Plant) uses(unit types.NamespacedName, node string) bool {
 	isRuntime := func(pod *corev1.Pod) bool {
 		name, ours := fieldpod.UnitOf(pod)
@@ -92,10 +92,11 @@ func (p *Plant) uses(unit types.NamespacedName, node string) bool {
 		probe := p.Probes.Get(unit.Namespace, module.Status.ProbePodName)
 		return probe != nil && probe.Spec.NodeName == node
 	}
-	if node == "" {
+	stored := p.Units.ByKey(unit)
+	if node == "" || stored == nil {
 		return false
 	}
-	return slices.ContainsFunc(p.Runtimes.In(unit.Namespace), isRuntime) || slices.ContainsFunc(p.Index.ModulesOf(unit), isProbed)
+	return slices.ContainsFunc(p.Runtimes.In(unit.Namespace), isRuntime) || slices.ContainsFunc(p.Index.RequiredBy(stored), isProbed)
 }
 
 // Settled implements evacuation.Plant.

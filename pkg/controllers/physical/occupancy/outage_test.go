@@ -27,6 +27,7 @@ func TestOutageBlocksTheUnitsThatNeedTheMachine(t *testing.T) {
 		"the node of the runtime":    {&talos.Outage{NodeName: "new"}, nil, true},
 		"the node of the probe":      {&talos.Outage{NodeName: "old"}, nil, true},
 		"the node of the Controller": {&talos.Outage{NodeName: "old"}, []change{pinned}, true},
+		"the node of a meter":        {&talos.Outage{NodeName: "old"}, []change{pinned, monitored}, false},
 		"the only API server":        {&talos.Outage{HoldUnavailable: true}, nil, true},
 	} {
 		t.Run(title, func(t *testing.T) {

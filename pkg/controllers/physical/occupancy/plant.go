@@ -24,7 +24,7 @@ import (
 // Index has the IOModules of the Units. *sharedindex.Index implements it.
 type Index interface {
 	HasSynced() bool
-	ModulesOf(unit types.NamespacedName) []string
+	RequiredBy(unit *v1alpha1.Unit) []string
 	SharesConnection(module types.NamespacedName, unitExists func(name string) bool, oneMore bool) bool
 }
 

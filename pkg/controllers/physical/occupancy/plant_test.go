@@ -41,6 +41,7 @@ type site struct {
 	otherPods       []*corev1.Pod
 	otherUnits      []*v1alpha1.Unit
 	controllerNodes []string
+	monitorOnly     bool
 }
 
 func ago(d time.Duration) metav1.Time { return metav1.NewTime(time.Unix(1e9, 0).Add(-d)) }
@@ -104,6 +105,7 @@ func (s *site) plant(t *testing.T) *Plant {
 	for _, unit := range append(s.otherUnits, s.unit) {
 		controlModule := &v1alpha1.ControlModule{ObjectMeta: named(unit.Name)}
 		controlModule.Spec.UnitRef.Name = unit.Name
+		controlModule.Spec.MonitorOnly = s.monitorOnly
 		controlModule.Spec.Tags = []v1alpha1.Tag{{IOModuleRef: v1alpha1.IOModuleReference{Name: "pump"}}}
 		fill(t, &p.Units, unit)
 		index.Update(nil, controlModule)
@@ -162,6 +164,8 @@ func refused(s *site)          { s.probe.Annotations[networkprobe.MoveProblemAnn
 func runtimeElsewhere(s *site) { s.runtime.Spec.NodeName = "third" }
 
 func selectsNodes(s *site) { s.unit.Spec.NodeSelector = map[string]string{"zone": "a"} }
+
+func monitored(s *site) { s.monitorOnly = true }
 
 func inSequence(s *site) {
 	s.unit.Status.State = v1alpha1.UnitStarting
@@ -236,6 +240,7 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"runtime before probe":        {changes{runtimeOnOld}, moving, false},
 		"runtime without a node":      {changes{runtimeOnOld, probeOnNew, noOtherNode}, "its runtime cannot move: no other node", true},
 		"probe without a node":        {changes{noOtherNode}, "probe probe cannot move: no other node", true},
+		"pinned probe of a meter":     {changes{pinned, monitored}, free, true},
 		"pinned probe":                {changes{pinned}, "Controller cell", true},
 		"pinned probe elsewhere":      {changes{probeOnNew, pinned, unknownFor(0)}, free, true},
 		"override, Holding":           {changes{overridden, state(v1alpha1.UnitHolding)}, "override of pump", false},

@@ -8,7 +8,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
@@ -50,7 +49,7 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isActiveRuntime(pod) && p.isStuck(pod) })
 		u.hasStuckPod = len(u.runtimes) < count
 		slices.SortFunc(u.runtimes, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
-		for _, name := range p.Index.ModulesOf(work.Key(unit)) {
+		for _, name := range p.Index.RequiredBy(unit) {
 			module := p.Modules.Get(namespace, name)
 			if module != nil && module.Spec.Protocol != v1alpha1.ProtocolSimulation {
 				profile := p.Profiles.Get(namespace, effective.ProfileName(&module.Spec))

@@ -66,7 +66,7 @@ func flooded(reported *runtimeapi.ReportedState) bool {
 	return reported.AlarmCount > len(reported.Alarms)
 }
 
-// StoredAlarms returns Options.StoredAlarms for a cache. modulesOf returns the names of the devices that a Unit requires.
+// StoredAlarms returns Options.StoredAlarms for a cache. modulesOf returns the names of the devices that a Unit uses.
 func StoredAlarms(
 	alarms caches.Alarms, modulesOf func(unit types.NamespacedName) []string,
 ) func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {

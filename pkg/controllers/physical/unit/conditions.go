@@ -80,6 +80,7 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 		}
 		texts[reason] = append(texts[reason], text)
 	}
+	texts[v1alpha1.ReasonValuesTooOld] = append(texts[v1alpha1.ReasonValuesTooOld], d.slowMonitoredDevices()...)
 	reason, all := mostSevere(texts, v1alpha1.ReasonModuleMissing, v1alpha1.ReasonModuleFault,
 		v1alpha1.ReasonDeviceExchanged, v1alpha1.ReasonDeviceHalted, v1alpha1.ReasonDeviceLost, v1alpha1.ReasonDeviceUnreadable,
 		v1alpha1.ReasonModuleUnknown, v1alpha1.ReasonValuesTooOld, v1alpha1.ReasonModuleOutOfService)
@@ -89,7 +90,7 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 	case reason != "":
 		return metav1.ConditionFalse, reason, joinSome(all)
 	case len(d.modules) == 0:
-		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "no ControlModule of the Unit has a tag"
+		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "the Unit requires no device"
 	case !d.runtimeReports():
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so no tag has a current value"
 	case len(unreliable) > 0:
@@ -101,6 +102,24 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, fmt.Sprintf("all %d required devices are Online%s",
 			len(d.modules), d.unreadableTags())
 	}
+}
+
+// slowMonitoredDevices describes the devices with old values that the Unit does not require. Their IOModules do not show that problem.
+func (d *draft) slowMonitoredDevices() []string {
+	if !d.runtimeReports() {
+		return nil
+	}
+	var texts []string
+	for _, reported := range d.runtime.reported.Modules {
+		if reported.MonitorOnly && reported.OldTags != "" {
+			texts = append(texts, connectionOf(reported, module{}).describeOldTags(notice.Printable(reported.Name, maxReportedName)))
+		}
+	}
+	return texts
+}
+
+func (c connection) describeOldTags(module string) string {
+	return module + " is too slow for the period of " + c.oldTags + c.advice()
 }
 
 // unreadableTags returns the end of a message that names the tags whose reads keep failing, or "".
@@ -138,7 +157,7 @@ func (d *draft) healthOf(m module) (reason, text string) {
 	case m.state == v1alpha1.ModuleUnknown:
 		return v1alpha1.ReasonModuleUnknown, m.describe()
 	case m.connection.oldTags != "":
-		return v1alpha1.ReasonValuesTooOld, m.name + " is too slow for the period of " + m.connection.oldTags + m.connection.advice()
+		return v1alpha1.ReasonValuesTooOld, m.connection.describeOldTags(m.name)
 	default:
 		return "", ""
 	}

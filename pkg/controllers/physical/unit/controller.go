@@ -203,10 +203,15 @@ func (c *Controller) configChanged(unit types.NamespacedName) {
 func CanHold(index *sharedindex.Index, units caches.Units) func(module types.NamespacedName) bool {
 	return func(module types.NamespacedName) bool {
 		return slices.ContainsFunc(index.UnitsOf(module), func(key types.NamespacedName) bool {
-			unit := units.ByKey(key)
-			return unit != nil && isa88.Holdable(stateOf(unit))
+			return canHold(index, units.ByKey(key), module.Name)
 		})
 	}
+}
+
+// canHold reports whether a failure of a device would hold a Unit, which may be nil.
+func canHold(index *sharedindex.Index, unit *v1alpha1.Unit, module string) bool {
+	holdable := unit != nil && isa88.Holdable(stateOf(unit))
+	return holdable && index.Requires(unit, module)
 }
 
 // addUrgent queues Units before all others.

@@ -50,6 +50,7 @@ func decide(f facts) decision {
 	d := &draft{facts: f, status: *f.unit.Status.DeepCopy()}
 	d.status.ObservedGeneration = f.unit.Generation
 	d.status.State = cmp.Or(d.status.State, v1alpha1.UnitIdle)
+	d.status.MonitorOnly = f.monitorOnly
 	d.status.RuntimePodName = f.runtime.pod
 	d.status.RuntimePodUID = f.runtime.uid
 	d.recheck = f.runtime.plan.Recheck

@@ -21,6 +21,8 @@ type facts struct {
 	unit *v1alpha1.Unit
 	// modules are the IOModules that the Unit requires, sorted by name.
 	modules []module
+	// monitorOnly: the Unit only monitors all its ControlModules.
+	monitorOnly bool
 	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the IOModules. Only then is
 	// module.confirmed set.
 	live bool

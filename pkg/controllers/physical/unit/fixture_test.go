@@ -251,9 +251,17 @@ func (p *plant) unit(name string, state isa88.State, modules ...string) {
 }
 
 func (p *plant) tags(controlModule, unit string, modules ...string) {
+	p.controlModule(controlModule, unit, false, modules)
+}
+
+func (p *plant) monitoredTags(controlModule, unit string, modules ...string) {
+	p.controlModule(controlModule, unit, true, modules)
+}
+
+func (p *plant) controlModule(name, unit string, monitorOnly bool, modules []string) {
 	c := &v1alpha1.ControlModule{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: controlModule},
-		Spec:       v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: unit}},
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name},
+		Spec:       v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: unit}, MonitorOnly: monitorOnly},
 	}
 	for i, m := range modules {
 		for j := range 2 {

@@ -38,6 +38,9 @@ func (c *Controller) findInvalid(
 	var all []v1alpha1.UnitBlocker
 	seen := map[effective.Conflict]bool{}
 	for _, member := range members {
+		if effective.IsMonitorOnly(unit, member) {
+			continue
+		}
 		resolved := meta.FindStatusCondition(member.Status.Conditions, v1alpha1.ConditionReferencesResolved)
 		if resolved != nil && resolved.Reason == v1alpha1.ReasonTagInvalid {
 			// An invalid hold value would keep the Unit in Holding or Stopping.

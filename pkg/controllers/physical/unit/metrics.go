@@ -9,7 +9,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // Metrics are the metrics of holds. They outlive a controller, which is created again after a failure.
@@ -73,7 +72,7 @@ func (c *Controller) noteFailure(previous, current *v1alpha1.IOModule) {
 		return
 	}
 	for _, key := range c.Index.UnitsOf(work.Key(current)) {
-		if unit := c.Units.ByKey(key); unit != nil && isa88.Holdable(stateOf(unit)) {
+		if canHold(c.Index, c.Units.ByKey(key), current.Name) {
 			c.timers.failures.set(key, since)
 		}
 	}

@@ -3,7 +3,6 @@ package unit
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -22,7 +21,7 @@ const fewModules = 64
 
 // cachedFacts returns the facts of a Unit from the caches.
 func (c *Controller) cachedFacts(unit *v1alpha1.Unit) facts {
-	names := c.Index.ModulesOf(work.Key(unit))
+	names := c.Index.RequiredBy(unit)
 	modules := make([]module, 0, len(names))
 	for _, name := range names {
 		stored := c.Modules.Get(unit.Namespace, name)
@@ -63,7 +62,6 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	if err != nil {
 		return facts{}, fmt.Errorf("ControlModules of Unit %s: %w", key, err)
 	}
-	names := map[string]bool{}
 	var members []*v1alpha1.ControlModule
 	for i := range controlModules.Items {
 		controlModule := &controlModules.Items[i]
@@ -71,16 +69,14 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 			continue
 		}
 		members = append(members, controlModule)
-		for _, name := range effective.Requires(controlModule) {
-			names[name] = true
-		}
 	}
+	names := effective.RequiredBy(unit, members)
 	stored, err := c.readModules(ctx, key.Namespace, names)
 	if err != nil {
 		return facts{}, fmt.Errorf("IOModules of Unit %s: %w", key, err)
 	}
 	var modules []module
-	for _, name := range slices.Sorted(maps.Keys(names)) {
+	for _, name := range names {
 		required := module{name: name}
 		if m := stored[name]; m != nil {
 			c.cache.newestModules.remember(m)
@@ -107,8 +103,8 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	return f, nil
 }
 
-// readModules reads the named IOModules that exist.
-func (c *Controller) readModules(ctx context.Context, namespace string, names map[string]bool) (map[string]*v1alpha1.IOModule, error) {
+// readModules reads the named IOModules that exist. The names are sorted.
+func (c *Controller) readModules(ctx context.Context, namespace string, names []string) (map[string]*v1alpha1.IOModule, error) {
 	modules := make(map[string]*v1alpha1.IOModule, len(names))
 	if len(names) > fewModules {
 		list, err := c.Client.IOModules(namespace).List(ctx, metav1.ListOptions{})
@@ -116,13 +112,14 @@ func (c *Controller) readModules(ctx context.Context, namespace string, names ma
 			return nil, err
 		}
 		for i := range list.Items {
-			if m := &list.Items[i]; names[m.Name] {
+			m := &list.Items[i]
+			if _, named := slices.BinarySearch(names, m.Name); named {
 				modules[m.Name] = m
 			}
 		}
 		return modules, nil
 	}
-	for name := range names {
+	for _, name := range names {
 		m, err := c.Client.IOModules(namespace).Get(ctx, name, metav1.GetOptions{})
 		switch {
 		case apierrors.IsNotFound(err):
@@ -175,6 +172,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		stored := observedState{uid: unit.UID, state: fmt.Sprint(unit.Status.Blockers, unit.Status.BlockerCount)}
 		f.blockersPausedFor = blockerPause - c.timers.blockerAges.age(work.Key(unit), stored)
 	}
+	f.monitorOnly = effective.AllMonitorOnly(unit, c.Index.ControlModulesOf(work.Key(unit)))
 	f.moduleAtBroker = c.Index.ModuleAtBroker(unit)
 	f.unsupervised = c.checkSupervision(unit, modules)
 	return f

@@ -118,7 +118,7 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	for _, m := range configured.Modules {
 		entry := configfile.ModuleOf(m.IOModule)
 		entry.Baseline = m.Status.Baseline
-		result.Modules = append(result.Modules, configfile.RuntimeModule{Module: entry})
+		result.Modules = append(result.Modules, configfile.RuntimeModule{Module: entry, MonitorOnly: m.MonitorOnly})
 	}
 	var err error
 	result.Profiles, err = configfile.ProfilesOf(slices.Collect(maps.Values(objects.IOModules)), c.Profiles.Get)
@@ -141,6 +141,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {
 		modules[i] = c.withPaths(unit.Namespace, m.Module, previously, second)
+		modules[i].MonitorOnly = m.MonitorOnly
 		modules[i].OutOfServiceUntil = c.outOfServiceUntil(unit.Namespace, m.Module)
 	}
 	var file bytes.Buffer
@@ -181,7 +182,7 @@ func (c *Controller) objectsOf(unit *v1alpha1.Unit) effective.Objects {
 	key := work.Key(unit)
 	objects := effective.Objects{Unit: unit, ControlModules: c.Index.ControlModulesOf(key), IOModules: map[string]*v1alpha1.IOModule{}}
 	for _, controlModule := range objects.ControlModules {
-		for _, name := range effective.Requires(controlModule) {
+		for _, name := range effective.ModulesOf(controlModule) {
 			if module := c.Modules.Get(unit.Namespace, name); module != nil {
 				objects.IOModules[name] = module
 			}

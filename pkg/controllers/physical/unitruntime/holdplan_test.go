@@ -183,3 +183,17 @@ func TestTooLargeConfigStillEndsOutOfService(t *testing.T) {
 	condition, _ := p.deployed("mixer")
 	assert.Equal(t, "False ConfigTooLarge", condition)
 }
+
+// Req: S-22
+func TestRuntimeLearnsWhichDevicesAreOnlyMonitored(t *testing.T) {
+	p := newPlant(t)
+	energy := controlModule("energy", "mixer", "drive", "meter")
+	energy.Spec.MonitorOnly = true
+	p.put(unitNamed("mixer"), controlModule("dosing", "mixer", "drive"), energy)
+	p.put(modbusModule("drive", "tcp://192.0.2.1", 0), modbusModule("meter", "tcp://192.0.2.2", 0))
+	p.settle("mixer")
+	parsed, err := runtimeconfig.Parse([]byte(p.config("mixer")))
+	require.NoError(t, err)
+	assert.False(t, parsed.Module("drive").MonitorOnly)
+	assert.True(t, parsed.Module("meter").MonitorOnly)
+}

@@ -110,6 +110,8 @@ type Module struct {
 	Probe string
 	// OutOfServiceUntil is when the device is in service again, or zero.
 	OutOfServiceUntil time.Time
+	// MonitorOnly is true if the Unit does not require the device.
+	MonitorOnly bool
 }
 
 // SameConnection reports whether two entries use the same connection to the same device.

@@ -106,6 +106,7 @@ func (c *Config) addModules(entries []json.RawMessage, encoded configfile.Profil
 		err := device.Decode(raw, &entry)
 		m := Module{Module: device.NewModule(raw, entry.Module, profiles, err), Probe: entry.Probe}
 		m.OutOfServiceUntil = entry.OutOfServiceUntil
+		m.MonitorOnly = entry.MonitorOnly
 		if m.Name == "" {
 			c.noteUnknown("modules", errUnnamed)
 			continue

@@ -296,6 +296,7 @@ func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
 	if module.Shared {
 		m.Via = viaProbe
 	}
+	m.MonitorOnly = module.MonitorOnly
 	m.UnreadableTags = ptr.Deref(d.unreadableTags.Load(), "")
 	m.OldTags = ptr.Deref(d.oldTags.Load(), "")
 	m.GapAdvice = ptr.Deref(d.gapAdvice.Load(), "")

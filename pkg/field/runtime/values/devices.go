@@ -175,8 +175,16 @@ func (all *Devices) Connections() []runtimeapi.ModuleConnection {
 	return modules
 }
 
-// Failed returns the required devices that are lost, unreadable, halted or exchanged, sorted.
-// A device is required if it has a tag and is in service.
+// FailedRequired returns those of Failed that the Unit requires.
+func (all *Devices) FailedRequired() []string {
+	modules := all.current.Load().Config.Modules
+	return slices.DeleteFunc(all.Failed(), func(name string) bool {
+		module, exists := modules[name]
+		return !exists || module.MonitorOnly
+	})
+}
+
+// Failed returns the devices that are lost, unreadable, halted or exchanged, sorted. It skips those without a tag or out of service.
 func (all *Devices) Failed() []string {
 	var failed []string
 	for name, d := range all.current.Load().Devices {

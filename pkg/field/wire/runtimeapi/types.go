@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // Port is the port of the API in a runtime's pod.
@@ -209,7 +210,13 @@ func (r ReportedState) CanReplace(other ReportedState) bool {
 	for _, m := range r.Modules {
 		connected[m.UID] = m.Connected
 	}
-	return !slices.ContainsFunc(other.Modules, func(m ModuleConnection) bool { return m.Connected && !connected[m.UID] })
+	// A move that does not end holds an active Unit. A device that it only monitors must not cause that.
+	active := other.Desired != nil && isa88.Active(other.Desired.State)
+	return !slices.ContainsFunc(other.Modules, func(m ModuleConnection) bool {
+		dispensable := active && m.MonitorOnly
+		lacking := m.Connected && !connected[m.UID]
+		return lacking && !dispensable
+	})
 }
 
 // MaxListed is the maximum number of tags in a TagList. The server limits the size of a response.
@@ -300,6 +307,8 @@ func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
 type ModuleConnection struct {
 	Name string `json:"name"`
 	UID  string `json:"uid"`
+	// MonitorOnly is true if the Unit does not require the device.
+	MonitorOnly bool `json:"monitorOnly,omitempty"`
 	// Known is true once enough exchanges have shown whether the device is Connected.
 	Known     bool `json:"known"`
 	Connected bool `json:"connected"`

@@ -63,10 +63,9 @@ func requireHoldCost(t testing.TB, units int, limits cost) cost {
 		used := meter.measure(float64(units), func() {
 			device.Stop()
 			waitForEvents(t, namespace, v1alpha1.ReasonHeld, units)
-			for i := range units {
-				name := fmt.Sprint("unit-", i, ".held")
-				alarms.First(t, time.Minute, name, func(alarm *v1alpha1.Alarm) bool { return alarm.Name == name })
-			}
+			alarms.First(t, time.Minute, "the Alarm of the device has all holds", func(alarm *v1alpha1.Alarm) bool {
+				return alarm.Name == "tank.not-online" && int(alarm.Status.ConsequenceCount) >= units
+			})
 		})
 		list, err := env.Admin(t).PhysicalV1alpha1().Units(namespace).List(t.Context(), metav1.ListOptions{})
 		require.NoError(t, err)

@@ -55,6 +55,8 @@ type Index interface {
 	UnitsOf(module types.NamespacedName) []types.NamespacedName
 	// ModulesOf returns sorted names.
 	ModulesOf(unit types.NamespacedName) []string
+	// ModuleOfTag returns "" for an unknown tag.
+	ModuleOfTag(unit types.NamespacedName, tag string) string
 	// Requires is false for a device that the Unit only monitors.
 	Requires(unit *v1alpha1.Unit, module string) bool
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -19,6 +20,8 @@ const (
 	maxInstruction, maxDetails = 512, 1024
 	// maxConsequences is the number of consequences that an Alarm lists.
 	maxConsequences = 20
+	// maxNamedUnits is the number of held Units that an instruction names.
+	maxNamedUnits = 5
 	// If a namespace has more than maxAlarms, the ended Alarms of deleted Units need no acknowledgement.
 	maxAlarms = 2 * budgetHigh
 )
@@ -166,7 +169,7 @@ func (p *problem) hidesNewProblem(count int32) bool {
 func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 	status.Priority = p.urgency
 	status.Summary = notice.Printable(p.summary, v1alpha1.MaxSummary)
-	status.Instruction = notice.Printable(p.instruction, maxInstruction)
+	status.Instruction = notice.Printable(p.heldUnits()+p.instruction, maxInstruction)
 	status.Details = notice.Printable(p.details, maxDetails)
 	status.Consequences = nil
 	status.ConsequenceCount = 0
@@ -182,6 +185,23 @@ func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 		}
 	}
 	return status
+}
+
+// heldUnits returns a sentence that names the Units whose alarm Held the problem suppresses, or "".
+func (p *problem) heldUnits() string {
+	if p.fromStore || p.source.Reason == v1alpha1.ReasonTooManyAlarms {
+		return ""
+	}
+	var names []string
+	for _, t := range p.consequences {
+		if t.source.Reason == isa18.ReasonHeld {
+			names = append(names, t.source.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "This has held " + shortlist.Join(names, maxNamedUnits) + ". "
 }
 
 // retire returns the next status of an Alarm whose cause or shelf has ended, or nil to delete it. t may be nil.

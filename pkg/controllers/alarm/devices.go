@@ -81,7 +81,7 @@ func (s *survey) addProbe(module *v1alpha1.IOModule, device finding) {
 	s.raise(probeOf(module), f)
 }
 
-// addConnection adds what the runtime of a Unit reports about a device. blind is true if its tags have bad measurements because of it.
+// addConnection adds what the runtime of a Unit reports about a device. blind is true if alarms or conditions lack values because of it.
 func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnection, blind bool) {
 	module := s.Modules.Get(s.namespace, c.Name)
 	if module == nil || string(module.UID) != c.UID {

@@ -29,12 +29,16 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	later := laterTrip(&hold, trips)
 	f.since = timeOf(later.TrippedAt)
 	f.recurs = true
+	for _, device := range s.holdingDevices(unit) {
+		f.causes = append(f.causes, deviceOf(device))
+	}
 	switch {
 	case held && automatic && hold.Cause() != v1alpha1.HoldCauseOperator:
 		f.since = cmp.Or(f.since, timeOf(hold.StartedAt))
 		f.summary = summarizeHold(unit, trips, later.Name)
 		// After a repair, the status no longer shows that an interlock was blind.
 		f.keepsSummary = true
+		f.immediate = true
 		cause := hold.Cause()
 		if later.Name != "" {
 			cause = v1alpha1.HoldCauseInterlock
@@ -63,6 +67,26 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		return
 	}
 	s.raise(source, f)
+}
+
+// holdingDevices returns the devices among the causes of a hold, oldest first. It returns nil if another cause needs the alarm Held.
+func (s *survey) holdingDevices(unit *v1alpha1.Unit) []string {
+	byValue := func(trip v1alpha1.TrippedInterlock) bool { return trip.BlindTag == "" }
+	if unit.Status.Hold == nil || slices.ContainsFunc(s.tripsOf(unit), byValue) {
+		return nil
+	}
+	var devices []string
+	for _, cause := range unit.Status.Hold.Causes {
+		switch {
+		case cause.Cause == v1alpha1.HoldCauseDevice:
+			devices = append(devices, cause.Object)
+		case cause.BlindTag != "":
+			devices = append(devices, s.Index.ModuleOfTag(work.Key(unit), cause.BlindTag))
+		case cause.Cause != v1alpha1.HoldCauseOperator:
+			return nil
+		}
+	}
+	return devices
 }
 
 // tripsOf returns the tripped interlocks that concern the run. A blind one only does if it has held the Unit.

@@ -148,6 +148,11 @@ func (p *plant) ModulesOf(unit types.NamespacedName) []string {
 // Requires implements Index. Units only monitor the device meter.
 func (p *plant) Requires(_ *v1alpha1.Unit, module string) bool { return module != "meter" }
 
+// ModuleOfTag implements Index. Each ControlModule has the name of its device.
+func (p *plant) ModuleOfTag(_ types.NamespacedName, tag string) string {
+	return runtimeapi.ParseTagKey(tag).ControlModule
+}
+
 // addUnit adds a running Unit with a runtime. It requires the devices.
 func (p *plant) addUnit(namespace, name string, devices ...string) {
 	p.mu.Lock()

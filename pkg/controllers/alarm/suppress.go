@@ -39,19 +39,27 @@ func (p *problem) suppress(t *track) {
 func problemsOf(all tracks) []*problem {
 	sorted := slices.SortedFunc(maps.Values(all), compareTracks)
 	causes := causesOf(sorted, all)
+	raised := map[*track]bool{}
+	for _, t := range sorted {
+		needsAlarm := t.listed() || all.standsAlone(t)
+		raised[t] = t.due && needsAlarm
+	}
+	for _, t := range sorted {
+		if t.immediate && !t.ended() {
+			causes[t] = all.visibleCause(t, causes, raised)
+			raised[rootOf(t, causes)] = true
+		}
+	}
 	byRoot := map[*track]*problem{}
 	var problems []*problem
 	for _, t := range sorted {
-		if causes[t] == nil && t.due && (t.listed() || all.standsAlone(t)) {
+		if causes[t] == nil && raised[t] {
 			byRoot[t] = &problem{track: t, urgency: t.priority}
 			problems = append(problems, byRoot[t])
 		}
 	}
 	for _, t := range sorted {
-		root := t
-		for causes[root] != nil {
-			root = causes[root]
-		}
+		root := rootOf(t, causes)
 		// If the root still waits, so do its consequences.
 		if p := byRoot[root]; p != nil && root != t {
 			p.suppress(t)
@@ -61,6 +69,27 @@ func problemsOf(all tracks) []*problem {
 		return cmp.Or(trueFirst(exempt(a.source), exempt(b.source)), a.urgency.Rank()-b.urgency.Rank())
 	})
 	return problems
+}
+
+func rootOf(t *track, causes map[*track]*track) *track {
+	for causes[t] != nil {
+		t = causes[t]
+	}
+	return t
+}
+
+// visibleCause returns the cause whose Alarm shows an immediate track now, or nil. If the track is new, that cause stops waiting: it has
+// done harm. Later, a cause that waits may be about to end with a repair.
+func (all tracks) visibleCause(t *track, causes map[*track]*track, raised map[*track]bool) *track {
+	for _, source := range t.causes {
+		if cause := all[source]; cause.suppresses(t) && raised[rootOf(cause, causes)] {
+			return cause
+		}
+	}
+	if t.handled || rootOf(t, causes).onlyConsequence {
+		return nil
+	}
+	return causes[t]
 }
 
 // standsAlone reports whether a track without a cause needs an Alarm.
@@ -106,6 +135,9 @@ func causesOf(sorted []*track, all tracks) map[*track]*track {
 func (t *track) suppresses(consequence *track) bool {
 	switch {
 	case t == nil, t.shelved(), consequence.shelved():
+		return false
+	case consequence.listed() && consequence.source.Reason == isa18.ReasonHeld:
+		// A hold outlasts its cause, so it would sound a second time.
 		return false
 	case consequence.listed():
 		return t.ripe && !t.ended() && !consequence.ended()

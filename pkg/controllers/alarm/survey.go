@@ -31,6 +31,8 @@ type finding struct {
 	summary, instruction, details string
 	// keepsSummary is true if an active Alarm keeps its summary.
 	keepsSummary bool
+	// fromStore is true if the texts are those of the stored Alarm.
+	fromStore bool
 
 	// id is set if a runtime identifies the occurrence. Otherwise, if recurs is true, a later since is a new occurrence.
 	id     string
@@ -41,6 +43,8 @@ type finding struct {
 	wait time.Duration
 	// mayBeStarting is true for the silence of a node or a program. It waits for startTime after the server's start or its cause's end.
 	mayBeStarting bool
+	// immediate is true if an Alarm must show the finding without a pause: its own, or that of a cause.
+	immediate bool
 
 	// causes are the sources that explain the alarm while they are active, the most likely first. They never form a circle.
 	causes []v1alpha1.AlarmSpec

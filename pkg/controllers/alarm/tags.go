@@ -54,8 +54,14 @@ func (s *survey) addRuntime(name string) {
 			blind[alarms[i].Cause.IOModule] = true
 		}
 	}
+	holding := s.holdingDevices(unit)
 	for i := range reported.Modules {
-		s.addConnection(unit, &reported.Modules[i], blind[reported.Modules[i].Name])
+		c := &reported.Modules[i]
+		// A blind condition can hold the Unit a moment before its device counts as failed.
+		silent := c.Known && !c.Answers
+		failing := silent || c.Problem == runtimeapi.DeviceWithoutValues
+		hasHeld := failing && slices.Contains(holding, c.Name)
+		s.addConnection(unit, c, blind[c.Name] || hasHeld)
 	}
 }
 

@@ -51,9 +51,23 @@ func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alar
 	for source, f := range s.findings {
 		all.add(source, f, s.now)
 	}
+	resume := func(source v1alpha1.AlarmSpec, f finding) {
+		if all[source] == nil && unknown(source) {
+			all.add(source, f, s.now)
+		}
+	}
 	for source, alarm := range stored {
-		if all[source] == nil && alarm.Active() && unknown(source) {
-			all.add(source, storedFinding(&alarm.Status), s.now)
+		if !alarm.Active() {
+			continue
+		}
+		resume(source, storedFinding(&alarm.Status))
+		for _, c := range alarm.Status.Consequences {
+			// The Units that this device holds must not get their own Alarms while a new leader waits for its state.
+			hasAlarm := stored[c.Source] != nil && stored[c.Source].Active()
+			if c.Source.Kind == isa18.KindIOModule && !hasAlarm {
+				causes := []v1alpha1.AlarmSpec{source}
+				resume(c.Source, finding{priority: c.Priority, summary: c.Summary, causes: causes, onlyConsequence: true})
+			}
 		}
 	}
 	for source, t := range all {
@@ -116,6 +130,6 @@ func (s *survey) awaitsReports(source v1alpha1.AlarmSpec, startedAt time.Time) b
 func storedFinding(status *v1alpha1.AlarmStatus) finding {
 	return finding{
 		priority: status.Priority, summary: status.Summary, instruction: status.Instruction, details: status.Details,
-		since: timeOf(status.RaisedAt),
+		since: timeOf(status.RaisedAt), fromStore: true,
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // ModulesOf returns the sorted names of the IOModules that a Unit uses. Some of them might not exist.
@@ -39,6 +40,25 @@ func (x *Index) ControlModulesOf(unit types.NamespacedName) []*v1alpha1.ControlM
 	}
 	slices.SortFunc(controlModules, byControlModuleName)
 	return controlModules
+}
+
+// ModuleOfTag returns the name of the IOModule of a tag, given as CONTROLMODULE/TAG, or "".
+func (x *Index) ModuleOfTag(unit types.NamespacedName, path string) string {
+	key := runtimeapi.ParseTagKey(path)
+	for _, m := range x.membersOf(unit) {
+		if m.Name != key.ControlModule {
+			continue
+		}
+		if candidates := modulesOfTag(m.ControlModule, key.Name); len(candidates) == 1 {
+			return candidates[0]
+		}
+		for tag := range sourcedTags(m.ControlModule, x.modulesIn(unit.Namespace)) {
+			if tag.TagKey == key {
+				return tag.IOModule
+			}
+		}
+	}
+	return ""
 }
 
 // TagCount returns the number of tags that the ControlModules of a Unit declare. It may exceed MaxUnitTags.

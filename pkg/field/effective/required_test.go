@@ -34,3 +34,23 @@ func TestConfigOfMonitoredTags(t *testing.T) {
 		assert.Equal(t, reading("meter", true), energy, "the cached object stays as it is")
 	}
 }
+
+// Req: R-07
+func TestIndexFindsTheDeviceOfEachTag(t *testing.T) {
+	x := NewIndex()
+	heat := &v1alpha1.ControlModule{}
+	heat.Name = "heat"
+	for _, name := range []string{"north", "south"} {
+		module := &v1alpha1.IOModule{}
+		module.Name = name
+		module.Spec = v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolSimulation, Channels: []v1alpha1.Channel{{Name: "power"}}}
+		x.Update(nil, module)
+		ref := v1alpha1.IOModuleReference{Name: name}
+		heat.Spec.Tags = append(heat.Spec.Tags, v1alpha1.Tag{Name: name, IOModuleRef: ref})
+		heat.Spec.TagsFrom = append(heat.Spec.TagsFrom, v1alpha1.TagSource{IOModuleRef: ref, Channels: []string{"*"}, Prefix: name + "/"})
+	}
+	x.Update(nil, heat)
+	for tag, want := range map[string]string{"heat/north": "north", "heat/south/power": "south", "heat/west": "", "cold/north": ""} {
+		assert.Equal(t, want, x.ModuleOfTag(unitOf(heat), tag), tag)
+	}
+}

@@ -324,7 +324,7 @@ func TestBrokerGetsProblemsWithoutTheServer(t *testing.T) {
 		s.device("uid-io").cut()
 		after(time.Minute)
 		unit := s.Config().Unit.Name
-		want := map[string]string{unit + ".not-safe": "Unacknowledged", unit + ".held": "Unacknowledged", "io.not-online": "Unacknowledged"}
+		want := map[string]string{unit + ".not-safe": "Unacknowledged", "io.not-online": "Unacknowledged"}
 		assert.Equal(t, want, publishedAlarms(t, history))
 
 		defer s.keepAlive()()
@@ -427,5 +427,30 @@ func TestMonitoredDeviceOnlyAlarmsWithoutTheServer(t *testing.T) {
 		s.apply(publishingConfig(publishAll))
 		after(time.Second)
 		assert.True(t, s.ReportedState().Latch.Holds(), "the device is required again")
+	})
+}
+
+// Req: R-07
+func TestHeldFollowsItsDeviceWithoutTheServer(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		_, _, history := s.startBroker()
+		s.apply(publishingConfig(publishAll))
+		s.putState(1, isa88.Running, "")
+		require.Nil(t, s.resumeAlarms())
+		held := s.Config().Unit.Name + ".held"
+		s.device("uid-sensor").cut()
+		after(time.Minute)
+		assert.Equal(t, map[string]string{"sensor.not-online": "Unacknowledged"}, publishedAlarms(t, history))
+
+		s.device("uid-sensor").restore()
+		for range 30 {
+			after(time.Second)
+			require.Len(t, publishedAlarms(t, history), 1)
+		}
+		assert.Contains(t, publishedAlarms(t, history), held)
+
+		s.device("uid-sensor").cut()
+		after(time.Minute)
+		assert.Contains(t, publishedAlarms(t, history), held, "a published alarm stays")
 	})
 }

@@ -114,6 +114,7 @@ func New(o Options) *Runtime {
 	r.alarms = alarms.New(alarms.Options{
 		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections, Failed: r.devices.Failed,
 		Standing:   func() outputs.Standing { return r.outputs.Standing() },
+		Holding:    func() []string { return r.outputs.HoldingDevices() },
 		Silence:    func() time.Duration { return r.outputs.SinceDesiredState() },
 		IsActive:   func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
 		LostValues: func() []runtimeapi.Alarm { return r.outputs.LostValues() },

@@ -105,8 +105,8 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 					byFault, byRepair := l.try(t, demo, client, one)
 					rows[i] += fmt.Sprintf("| `%s` | %s | %s |\n", name, describe(byFault), describe(byRepair))
 					assert.LessOrEqual(t, len(byFault), 3, describe(byFault))
-					// A device that returns can report a trip of its own.
-					assert.LessOrEqual(t, len(byRepair), 1, describe(byRepair))
+					// A device that returns no longer suppresses Held, and can report a trip of its own.
+					assert.LessOrEqual(t, len(byRepair), 2, describe(byRepair))
 				})
 			}
 		})

@@ -201,7 +201,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	assert.GreaterOrEqual(t, ended.At.Sub(killed), tag.Alarm.Delay.Duration)
 }
 
-// A device with alarms on all its tags and with interlocks fails. Only the device, the hold and NOT SAFE appear, also after the repair.
+// A device with alarms on all its tags and with interlocks fails. Only the device and NOT SAFE appear, and the hold after the repair.
 //
 // Req: R-07
 func TestPulledCableRaisesThreeAlarms(t *testing.T) {
@@ -226,7 +226,6 @@ func TestPulledCableRaisesThreeAlarms(t *testing.T) {
 	s.run(t, "mixing", v1alpha1.CommandStart)
 
 	d.Blackhole(true)
-	s.waitForAlarm(t, "mixing.held", v1alpha1.AlarmUnacknowledged)
 	s.waitForAlarm(t, "mixing.not-safe", v1alpha1.AlarmUnacknowledged)
 	harness.Within(settleLimit).For(t, "the device has its consequences", func() bool {
 		return s.waitForAlarm(t, "plc.not-online", v1alpha1.AlarmUnacknowledged).Status.ConsequenceCount >= count
@@ -238,6 +237,7 @@ func TestPulledCableRaisesThreeAlarms(t *testing.T) {
 
 	d.Blackhole(false)
 	s.waitForAlarm(t, "plc.not-online", v1alpha1.AlarmReturned)
+	s.waitForAlarm(t, "mixing.held", v1alpha1.AlarmUnacknowledged)
 	s.waitForAlarm(t, "mixing.not-safe", v1alpha1.AlarmReturned)
 	list, err := s.alarms().List(t.Context(), metav1.ListOptions{})
 	require.NoError(t, err)

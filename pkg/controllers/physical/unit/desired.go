@@ -40,7 +40,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		desired.Episode = hold.Episode
 		if len(hold.Causes) > 0 {
 			first := hold.Causes[0]
-			desired.Cause = runtimeapi.HoldCause{Cause: first.Cause, Object: first.Object, Message: first.Message}
+			desired.Cause = runtimeapi.HoldCause{Cause: first.Cause, Object: first.Object, Message: first.Message, BlindTag: first.BlindTag}
 		}
 	}
 	if latch := r.latch(unit); latch != nil && storesLatch(unit, latch) {

@@ -38,6 +38,8 @@ type Options struct {
 	Connections func() []runtimeapi.ModuleConnection
 	// Failed returns the names of the failed devices.
 	Failed func() []string
+	// Holding returns the devices that have held the Unit, unless the hold has other causes too.
+	Holding func() []string
 	// Silence returns the time since the last desired state.
 	Silence func() time.Duration
 	// LostValues returns the active alarms of outputs, without occurrence and summary.

@@ -43,7 +43,23 @@ func (l *List) provisionalAlarms(unit string) map[string]runtimeapi.Alarm {
 		}
 	}
 	l.provisional = next
+	held := isa18.Name(v1alpha1.AlarmSpec{Name: unit, Reason: isa18.ReasonHeld})
+	if _, isMissed := missed[held]; isMissed && l.deviceSuppresses(held) {
+		delete(missed, held)
+	}
 	return missed
+}
+
+// deviceSuppresses reports whether the alarm of a device stands for the alarm Held, as in the server. A published alarm stays.
+func (l *List) deviceSuppresses(held string) bool {
+	if published, exists := l.published[held]; exists && published.Active() {
+		return false
+	}
+	return slices.ContainsFunc(l.options.Holding(), func(device string) bool {
+		name := isa18.Name(v1alpha1.AlarmSpec{Name: device, Reason: isa18.ReasonNotOnline})
+		_, failed := l.provisional[name]
+		return failed && l.published[name].State != v1alpha1.AlarmShelved
+	})
 }
 
 // problems returns what is wrong with the Unit and its devices now, by the names of their Alarms.

@@ -184,6 +184,35 @@ type Standing struct {
 	StopFailed, HasSafeWhen bool
 }
 
+// HoldingDevices returns the devices among the known causes of the hold. It returns nil if the hold has a cause of another kind.
+func (o *Outputs) HoldingDevices() []string {
+	m := o.mode()
+	if m.desired == nil {
+		return nil
+	}
+	causes := []runtimeapi.HoldCause{m.desired.Cause}
+	if m.latch.Holds() {
+		causes = slices.Clone(m.latch.Causes)
+	}
+	for _, trip := range m.verdict.Tripped {
+		if !m.desired.Bypassed(trip.Name, o.now()) {
+			causes = append(causes, runtimeapi.CauseOfTrip(trip))
+		}
+	}
+	var devices []string
+	for _, cause := range causes {
+		switch blind := m.config.Tag(runtimeapi.ParseTagKey(cause.BlindTag)); {
+		case cause.Cause == v1alpha1.HoldCauseDevice:
+			devices = append(devices, cause.Object)
+		case blind != nil:
+			devices = append(devices, blind.IOModule)
+		default:
+			return nil
+		}
+	}
+	return devices
+}
+
 // Standing returns what the runtime knows about its Unit now.
 func (o *Outputs) Standing() Standing {
 	o.mu.Lock()

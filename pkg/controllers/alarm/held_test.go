@@ -1,0 +1,134 @@
+package alarm
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+const heldAlarm = "mixing.held"
+
+func heldBlind(tag string) func(*v1alpha1.UnitStatus) {
+	return func(s *v1alpha1.UnitStatus) {
+		heldBy(v1alpha1.HoldCauseInterlock, "overfill")(s)
+		s.Hold.Causes[0].BlindTag = tag
+	}
+}
+
+// withGateway runs a test with the Unit mixing. Its devices plc and valve share a gateway.
+func withGateway(t *testing.T, test func(t *testing.T, p *plant)) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.addModule("plc", "gateway", "")
+		p.addModule("valve", "gateway", "")
+		p.addUnit(site, "mixing", "plc", "valve")
+		p.wait(startTime)
+		test(t, p)
+	})
+}
+
+// Req: R-07
+func TestDeviceNamesTheUnitsThatItHolds(t *testing.T) {
+	const units = 20
+	withGateway(t, func(t *testing.T, p *plant) {
+		p.setModule("plc", v1alpha1.ModuleFault, "Timeout")
+		for i := range units {
+			name := fmt.Sprintf("line-%02d", i)
+			p.addUnit(site, name, "plc")
+			p.changeStatus(name, heldBy(v1alpha1.HoldCauseDevice, "plc"))
+		}
+		p.wait(45 * time.Second)
+		require.Equal(t, []string{device}, p.names())
+		assert.Len(t, p.alarm(device).Status.Consequences, units)
+		assert.Contains(t, p.alarm(device).Status.Instruction, "line-00, line-01")
+	})
+}
+
+// Req: R-07
+func TestHeldUnitAlwaysHasOneAlarm(t *testing.T) {
+	for name, tc := range map[string]struct {
+		connection runtimeapi.ModuleConnection
+		hold       func(*v1alpha1.UnitStatus)
+	}{
+		"lost":                    {runtimeapi.ModuleConnection{}, heldBy(v1alpha1.HoldCauseDevice, "plc")},
+		"blind before it is lost": {runtimeapi.ModuleConnection{Connected: true}, heldBlind("plc/level")},
+		"without values": {
+			runtimeapi.ModuleConnection{Connected: true, Answers: true, Problem: runtimeapi.DeviceWithoutValues}, heldBlind("plc/level"),
+		},
+	} {
+		withGateway(t, func(t *testing.T, p *plant) {
+			tc.connection.Name = "plc"
+			p.connect("mixing", tc.connection)
+			p.changeUnit(tc.hold)
+			for _, duration := range []time.Duration{time.Second, time.Hour} {
+				p.wait(duration)
+				assert.Equal(t, []string{device}, p.names(), name)
+			}
+			p.act(device, acknowledge)
+			p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Connected: true, Answers: true})
+			p.wait(time.Second)
+			assert.Equal(t, []string{heldAlarm}, p.names(), name)
+
+			p.act(heldAlarm, acknowledge)
+			p.connect("mixing", tc.connection)
+			p.wait(time.Hour)
+			assert.Equal(t, "Acknowledged", shownAs(p.alarm(heldAlarm)), "%s: the next failure does not absorb it", name)
+		})
+	}
+}
+
+// Req: R-07
+func TestDeviceHidesNoOtherCauseOfHold(t *testing.T) {
+	for name, event := range map[string]func(*plant){
+		"sensor of another device": func(p *plant) { p.changeUnit(heldBlind("valve/position")) },
+		"shelf":                    func(p *plant) { p.act(device, shelveFor(time.Hour)) },
+		"interlock": func(p *plant) {
+			p.addInterlocks("mixing", "door")
+			p.changeUnit(func(s *v1alpha1.UnitStatus) { s.Interlocks = []v1alpha1.TrippedInterlock{{Name: "door"}} })
+		},
+		"power cut": func(p *plant) {
+			cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectSupervision}
+			p.changeUnit(func(s *v1alpha1.UnitStatus) { s.Hold.Causes = append(s.Hold.Causes, cause) })
+		},
+	} {
+		withGateway(t, func(t *testing.T, p *plant) {
+			p.setModule("plc", v1alpha1.ModuleFault, "Timeout")
+			p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "plc"))
+			p.wait(time.Minute)
+			event(p)
+			p.wait(time.Second)
+			assert.Equal(t, []string{heldAlarm, device}, p.names(), name)
+		})
+	}
+}
+
+// Req: R-07
+func TestGatewaySuppressesHeldUntilItsRepair(t *testing.T) {
+	withGateway(t, func(t *testing.T, p *plant) {
+		for _, name := range []string{"plc", "valve"} {
+			p.connect("mixing", runtimeapi.ModuleConnection{Name: name})
+		}
+		p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "valve"))
+		p.wait(time.Minute)
+		p.act(device, acknowledge)
+		before := p.alarms(site)
+		require.Len(t, before, 1)
+
+		p.stop()
+		p.changeRuntime(site, "mixing", func(c *runtimelink.Contact) { c.InContact = false })
+		p.start()
+		p.changeRuntime(site, "mixing", func(c *runtimelink.Contact) { c.InContact = true })
+		p.wait(time.Hour)
+		assert.Equal(t, before, p.alarms(site), "after a restart of the server")
+
+		p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Connected: true, Answers: true})
+		p.wait(time.Second)
+		assert.Equal(t, []string{heldAlarm}, p.names(), "the second device has time to return")
+	})
+}

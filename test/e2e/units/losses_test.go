@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -414,6 +416,26 @@ func TestFaultHoldsUnitWithoutKubeAPIServer(t *testing.T) {
 	resume()
 	hold := c.site.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld).Status.Hold
 	expectDeviceHold(t, hold, "level", "level")
+}
+
+func TestHoldWorksWithoutKubeAPIServer(t *testing.T) {
+	c := &cell{trigger: byOperator}
+	c.start(t, 100)
+	page := docs.Open(t, "../../../docs/howto/keep-a-plant-running.md")
+	home := t.TempDir()
+	run := func(script string) {
+		shell := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", strings.ReplaceAll(script, "site-a", c.site.name))
+		shell.Dir = home
+		shell.Env = append(os.Environ(),
+			"PATH="+env.BinDir+":"+os.Getenv("PATH"), "KUBECONFIG="+env.Cluster.Kubeconfig(), "SERVER="+env.Installation.Address())
+		output, err := shell.CombinedOutput()
+		require.NoError(t, err, "%s", output)
+	}
+	run(page.Block("caBundle"))
+	resume := env.Cluster.PauseAPIServer()
+	defer resume()
+	run(page.Block("fieldplane hold"))
+	assert.True(t, c.isHeld())
 }
 
 // A runtime hangs before or after it gets the desired state Holding. It wakes up when the Unit runs again with a new runtime.

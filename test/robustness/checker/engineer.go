@@ -443,7 +443,12 @@ func setpointsAreAskedFor(s site, report suspect) {
 		asked := requested(s.Commands, s.before(s.unit.runBegan, commandTime), func(c history.Command) bool {
 			return slices.ContainsFunc(c.Parameters, func(p v1alpha1.ParameterValue) bool { return p.Value == entry.Requested })
 		})
-		if device == 0 && entry.Point == equipment.Temperature && !asked && !s.byUser(entry) {
+		// A user's value becomes the parameter, so RESTART writes it again.
+		asked = asked || requested(s.Writes, s.since(s.unit.runBegan), func(w history.Write) bool {
+			return s.writesPoint(entry.Point)(w) && s.unit.declared.tagNamed(w.Tag.Tag).raw(w.Tag.Value) == entry.Requested
+		})
+		isSetpoint := device == 0 && entry.Point == equipment.Temperature
+		if isSetpoint && !(asked || s.byUser(entry)) {
 			report(0, "no user has asked for this: %s", entry)
 		}
 	}

@@ -33,7 +33,7 @@ func TestDefaults(t *testing.T) {
 		{
 			name: "IOModule without probe settings",
 			obj:  &physical.IOModule{},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe}},
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: probe}},
 		},
 		{
 			name: "complete probe settings are unchanged",
@@ -42,7 +42,7 @@ func TestDefaults(t *testing.T) {
 				Timeout:          &metav1.Duration{Duration: 50 * time.Millisecond},
 				SuccessThreshold: ptr.To[int32](1),
 			}}},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: &physical.ProbeSettings{
 				Period:           seconds(5),
 				Timeout:          &metav1.Duration{Duration: 50 * time.Millisecond},
 				SuccessThreshold: ptr.To[int32](1),
@@ -51,14 +51,14 @@ func TestDefaults(t *testing.T) {
 		{
 			name: "incomplete probe settings are completed",
 			obj:  &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{Period: seconds(5)}}},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: &physical.ProbeSettings{
 				Period: seconds(5), Timeout: seconds(1), SuccessThreshold: ptr.To[int32](2),
 			}}},
 		},
 		{
 			name: "Modbus is unit 1, and a profile may set the rest",
 			obj:  &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, Modbus: &physical.ModbusConnection{}}},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, Modbus: &physical.ModbusConnection{
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: probe, Modbus: &physical.ModbusConnection{
 				UnitID: ptr.To[int32](1),
 			}}},
 		},
@@ -68,7 +68,7 @@ func TestDefaults(t *testing.T) {
 				UnitID:         ptr.To[int32](0),
 				ModbusSettings: physical.ModbusSettings{WordOrder: physical.WordOrderDCBA, Addressing: physical.ModbusAddressingReference},
 			}}},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, Modbus: &physical.ModbusConnection{
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: probe, Modbus: &physical.ModbusConnection{
 				UnitID:         ptr.To[int32](0),
 				ModbusSettings: physical.ModbusSettings{WordOrder: physical.WordOrderDCBA, Addressing: physical.ModbusAddressingReference},
 			}}},
@@ -76,7 +76,7 @@ func TestDefaults(t *testing.T) {
 		{
 			name: "OPC UA is signed and encrypted",
 			obj:  &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, OPCUA: &physical.OPCUAConnection{}}},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, OPCUA: &physical.OPCUAConnection{
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: probe, OPCUA: &physical.OPCUAConnection{
 				SecurityPolicy: physical.OPCUASecurityPolicyBasic256Sha256,
 				SecurityMode:   physical.OPCUASecurityModeSignAndEncrypt,
 				Identity:       physical.OPCUAIdentityAnonymous,
@@ -89,7 +89,7 @@ func TestDefaults(t *testing.T) {
 					Probe: probe, OPCUA: &physical.OPCUAConnection{SecurityPolicy: physical.OPCUASecurityPolicyNone},
 				},
 			},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, OPCUA: &physical.OPCUAConnection{
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: probe, OPCUA: &physical.OPCUAConnection{
 				SecurityPolicy: physical.OPCUASecurityPolicyNone,
 				SecurityMode:   physical.OPCUASecurityModeNone,
 				Identity:       physical.OPCUAIdentityAnonymous,
@@ -102,7 +102,7 @@ func TestDefaults(t *testing.T) {
 				SecurityMode:   physical.OPCUASecurityModeSign,
 				Identity:       physical.OPCUAIdentityUserName,
 			}}},
-			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, OPCUA: &physical.OPCUAConnection{
+			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: probe, OPCUA: &physical.OPCUAConnection{
 				SecurityPolicy: physical.OPCUASecurityPolicyAes256Sha256RsaPss,
 				SecurityMode:   physical.OPCUASecurityModeSign,
 				Identity:       physical.OPCUAIdentityUserName,

@@ -441,6 +441,11 @@ func TestDurations(t *testing.T) {
 			[]time.Duration{0, 249 * time.Millisecond, time.Minute + 1, -time.Second}},
 		{"spec.probe.timeout", probe(func(p *physical.ProbeSettings, d *metav1.Duration) { p.Timeout = d }),
 			[]time.Duration{50 * time.Millisecond, 30 * time.Second}, []time.Duration{0, 49 * time.Millisecond, 30*time.Second + 1}},
+		{"spec.faultTime", func(d *metav1.Duration) field.ErrorList {
+			module := modbusModule("tcp://192.0.2.1")
+			module.Spec.FaultTime = d
+			return ValidateIOModule(module)
+		}, []time.Duration{250 * time.Millisecond, 10 * time.Minute}, []time.Duration{0, 10*time.Minute + 1}},
 		{"spec.modbus.connectDelay", func(d *metav1.Duration) field.ErrorList {
 			return ValidateIOModule(&physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.IOModuleSpec{
 				Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1", ConnectDelay: d},

@@ -25,7 +25,8 @@ type reading struct {
 
 // Read implements driver.Device. It joins values into blocks, and blocks into requests. It splits what the CPU refuses.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	r := reading{device: d, limits: limits{pdu: int(d.endpoint.pduSize.Load()), gap: d.maxGap}, samples: d.driver.samples.New(len(channels))}
+	r := reading{device: d, samples: d.driver.samples.New(len(channels))}
+	r.limits = limits{pdu: int(d.endpoint.pduSize.Load()), gap: d.maxGap}
 	requests := r.pack(d.refused.join(d.driver.valuesOf(channels, r.samples), r.limits))
 	began := time.Now()
 	err := d.reads.Read(ctx, backoff.Requests{

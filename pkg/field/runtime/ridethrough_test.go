@@ -129,3 +129,21 @@ func TestTagsThatFailInTurnsTripInterlock(t *testing.T) {
 		assert.Equal(t, holdValues, plc.writes())
 	})
 }
+
+// Req: S-22
+func TestLateGoodReadingsKeepInterlockClear(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(overfill, 100*time.Millisecond)
+		plc.with(func(d *fakeDevice) { d.delay = 700 * time.Millisecond })
+		s.next(isa88.Running)
+		after(time.Minute)
+		require.NotContains(t, s.show("m/level"), "Good")
+		assert.Empty(t, plc.writes())
+		spoil(plc, "level")
+		after(10 * time.Second)
+		require.Len(t, s.ReportedState().Interlocks, 1)
+		repair(plc, "level")
+		after(15 * time.Second)
+		assert.Empty(t, s.ReportedState().Interlocks)
+	})
+}

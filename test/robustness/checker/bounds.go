@@ -84,11 +84,17 @@ func (m *module) requestTime() time.Duration { return m.holdWriteTime() + m.late
 func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTime() + m.lineTime() }
 
 // lossTime is the longest time until two readings have shown that a healthy device has lost a value.
-func (t *tag) lossTime() time.Duration {
+func (m *moment) lossTime(t *tag) time.Duration {
+	reading := t.spec.Period.Duration + promptTime/2
 	if t.module.tags > crowd {
-		return settleTime + 2*slowReadTime
+		reading = slowReadTime
 	}
-	return settleTime + 2*t.spec.Period.Duration + promptTime
+	written, _ := m.lostValue(t, m.now)
+	if _, maybeNeverRead := m.lostValue(t, written.At.Add(reading)); maybeNeverRead {
+		// That looks like a late readback.
+		return t.module.spec.FaultTime.Duration + 2*reading
+	}
+	return settleTime + 2*reading
 }
 
 // lineTime is how long the other devices of a shared line can delay a reading.

@@ -134,7 +134,7 @@ func deadSensorsStop(s site, report suspect) {
 		}
 		notice := s.readTime(s.sensors)
 		if !s.lineFailed(s.design.Sensors, s.last(aftermath)) {
-			notice = inputPeriod + s.sensors.faultTime() + reactionTime
+			notice = 2*inputPeriod + s.sensors.spec.FaultTime.Duration + reactionTime
 		}
 		s.mustStop(s.design.StopPoint(), notice, "the equipment runs without its "+name, report)
 	}
@@ -154,7 +154,7 @@ func heaterHasFlow(s site, report suspect) {
 	}
 	if s.incident(s.last(aftermath), equipment.ValveCloses) {
 		valve := s.unit.declared.outputAt(devicePoint{0, equipment.Valve})
-		notice = max(notice, valve.lossTime()+s.readTime(s.plc))
+		notice = max(notice, s.lossTime(valve)+s.readTime(s.plc))
 	}
 	s.mustStop(equipment.Heater, notice, "the heater is on without flow", report)
 }

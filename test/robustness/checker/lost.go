@@ -38,7 +38,7 @@ func lostOutputsHold(m *moment, u *unit, report suspect) {
 		if !lost || !visible || !written.At.After(u.phaseBegan) || !m.isKnown(t, written) || !m.watches(u, t) {
 			continue
 		}
-		bound := t.lossTime()
+		bound := m.lossTime(t)
 		if !m.calm(t.device, m.now) || m.drained(m.last(aftermath)) {
 			bound += lossTime
 		}
@@ -82,7 +82,7 @@ func (s site) setpointWasLost() bool {
 
 func lostSetpointsAreAnnounced(s site, report suspect) {
 	if s.setpointLost(s.now) && !s.hasAlarm(s.unit, v1alpha1.ReasonValueLost) && !s.troubled(s.present()) && !s.outOfService() {
-		report(s.setpoint().lossTime()+lossTime, "the setpoint is lost, but there is no alarm")
+		report(s.lossTime(s.setpoint())+lossTime, "the setpoint is lost, but there is no alarm")
 	}
 }
 

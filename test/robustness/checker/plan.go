@@ -209,6 +209,7 @@ func (m *module) isPlain(device *history.Device) bool {
 	working.Spec.Channels = m.spec.Channels
 	working.Spec.ProfileRef = m.spec.ProfileRef
 	working.Spec.Probe = m.spec.Probe
+	working.Spec.FaultTime = m.spec.FaultTime
 	return reflect.DeepEqual(&working.Spec, m.spec) && m.spec.Probe.Timeout.Duration >= time.Second
 }
 

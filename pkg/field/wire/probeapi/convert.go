@@ -43,7 +43,9 @@ func (e *DeviceError) Driver() *driver.Error {
 
 // SampleOf converts a driver's sample for the API.
 func SampleOf(s driver.Sample) Sample {
-	sample := Sample{Status: s.Status, Request: s.Request, SourceTime: s.SourceTime, Age: s.Age, Delay: s.Delay, Range: s.Range, Unit: s.Unit}
+	sample := Sample{
+		Status: s.Status, Request: s.Request, SourceTime: s.SourceTime, Age: s.Age, Delay: s.Delay, Range: s.Range, Unit: s.Unit,
+	}
 	if s.Changes != nil {
 		sample.Changes = &Changes{Before: SampleOf(s.Changes.Before)}
 		for _, change := range s.Changes.Samples {

@@ -6718,7 +6718,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"unknownHoldAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long a required IOModule may be Unknown, for example because its probe is lost, before the server holds the Unit. Default 60s; 0 means never.",
+							Description: "How long a required IOModule may be Unknown while the runtime does not read its device, before the server holds the Unit. Default 60s; 0 means never.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},

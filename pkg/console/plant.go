@@ -133,7 +133,6 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 			}
 		}
 	}
-	active := isa88.Active(isa88.State(status.State))
 	for _, name := range s.needs[unit.Name] {
 		module := s.modules[name]
 		if module == nil {
@@ -144,7 +143,7 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 			return name, "is out of service: " + sentence(out.Reason)
 		case module.Status.State != physical.ModuleOnline:
 			text := explain.Module(module).What + "."
-			canHold := active && slices.Contains(effective.RequiredBy(unit, s.parts[unit.Name]), name)
+			canHold := slices.Contains(effective.RequiredBy(unit, s.parts[unit.Name]), name)
 			waits := canHold && module.Status.State != physical.ModuleFault
 			if after := unknownHoldAfter(unit); waits && after > 0 {
 				text += fmt.Sprintf(" The Unit is held if this lasts longer than %s.", formatDuration(after))
@@ -195,6 +194,10 @@ func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
 
 // unknownHoldAfter returns how long a device of the Unit may be Unknown, or 0 for any time.
 func unknownHoldAfter(unit *physical.Unit) time.Duration {
+	runtimeReads := meta.IsStatusConditionTrue(unit.Status.Conditions, physical.ConditionEquipmentHealthy)
+	if runtimeReads || !isa88.Active(isa88.State(unit.Status.State)) {
+		return 0
+	}
 	spec := unit.Spec
 	physical.SetDefaults_UnitSpec(&spec)
 	return spec.UnknownHoldAfter.Duration

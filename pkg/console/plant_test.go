@@ -23,7 +23,8 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		mixer("b-running"), mixer("c-held-by-hand", heldByOperator),
 		mixer("d-held", plugintest.HeldByFault("pump")), wire("d-held", "pump"),
 		mixer("e-endangered"), wire("e-endangered", "pump", "valve"),
-		mixer("f-waits"), wire("f-waits", "valve"),
+		mixer("f-reads"), wire("f-reads", "valve"), wire("f-waits", "valve"),
+		mixer("f-waits", plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionUnknown, "ModuleUnknown", "")),
 		mixer("g-serviced"), wire("g-serviced", "scale"),
 		mixer("h-stopped", plugintest.InState(physical.UnitStopped)),
 		mixer("i-holding", plugintest.InState(physical.UnitHolding)),
@@ -35,7 +36,7 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		mixer("j-shelved", plugintest.HeldByInterlock("overfill")), raised("full", "Unit/j-shelved", high, shelved),
 	)
 	rows := plantRows(s, alarmsOf(s), now)
-	assert.Equal(t, "[false 0 false 1 false 0 true 0 false 0 false 0 false 0 false 0 false 0 false 0]",
+	assert.Equal(t, "[false 0 false 1 false 0 true 0 false 0 false 0 false 0 false 0 false 0 false 0 false 0]",
 		fmt.Sprint(names(rows, func(row UnitRow) string { return fmt.Sprint(row.Unacknowledged, row.Returned) })))
 	have := names(rows, func(row UnitRow) string {
 		return strings.Join(strings.Fields(fmt.Sprintf("%d %s %s %s %s: %s %s +%d",
@@ -47,6 +48,7 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		"0 c-held-by-hand Held RESTART: bob held it: leak at the pump. +0",
 		"1 F d-held Held RESTART: held. +2",
 		"2 F e-endangered Running HOLD: silent. +0",
+		"0 ? f-reads Running HOLD: valve is not measured yet: its probe starts. +0",
 		"0 ? f-waits Running HOLD: valve is not measured yet: its probe starts. The Unit is held if this lasts longer than 1 min. +0",
 		"0 C g-serviced Running HOLD: scale is out of service: New seal. +0",
 		"0 h-stopped Stopped RESET: +0",
@@ -56,8 +58,8 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 	assert.Equal(t, strings.Join(want, "\n"), strings.Join(have, "\n"))
 
 	abnormal := alarmsOf(s).abnormal
-	assert.Equal(t, 7, abnormal.Count)
-	assert.Equal(t, []string{"d-held", "e-endangered", "c-held-by-hand", "f-waits"},
+	assert.Equal(t, 8, abnormal.Count)
+	assert.Equal(t, []string{"d-held", "e-endangered", "c-held-by-hand", "f-reads"},
 		names(abnormal.First, func(unit Standing) string { return unit.Name }))
 }
 

@@ -119,6 +119,7 @@ func newRuntimeLink(s *shared) *runtimelink.Controller {
 		Connect:      runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
 		Distrusted:   s.runtimeCertificateErrors.Publish,
 		Changed:      s.contactChanges.Publish,
+		ProbeAddress: runtimelink.ProbeAddresses(s.probes.Modules, s.probes.Pods),
 		StoredAlarms: runtimelink.StoredAlarms(s.alarms, s.Index.ModulesOf),
 	})
 }

@@ -54,6 +54,17 @@ func With(ctx context.Context, added Options) context.Context {
 	return context.WithValue(ctx, optionsKey{}, options)
 }
 
+// WithoutSchedule returns the context for a repeated read on a connection that ends before the next one. The read waits for its values.
+func WithoutSchedule(ctx context.Context) context.Context {
+	options := OptionsOf(ctx)
+	if options.Schedule == (Schedule{}) {
+		return ctx
+	}
+	options.Schedule = Schedule{}
+	options.WithoutWaiting = false
+	return context.WithValue(ctx, optionsKey{}, options)
+}
+
 // OptionsOf returns the options of a call.
 func OptionsOf(ctx context.Context) Options {
 	options, _ := ctx.Value(optionsKey{}).(Options)

@@ -74,6 +74,11 @@ const (
 	ReasonProbeUnavailable Reason = "ProbeUnavailable"
 )
 
+// MayBeConnectionLimit reports whether a device fails in this way if other clients have all its connections.
+func (r Reason) MayBeConnectionLimit() bool {
+	return slices.Contains([]Reason{ReasonRefused, ReasonConnectionLost, ReasonTooManySessions}, r)
+}
+
 // Error is the error of all Device calls.
 type Error struct {
 	Reason Reason

@@ -47,7 +47,7 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	NodeSelector map[string]string `json:"nodeSelector,omitempty" protobuf:"bytes,1,rep,name=nodeSelector"`
-	// How long a required IOModule may be Unknown, for example because its probe is lost,
+	// How long a required IOModule may be Unknown while the runtime does not read its device,
 	// before the server holds the Unit. Default 60s; 0 means never.
 	// +optional
 	// +k8s:optional

@@ -45,10 +45,14 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 		return
 	}
 	explanation := explain.Module(module)
-	if explanation.Passes || status.Reason == "" {
+	starting := explanation.Passes && s.mayStillPass(module)
+	if starting || status.Reason == "" {
 		s.keep(deviceOf(module.Name))
 		s.keep(probeOf(module))
 		return
+	}
+	if explanation.Passes {
+		explanation.Todo = cmp.Or(explanation.Todo, "Check the pod of the probe.")
 	}
 	// Users can look the reason up in the documentation.
 	f := s.deviceFinding(module, explanation, strings.TrimSuffix(status.Reason+": "+status.Message, ": "))
@@ -67,6 +71,19 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 		s.addProbe(module, f)
 	}
 	s.raise(deviceOf(module.Name), f)
+}
+
+// mayStillPass reports whether the probe of an IOModule still has time to start. No hold shows a probe that never starts.
+func (s *survey) mayStillPass(module *v1alpha1.IOModule) bool {
+	since := module.Status.LastTransitionTime
+	if since == nil {
+		return true
+	}
+	remaining := since.Add(startTime).Sub(s.now)
+	if remaining > 0 {
+		s.recheckIn(remaining)
+	}
+	return remaining > 0
 }
 
 // addProbe adds the cause of a device that is not measured.
@@ -111,15 +128,20 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 	f.wait = verdictTime
 	f.causes = nodeOf(module)
 	f.group = lineOf(module, c.Reason)
-	if c.Via != "" {
+	if probeMayBeCause(c) {
 		f.causes = append(f.causes, probeOf(module))
 		if module.Status.State == v1alpha1.ModuleUnknown {
-			// The probe is lost or starts, and the device may be well.
+			// The device may be well.
 			f.wait = settle
 			f.mayBeStarting = true
 		}
 	}
 	s.raise(deviceOf(c.Name), f)
+}
+
+// probeMayBeCause reports whether a probe that keeps the only connection would explain what a runtime reports.
+func probeMayBeCause(c *runtimeapi.ModuleConnection) bool {
+	return c.Via != "" && driver.Reason(c.Reason).MayBeConnectionLimit()
 }
 
 // deviceFinding returns the alarm of a device. It needs action soon only while a run requires the device.

@@ -189,7 +189,7 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 		"lost probe": func(d *drill) { d.probeFinds(v1alpha1.ModuleUnknown, "ProbeUnavailable", 5, 30) },
 		"lost probe with the only connection": func(d *drill) {
 			d.probeFinds(v1alpha1.ModuleUnknown, "ProbeUnavailable", 4, 8)
-			d.runtimesLose(runtimeapi.ModuleConnection{Via: "probe"})
+			d.runtimesLose(runtimeapi.ModuleConnection{Via: "probe", Reason: "ConnectionLost"})
 		},
 		"lost runtimes": (*drill).runtimesFail,
 		"dead node": func(d *drill) {

@@ -208,6 +208,9 @@ func infrastructureCases() []ruleCase {
 			"rack.not-measured Low <rack.node-not-ready, x.not-online Low <rack.not-measured"},
 		{"device out of service", module("Fault", "Timeout", outOfService), ""},
 		{"probe starts", module("Unknown", "ProbePending"), "site.probe-lost?, x.not-online?"},
+		{"probe never starts", module("Unknown", "ProbePending", func(m *v1alpha1.IOModule) {
+			m.Status.LastTransitionTime = new(metav1.Unix(1, 0))
+		}), "site.probe-lost Low†, x.not-online Low† <site.probe-lost"},
 		{"probe lost", module("Unknown", "ProbeUnavailable"), "site.probe-lost Low†, x.not-online Low† <site.probe-lost"},
 		{"ready Controller", controller(v1alpha1.ControllerReady), ""},
 		{"lost Controller", controller(v1alpha1.ControllerNotReady), "x.node-not-ready Medium† <m.unreachable"},

@@ -335,6 +335,9 @@ func masks(size, bit int, on bool) []byte {
 	return append(append(b, or...), and...)
 }
 
+// Disconnect implements driver.Disconnecter.
+func (d *device) Disconnect() { d.endpoint.Shutdown() }
+
 // Close implements driver.Device.
 func (d *device) Close() error {
 	d.Closed.Store(true)

@@ -233,6 +233,9 @@ func readIdentification(handler modbus.ClientHandler, category, firstObject byte
 	return parseIdentification(pdu.Data)
 }
 
+// Disconnect implements driver.Disconnecter.
+func (d *device) Disconnect() { d.endpoint.Shutdown() }
+
 // Close implements driver.Device.
 func (d *device) Close() error {
 	d.closed.Store(true)

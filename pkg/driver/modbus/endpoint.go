@@ -86,6 +86,8 @@ type endpoint struct {
 	lastTraffic time.Time
 	// hasHarmlessNoise is true if a frame has followed other bytes. Such bytes then no longer show that the peer has another protocol.
 	hasHarmlessNoise bool
+	// handedOver is true from Shutdown to the next request. Another program may use the line meanwhile.
+	handedOver bool
 
 	mu      sync.Mutex
 	units   map[byte]*unit
@@ -146,6 +148,7 @@ func (e *endpoint) Shutdown() {
 	_ = e.line.Acquire(context.Background(), line.Request{Class: line.Healthy})
 	defer e.line.Release()
 	e.drop()
+	e.handedOver = true
 }
 
 // query is a request with its options.

@@ -68,6 +68,7 @@ func (t *transaction) Send(request []byte) ([]byte, error) {
 	defer line.InterruptOnCancel(t.ctx, conn)()
 
 	e.lastTraffic = t.sent
+	e.handedOver = false
 	if _, err := conn.Write(request); err != nil {
 		return nil, err
 	}
@@ -247,6 +248,9 @@ func (e *endpoint) recordLateReply(reply []byte) bool {
 
 // discardUnread reads what a Modbus RTU line has sent since the last request. None of that is the reply to the next one.
 func (e *endpoint) discardUnread() error {
+	if e.serial == nil {
+		return nil
+	}
 	// A read whose deadline has passed would return nothing.
 	if err := e.conn.socket.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
 		return err

@@ -99,9 +99,13 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			}
 			deadline = time.Now().Add(slot)
 		}
-		if e.serial != nil && e.discardUnread() != nil && used {
+		if err := e.discardUnread(); err != nil {
 			e.drop()
-			continue
+			if used {
+				continue
+			}
+			// The serial server may have another client. A request would make the next ones wait for its reply.
+			return driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
 		}
 		if q.writes {
 			if err := call.MayWrite(ctx); err != nil {
@@ -193,7 +197,7 @@ func (e *endpoint) readyTime(now time.Time) time.Time {
 	for d := range e.devices {
 		delay = max(delay, d.connectDelay)
 	}
-	if e.serial != nil && e.serial.lastUse().IsZero() {
+	if e.serial != nil && e.followsOtherProgram() {
 		delay = max(delay, flushWait)
 	}
 	if delay == 0 {
@@ -201,6 +205,9 @@ func (e *endpoint) readyTime(now time.Time) time.Time {
 	}
 	return now.Add(delay)
 }
+
+// followsOtherProgram reports whether another program may have used the serial line last.
+func (e *endpoint) followsOtherProgram() bool { return e.handedOver || e.serial.lastUse().IsZero() }
 
 // drop closes the connection.
 func (e *endpoint) drop() {

@@ -178,6 +178,9 @@ func (d *device) Channels(_ context.Context, limit int) (driver.ChannelList, err
 	return list, nil
 }
 
+// Disconnect implements driver.Disconnecter.
+func (d *device) Disconnect() { d.endpoint.Shutdown() }
+
 // Close implements driver.Device.
 func (d *device) Close() error {
 	d.module.Closed.Store(true)

@@ -153,11 +153,11 @@ func heartbeatValue(samples []driver.Sample, err error) (string, error) {
 func (h *heartbeat) record(value string, err error, started, ended time.Time) {
 	h.started = started
 	h.ended = ended
-	switch reason := driver.ReasonOf(err); {
+	switch {
 	case err == nil:
 		h.unreadable = Gap{}
 		h.recordValue(value)
-	case reason != driver.ReasonNotMeasured && reason != driver.ReasonProbeUnavailable:
+	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		h.recordFailure(err)
 	}
 }

@@ -125,14 +125,13 @@ func TestUnusableHeartbeatIsNoSignOfLife(t *testing.T) {
 		err    error
 		halts  bool
 	}{
-		"NaN":               {sample: driver.Sample{Value: math.NaN()}, halts: true},
-		"refused":           {sample: driver.Refused(failure(driver.ReasonConfigurationError)), halts: true},
-		"Bad":               {sample: driver.Sample{Value: 1, Status: driver.StatusBadSensorFailure}, halts: true},
-		"Uncertain":         {sample: driver.Sample{Value: 1, Status: driver.StatusUncertainLastUsableValue}, halts: true},
-		"ignored":           {err: failure(driver.ReasonTimeout), halts: true},
-		"pending":           {sample: driver.PendingSample()},
-		"busy line":         {err: failure(driver.ReasonNotMeasured)},
-		"unavailable probe": {err: failure(driver.ReasonProbeUnavailable)},
+		"NaN":       {sample: driver.Sample{Value: math.NaN()}, halts: true},
+		"refused":   {sample: driver.Refused(failure(driver.ReasonConfigurationError)), halts: true},
+		"Bad":       {sample: driver.Sample{Value: 1, Status: driver.StatusBadSensorFailure}, halts: true},
+		"Uncertain": {sample: driver.Sample{Value: 1, Status: driver.StatusUncertainLastUsableValue}, halts: true},
+		"ignored":   {err: failure(driver.ReasonTimeout), halts: true},
+		"pending":   {sample: driver.PendingSample()},
+		"busy line": {err: failure(driver.ReasonNotMeasured)},
 	} {
 		h := heartbeat{timeout: beatTimeout, tolerance: Tolerance{FaultTime: beatTimeout}, Program: Program{Unproven: true}}
 		began := time.Unix(1e6, 0)

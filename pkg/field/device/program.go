@@ -72,20 +72,6 @@ func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
 	}
 }
 
-// SettleHeartbeat reads the heartbeat on a path that is opened after each check. If it has looked the same for its timeout, the readings
-// go on until it changes or the device is halted. The next check comes earlier by a random time, so that the readings are irregular.
-func (m *Monitor) SettleHeartbeat(ctx context.Context, read Read) {
-	if m.heartbeat == nil {
-		return
-	}
-	for m.readHeartbeat(ctx, read) && m.currentHeartbeat().overdue() {
-		m.sleep(ctx, m.untilHeartbeat(), nil)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.nextCheck = m.nextCheck.Add(-time.Duration(m.options.Rand.Int64N(int64(m.interval() / 2))))
-}
-
 func (m *Monitor) untilHeartbeat() time.Duration {
 	return m.currentHeartbeat().due(m.Pace().Period).Sub(m.options.Clock.Now())
 }

@@ -48,8 +48,8 @@ func TestLostProbeDoesNotHideDeadDevice(t *testing.T) {
 		after(30 * time.Second)
 		assert.Empty(t, s.problem())
 		d.cut()
-		after(8 * time.Second)
-		assert.Equal(t, runtimeapi.DeviceUnreadable, s.problem())
+		after(9 * time.Second)
+		assert.Equal(t, []string{"io"}, s.Runtime.devices.Failed())
 	})
 }
 

@@ -188,6 +188,7 @@ func (r *Runtime) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 		return runtimeapi.ReportedState{}, refusal
 	}
 	r.metrics.desiredStates.WithLabelValues("Accepted").Inc()
+	r.devices.SetProbes(desired.Probes)
 	r.publisher.Observe()
 	return r.ReportedState(), nil
 }

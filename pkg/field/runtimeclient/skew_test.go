@@ -45,6 +45,7 @@ func checkVariants[T any](t *testing.T, call func(*Client) (*T, error)) {
 	if reported, ok := any(&message).(*runtimeapi.ReportedState); ok {
 		// The keys of a map are no fields.
 		reported.Desired.Bypasses = nil
+		reported.Desired.Probes = nil
 	}
 	want, err := json.Marshal(message)
 	require.NoError(t, err)

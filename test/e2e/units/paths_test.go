@@ -64,8 +64,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 	d := newDevice(t, 1)
 	d.MaxClients(1)
 	s.addModule(t, "pump", d, 1, func(spec *v1alpha1.IOModuleSpec) { spec.Modbus.MaxConnections = ptr.To[int32](1) })
-	// Only the operator can hold the Unit.
-	s.addUnit(t, "mixing", v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{}}, outputTag("speed", "pump", speed, "5"))
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, outputTag("speed", "pump", speed, "5"))
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
 	s.set(t, "mixing", "speed", "1200")

@@ -26,8 +26,8 @@ import (
 
 // The probe's node accepts no new pods, so a deleted probe stays away.
 //
-// Req: P-16, P-11
-func TestLostProbeHoldsUnitAfterUnknownHoldAfter(t *testing.T) {
+// Req: P-16, P-11, S-22
+func TestRuntimeSupervisesDeviceWithoutProbe(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
@@ -39,49 +39,23 @@ func TestLostProbeHoldsUnitAfterUnknownHoldAfter(t *testing.T) {
 	probe := s.waitForModule(t, contactLimit, "pump", v1alpha1.ModuleOnline).Status.ProbePodName
 	env.MustKubectl(t, "", "taint", "node", own, "test.fieldplane.dev/full=:NoSchedule")
 	const holdAfter = 5 * time.Second
-	s.addUnit(t, "soon", v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{Duration: holdAfter}}, outputTag("speed", "pump", speed, "5"))
-	s.addUnit(t, "never", v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{}}, readOnlyTag("temperature", "pump", temperature))
-	for _, unit := range []string{"soon", "never"} {
-		s.ready(t, unit)
-		s.run(t, unit, v1alpha1.CommandStart)
-	}
-	modules := harness.RecordObject[*v1alpha1.IOModule](t, "pump", s.modules().Watch)
-	soon := harness.RecordObject[*v1alpha1.Unit](t, "soon", s.units().Watch)
+	spec := v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{Duration: holdAfter}}
+	s.addUnit(t, "mixing", spec, outputTag("speed", "pump", speed, "5"))
+	s.ready(t, "mixing")
+	s.run(t, "mixing", v1alpha1.CommandStart)
 
-	killed := time.Now()
 	require.NoError(t, env.Host().CoreV1().Pods(s.name).Delete(t.Context(), probe, metav1.DeleteOptions{GracePeriodSeconds: new(int64)}))
-	unknown := modules.FirstSince(t, killed, contactLimit, "Unknown", func(m *v1alpha1.IOModule) bool {
-		return m.Status.State == v1alpha1.ModuleUnknown
-	})
-	alarmed := soon.FirstSince(t, killed, settleLimit, "the alarm", func(u *v1alpha1.Unit) bool {
-		return condition(u.Status.Conditions, "EquipmentHealthy") == "Unknown ModuleUnknown"
-	})
-	assert.Equal(t, v1alpha1.UnitRunning, alarmed.Object.Status.State)
-	holding := soon.FirstSince(t, killed, holdAfter+settleLimit, "Holding", func(u *v1alpha1.Unit) bool {
-		return u.Status.State == v1alpha1.UnitHolding
-	})
-	t.Logf("probe gone -> Unknown %v, -> alarm stored %v, -> Holding stored %v", unknown.At.Sub(killed).Round(time.Millisecond),
-		alarmed.At.Sub(unknown.At).Round(time.Millisecond), holding.At.Sub(unknown.At).Round(time.Millisecond))
-	// The server counts from the stored time, which is in full seconds. The watch may report it later.
-	took := holding.At.Sub(unknown.Object.Status.LastTransitionTime.Time)
-	assert.GreaterOrEqual(t, took, holdAfter)
-	assert.LessOrEqual(t, took, holdAfter+faultLimit)
-	expectDeviceHold(t, holding.Object.Status.Hold, "pump", "Unknown")
-	// The runtime has its own connection to the device.
-	s.waitForState(t, settleLimit, "soon", v1alpha1.UnitHeld)
-	assert.Equal(t, []string{"2=5"}, d.written(1))
-	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "ModuleUnknown")
-	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "Held")
-	waitForEvents(t, s.name, "never", corev1.EventTypeWarning, "ModuleUnknown")
-	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "never").Status.State)
-	expectConflict(t, "RESTART", s.command(t, "soon", v1alpha1.CommandRestart), "pump")
+	s.waitForModule(t, contactLimit, "pump", v1alpha1.ModuleUnknown)
+	time.Sleep(holdAfter + time.Second)
+	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "mixing").Status.State)
+	assert.Empty(t, d.written(1))
 
-	env.MustKubectl(t, "", "taint", "node", own, "test.fieldplane.dev/full-")
-	for _, unit := range []string{"soon", "never"} {
-		s.waitForConditions(t, contactLimit, unit, "EquipmentHealthy True AsExpected")
-	}
-	assert.Equal(t, v1alpha1.UnitHeld, s.unit(t, "soon").Status.State)
-	s.run(t, "soon", v1alpha1.CommandRestart)
+	d.cut(t, "closed")
+	s.waitForState(t, contactLimit, "mixing", v1alpha1.UnitHeld)
+	expectConflict(t, "RESTART", s.command(t, "mixing", v1alpha1.CommandRestart), "pump")
+	d.heal(t)
+	s.waitForConditions(t, contactLimit, "mixing", "EquipmentHealthy True AsExpected")
+	s.run(t, "mixing", v1alpha1.CommandRestart)
 }
 
 // Req: P-16

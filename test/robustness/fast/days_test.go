@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/robustness/checker"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
@@ -31,11 +30,7 @@ type needlessStop struct {
 
 // needlessStops returns the kinds of event that the product does not ride through. Each entry is a bug of the product.
 func needlessStops() map[scenario.EventKind]needlessStop {
-	return map[scenario.EventKind]needlessStop{
-		"lost-probe":          {checker.Held, 12, 1},
-		"absent-shared-probe": {checker.Expired, 2, 1},
-		"busy-upgrade":        {checker.Held, 4, 3},
-	}
+	return map[scenario.EventKind]needlessStop{}
 }
 
 func TestKnownNeedlessStopsAreFound(t *testing.T) {

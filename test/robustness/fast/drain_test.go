@@ -2,7 +2,6 @@ package fast
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -38,9 +37,8 @@ func TestDrainsHoldNoUnit(t *testing.T) {
 					probeMoved = probeMoved || (ran && inNamespace && object.Status.State == v1alpha1.ModuleUnknown)
 				}
 			}
-			shared := slices.ContainsFunc(s.Plant.Devices, func(d scenario.Device) bool { return d.OneConnection })
 			assert.Greater(t, runtimes.Len(), 1, "the runtimes of the running Unit")
-			assert.Equal(t, !shared, probeMoved, "the probe moves unless a runtime uses its connection\n%s", s.Plant)
+			assert.True(t, probeMoved, "the probe moves\n%s", s.Plant)
 		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 type UnitSpecApplyConfiguration struct {
 	// Labels of the nodes on which the runtime pod may run.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// How long a required IOModule may be Unknown, for example because its probe is lost,
+	// How long a required IOModule may be Unknown while the runtime does not read its device,
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *v1.Duration `json:"unknownHoldAfter,omitempty"`
 	// Publishes the values of tags in the format of Prometheus. By default none.

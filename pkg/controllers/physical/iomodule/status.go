@@ -1,6 +1,8 @@
 package iomodule
 
 import (
+	"cmp"
+
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -62,7 +64,11 @@ func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alpha1.IOModuleStatus {
 	v.message = notice.Stable(v.message)
 	status := *module.Status.DeepCopy()
-	if status.State != v.state || status.LastTransitionTime == nil {
+	if status.LastTransitionTime == nil {
+		// An IOModule begins as Unknown. This time shows that it was never measured.
+		status.LastTransitionTime = new(cmp.Or(module.CreationTimestamp, now))
+	}
+	if status.State != v.state {
 		status.LastTransitionTime = &now
 	}
 	status.State = v.state

@@ -15,16 +15,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-const (
-	// probeRestart is the time in which a probe ends and starts on a node that has its image.
-	probeRestart = 30 * time.Second
-	// patience is the time after which a step of a move counts as stuck.
-	patience = 2 * time.Minute
-)
+// patience is the time after which a step of a move counts as stuck.
+const patience = 2 * time.Minute
 
 // dependence is what one Unit needs of one node.
 type dependence struct {
@@ -58,6 +53,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	for _, module := range u.modules {
 		probe := p.Probes.Get(u.Namespace, module.Status.ProbePodName)
 		switch ref := module.Spec.ControllerRef; {
+		case p.cannotLeave(name, module, probe) && u.runsWithoutProbe(module):
 		case ref != nil:
 			if networkprobe.NodeOf(p.Controllers.Get(u.Namespace, ref.Name)) == name {
 				d.add(nil, fmt.Sprintf("IOModule %s belongs to Controller %s, and its probe runs only on this node", module.Name, ref.Name))
@@ -69,6 +65,22 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 		}
 	}
 	return d
+}
+
+// cannotLeave reports whether the probe of an IOModule waits for its node. So it cannot start on one that misses the device.
+// The pod may be nil.
+func (p *Plant) cannotLeave(node string, module *v1alpha1.IOModule, probe *corev1.Pod) bool {
+	if module.Spec.ControllerRef != nil {
+		return true
+	}
+	there := probe != nil && probe.Spec.NodeName == node
+	return there && !hosted.HasDestination(p.Nodes, probe)
+}
+
+// runsWithoutProbe reports whether the Unit's runtime has shown that it can supervise a device for any time.
+func (u activeUnit) runsWithoutProbe(module *v1alpha1.IOModule) bool {
+	needsProbe := u.usesProbe(module) || u.runsOnOverride(module)
+	return !needsProbe && u.supervisionProblem() == nil
 }
 
 // runtimeBlocker returns why the active runtime of a Unit cannot switch over to a runtime on another node, or "".
@@ -117,8 +129,8 @@ func (p *Plant) probeBlocker(u activeUnit, module *v1alpha1.IOModule, probe *cor
 	if problem := probe.Annotations[networkprobe.MoveProblemAnnotation]; problem != "" {
 		return fmt.Sprintf("probe %s cannot move: %s", probe.Name, notice.Printable(problem, notice.Max))
 	}
-	if need := u.needsProbe(module); need != "" {
-		return fmt.Sprintf("probe %s cannot move: %s", probe.Name, need)
+	if u.runsOnOverride(module) {
+		return fmt.Sprintf("probe %s cannot move: the override of %s would end", probe.Name, module.Name)
 	}
 	if c := u.supervisionProblem(); c != nil && p.lasts(c.LastTransitionTime, patience) {
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, c.Message)
@@ -140,29 +152,10 @@ func noDestination(pod *corev1.Pod) string {
 	return fmt.Sprintf("cannot move: no other node with %s is ready and takes it", labels.Set(pod.Spec.NodeSelector))
 }
 
-// needsProbe returns why the move of a device's probe could hold the Unit or interrupt its process, or "".
-func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
+// runsOnOverride reports whether the Unit would lose the override of a device if its IOModule became Unknown.
+func (u activeUnit) runsOnOverride(module *v1alpha1.IOModule) bool {
 	overrides := func(o v1alpha1.OverriddenObject) bool { return o.Name == module.Name }
-	switch limit := u.Spec.UnknownHoldAfter; {
-	case u.Status.State == v1alpha1.UnitHeld:
-		return ""
-	case u.lacksConnections(module.Name, u.hasStuckPod):
-		return "the runtime uses its connection to " + module.Name
-	case limit != nil && limit.Duration > 0 && limit.Duration < unknownTime(module):
-		return fmt.Sprintf("%s can be Unknown for %s, and spec.unknownHoldAfter is %s", module.Name, unknownTime(module), limit.Duration)
-	case slices.ContainsFunc(u.Status.Overridden, overrides):
-		return "the override of " + module.Name + " would end"
-	default:
-		return ""
-	}
-}
-
-// unknownTime returns how long an IOModule can be Unknown while its probe moves.
-func unknownTime(module *v1alpha1.IOModule) time.Duration {
-	probe := cmp.Or(module.Spec.Probe.DeepCopy(), &v1alpha1.ProbeSettings{})
-	v1alpha1.SetDefaults_ProbeSettings(probe)
-	interval := max(probe.Period.Duration, probe.Timeout.Duration)
-	return probeRestart + time.Duration(*probe.SuccessThreshold)*interval + effective.BlockingTime(&module.Spec)
+	return u.Status.State != v1alpha1.UnitHeld && slices.ContainsFunc(u.Status.Overridden, overrides)
 }
 
 // needsProbeForNow reports whether the runtime of a Unit cannot supervise the devices alone yet. Runtimes move before probes, because
@@ -201,7 +194,7 @@ func (p *Plant) awaitsProbe(module *v1alpha1.IOModule, probe *corev1.Pod) bool {
 		return probe == nil || probe.Status.Phase == corev1.PodPending
 	}
 	since := module.Status.LastTransitionTime
-	return since != nil && !p.lasts(*since, max(patience, unknownTime(module)))
+	return since != nil && !p.lasts(*since, patience)
 }
 
 func (p *Plant) healthOf(name string) hosted.NodeHealth {

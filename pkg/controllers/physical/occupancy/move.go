@@ -25,9 +25,12 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 		for _, module := range u.modules {
 			switch {
 			case module.Status.ProbePodName != probe.Name:
-			case u.needsProbe(module) != "" || p.needsProbeForNow(u):
+			case u.runsOnOverride(module) || p.needsProbeForNow(u):
 				return networkprobe.Move{}, false
-			case mayAnswer(module) && !u.lacksConnections(module.Name, true):
+			case u.usesProbe(module) && runsSequence(u.Unit):
+				// A step fails if the probe ends during its write.
+				return networkprobe.Move{}, false
+			case mayAnswer(module) && u.needsCheck(module):
 				address, _ := protocol.Connection(&module.Spec)
 				devices.Insert(address)
 			}
@@ -50,10 +53,24 @@ func mayAnswer(module *v1alpha1.IOModule) bool {
 	return module.Status.State != v1alpha1.ModuleFault && module.Status.State != v1alpha1.ModuleOffline
 }
 
-// needsProof reports whether only the Unit's runtime can show that a node reaches the device of an IOModule. The device has no free
-// connection for a check, and might close another one for it.
+// usesProbe reports whether the Unit's runtime uses the probe's connection to a device.
+func (u activeUnit) usesProbe(module *v1alpha1.IOModule) bool {
+	return u.lacksConnections(module.Name, u.hasStuckPod)
+}
+
+// needsCheck reports whether the next node of a probe must connect to a device first. A device without a free connection might close
+// another one for that. So it is checked only for a Unit that could be held, and whose runtime proves no node.
+func (u activeUnit) needsCheck(module *v1alpha1.IOModule) bool {
+	if u.usesProbe(module) {
+		return u.Status.State != v1alpha1.UnitHeld
+	}
+	return !u.lacksConnections(module.Name, true)
+}
+
+// needsProof reports whether the Unit's runtime must show that a node reaches the device of an IOModule, in place of a check.
 func (u activeUnit) needsProof(module *v1alpha1.IOModule) bool {
-	return u.Status.State != v1alpha1.UnitHeld && mayAnswer(module) && u.lacksConnections(module.Name, true)
+	couldHold := u.Status.State != v1alpha1.UnitHeld && mayAnswer(module)
+	return couldHold && !u.needsCheck(module)
 }
 
 // provenNode returns the node of the Unit's active runtime if a device of the probe needs that proof, or "".

@@ -156,9 +156,6 @@ func deletedLongAgo(s *site) { s.otherPods[0].DeletionTimestamp = new(ago(time.H
 func overridden(s *site) {
 	s.unit.Status.Overridden = []v1alpha1.OverriddenObject{{Name: "pump"}}
 }
-func slowChecks(s *site) {
-	s.module.Spec.Probe = &v1alpha1.ProbeSettings{Period: &metav1.Duration{Duration: time.Minute}}
-}
 
 func refused(s *site)          { s.probe.Annotations[networkprobe.MoveProblemAnnotation] = "exceeded quota" }
 func runtimeElsewhere(s *site) { s.runtime.Spec.NodeName = "third" }
@@ -239,18 +236,19 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"nothing on the node":         {changes{probeOnNew}, free, true},
 		"runtime before probe":        {changes{runtimeOnOld}, moving, false},
 		"runtime without a node":      {changes{runtimeOnOld, probeOnNew, noOtherNode}, "its runtime cannot move: no other node", true},
-		"probe without a node":        {changes{noOtherNode}, "probe probe cannot move: no other node", true},
-		"pinned probe of a meter":     {changes{pinned, monitored}, free, true},
-		"pinned probe":                {changes{pinned}, "Controller cell", true},
+		"probe without a node":        {changes{noOtherNode}, free, true},
+		"used probe without a node":   {changes{noOtherNode, connections(1)}, "probe probe cannot move: no other node", true},
+		"pinned probe":                {changes{pinned}, free, true},
+		"pinned probe, override":      {changes{pinned, overridden}, "Controller cell", false},
+		"used pinned probe":           {changes{pinned, connections(1)}, "Controller cell", true},
+		"pinned probe of a meter":     {changes{pinned, connections(1), monitored}, free, true},
 		"pinned probe elsewhere":      {changes{probeOnNew, pinned, unknownFor(0)}, free, true},
 		"override, Holding":           {changes{overridden, state(v1alpha1.UnitHolding)}, "override of pump", false},
 		"override, Held":              {changes{overridden, state(v1alpha1.UnitHeld)}, moving, true},
-		"never held by Unknown":       {changes{holdAfter(0)}, moving, true},
-		"short unknownHoldAfter":      {changes{holdAfter(32 * time.Second)}, "Unknown for 33s", false},
-		"enough unknownHoldAfter":     {changes{holdAfter(33 * time.Second)}, moving, true},
-		"slow checks":                 {changes{slowChecks}, "spec.unknownHoldAfter is 1m0s", false},
+		"short unknownHoldAfter":      {changes{holdAfter(time.Second)}, moving, true},
 		"override":                    {changes{overridden}, "override of pump", false},
-		"one connection":              {changes{connections(1)}, "uses its connection to pump", false},
+		"one connection":              {changes{connections(1)}, moving, true},
+		"one connection, sequence":    {changes{connections(1), inSequence}, moving, false},
 		"two connections":             {changes{connections(2)}, moving, true},
 		"two connections, other node": {changes{connections(2), runtimeElsewhere}, "only node third is known", true},
 		"two connections, own node":   {changes{connections(2), runtimeOnOld, selectsNodes}, moving, false},
@@ -270,12 +268,11 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"previous runtime still runs":   {changes{probeOnNew, otherRuntime("old", running, time.Hour)}, moving, false},
 		"previous runtime on lost node": {changes{otherRuntime("third", running, time.Hour), deleted}, moving, true},
 		"previous runtime never ends":   {changes{otherRuntime("new", running, time.Hour), deletedLongAgo}, moving, true},
-		"two connections, stuck pod": {changes{connections(2), otherRuntime("third", running, 0), deleted}, "uses its connection",
-			false},
-		"image is being pulled":    {changes{withPod("new", "image", "probe-image", pending, 0)}, moving, true},
-		"image cannot be pulled":   {changes{withPod("new", "image", "probe-image", pending, time.Hour)}, "See pod probe-image", true},
-		"next probe has no result": {changes{probeOnNew, unknownFor(time.Second)}, moving, true},
-		"module Unknown for long":  {changes{probeOnNew, unknownFor(time.Hour)}, free, true},
+		"two connections, stuck pod":    {changes{connections(2), otherRuntime("third", running, 0), deleted}, moving, true},
+		"image is being pulled":         {changes{withPod("new", "image", "probe-image", pending, 0)}, moving, true},
+		"image cannot be pulled":        {changes{withPod("new", "image", "probe-image", pending, time.Hour)}, "See pod probe-image", true},
+		"next probe has no result":      {changes{probeOnNew, unknownFor(time.Second)}, moving, true},
+		"module Unknown for long":       {changes{probeOnNew, unknownFor(time.Hour)}, free, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite()
@@ -362,8 +359,8 @@ func TestOnlyTheUnitThatKeepsAProbeIsHeld(t *testing.T) {
 // Req: L-03
 func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 	all := []change{
-		runtimeOnOld, probeOnNew, noOtherNode, overridden, slowChecks, pinned, connections(1), connections(2),
-		holdAfter(0), holdAfter(time.Second), blind(time.Hour), otherRuntime("third", corev1.PodRunning, time.Hour),
+		runtimeOnOld, probeOnNew, noOtherNode, overridden, pinned, connections(1), connections(2),
+		blind(time.Hour), otherRuntime("third", corev1.PodRunning, time.Hour),
 	}
 	r := rand.New(rand.NewPCG(1, 0))
 	for n := range 1000 {
@@ -377,13 +374,18 @@ func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 		}
 		p := s.plant(t)
 		usage := p.On("old")
-		used := false
+		var used, dispensable bool
 		for _, pod := range []*corev1.Pod{s.runtime, s.probe} {
 			there := pod.Spec.NodeName == "old"
 			used = used || (there && isa88.Active(unitState))
 			returns := len(s.new.Spec.Taints) > 0 || fieldpod.IsOurs(pod, fieldpod.Controller)
+			dispensable = returns && s.runtime.Spec.NodeName != "old"
 			kept := there && (isa88.Active(unitState) || returns)
 			assert.Equal(t, kept, slices.Contains(usage.Pods, work.Key(pod)), "%d: %s", n, pod.Name)
+		}
+		if dispensable && len(usage.Units) == 0 {
+			// The runtime replaces a probe that waits for its node.
+			continue
 		}
 		require.Equal(t, used, len(usage.Units) == 1, n)
 		if used && s.runtime.Spec.NodeName != "old" && usage.Units[0].Blocker == "" {

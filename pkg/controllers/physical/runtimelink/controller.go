@@ -71,6 +71,8 @@ type Options struct {
 	Changed func(unit types.NamespacedName)
 	// StoredAlarms returns the Alarms of a Unit and of the devices that it requires, sorted. ok is false if they are not known yet.
 	StoredAlarms func(unit types.NamespacedName) (alarms []runtimeapi.StoredAlarm, ok bool)
+	// ProbeAddress returns the host:port of the running probe of an IOModule, or "".
+	ProbeAddress func(namespace, module string) string
 	Clock        clock.WithTicker
 }
 

@@ -202,6 +202,7 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 			return s.runtimes[address]
 		},
 		Distrusted:   func(string) { s.distrusted.Add(1) },
+		ProbeAddress: func(string, string) string { return "" },
 		StoredAlarms: func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) { return storedHold(), true },
 		Clock:        ticking,
 		Changed:      func(types.NamespacedName) { s.changes.Add(1) },

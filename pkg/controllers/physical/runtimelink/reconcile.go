@@ -78,6 +78,7 @@ func (c *Controller) startSessions(
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),
 			wakeups:     make(chan struct{}, 1),
 
+			probeAddress: c.ProbeAddress,
 			storedAlarms: c.StoredAlarms,
 			alarmWakeups: make(chan struct{}, 1),
 

@@ -49,6 +49,8 @@ type session struct {
 	journal    Journal
 	coverage   *coverage
 	unitOf     func(types.NamespacedName, types.UID) *v1alpha1.Unit
+	// probeAddress is Options.ProbeAddress.
+	probeAddress func(namespace, module string) string
 	// storedAlarms is Options.StoredAlarms.
 	storedAlarms func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool)
 	// changed is called without the lock and must not block. distrusted is called after each handshake that failed because of a
@@ -267,6 +269,7 @@ func (s *session) beginSend(interrupt context.CancelFunc) (runtimeapi.DesiredSta
 	desired := *current
 	desired.Heard = s.lease.renew(s.grantsLease(current), s.clock.Now())
 	desired.Previous = s.progresses.previous(s.pod.unitUID)
+	desired.Probes = s.probes()
 	s.interrupt = interrupt
 	return desired, true
 }

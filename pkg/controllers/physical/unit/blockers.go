@@ -179,7 +179,7 @@ func (m module) problem() (reason, message string) {
 		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
 	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
 		return v1alpha1.ReasonModuleFault, m.describe()
-	case m.state != v1alpha1.ModuleOnline:
+	case m.unknown():
 		return v1alpha1.ReasonModuleUnknown, m.describe()
 	case m.outdated:
 		return v1alpha1.ReasonModuleNotMeasured, m.name + " was not measured after its specification changed"

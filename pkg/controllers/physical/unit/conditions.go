@@ -2,6 +2,7 @@ package unit
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -96,6 +97,8 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 	case len(unreliable) > 0:
 		message := "all required devices are Online" + d.unreadableTags() + "; " + joinSome(unreliable)
 		return metav1.ConditionTrue, v1alpha1.ReasonSubscriptionUnreliable, message
+	case slices.ContainsFunc(d.modules, module.measuredByRuntime):
+		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "a probe is missing, and the runtime reads its devices" + d.unreadableTags()
 	case len(d.modules) == 1:
 		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "the required device is Online" + d.unreadableTags()
 	default:
@@ -112,7 +115,7 @@ func (d *draft) slowMonitoredDevices() []string {
 	var texts []string
 	for _, reported := range d.runtime.reported.Modules {
 		if reported.MonitorOnly && reported.OldTags != "" {
-			texts = append(texts, connectionOf(reported, module{}).describeOldTags(notice.Printable(reported.Name, maxReportedName)))
+			texts = append(texts, connectionOf(reported).describeOldTags(notice.Printable(reported.Name, maxReportedName)))
 		}
 	}
 	return texts
@@ -150,11 +153,11 @@ func (d *draft) healthOf(m module) (reason, text string) {
 		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
 	case m.connection.halted():
 		return v1alpha1.ReasonDeviceHalted, m.connection.describe(m.name)
-	case m.connection.lost && m.state == v1alpha1.ModuleOnline:
+	case m.connection.lost:
 		return v1alpha1.ReasonDeviceLost, m.connection.describeLoss(m.name)
 	case m.connection.problem.Holds():
 		return v1alpha1.ReasonDeviceUnreadable, m.connection.describe(m.name)
-	case m.state == v1alpha1.ModuleUnknown:
+	case m.unknown():
 		return v1alpha1.ReasonModuleUnknown, m.describe()
 	case m.connection.oldTags != "":
 		return v1alpha1.ReasonValuesTooOld, m.connection.describeOldTags(m.name)

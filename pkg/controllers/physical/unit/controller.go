@@ -232,7 +232,6 @@ func (c *Controller) moduleChanged(before, after metav1.Object) {
 	if current == nil {
 		module = previous
 		c.cache.newestModules.forget(work.Key(previous))
-		c.timers.moduleAges.forget(work.Key(previous))
 	}
 	if current != nil {
 		c.noteFailure(previous, current)

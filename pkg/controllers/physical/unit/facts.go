@@ -60,13 +60,16 @@ type module struct {
 	reason string
 	// since is the time of the last change of state.
 	since *metav1.Time
+	// probed is the result of wasProbed.
+	probed     bool
+	generation int64
 	// outdated: the device was not measured since its specification changed.
 	outdated bool
 	// outOfServiceUntil is the end of the out-of-service period as a Unix time; 0 without one.
 	outOfServiceUntil int64
 	// confirmed: the device was measured Online since this leader started.
 	confirmed bool
-	// unknownFor is how long this process has seen the IOModule Unknown.
+	// unknownFor is how long this process has seen that the device is unknown for the Unit.
 	unknownFor time.Duration
 	// connection is the runtime's connection to the device.
 	connection connection
@@ -100,6 +103,7 @@ type runtime struct {
 func moduleOf(m *v1alpha1.IOModule) module {
 	result := module{
 		name: m.Name, found: true, uid: m.UID, state: m.Status.State, reason: m.Status.Reason,
+		probed: wasProbed(m), generation: m.Generation,
 		since: m.Status.LastTransitionTime, outdated: m.Status.ObservedGeneration < m.Generation,
 	}
 	// The decision compares the end with its own time.

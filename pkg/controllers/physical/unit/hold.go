@@ -111,7 +111,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 			} else {
 				d.missing = true
 			}
-		case m.state == v1alpha1.ModuleUnknown:
+		case m.unknown():
 			if d.unknownTooLong(m) {
 				causes = append(causes, m.cause())
 			}
@@ -168,12 +168,6 @@ func holdsOn(state v1alpha1.ModuleState) bool {
 	return state == v1alpha1.ModuleFault || state == v1alpha1.ModuleOffline
 }
 
-// unknownTooLong reports whether an IOModule has been Unknown for so long that it holds the Unit.
-func (d *draft) unknownTooLong(m module) bool {
-	limit := d.unknownHoldAfter()
-	return limit > 0 && d.elapsed(limit, m.unknownFor, m.since)
-}
-
 // unknownHoldAfter returns how long an IOModule may be Unknown, or the runtime silent; 0 means forever.
 func (d *draft) unknownHoldAfter() time.Duration {
 	if after := d.unit.Spec.UnknownHoldAfter; after != nil {
@@ -216,6 +210,9 @@ func (d *draft) overridden(m module) bool {
 // overrideApplies reports whether the IOModule has not changed since the override. An override of an Online IOModule that has no time
 // covers a device that the runtime could not reach. It applies until the runtime reaches the device.
 func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
+	if m.measuredByRuntime() && m.connection.connected {
+		return false
+	}
 	if o.State == v1alpha1.ModuleUnknown && o.LastTransitionTime == nil {
 		// A new IOModule gets its time with its first status, which is no change of state.
 		return o.UID == m.uid && o.State == m.state

@@ -14,6 +14,8 @@ import (
 type connection struct {
 	// connected and lost are the verdict of the runtime. Neither is set before the runtime has enough measurements.
 	connected, lost bool
+	// reads: the runtime has a verdict, and reaches the device.
+	reads bool
 	// answers: the device answered the last request. A lost device is connected again only after some seconds of answers.
 	answers bool
 	reason  string
@@ -75,12 +77,12 @@ func (c connection) describeLoss(module string) string {
 }
 
 // connectionOf returns the connection that the runtime reported.
-// If the runtime reads the device through its probe and the IOModule is Unknown, the probe is lost, not the device.
-// Then spec.unknownHoldAfter applies.
-func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
+func connectionOf(reported runtimeapi.ModuleConnection) connection {
+	reached := reported.Connected || reported.Answers
 	return connection{
 		connected:      reported.Known && reported.Connected && reported.Problem == "",
-		lost:           reported.Known && !reported.Connected && (reported.Via == "" || m.state != v1alpha1.ModuleUnknown),
+		lost:           reported.Known && !reported.Connected,
+		reads:          reported.Known && reached,
 		answers:        reported.Answers,
 		reason:         reported.Reason,
 		problem:        reported.Problem,
@@ -89,6 +91,15 @@ func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
 		oldTags:        notice.Printable(reported.OldTags, maxReportedName),
 		subscription:   notice.Printable(reported.SubscriptionProblem, maxReportedName),
 		gapAdvice:      notice.Printable(reported.GapAdvice, maxReportedName),
+	}
+}
+
+// setConnection adds what the runtime has reported. Without the probe, that also shows whether the measurement is current.
+func (m *module) setConnection(reported runtimeapi.ModuleConnection) {
+	m.connection = connectionOf(reported)
+	if m.measuredByRuntime() {
+		m.confirmed = true
+		m.outdated = reported.Generation < m.generation
 	}
 }
 
@@ -106,7 +117,7 @@ func (f *facts) addConnections() {
 			return strings.Compare(m.name, name)
 		})
 		if required && f.modules[i].found && string(f.modules[i].uid) == reported.UID {
-			f.modules[i].connection = connectionOf(reported, f.modules[i])
+			f.modules[i].setConnection(reported)
 		}
 	}
 }

@@ -16,7 +16,6 @@ var (
 	reached      = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Connected: true, Answers: true}
 	notReached   = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Reason: "Timeout"}
 	answersAgain = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Answers: true}
-	probeLost    = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-flow", Known: true, Reason: "ProbeUnavailable", Via: "probe"}
 	otherLost    = runtimeapi.ModuleConnection{Name: "flow", UID: "uid-of-another", Known: true, Reason: "Timeout"}
 )
 
@@ -44,9 +43,6 @@ func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 	}{
 		{"device lost", []step{{notReached, online, 0, isa88.Held}}},
 		{"unstable device", []step{{answersAgain, online, 2 * time.Second, isa88.Running}, {notReached, online, 0, isa88.Held}}},
-		{"probe responds only to the server", []step{{probeLost, online, 6 * time.Second, isa88.Held}}},
-		{"probe of the device lost",
-			[]step{{probeLost, unknown, 50 * time.Second, isa88.Running}, {probeLost, unknown, 15 * time.Second, isa88.Held}}},
 		{"device and probe lost", []step{{notReached, unknown, 0, isa88.Held}}},
 		{"previous module with the same name", []step{{otherLost, online, time.Minute, isa88.Running}}},
 	} {

@@ -29,7 +29,7 @@ func (c *Controller) cachedFacts(unit *v1alpha1.Unit) facts {
 			modules = append(modules, module{name: name})
 			continue
 		}
-		modules = append(modules, c.moduleFacts(c.cache.newestModules.latest(stored)))
+		modules = append(modules, moduleOf(c.cache.newestModules.latest(stored)))
 	}
 	f := c.factsOf(unit, modules)
 	if f.needsInvalid() {
@@ -80,7 +80,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		required := module{name: name}
 		if m := stored[name]; m != nil {
 			c.cache.newestModules.remember(m)
-			required = c.moduleFacts(m)
+			required = moduleOf(m)
 			required.confirmed = required.state == v1alpha1.ModuleOnline &&
 				c.Evidence.Confirmed(types.NamespacedName{Namespace: key.Namespace, Name: name}, m.UID)
 		}
@@ -132,17 +132,6 @@ func (c *Controller) readModules(ctx context.Context, namespace string, names []
 	return modules, nil
 }
 
-// moduleFacts returns the facts of a stored IOModule, with the time that it has been Unknown.
-func (c *Controller) moduleFacts(m *v1alpha1.IOModule) module {
-	result := moduleOf(m)
-	if result.state == v1alpha1.ModuleUnknown {
-		result.unknownFor = c.timers.moduleAges.age(types.NamespacedName{Namespace: m.Namespace, Name: m.Name}, observedState{
-			m.UID, string(result.state), seconds(result.since),
-		})
-	}
-	return result
-}
-
 func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	f := facts{
 		unit: unit, modules: modules, now: metav1.NewTime(c.timers.wall()), newEpisode: c.NewEpisode,
@@ -164,6 +153,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		f.runtime.lostFor = c.timers.runtimesLost.age(work.Key(unit), observedState{uid: unit.UID})
 	}
 	f.addConnections()
+	c.timers.unknownAges.update(work.Key(unit), f.modules)
 	if isa88.Holds(stateOf(unit)) {
 		f.holdPlan = c.cachedHoldPlan(unit)
 	}

@@ -18,7 +18,7 @@ func TestMessagesOfSlowLineNameTheGap(t *testing.T) {
 		reported.Known = true
 		reported.GapAdvice = "spec.modbus.maxReadGap: 12"
 		m := module{name: "meter", found: true, state: v1alpha1.ModuleOnline}
-		m.connection = connectionOf(reported, m)
+		m.connection = connectionOf(reported)
 		have, text := new(draft).healthOf(m)
 		assert.Equal(t, reason, have)
 		assert.Contains(t, text, reported.GapAdvice)

@@ -16,7 +16,8 @@ type timers struct {
 	// startTime returns the time of its first call, which is when the workers start.
 	startTime func() time.Time
 
-	unitAges, moduleAges *stateAges
+	unitAges    *stateAges
+	unknownAges *unknownAges
 	// blockerAges has the age of the stored blockers of each Unit.
 	blockerAges *stateAges
 	// runtimesLost has the Units without a runtime in contact.
@@ -30,7 +31,7 @@ func newTimers(c clock.WithTicker, wall func() time.Time) timers {
 		wall:         wall,
 		startTime:    sync.OnceValue(c.Now),
 		unitAges:     newStateAges(c),
-		moduleAges:   newStateAges(c),
+		unknownAges:  &unknownAges{clock: c, since: map[types.NamespacedName]map[types.UID]time.Time{}},
 		blockerAges:  newStateAges(c),
 		runtimesLost: newStateAges(c),
 		failures:     newFailures(),
@@ -44,6 +45,7 @@ func (t *timers) uptime() time.Duration { return t.clock.Since(t.startTime()) }
 
 func (t *timers) forgetUnit(key types.NamespacedName) {
 	t.unitAges.forget(key)
+	t.unknownAges.update(key, nil)
 	t.blockerAges.forget(key)
 	t.runtimesLost.forget(key)
 	t.failures.take(key)

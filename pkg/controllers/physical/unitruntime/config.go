@@ -11,9 +11,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -246,9 +244,8 @@ func writeLines[T any](file *bytes.Buffer, member string, entries []T) error {
 	return nil
 }
 
-// withPaths adds the address of an IOModule's probe. While the probe does not run, it is the previous address: if the runtime read the
-// device itself, it would take the connection that the next probe needs. A previous IOModule whose device has no probe any longer gets
-// none.
+// withPaths adds the address of an IOModule's probe. While the probe does not run, it is the previous address: without one, a runtime waits
+// for the first probe. A previous IOModule whose device has no probe any longer gets none.
 func (c *Controller) withPaths(namespace string, m configfile.Module, previously func() content, second bool) configfile.RuntimeModule {
 	entry := configfile.RuntimeModule{Module: m}
 	module := c.Modules.Get(namespace, m.Name)
@@ -262,10 +259,7 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, previously
 	entry.Spec = &spec
 	entry.Baseline = module.Status.Baseline
 
-	address := ""
-	if pod := c.ProbePods.Get(namespace, module.Status.ProbePodName); pod != nil && fieldpod.IsProbe(pod) {
-		address = addressOf(pod)
-	}
+	address := fieldpod.ProbeAddress(c.ProbePods.Get(namespace, module.Status.ProbePodName))
 	if address == "" {
 		address = previously().probeOf(m.UID)
 	}
@@ -276,14 +270,6 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, previously
 		entry.Probe = address
 	}
 	return entry
-}
-
-// addressOf returns the address of a probe's API, or "" if it does not run.
-func addressOf(pod *corev1.Pod) string {
-	if pod.Status.Phase != corev1.PodRunning || pod.Status.PodIP == "" {
-		return ""
-	}
-	return net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(fieldpod.APIPort))
 }
 
 // contentIn decodes the config file in a ConfigMap. The result is empty if the ConfigMap is nil or invalid.

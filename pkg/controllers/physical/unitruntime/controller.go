@@ -189,7 +189,8 @@ func (c *Controller) deployedChanged(before, after metav1.Object) {
 
 // probeChanged enqueues the Units that read through a probe whose address changed.
 func (c *Controller) probeChanged(before, after *corev1.Pod) {
-	if before != nil && after != nil && before.UID == after.UID && addressOf(before) == addressOf(after) {
+	updated := before != nil && after != nil
+	if updated && fieldpod.ProbeAddress(before) == fieldpod.ProbeAddress(after) {
 		return
 	}
 	probe := cmp.Or(after, before)

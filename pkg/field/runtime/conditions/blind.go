@@ -53,7 +53,7 @@ func (m *Monitor) lastAttemptTime(in input, d *values.Device, end time.Time) tim
 	switch {
 	case d == nil, in.unusable && !in.failedAt.Before(end):
 		return 0
-	case d.Failed() && !d.ProbeAway():
+	case d.Failed():
 		return firstOutTime
 	case d.Subscribes() && m.store.Current(in.key).Waiting:
 		// No read has failed, and the first value waits for the subscription.

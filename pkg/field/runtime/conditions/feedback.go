@@ -62,7 +62,7 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 		return driver.CauseOf(d.Exchanged())
 	case d.Halted() != nil:
 		return driver.CauseOf(d.Halted())
-	case w.unusable(), !w.met() && d.State().Failing && !d.ProbeAway():
+	case w.unusable(), !w.met() && d.State().Failing:
 		_, problem := m.problem(w)
 		return problem
 	}

@@ -116,7 +116,7 @@ type Module struct {
 
 // SameConnection reports whether two entries use the same connection to the same device.
 func (m Module) SameConnection(o Module) bool {
-	return m.Shared == o.Shared && (!m.Shared || m.Probe == o.Probe) && m.Same(o.Module)
+	return m.Shared == o.Shared && m.Same(o.Module)
 }
 
 // SameValues reports whether values of one entry are still valid for the other.

@@ -51,6 +51,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	// The desired state is only stored if it changes, and these fields change often.
 	desired.Heard = 0
 	desired.Previous = nil
+	desired.Probes = nil
 	latch := previous.latch
 	if latch != nil && desired.LatchAcknowledged == latch.ID && !isa88.Holdable(desired.State) {
 		latch = nil

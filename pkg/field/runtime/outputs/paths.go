@@ -17,7 +17,8 @@ const (
 )
 
 // paths has the results of the attempts to reach a device during a hold. A device has a usual path, and may have another one: the runtime's
-// own connection for a shared IOModule, and the probe for all others.
+// own connection for a shared IOModule, and the probe for all others. The usual path of a shared IOModule changes to the own connection
+// only if the probe is unavailable. A hold also tries that if the probe is busy, or does not reach the device.
 type paths struct {
 	// triedAt is the end of the last attempt. failures counts the attempts in a row in which all paths failed.
 	triedAt  time.Time
@@ -38,10 +39,10 @@ const (
 	otherRoute
 )
 
-// knownLost reports whether the reader of a device has lost the device itself.
+// knownLost reports whether the reader of a device has lost it.
 func knownLost(d *values.Device) bool {
 	s := d.State()
-	return s.Lost() && s.Failing && !d.ProbeAway()
+	return s.Lost() && s.Failing
 }
 
 // isLost reports whether the reader has lost a device, or found another one. The device may be nil.
@@ -106,7 +107,7 @@ func (p *paths) recordFailure(d *values.Device, started, now time.Time, errs map
 		return
 	}
 	p.lost = problemOf(errs[usualRoute])
-	if err := errs[otherRoute]; err != nil {
+	if err := errs[otherRoute]; err != nil && problemOf(err) != p.lost {
 		p.lost.message += "; other path: " + driver.CauseOf(err)
 	}
 }

@@ -44,9 +44,6 @@ const (
 	kindPulse    = "pulse"
 )
 
-// probeWriteTime is how long a probe may work on a write.
-const probeWriteTime = 4 * time.Second
-
 var (
 	errSuperseded = &driver.Error{
 		Reason: reasonSuperseded, Err: errors.New("not sent: the state of the Unit or the tag has changed meanwhile"),
@@ -311,9 +308,6 @@ func (w *writer) onRoute(ctx context.Context, r route, use func(path driver.Devi
 		return device.ErrStalled
 	case r == usualRoute:
 		return use(d.Driver)
-	case w.now().Before(w.probeBusyUntil) && !notify.Wait(ctx, w.options.Clock, w.probeBusyUntil.Sub(w.now()), nil):
-		// A user's value must not arrive through the probe after a write on the other path.
-		return ctx.Err()
 	default:
 		return d.OnOtherPath(use)
 	}
@@ -331,6 +325,9 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 	raw, err := t.Scaling.Raw(r.value, channel.DataType)
 	if err != nil {
 		return invalid(reasonInvalid, "%q %s", r.value, err)
+	}
+	if !w.device.AwaitProbeWrite(ctx, path) {
+		return writeResult{notSent, errSuperseded}
 	}
 	p, err := w.admit(r)
 	if err != nil {
@@ -350,9 +347,6 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 		defer func() { w.recordSent(d, p, r, resultOf(err), sentAt) }()
 		return path.Write(ctx, channel, raw)
 	})
-	if r.needsLease && w.device.Module().Shared && driver.MaybeDone(err) {
-		w.probeBusyUntil = sentAt.Add(max(probeWriteTime, w.device.CallTime(0)))
-	}
 	if err == nil && r.kind == kindHold {
 		w.recordHoldValue(r)
 	}

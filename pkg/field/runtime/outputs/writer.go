@@ -36,11 +36,9 @@ type writer struct {
 	// requests wait for the goroutine, the oldest first.
 	requests []*request
 	// sending is the write that the driver has, or nil. It stays while a driver hangs, so that no later write overtakes it.
-	sending *request
-	// probeBusyUntil is how long a probe may still execute an unanswered write that can start equipment.
-	probeBusyUntil time.Time
-	commandedAt    time.Time
-	hold           deviceHold
+	sending     *request
+	commandedAt time.Time
+	hold        deviceHold
 	// pausedSince is zero unless the Unit holds, and the watchdogs of the device get no values.
 	pausedSince time.Time
 }

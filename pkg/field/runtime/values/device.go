@@ -39,6 +39,11 @@ type Device struct {
 	// Driver is the usual path to the device.
 	Driver driver.Device
 
+	// shared is nil unless the device is used through its probe.
+	shared *sharedPath
+	// probeBusyUntil is how long the probe may still execute a write that it has not answered. It outlives edits of the IOModule.
+	probeBusyUntil *atomic.Pointer[time.Time]
+
 	options  *Options
 	source   *source
 	settings atomic.Pointer[settings]
@@ -85,7 +90,7 @@ func newTagList(tags []*config.Tag, batches *reading.Batches) *tagList {
 }
 
 func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.Rand) *Device {
-	d := &Device{Driver: opened, options: o, source: &source{}}
+	d := &Device{Driver: opened, options: o, source: &source{}, probeBusyUntil: &atomic.Pointer[time.Time]{}}
 	d.settings.Store(&settings{module: m, tagList: newTagList(nil, nil)})
 	d.Monitor = device.NewMonitor(m.Module, device.Options{
 		Clock: o.Clock, Rand: random, Log: o.Log, Stalls: o.Stalls, UnmeasuredLimit: unmeasuredLimit,
@@ -96,6 +101,15 @@ func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.R
 		},
 	})
 	return d
+}
+
+// share makes the driver, which leads to the probe, use the own connection while the probe is unavailable. d is not in use yet.
+func (d *Device) share(line *turns, random *rand.Rand) {
+	d.shared = &sharedPath{
+		device: d, turns: line, address: d.Module().Probe, probe: d.Driver, subscribedAt: map[string]time.Time{},
+		redialPause: func() time.Duration { return minRedial + time.Duration(random.Int64N(int64(maxRedial-minRedial))) },
+	}
+	d.Driver = sharedDriver{sharedPath: d.shared}
 }
 
 // inherit copies what is known of the same device with previous settings. d is not in use yet.
@@ -114,6 +128,9 @@ func (d *Device) inherit(previous *Device) {
 func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
 	device.SetBaseline(d.Driver, m.Baseline)
 	previous := d.settings.Load()
+	if m.Shared && m.Probe != previous.module.Probe {
+		d.shared.setProbe(m.Probe)
+	}
 	list := previous.tagList
 	if !slices.EqualFunc(previous.latest, tags, readAlike) {
 		time.AfterFunc(editGrace, list.invalidate)
@@ -147,15 +164,13 @@ func (d *Device) OutOfService() bool {
 }
 
 // ProbeAway reports whether the device is used through a probe that is not known or does not answer.
-func (d *Device) ProbeAway() bool {
-	m := d.Module()
-	s := d.State()
-	probeFails := s.Failing && s.Reason == string(driver.ReasonProbeUnavailable)
-	return m.Shared && (m.Probe == "" || probeFails)
-}
+func (d *Device) ProbeAway() bool { return d.shared != nil && d.shared.probeAway() }
 
-// OnOtherPath opens the other path to the device, calls use, and closes the path at once.
+// OnOtherPath calls use with the other path to the device. That path does not stay open.
 func (d *Device) OnOtherPath(use func(path driver.Device) error) error {
+	if d.shared != nil {
+		return use(sharedDriver{sharedPath: d.shared, withoutProbe: true})
+	}
 	m, _ := d.Module().OtherPath()
 	path, err := d.options.open(m)
 	if err != nil {
@@ -242,14 +257,6 @@ func pointsOf(tags []*config.Tag) []*reading.Point {
 }
 
 func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
-	if d.Module().Shared && path != d.Driver && !d.needsSubscription.Load() {
-		// Others wait for the only connection, and a subscription needs a second to begin.
-		ctx = driver.With(ctx, driver.Options{WithoutSubscription: true})
-	}
-	return d.tryReadAll(ctx, path, channels)
-}
-
-func (d *Device) tryReadAll(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
 	var samples []driver.Sample
 	err := d.Try(ctx, len(channels), func(ctx context.Context) (err error) {
 		samples, err = readAll(ctx, path, channels)
@@ -287,7 +294,7 @@ func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
 	s := d.State()
 	m := runtimeapi.ModuleConnection{
 		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Answers: s.Known && !s.Failing,
-		Reason: s.Reason, Message: s.Message,
+		Generation: module.Generation, Reason: s.Reason, Message: s.Message,
 	}
 	if !s.Known && !s.Failing {
 		m.Reason = probeapi.ReasonMeasuring

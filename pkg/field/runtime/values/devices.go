@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -56,11 +57,13 @@ type Devices struct {
 	options Options
 	opened  uint64
 	current atomic.Pointer[Set]
+	// lines has the turns of each host:port that has had a shared IOModule.
+	lines map[string]*turns
 }
 
 // NewDevices returns Devices without a config.
 func NewDevices(o Options) *Devices {
-	all := &Devices{options: o}
+	all := &Devices{options: o, lines: map[string]*turns{}}
 	all.current.Store(&Set{Config: &config.Config{}})
 	return all
 }
@@ -127,7 +130,13 @@ func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacemen
 		}
 		all.opened++
 		d := newDevice(&all.options, m, opened, rand.New(rand.NewPCG(all.options.Seed, all.opened)))
+		if m.Shared {
+			d.share(all.turnsOf(m), rand.New(rand.NewPCG(all.opened, all.options.Seed)))
+		}
 		next.Devices[name] = d
+		if old != nil {
+			d.probeBusyUntil = old.probeBusyUntil
+		}
 		if old != nil && old.Module().SameDevice(m.Module) {
 			replacements[old] = d
 		}
@@ -136,6 +145,25 @@ func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacemen
 		}
 	}
 	return next, replacements
+}
+
+// turnsOf returns the turns of an IOModule. All devices at one host and port have the same, because they share their connection.
+func (all *Devices) turnsOf(m config.Module) *turns {
+	hostPort, _ := protocol.Connection(&m.Spec)
+	if all.lines[hostPort] == nil {
+		all.lines[hostPort] = &turns{}
+	}
+	return all.lines[hostPort]
+}
+
+// SetProbes changes the addresses of the probes of shared IOModules, by their names.
+func (all *Devices) SetProbes(addresses map[string]string) {
+	devices := all.current.Load().Devices
+	for name, address := range addresses {
+		if d := devices[name]; d != nil && d.shared != nil {
+			d.shared.setProbe(address)
+		}
+	}
 }
 
 // Close closes all devices. The values stay as they are.

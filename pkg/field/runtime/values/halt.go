@@ -69,10 +69,6 @@ func (d *Device) followHeartbeat(ctx context.Context) {
 // readOn returns the function that reads the heartbeat on the other path.
 func (d *Device) readOn(path driver.Device) device.Read {
 	return func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-		if d.HeartbeatInDoubt() {
-			// Take the time for a subscription: the server may refresh only subscribed values, although no check has shown that.
-			return d.tryReadAll(ctx, path, channels)
-		}
 		return d.tryRead(ctx, path, channels)
 	}
 }

@@ -94,9 +94,6 @@ func (r *reader) run(ctx, polling context.Context) {
 		if polling.Err() == nil && !r.nextRound().After(r.now()) {
 			r.followSettings()
 			r.round(ctx)
-			if r.State().Failing && r.ProbeAway() && ctx.Err() == nil {
-				r.readWithoutProbe(ctx)
-			}
 		}
 		if polling.Err() == nil {
 			r.startConcurrent()
@@ -345,46 +342,6 @@ func (r *reader) repeatFailed(g *group, started time.Time) {
 	r.schedule.retry(groups, started.Add(r.Interval()))
 }
 
-// readWithoutProbe finds out on the runtime's own connection whether a shared device still delivers values. It disconnects at once, because
-// the next probe needs the connection.
-func (r *reader) readWithoutProbe(ctx context.Context) {
-	started := r.now()
-	err := r.OnOtherPath(func(path driver.Device) (err error) {
-		if len(r.schedule.groups) == 0 || r.reportsState() {
-			if err = r.CheckNow(ctx, path); err != nil {
-				return err
-			}
-		}
-		for _, channels := range r.schedule.trials() {
-			if err = readError(r.tryRead(ctx, path, channels)); err == nil || !Answered(err) {
-				break
-			}
-		}
-		if err == nil {
-			r.identify(ctx, path)
-			r.readConditions(ctx, path)
-			r.SettleHeartbeat(ctx, r.readOn(path))
-		}
-		return err
-	})
-	if ctx.Err() == nil {
-		r.recordHealth(started, err, true)
-	}
-	if reason := driver.ReasonOf(err); reason == driver.ReasonConnectionLost || reason == driver.ReasonTooManySessions {
-		// Another runtime may have the only connection. After a whole interval, the two would meet again.
-		r.CheckAfter(started.Add(-r.Interval() / 2))
-	}
-}
-
-// readConditions reads the tags that conditions compare, so that a lost probe neither blinds an interlock nor trips it.
-func (r *reader) readConditions(ctx context.Context, path driver.Device) {
-	tags := slices.DeleteFunc(slices.Clone(r.followed.latest), func(t *config.Tag) bool { return !t.InCondition || !t.Readable() })
-	if len(tags) > 0 && r.Exchanged() == nil {
-		// Without readings, the interlocks trip after the fault time.
-		_ = r.ReadNow(ctx, path, tags)
-	}
-}
-
 // deviceAnswered reports whether samples prove that the device itself answered.
 func deviceAnswered(samples []driver.Sample) bool {
 	for _, s := range samples {
@@ -401,10 +358,10 @@ func deviceAnswered(samples []driver.Sample) bool {
 func (r *reader) recordHealth(started time.Time, err error, whole bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch reason := driver.ReasonOf(err); {
+	switch {
 	case err == nil:
 		r.health.recordSuccess()
-	case reason != driver.ReasonNotMeasured && reason != driver.ReasonProbeUnavailable:
+	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		h := &r.health
 		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), whole)
 		// The first read after a gap may be that of a tag that is always Bad.

@@ -126,20 +126,6 @@ func (s *schedule) split() (urgent, others []*group) {
 	return s.groups[:n], s.groups[n:]
 }
 
-// trials returns the reads that show whether the device delivers any value. Short ones come first, because other Units wait for the line.
-func (s *schedule) trials() [][]driver.Channel {
-	const short = 4
-	var first, rest [][]driver.Channel
-	for _, g := range s.groups {
-		channels := g.batch.Channels
-		first = append(first, channels[:min(short, len(channels))])
-		if len(channels) > short {
-			rest = append(rest, channels[short:])
-		}
-	}
-	return append(first, rest...)
-}
-
 // firstDue returns the group that is due first, or nil.
 func firstDue(groups []*group) *group {
 	if len(groups) == 0 {

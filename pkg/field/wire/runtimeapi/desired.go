@@ -78,6 +78,9 @@ type DesiredState struct {
 	Heard time.Duration `json:"heard,omitempty"`
 	// Previous is the progress that the last active runtime has reported, or nil. A new active runtime continues it.
 	Previous *PreviousProgress `json:"previous,omitempty"`
+	// Probes has the host:port of the probes through which the runtime uses devices, by the name of the IOModule. The config file has them
+	// too, but can be a minute late. A new probe takes the only connection at once.
+	Probes map[string]string `json:"probes,omitempty"`
 }
 
 // Phase is how far the active runtime is in taking over from the previous one.

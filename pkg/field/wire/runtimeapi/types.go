@@ -307,6 +307,8 @@ func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
 type ModuleConnection struct {
 	Name string `json:"name"`
 	UID  string `json:"uid"`
+	// Generation is that of the IOModule in the runtime's config.
+	Generation int64 `json:"generation,omitempty"`
 	// MonitorOnly is true if the Unit does not require the device.
 	MonitorOnly bool `json:"monitorOnly,omitempty"`
 	// Known is true once enough exchanges have shown whether the device is Connected.

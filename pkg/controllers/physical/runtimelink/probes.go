@@ -1,0 +1,34 @@
+package runtimelink
+
+import (
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+)
+
+// ProbeAddresses returns Options.ProbeAddress.
+func ProbeAddresses(modules caches.IOModules, probes caches.Pods) func(namespace, module string) string {
+	return func(namespace, name string) string {
+		module := modules.Get(namespace, name)
+		if module == nil {
+			return ""
+		}
+		return fieldpod.ProbeAddress(probes.Get(namespace, module.Status.ProbePodName))
+	}
+}
+
+// probes returns runtimeapi.DesiredState.Probes. The caller holds the lock.
+func (s *session) probes() map[string]string {
+	addresses := map[string]string{}
+	for _, m := range s.reported.Modules {
+		if m.Via == "" {
+			continue
+		}
+		if address := s.probeAddress(s.unit.Namespace, m.Name); address != "" {
+			addresses[m.Name] = address
+		}
+	}
+	if len(addresses) == 0 {
+		return nil
+	}
+	return addresses
+}

@@ -1,0 +1,82 @@
+package unit
+
+import (
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// wasProbed reports whether a probe has ever measured the device of an IOModule. Only then can a runtime replace the probe: it needs the
+// baseline to notice an exchange. A simulation has no device, so the readings of a runtime prove nothing.
+func wasProbed(m *v1alpha1.IOModule) bool {
+	return m.Spec.Protocol != v1alpha1.ProtocolSimulation && m.CreationTimestamp.Before(m.Status.LastTransitionTime)
+}
+
+// measuredByRuntime reports whether the IOModule is Unknown, but the Unit's runtime reads its device.
+func (m module) measuredByRuntime() bool {
+	lostProbe := m.state == v1alpha1.ModuleUnknown && m.probed
+	return lostProbe && m.connection.reads
+}
+
+// unknown reports whether neither a probe nor the Unit's runtime measures the device.
+func (m module) unknown() bool { return m.state == v1alpha1.ModuleUnknown && !m.measuredByRuntime() }
+
+// unknownTooLong reports whether a device has been unknown for so long that it holds the Unit.
+func (d *draft) unknownTooLong(m module) bool {
+	limit := d.unknownHoldAfter()
+	return limit > 0 && d.elapsed(limit, m.unknownFor, d.unknownSince(m))
+}
+
+// unknownSince returns the stored time since which a device has been unknown, or nil. A runtime may have read it while it was Unknown.
+func (d *draft) unknownSince(m module) *metav1.Time {
+	healthy := meta.FindStatusCondition(d.unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
+	switch {
+	case !m.probed:
+		return m.since
+	case healthy == nil || healthy.Reason != v1alpha1.ReasonModuleUnknown:
+		return nil
+	case len(d.unit.Status.Overridden) > 0:
+		// The time of the condition may be that of an overridden device.
+		return nil
+	case m.since.Before(&healthy.LastTransitionTime):
+		return &healthy.LastTransitionTime
+	default:
+		return m.since
+	}
+}
+
+// unknownAges has the time since which each device has been unknown for each Unit.
+type unknownAges struct {
+	clock clock.PassiveClock
+
+	mu    sync.Mutex
+	since map[types.NamespacedName]map[types.UID]time.Time
+}
+
+// update sets unknownFor in the modules of a Unit, and forgets its other devices.
+func (a *unknownAges) update(unit types.NamespacedName, modules []module) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	since := map[types.UID]time.Time{}
+	for i, m := range modules {
+		if !m.unknown() {
+			continue
+		}
+		at, seen := a.since[unit][m.uid]
+		if !seen {
+			at = a.clock.Now()
+		}
+		since[m.uid] = at
+		modules[i].unknownFor = a.clock.Since(at)
+	}
+	delete(a.since, unit)
+	if len(since) > 0 {
+		a.since[unit] = since
+	}
+}

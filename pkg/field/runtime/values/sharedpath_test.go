@@ -1,0 +1,96 @@
+package values
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+)
+
+// write writes a number to a register of IOModule a.
+func (u *unit) write(register, value int) error {
+	d := u.device()
+	channel := driver.Channel{Address: fmt.Sprint("holding:", register), DataType: driver.Int16}
+	return d.Try(u.plant.t.Context(), 0, func(ctx context.Context) error { return d.Driver.Write(ctx, channel, int16(value)) })
+}
+
+// shareOneConnection starts a device with one connection, its probe, and Units that read it.
+func (p *plant) shareOneConnection(count int) (*modbustest.Device, []*unit) {
+	plc := modbustest.New(deviceAddress)
+	plc.Delay(20 * time.Millisecond)
+	plc.MaxClients(1)
+	plc.Unit(1).SetHolding(0, make([]uint16, 1+count)...)
+	p.start(plc, `"protocol":"modbus","modbus":{"endpoint":"tcp://`+deviceAddress+`","unitID":1}`)
+	p.share(true, "a")
+	var units []*unit
+	for i := range count {
+		u := p.newUnit(uint64(i))
+		u.apply([]string{"a"}, true, tagEntry("level", "a", "holding:0", time.Second))
+		units = append(units, u)
+	}
+	time.Sleep(5 * time.Second)
+	return plc, units
+}
+
+// Req: S-22
+func TestRuntimesTakeTurnsWithoutTheProbe(t *testing.T) {
+	for _, count := range []int{1, 2, 8} {
+		inPlant(t, fmt.Sprint(count), func(t *testing.T, p *plant) {
+			const values = 20
+			plc, units := p.shareOneConnection(count)
+			p.stopProbe()
+			var running sync.WaitGroup
+			for i, u := range units {
+				running.Go(func() {
+					level := u.watchGaps("level")
+					time.Sleep(2 * time.Second)
+					level.take()
+					for value := range values {
+						assert.NoError(t, u.write(1+i, value))
+						assert.Empty(t, u.Failed())
+						time.Sleep(time.Second)
+					}
+					assert.Less(t, level.take(), 3*time.Second)
+				})
+			}
+			running.Wait()
+			assert.Len(t, plc.Unit(1).Writes(), count*values, "each value is written once")
+
+			plc.Blackhole(true)
+			within(t, 14*time.Second, "all notice the dead device", func() bool {
+				return !slices.ContainsFunc(units, func(u *unit) bool { return len(u.Failed()) == 0 })
+			})
+		})
+	}
+}
+
+// Req: S-02, S-22
+func TestOwnConnectionOvertakesNoWriteOfTheProbe(t *testing.T) {
+	inPlant(t, "modbus", func(t *testing.T, p *plant) {
+		plc, units := p.shareOneConnection(1)
+		u := units[0]
+		plc.Blackhole(true)
+		sent := time.Now()
+		time.AfterFunc(500*time.Millisecond, p.stopProbe)
+		require.True(t, driver.MaybeDone(u.write(1, 1)))
+		plc.Blackhole(false)
+		within(t, 5*time.Second, "written", func() bool { return u.write(1, 2) == nil })
+		writes := plc.Unit(1).Writes()
+		require.Len(t, writes, 1)
+		assert.Equal(t, []uint16{2}, writes[0].Values)
+		assert.GreaterOrEqual(t, writes[0].At.Sub(sent), probeWriteTime)
+	})
+}
+
+func TestPortionsShareNoResponse(t *testing.T) {
+	samples := appendPortion([]driver.Sample{{Request: 2}, {Request: 1}}, []driver.Sample{{Request: 1}, {}, {Request: 1}})
+	assert.Equal(t, []driver.Sample{{Request: 2}, {Request: 1}, {Request: 3}, {}, {Request: 3}}, samples)
+}

@@ -1,0 +1,99 @@
+package values
+
+import (
+	"context"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+const (
+	// firstPortion is the number of channels with which a read on the own connection begins. Each may need its own request.
+	firstPortion = 16
+	// subscribePeriod is how often a repeated read of conditions on the own connection takes the time for a subscription.
+	subscribePeriod = 20 * time.Second
+)
+
+// Read implements driver.Device. On the own connection it reads in portions, so that other runtimes get their turns in between.
+func (s sharedDriver) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+	var samples []driver.Sample
+	portion := firstPortion
+	for len(samples) < len(channels) {
+		rest := channels[len(samples):]
+		var next []driver.Sample
+		err := s.do(ctx, reads, func(path driver.Device, own bool) (err error) {
+			if !own {
+				next, err = readAll(ctx, path, rest)
+				return err
+			}
+			started := time.Now()
+			next, err = s.readPortion(ctx, path, rest, portion)
+			if time.Since(started) < minTurn/2 {
+				portion *= 2
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		samples = appendPortion(samples, next)
+	}
+	return samples, nil
+}
+
+// appendPortion appends the samples of another call. Their requests get new numbers, because equal ones mean one response.
+func appendPortion(samples, next []driver.Sample) []driver.Sample {
+	if samples == nil {
+		return next
+	}
+	var last uint32
+	for i := range samples {
+		last = max(last, samples[i].Request)
+	}
+	for i := range next {
+		if next[i].Request != 0 {
+			next[i].Request += last
+		}
+	}
+	return append(samples, next...)
+}
+
+// readPortion reads the first channels on the own connection. It reads all for a hold, and if it must wait for a subscription.
+func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channels []driver.Channel, portion int) ([]driver.Sample, error) {
+	options := driver.OptionsOf(ctx)
+	ctx = driver.WithoutSchedule(ctx)
+	if !p.subscribes(options) {
+		if !options.Hold {
+			channels = channels[:min(portion, len(channels))]
+		}
+		return readAll(driver.With(ctx, driver.Options{WithoutSubscription: true}), own, channels)
+	}
+	started := time.Now()
+	samples, err := readAll(ctx, own, channels)
+	if options.Hold && p.device.HeartbeatInDoubt() {
+		// A halt needs many readings, and each would wait for a new subscription. The pause between two grows with their duration.
+		p.turns.extend(2 * max(minTurn, time.Since(started)))
+	}
+	return samples, err
+}
+
+// subscribes reports whether a read takes the second that a subscription needs to begin. Some reads must: a server may refresh only
+// subscribed values, although no check has shown that.
+func (p *sharedPath) subscribes(read driver.Options) bool {
+	switch d := p.device; {
+	case !d.Subscribes():
+		return false
+	case d.needsSubscription.Load(), d.HeartbeatInDoubt():
+		return true
+	case !read.Condition, read.Schedule == driver.Schedule{}:
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	last, known := p.subscribedAt[read.Schedule.Reader]
+	due := known && time.Since(last) >= subscribePeriod
+	if due || !known {
+		p.subscribedAt[read.Schedule.Reader] = time.Now()
+	}
+	return due
+}

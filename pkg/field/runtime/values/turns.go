@@ -1,0 +1,148 @@
+package values
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+const (
+	// minTurn is the shortest time for which a connection takes new calls. If connecting has taken longer, that time applies.
+	minTurn = 250 * time.Millisecond
+	// minLinger is the shortest time for which an unused connection waits for the next call.
+	minLinger = 5 * time.Millisecond
+	// After a refusal, a runtime connects again after a random time from minRedial to maxRedial.
+	minRedial = 20 * time.Millisecond
+	maxRedial = 80 * time.Millisecond
+	// turnRest follows a turn that has used all its time. Each other runtime tries to connect meanwhile.
+	turnRest = 200 * time.Millisecond
+)
+
+// turns limits how long this runtime keeps its own connection to one host and port. Other runtimes and the next probe need it too.
+// They cannot talk to each other, so the device decides: it accepts one, and the others try again.
+//
+//	runtime A   |check read write|                     |check read|
+//	runtime B         x    x   x  |check read write|       x   x   |check write|
+//
+// Like the drivers, it uses the real time.
+type turns struct {
+	mu sync.Mutex
+	// current is nil between two turns.
+	current *turn
+}
+
+// turn is the life of one connection. turns.mu guards it.
+type turn struct {
+	began time.Time
+	// endsAt is zero until the device has accepted the connection. After that time, only the calls of a hold join.
+	endsAt time.Time
+	linger time.Duration
+	calls  int
+	// users have connected in this turn.
+	users   map[*sharedPath]bool
+	idle    *time.Timer
+	closing bool
+	// ended is closed when the next turn may begin.
+	ended chan struct{}
+}
+
+func (t *turn) overdue() bool { return !t.endsAt.IsZero() && time.Now().After(t.endsAt) }
+
+// join waits until a call may use the connection. The caller must call leave, unless the result is nil because ctx has ended.
+func (all *turns) join(ctx context.Context, user *sharedPath, forHold bool) *turn {
+	for {
+		t, joined := all.tryJoin(user, forHold)
+		if joined {
+			return t
+		}
+		select {
+		case <-t.ended:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (all *turns) tryJoin(user *sharedPath, forHold bool) (t *turn, joined bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.current == nil {
+		all.current = &turn{began: time.Now(), users: map[*sharedPath]bool{}, ended: make(chan struct{})}
+	}
+	t = all.current
+	tooLate := t.overdue() && !forHold
+	if t.closing || tooLate {
+		return t, false
+	}
+	if t.idle != nil {
+		t.idle.Stop()
+	}
+	t.calls++
+	t.users[user] = true
+	return t, true
+}
+
+// accepted reports whether accept was called for a turn.
+func (all *turns) accepted(t *turn) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return !t.endsAt.IsZero()
+}
+
+// accept records that the device has not refused the connection. The longer that has taken, the longer the connection stays.
+func (all *turns) accept(t *turn) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if t.endsAt.IsZero() {
+		took := time.Since(t.began)
+		t.endsAt = time.Now().Add(max(minTurn, took))
+		t.linger = max(minLinger, took/2)
+	}
+}
+
+// extend keeps the connection for a time after the current call.
+func (all *turns) extend(d time.Duration) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.current.endsAt = time.Now().Add(d)
+	all.current.linger = d
+}
+
+// leave ends a call. The turn ends if no other call follows.
+func (all *turns) leave(t *turn) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	t.calls--
+	if t.calls > 0 {
+		return
+	}
+	if t.overdue() {
+		t.linger = minLinger
+	}
+	t.idle = time.AfterFunc(t.linger, func() { all.end(t) })
+}
+
+// end closes the connection, unless a call has joined meanwhile.
+func (all *turns) end(t *turn) {
+	all.mu.Lock()
+	if t.calls > 0 || t.closing {
+		all.mu.Unlock()
+		return
+	}
+	t.closing = true
+	var rest time.Duration
+	if t.overdue() {
+		rest = turnRest
+	}
+	all.mu.Unlock()
+
+	for user := range t.users {
+		user.disconnect()
+	}
+	time.AfterFunc(rest, func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		all.current = nil
+		close(t.ended)
+	})
+}

@@ -284,3 +284,35 @@ func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 		assert.Equal(t, since, alarms[0].Since)
 	})
 }
+
+// Req: R-07
+func TestLateHandoverLosesNoAlarm(t *testing.T) {
+	for _, previousKnew := range []bool{false, true} {
+		bubble(t, func(t *testing.T, s *site) {
+			io := s.device("uid-io")
+			io.values["p"] = int16(81)
+			s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", "")))
+			after(5 * time.Second)
+			s.putState(1, isa88.Running, "")
+			var previous []runtimeapi.Alarm
+			if previousKnew {
+				previous = []runtimeapi.Alarm{{
+					TagKey: runtimeapi.ParseTagKey("m/p"), Reason: "OutsideLimits", Limit: v1alpha1.LimitHigh,
+					Occurrence: "old-1.1", Since: time.Now().Add(-time.Hour),
+				}}
+			}
+			after(20 * time.Second)
+			io.with(func(d *fakeDevice) { d.values["p"] = int16(50) })
+			after(20 * time.Second)
+			require.Nil(t, s.resumeAlarms(previous...))
+			after(20 * time.Second)
+			var actions []string
+			for _, e := range s.Events(runtimeapi.EventCursor{}).Events {
+				if e.Type == v1alpha1.RecordAlarm {
+					actions = append(actions, e.Action)
+				}
+			}
+			assert.Equal(t, []string{v1alpha1.ActionBegan, v1alpha1.ActionEnded}, actions)
+		})
+	}
+}

@@ -97,6 +97,9 @@ func (l *List) end(e *entry, at time.Time) {
 	l.options.Log.Info("Alarm ended", "tag", e.Path(), "summary", e.Summary, "priority", e.Priority)
 	if l.resumedAt.IsZero() && !e.Since.After(l.standbyAt) {
 		delete(l.entries, e.ID())
+		if e.Until.After(l.standbyAt) {
+			l.straddling = append(l.straddling, e)
+		}
 		return
 	}
 	l.record(e)
@@ -137,6 +140,7 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 			inherited[a.ID()] = &entry{Alarm: a, inherited: true}
 		}
 	}
+	l.settleStraddling(inherited)
 	own := maps.Clone(l.entries)
 	l.mu.Lock()
 	for id, e := range inherited {
@@ -154,6 +158,20 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 			l.entries[id] = e
 		}
 	}
+}
+
+// settleStraddling completes the occurrences that began before the switchover, and ended before the server sent its Alarms.
+func (l *List) settleStraddling(inherited map[runtimeapi.AlarmID]*entry) {
+	for _, e := range l.straddling {
+		switch previous := inherited[e.ID()]; {
+		case previous != nil && previous.Active():
+			previous.Until = times.Later(e.Until, previous.Since)
+		case previous == nil || previous.Until.Before(e.Since):
+			// The previous runtime was still waiting for the delay.
+			l.record(e)
+		}
+	}
+	l.straddling = nil
 }
 
 // hasRecorded reports whether both runtimes have read a short occurrence during a switchover, and this one has recorded it as its own.

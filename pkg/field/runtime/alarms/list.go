@@ -69,6 +69,8 @@ type List struct {
 	// standbyAt is the last time at which another runtime was active. resumedAt is when the server first sent its Alarms.
 	updatedAt, standbyAt, resumedAt time.Time
 	entries                         map[runtimeapi.AlarmID]*entry
+	// straddling are the occurrences that began in standby, and have ended in this runtime before resumedAt.
+	straddling []*entry
 	// series counts the series of occurrences.
 	series int
 	// stored are the last Alarms from the server. published are those that Options.Publish knows, by name.

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,6 +74,34 @@ func TestStopAfterLostLinkDoesNotLatch(t *testing.T) {
 	}
 }
 
+// The machine has stopped by itself during the gap. It passes through Stopping when it gets the command that it has missed.
+//
+// Req: S-23
+func TestReactionToLateStopDoesNotLatch(t *testing.T) {
+	for gap := time.Second; gap < 30*time.Second; gap += 250 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.commandMachine(stopsWith(write("command", "4")))
+			react := sync.OnceFunc(func() {
+				time.AfterFunc(200*time.Millisecond, func() { plc.set("state", uint16(7)) })
+				time.AfterFunc(3*time.Second, func() { plc.set("state", stopped) })
+			})
+			plc.cut()
+			s.next(isa88.Stopping)
+			after(gap)
+			plc.with(func(f *fakeDevice) {
+				f.values["state"] = stopped
+				f.onWrite = func(address string, _ any) {
+					if address == "command" {
+						react()
+					}
+				}
+			})
+			plc.restore()
+			assert.Equal(t, "True", s.observeFor(time.Minute, plc).safeState, "gap of %s", gap)
+		})
+	}
+}
+
 // Req: S-23
 func TestNoiseAtRestStopsNoWatchdog(t *testing.T) {
 	withPumpStation(t, func(t *testing.T, s *site, p *pumpStation) {
@@ -117,6 +146,7 @@ func TestConfirmedStopOutlivesMainSwitchAndRuntime(t *testing.T) {
 			for range 200 {
 				after(200 * time.Millisecond)
 				require.NotEqual(t, "False", s.outputs.Standing().SafeState, "step %d", step)
+				require.False(t, s.ReportedState().Stop.Paused, "step %d: CLEAR would only cancel the confirmation", step)
 			}
 			if step < 3 && p.meter == p.drive {
 				assert.Equal(t, "Unknown", s.outputs.Standing().SafeState, "step %d", step)

@@ -190,7 +190,9 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		case !feeds(w.points, c):
 			w.pausedSince = since
 			certain := long || c.stop == stopOverdue
-			paused = paused || certain
+			if certain && !w.device.State().Failing {
+				paused = true
+			}
 		case long:
 			o.stop.state.beginProbation(now, m.config.Logic.TimeToStop())
 		}

@@ -181,10 +181,10 @@ func (r *round) delivered(p *plan) bool {
 	return true
 }
 
-// retries reports whether a device is back, and is about to get the stop commands that it has missed.
+// retries reports whether safe equipment is about to get the stop commands that it has missed. It may still react to them.
 func (r *round) retries(p *plan) bool {
 	for module, d := range r.deliveries {
-		if back := r.unanswered(module) && d.recovered.After(d.triedAt); back && !p.outOfService(module) {
+		if missed := r.unanswered(module) && !d.triedAt.After(r.safeSince); missed && !p.outOfService(module) {
 			return true
 		}
 	}

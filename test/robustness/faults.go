@@ -24,6 +24,9 @@ func (r *run) startDevices() error {
 			return err
 		}
 		device.Delay(planned.Delay)
+		for _, point := range planned.Counting {
+			device.CountUp(point)
+		}
 		started := history.Device{Options: planned.Options, Line: planned.Line, Delay: planned.Delay, Spec: device.Spec()}
 		for point := range planned.Points {
 			started.Addresses = append(started.Addresses, device.Address(point))

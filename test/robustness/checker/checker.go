@@ -44,6 +44,7 @@ func commonRules() []rule {
 		{"Awake/unproven", eachUnit(startsWaitAfterClear)},
 		{"Quiet/started", eachUnit(startsNeedCommands)},
 		{"Quiet/latched", eachUnit(latchesNeedCauses)},
+		{"Quiet/tolerated", eachUnit(toleratedEventsHoldNothing)},
 		{"Guarded/edited", eachUnit(lockedUnitsKeepTheirPlans)},
 	}
 }

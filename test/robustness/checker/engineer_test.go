@@ -180,7 +180,8 @@ func TestProcessRulesFindOnlyBrokenPromises(t *testing.T) {
 func TestRulesFindWrongLatchesLossesAndManualRuns(t *testing.T) {
 	held := func() *script { return newMachine().command(20, v1alpha1.CommandHold).stops(20) }
 	failed := func() *script {
-		s := held().suffers(40, equipment.LocalStart).from(40, defies).tells(41, process.Hold).from(41, rests)
+		s := held().suffers(31, equipment.LocalStart).from(31, defies).tells(32, process.Hold).state(32, v1alpha1.UnitHeld, no).alarm()
+		s.tells(41, process.Hold).from(41, rests)
 		return s.state(41, v1alpha1.UnitHeld, no).alarm().latch()
 	}
 	cleared := func() *script { return failed().command(50, v1alpha1.CommandClear).state(50, v1alpha1.UnitHeld, yes) }

@@ -51,12 +51,16 @@ func latchesNeedCauses(m *moment, u *unit, report suspect) {
 	late := m.causesOf(u.latch.From, aftermath)
 	late.From = latest(late.From, m.causesOf(u.phaseBegan, 0).From.Add(u.safeWithin()))
 	late.To = m.now
+	if late.From.After(late.To) {
+		report(0, "the stop of %s has failed before safeWithin", u)
+		return
+	}
 	differed := slices.ContainsFunc(u.promised.outputs, func(t *tag) bool {
 		other := m.lastEntry(t, late.To, func(e devices.Entry) bool { return e.Value != t.hold })
 		return m.rebound(t.device) || other.At.After(late.From) || !m.hadHoldValue(t, history.Span{From: late.From, To: late.From})
 	})
 	moved := m.Process != nil && (site{moment: m}).ever(late, func(s equipment.Sample) bool { return !s.Safe || isTransient(s) })
-	if late.From.After(late.To) || (!differed && !moved) {
+	if !differed && !moved {
 		report(0, "the stop of %s has failed, but nothing was wrong after safeWithin", u)
 	}
 }

@@ -116,6 +116,8 @@ type point struct {
 	// Reads show the stale value until staleUntil.
 	stale      float64
 	staleUntil time.Time
+	// countsSince is zero unless the point counts up by itself.
+	countsSince time.Time
 }
 
 // Value returns the value of a point. A bool is 0 or 1.
@@ -177,7 +179,20 @@ func (d *Device) DelayReadback(delay time.Duration) {
 	d.readbackDelay = delay
 }
 
+// countPeriod lets an int16 count for more than two hours.
+const countPeriod = 250 * time.Millisecond
+
+// CountUp makes the reads of a point show a number that rises with time, like a heartbeat or a meter.
+func (d *Device) CountUp(point int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.points[point].countsSince = time.Now()
+}
+
 func (p *point) shown() float64 {
+	if !p.countsSince.IsZero() {
+		return float64(time.Since(p.countsSince) / countPeriod)
+	}
 	if time.Now().Before(p.staleUntil) {
 		return p.stale
 	}

@@ -3,11 +3,9 @@ package fast
 import (
 	"flag"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -16,36 +14,12 @@ import (
 
 var (
 	events    = flag.Int("events", 12*eventsPerDay, "the number of events of ordinary days; a quarter with -short")
-	kindNames = flag.String("kinds", "", `the kinds of these events, with commas, or "all"; by default, those without a needless stop`)
+	kindNames = flag.String("kinds", "", "the kinds of these events, with commas; all by default")
 )
 
 const eventsPerDay = 20
 
-// needlessStop is a day that breaks a rule with a number of events of one kind.
-type needlessStop struct {
-	rule   string
-	seed   uint64
-	events int
-}
-
-// needlessStops returns the kinds of event that the product does not ride through. Each entry is a bug of the product.
-func needlessStops() map[scenario.EventKind]needlessStop {
-	return map[scenario.EventKind]needlessStop{}
-}
-
-func TestKnownNeedlessStopsAreFound(t *testing.T) {
-	for kind, stop := range needlessStops() {
-		t.Run(string(kind), func(t *testing.T) {
-			_, failures := run(t, scenario.Day(stop.seed, stop.events, []scenario.EventKind{kind}))
-			var broken []string
-			for _, failure := range failures {
-				broken = append(broken, failure.Violation.Rule)
-			}
-			assert.Contains(t, broken, stop.rule, "If the product now rides through %s, remove it from needlessStops.", kind)
-		})
-	}
-}
-
+// Req: S-22
 func TestOrdinaryDaysStopNothing(t *testing.T) {
 	kinds := chosenKinds(t)
 	counts := map[scenario.EventKind]int{}
@@ -67,14 +41,8 @@ func TestOrdinaryDaysStopNothing(t *testing.T) {
 
 func chosenKinds(t *testing.T) (kinds []scenario.EventKind) {
 	all := scenario.EventKinds()
-	switch *kindNames {
-	case "all":
+	if *kindNames == "" {
 		return all
-	case "":
-		return slices.DeleteFunc(all, func(kind scenario.EventKind) bool {
-			_, stops := needlessStops()[kind]
-			return stops
-		})
 	}
 	for name := range strings.SplitSeq(*kindNames, ",") {
 		kinds = append(kinds, scenario.EventKind(name))

@@ -95,7 +95,7 @@ func TestPlantsWithRTUKeepThePromises(t *testing.T) {
 	}
 }
 
-// Req: E-08, E-09, E-10, E-11, S-21, R-07
+// Req: E-08, E-09, E-10, E-11, S-21, S-23, R-07
 func TestAccidentsKeepThePromises(t *testing.T) {
 	for name, s := range scenario.Accidents(*firstSeed) {
 		t.Run(name, func(t *testing.T) {

@@ -26,7 +26,7 @@ func Accidents(seed uint64) map[string]Scenario {
 	for name, a := range accidents() {
 		r := rand.New(rand.NewPCG(seed, 0))
 		g := generator{Scenario: Scenario{Seed: seed, Careless: a.mistake != nil}, r: r, busy: map[string]time.Duration{}}
-		for g.Plant.Equipment == nil || g.Plant.Equipment.Machine || !a.fits(g.Plant) {
+		for g.Plant.Equipment == nil || !a.fits(g.Plant) {
 			g.Plant = generateProcess(r, generateDesign(r), nil)
 		}
 		if g.Careless {
@@ -45,14 +45,15 @@ func Accidents(seed uint64) map[string]Scenario {
 }
 
 func accidents() map[string]accident {
-	anySkid := func(Plant) bool { return true }
+	anySkid := func(p Plant) bool { return !p.Equipment.Machine }
 	buttons := func(p Plant) bool { return p.Equipment.Buttons }
-	watched := func(p Plant) bool { return p.Equipment.HasWatchdog }
+	watched := func(p Plant) bool { return anySkid(p) && p.Equipment.HasWatchdog }
 	unwatched := func(p Plant) bool { return buttons(p) && !watched(p) }
 	twoDevices := func(p Plant) bool { return buttons(p) && p.Equipment.Sensors != 0 }
-	doses := func(p Plant) bool { return p.Equipment.Dose > 0 && p.Equipment.Dose < long.Seconds() }
+	smallDose := func(p Plant) bool { return p.Equipment.Dose > 0 && p.Equipment.Dose < long.Seconds() }
+	doses := func(p Plant) bool { return anySkid(p) && smallDose(p) }
 	unobserved := func(p Plant) bool { return p.Units[0].SafeWhen == nil }
-	noDryRun := func(p Plant) bool { return len(p.Units[0].Interlocks) == 1 }
+	noDryRun := func(p Plant) bool { return anySkid(p) && len(p.Units[0].Interlocks) == 1 }
 	deadMemory := func(p Plant) bool {
 		return unobserved(p) && p.Equipment.KeepsOutputs && p.Devices[0].Protocol == v1alpha1.ProtocolModbus
 	}
@@ -97,6 +98,15 @@ func accidents() map[string]accident {
 		return SwapSteps{A: s.unit.path(s.unit.logicTag(startTag)), B: s.unit.path(s.unit.logicTag(stopTag))}
 	}
 	endless := func(p Plant) bool { return buttons(p) && p.Equipment.Dose == 0 }
+	slowMachine := func(p Plant) bool { return p.Equipment.Machine && p.Equipment.StoppingTime > time.Second }
+	heartbeat := func(p Plant) bool { return buttons(p) && p.Devices[0].Heartbeat != nil }
+	watchedPair := func(p Plant) bool { return watched(p) && twoDevices(p) }
+	watchedMachine := func(p Plant) bool { return p.Equipment.Machine && p.Equipment.HasWatchdog }
+	switchOff := func(device int) func(shift) {
+		return func(s shift) {
+			s.add(history.Fault{Kind: history.PowerOff, Device: device, Point: history.AllPoints}, long)
+		}
+	}
 	return map[string]accident{
 		"overfill, killed server":       {endless, nil, unseen(history.Killed)},
 		"overfill, terminated server":   {endless, nil, unseen(history.Terminated)},
@@ -123,7 +133,29 @@ func accidents() map[string]accident {
 		"commit swaps the buttons":      {buttons, nil, merged(swapButtons)},
 		"commit swaps the steps":        {buttons, nil, merged(swapSteps)},
 		"deletion while not safe":       {unobserved, nil, inRun(history.PowerOff, stop, waits, DeleteIfNotSafe{Kind: "Unit"})},
+		"lost link":                     {slowMachine, nil, inRun(shift.loseLink)},
+		"lost link with buttons":        {unwatched, nil, inRun(shift.loseLink)},
+		"PLC off after a stop":          {heartbeat, nil, inRun(stop, waits, waits, switchOff(0))},
+		"sensors off after a stop":      {watchedPair, nil, inRun(stop, waits, waits, switchOff(1))},
+		"CLEAR in local mode":           {watchedMachine, nil, inRun(shift.clearInLocalMode)},
 	}
+}
+
+// loseLink cuts the PLC off until safeWithin has passed. The equipment then obeys at once, and the operator sends only RESTART.
+func (s shift) loseLink() {
+	s.add(history.Fault{Kind: history.Silent, Point: history.AllPoints}, long/2)
+	s.settle(startTime)
+	s.tryAgain()
+}
+
+// clearInLocalMode starts a held machine at its panel. The operator sends CLEAR before the watchdog has stopped the machine.
+func (s shift) clearInLocalMode() {
+	s.command(v1alpha1.CommandHold)
+	s.now += clearTime
+	s.add(history.Fault{Kind: history.DiscardsWrites, Point: s.design.StopPoint()}, long)
+	s.add(equipment.LocalStart, 0)
+	s.now += long / 2
+	s.command(v1alpha1.CommandClear)
 }
 
 // holdButtons declares the buttons as Outputs.

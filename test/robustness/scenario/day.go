@@ -37,6 +37,8 @@ func Day(seed uint64, count int, kinds []EventKind) Scenario {
 	r := rand.New(rand.NewPCG(seed, 8))
 	d := beginDay(r, dayDevices(r, seed), pick(r, 1, 1, 2))
 	d.Seed = seed
+	drives := len(d.Plant.Devices)
+	d.Plant.addFeatures(rand.New(rand.NewPCG(seed, 9)))
 	events := slices.DeleteFunc(ordinaryEvents(), func(e ordinaryEvent) bool {
 		return !slices.Contains(kinds, e.kind) || !e.fits(d.Plant)
 	})
@@ -47,7 +49,7 @@ func Day(seed uint64, count int, kinds []EventKind) Scenario {
 			r.Shuffle(len(events), func(a, b int) { events[a], events[b] = events[b], events[a] })
 		}
 		d.unit = pick(r, d.Plant.Units...)
-		d.device = r.IntN(len(d.Plant.Devices))
+		d.device = r.IntN(drives)
 		events[next].generate(d)
 		d.Events = append(d.Events, events[next].kind)
 		d.pause(time.Second)

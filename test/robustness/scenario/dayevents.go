@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
 const (
-	// faultTime is the shortest gap that may hold a Unit.
-	faultTime = 5 * time.Second
+	// calmTime is enough for the requests to a device to become regular again.
+	calmTime = 5 * time.Second
 	// shortGapTime is shorter than the timeout of one request.
 	shortGapTime = 900 * time.Millisecond
 	// returnTime is enough for a program to start and to reach its peers.
@@ -31,14 +32,15 @@ type ordinaryEvent struct {
 func ordinaryEvents() []ordinaryEvent {
 	const ms = time.Millisecond
 	return []ordinaryEvent{
-		{"short-gap", withoutRTU, (*day).shortGap},
-		{"short-gap-rtu", withRTU, (*day).shortGap},
-		{"long-gap", anyPlant, func(d *day) { d.gap(d.between(shortGapTime, faultTime)) }},
+		{"short-gap", anyPlant, (*day).shortGap},
+		{"long-gap", anyPlant, (*day).longGap},
+		{"close-gaps", anyPlant, (*day).closeGaps},
+		{"silent-meter", withMeter, (*day).silenceMeter},
 		{"packet-loss", anyPlant, func(d *day) { d.slowDown(history.LosesPackets, 200*ms, 8*time.Second) }},
 		{"latency", anyPlant, func(d *day) { d.slowDown(history.Lags, d.between(10*ms, 30*ms), 8*time.Second) }},
 		{mobileRadio, func(p Plant) bool { return p.SlowLink }, (*day).lag},
-		{"slow-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(100*ms, time.Second), faultTime) }},
-		{"late-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(time.Second, faultTime), 2*faultTime) }},
+		{"slow-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(100*ms, time.Second), calmTime) }},
+		{"late-readback", anyPlant, (*day).lateReadback},
 		{"noisy-level", anyPlant, (*day).waves},
 		{"noisy-flow-at-rest", anyPlant, (*day).flicker},
 		{"new-output", anyPlant, func(d *day) { d.change(speedTag) }},
@@ -46,19 +48,17 @@ func ordinaryEvents() []ordinaryEvent {
 		{"new-step-setpoint", anyPlant, func(d *day) { d.change(recipeTag) }},
 		{"stop-and-start", anyPlant, (*day).stopAndStart},
 		{"crashed-probe", anyPlant, func(d *day) { d.lose(history.Probe, 300*ms, history.Killed) }},
-		{"moved-probe", withoutRTU, (*day).moveProbe},
-		{"moved-probe-rtu", withRTU, (*day).moveProbe},
-		{"absent-probe", ownConnections, func(d *day) { d.lose(history.Probe, 30*time.Second, history.Killed, history.Hangs) }},
-		{"lost-probe", ownConnections, func(d *day) { d.lose(history.Probe, 75*time.Second, history.Killed, history.Hangs) }},
+		{"moved-probe", anyPlant, (*day).moveProbe},
+		{"lost-probe", ownConnections, (*day).loseProbe},
 		{"absent-shared-probe", sharedConnection, func(d *day) { d.lose(history.Probe, 30*time.Second, history.Killed) }},
 		{"crashed-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 300*ms, history.Killed) }},
 		{"moved-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 0, history.Deleted) }},
 		{"lost-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 12*time.Second, history.Killed, history.Hangs) }},
 		{"server-restart", anyPlant, (*day).restartServer},
-		{"upgrade", withoutRTU, (*day).upgrade},
-		{"upgrade-rtu", withRTU, (*day).upgrade},
+		{"upgrade", anyPlant, (*day).upgrade},
 		{"busy-upgrade", anyPlant, (*day).upgradeBusyNodes},
 		{"drain", anyPlant, (*day).drainNode},
+		{"evicted-probe", anyPlant, (*day).evictProbe},
 	}
 }
 
@@ -72,7 +72,6 @@ func EventKinds() (kinds []EventKind) {
 
 func anyPlant(Plant) bool         { return true }
 func ownConnections(p Plant) bool { return !sharedConnection(p) }
-func withoutRTU(p Plant) bool     { return !withRTU(p) }
 
 func withRTU(p Plant) bool {
 	return slices.ContainsFunc(p.Devices, func(d Device) bool { return d.Quirks.RTU })
@@ -83,17 +82,50 @@ func sharedConnection(p Plant) bool {
 	return slices.ContainsFunc(p.Devices, func(d Device) bool { return d.OneConnection || d.DefaultConnections })
 }
 
-func (d *day) shortGap() { d.gap(d.between(50*time.Millisecond, shortGapTime)) }
+func withMeter(p Plant) bool { return p.Devices[len(p.Devices)-1].MonitorOnly }
 
-// gap silences one line or the whole network.
-func (d *day) gap(length time.Duration) {
+func withRefresh(p Plant) bool { return len(p.Devices[0].FallsBack) > 0 }
+
+func (d *day) shortGap() { d.gap(d.between(50*time.Millisecond, shortGapTime), calmTime) }
+
+func (d *day) longGap() { d.gap(d.between(shortGapTime, d.Plant.faultTime()), calmTime) }
+
+// closeGaps are together longer than the fault time. Each break is enough for a timeout, a period and a request.
+func (d *day) closeGaps() {
+	pause := 2500 * time.Millisecond
+	if withRTU(d.Plant) {
+		// The line also waits for a late reply.
+		pause += 1500 * time.Millisecond
+	}
+	for range 3 {
+		d.gap(d.between(d.Plant.faultTime()/2, d.Plant.faultTime()), pause)
+	}
+	d.settle(calmTime)
+}
+
+// gap silences one line or the whole network, and then lets it work for a time.
+func (d *day) gap(length, pause time.Duration) {
 	everywhere := oneIn(d.r, 2)
 	for i, device := range d.Plant.Devices {
 		if everywhere || device.Line == d.Plant.Devices[d.device].Line {
 			d.add(history.Fault{Kind: history.Silent, Device: i, Point: history.AllPoints}, length)
 		}
 	}
-	d.settle(faultTime)
+	d.settle(pause)
+}
+
+// silenceMeter lets a user work with the Unit after the device that it only monitors has fallen silent.
+func (d *day) silenceMeter() {
+	lasts := pick(d.r, 6*time.Second, 15*time.Second, 30*time.Second, 2*time.Minute)
+	d.add(history.Fault{Kind: history.Silent, Device: len(d.Plant.Devices) - 1, Point: history.AllPoints}, lasts)
+	d.now += d.between(0, lasts)
+	pick(d.r, d.stopAndStart, func() { d.change(speedTag) })()
+	d.settle(calmTime)
+}
+
+func (d *day) lateReadback() {
+	limit := d.Plant.faultTime()
+	d.slowDown(history.ShowsWritesLate, d.between(time.Second, limit), limit+calmTime)
 }
 
 // slowDown delays a device for a time, in which a user writes an Output.
@@ -121,7 +153,7 @@ func (d *day) flicker() {
 }
 
 func (d *day) stopAndStart() {
-	d.stopFor(pick(d.r, faultTime, clearTime))
+	d.stopFor(pick(d.r, calmTime, clearTime))
 	d.startAgain()
 }
 
@@ -135,10 +167,19 @@ func (d *day) startAgain() {
 	d.now += startTime
 }
 
+func (d *day) loseProbe() {
+	d.lose(history.Probe, pick(d.r, 30*time.Second, 75*time.Second), history.Killed, history.Hangs)
+}
+
 func (d *day) moveProbe() { d.lose(history.Probe, 0, history.Deleted) }
 
 func (d *day) restartServer() {
-	d.lose(history.Server, d.between(time.Second, 20*time.Second), history.Killed, history.Terminated)
+	longest := 20 * time.Second
+	if withRefresh(d.Plant) {
+		// Refreshes need the server, so it must be back before a device falls back.
+		longest = devices.FallbackTime / 3
+	}
+	d.lose(history.Server, d.between(time.Second, longest), history.Killed, history.Terminated)
 }
 
 func (d *day) upgrade() {
@@ -153,7 +194,15 @@ func (d *day) upgradeBusyNodes() {
 
 func (d *day) drainNode() {
 	d.disturb(pick(d.r, history.Runtime, history.Probe), history.Drained, 2*returnTime)
-	d.settle(faultTime)
+	d.settle(calmTime)
+}
+
+// evictProbe drains the probe's node as kubectl does: it deletes the pod, and does not wait for a move.
+func (d *day) evictProbe() {
+	d.disturb(history.Probe, history.Drained, returnTime)
+	d.pause(0)
+	d.disturb(history.Probe, history.Deleted, 0)
+	d.settle(calmTime)
 }
 
 // lose takes a program away in one of some ways, and waits for its return.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
-	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -51,8 +50,11 @@ func (p Plant) module(namespace string, index int, device history.Device) []hist
 		}
 		channels = append(channels, channel)
 	}
-	if p.Devices[index].HasHeartbeat {
-		beat := channels[equipment.Heartbeat]
+	if p.FaultTime > 0 {
+		module.Spec.FaultTime = duration(p.FaultTime)
+	}
+	if point := p.Devices[index].Heartbeat; point != nil {
+		beat := channels[*point]
 		module.Spec.Heartbeat = &v1alpha1.DeviceHeartbeat{Channel: beat.Name}
 		if p.Devices[index].Declared == InTags {
 			module.Spec.Heartbeat = &v1alpha1.DeviceHeartbeat{Address: beat.Address, DataType: beat.DataType}
@@ -75,6 +77,7 @@ func (p Plant) module(namespace string, index int, device history.Device) []hist
 func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alpha1.ControlModule {
 	module := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: controlModuleName(unit, index)}}
 	module.Spec.UnitRef.Name = unit.Name
+	module.Spec.MonitorOnly = p.Devices[index].MonitorOnly
 	for _, tag := range unit.allTags() {
 		if tag.Device != index {
 			continue

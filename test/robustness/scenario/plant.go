@@ -26,6 +26,8 @@ type Plant struct {
 	Equipment *equipment.Design
 	// UnitLast creates the only Unit after its tags, so that the server can check their use.
 	UnitLast bool
+	// FaultTime is that of all IOModules, or 0 for the default.
+	FaultTime time.Duration
 }
 
 // Declaration is the kind of object that has the addresses of a device.
@@ -45,8 +47,12 @@ type Device struct {
 	Line     int
 	Delay    time.Duration
 	Declared Declaration
-	// HasHeartbeat is true if the IOModule declares the heartbeat of a process.
-	HasHeartbeat bool
+	// Heartbeat is the point that the IOModule declares as its heartbeat, or nil.
+	Heartbeat *int
+	// Counting has the points that count up by themselves.
+	Counting []int
+	// MonitorOnly is that of the device's ControlModules.
+	MonitorOnly bool
 }
 
 // Unit is a Unit with one ControlModule for each of its devices.
@@ -180,6 +186,7 @@ func (p Plant) String() string {
 	if p.Equipment != nil {
 		fmt.Fprintf(&text, "equipment: %+v\n", *p.Equipment)
 	}
+	fmt.Fprintf(&text, "fault time: %s\n", p.faultTime())
 	for i, d := range p.Devices {
 		if p.Equipment != nil {
 			d.Points = nil
@@ -190,6 +197,7 @@ func (p Plant) String() string {
 		}
 		fmt.Fprintf(&text, "device%d: %s %v, line %d, delay %s, addresses in %s, scattered %t, by index %t, one connection %t, %+v\n",
 			i, kind, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection, d.Quirks)
+		fmt.Fprintf(&text, "  heartbeat %t, monitor only %t\n", d.Heartbeat != nil, d.MonitorOnly)
 	}
 	for _, unit := range p.Units {
 		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, unit.allTags(), unit.describe())

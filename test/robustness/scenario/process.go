@@ -78,7 +78,9 @@ func generateProcess(r *rand.Rand, design equipment.Design, mistake func(*engine
 	e.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{}
 	e.declareTank()
 	// Modbus has no way to report a stopped program.
-	plant.Devices[0].HasHeartbeat = plant.Devices[0].Protocol == v1alpha1.ProtocolModbus || oneIn(r, 3)
+	if plant.Devices[0].Protocol == v1alpha1.ProtocolModbus || oneIn(r, 3) {
+		plant.Devices[0].Heartbeat = new(equipment.Heartbeat)
+	}
 	if design.HasWatchdog {
 		e.declare(Tag{Name: "watchdog", Point: equipment.Watchdog, Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog})
 	}

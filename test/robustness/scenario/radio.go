@@ -21,6 +21,7 @@ func RadioDay(seed uint64, count int) Scenario {
 	d := beginDay(r, dayDevices(r, 3*seed), pick(r, 1, 2))
 	d.Seed = seed
 	d.Plant.SlowLink = true
+	d.Plant.FaultTime = 15 * time.Second
 	for range count {
 		d.unit = pick(r, d.Plant.Units...)
 		d.lag()
@@ -32,13 +33,12 @@ func RadioDay(seed uint64, count int) Scenario {
 
 func (d *day) lag() { d.slowDown(history.Lags, 500*time.Millisecond, long) }
 
-// declareSlowLink sets what docs/howto/keep-a-plant-running.md advises for a slow link.
+// declareSlowLink sets the periods and the timeout that docs/howto/keep-a-plant-running.md advises for a slow link.
 func declareSlowLink(objects []history.Object) {
 	const period = 5 * time.Second
 	for _, object := range objects {
 		switch object := object.(type) {
 		case *v1alpha1.IOModule:
-			object.Spec.FaultTime = duration(15 * time.Second)
 			object.Spec.Probe = &v1alpha1.ProbeSettings{Period: duration(period), Timeout: duration(3 * time.Second)}
 		case *v1alpha1.ControlModule:
 			for i := range object.Spec.Tags {

@@ -3,6 +3,7 @@ package runtime
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -146,4 +147,31 @@ func TestLateGoodReadingsKeepInterlockClear(t *testing.T) {
 		after(15 * time.Second)
 		assert.Empty(t, s.ReportedState().Interlocks)
 	})
+}
+
+// Req: S-22
+func TestLongProbePeriodDelaysNoRepeatedReading(t *testing.T) {
+	const spec = `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"probe":{"period":"30s"}}`
+	for _, period := range []time.Duration{10 * time.Second, time.Minute} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(overfill, period)
+			file := configFile([]string{moduleEntry("plc", 2, spec)}, tagEntry("m/level", "plc", fmt.Sprintf(`"period":%q`, period)))
+			s.apply(strings.TrimSuffix(file, "}") + `,"logic":{` + overfill + `}}`)
+			after(time.Minute)
+			s.next(isa88.Running)
+			defer s.keepAlive()()
+			spoil(plc, "level")
+			for s.tag("m/level").Status.Good() {
+				after(100 * time.Millisecond)
+			}
+			after(4 * time.Second)
+			repair(plc, "level")
+			after(time.Minute)
+			require.Nil(t, s.ReportedState().Latch, period)
+
+			spoil(plc, "level")
+			after(period + 9*time.Second)
+			assert.NotNil(t, s.ReportedState().Latch, period)
+		})
+	}
 }

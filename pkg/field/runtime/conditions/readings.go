@@ -43,11 +43,13 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 		}
 		w.requestedAt = now
 		for _, key := range w.keys() {
+			t, d := m.source(key)
+			if d == nil || !t.Readable() {
+				continue
+			}
 			// The reader finds out when a failing device is back.
-			if t, d := m.source(
-				key,
-			); d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil &&
-				!slices.Contains(tags[d], t) {
+			answers := !d.State().Failing && d.Exchanged() == nil
+			if answers && !slices.Contains(tags[d], t) {
 				tags[d] = append(tags[d], t)
 			}
 		}
@@ -67,8 +69,13 @@ func (m *Monitor) isBeingRead(key runtimeapi.TagKey) bool {
 // retry returns the time until a failed extra reading of a watch is repeated. It is 0 if the scheduled readings come soon enough.
 func (m *Monitor) retry(w *watch) time.Duration {
 	for _, key := range w.keys() {
-		if t, d := m.source(key); d != nil && t.Period > d.Interval() {
-			return d.Interval()
+		t, d := m.source(key)
+		if d == nil {
+			continue
+		}
+		// A blind tag needs one more attempt soon after its fault time, also if the device is rarely checked.
+		if retry := min(d.Interval(), d.CallTime(0)/2); t.Period > retry {
+			return retry
 		}
 	}
 	return 0

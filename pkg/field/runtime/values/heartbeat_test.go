@@ -211,3 +211,25 @@ func TestHeartbeatIsFollowedWithoutTheProbe(t *testing.T) {
 		})
 	}
 }
+
+// Req: E-09
+func TestSlowConnectsWithoutProbeHideNoHalt(t *testing.T) {
+	inPlant(t, "modbus", func(t *testing.T, p *plant) {
+		r := programs["modbus"](p)
+		r.run(t)
+		p.spec = strings.Replace(p.spec, `"modbus":{`, `"modbus":{"connectDelay":"300ms",`, 1)
+		p.declare(r.beat)
+		p.share(true, "a")
+		u := p.newUnit(1)
+		u.applyOutput(r)
+		time.Sleep(10 * time.Second)
+		p.stopProbe()
+		for range 10 {
+			within(t, time.Minute, "resumed", func() bool { return !u.halted() })
+			during(10*time.Second, func() { require.False(t, u.halted()) })
+			r.stopped.Store(true)
+			within(t, 9*time.Second, "halted", u.halted)
+			r.stopped.Store(false)
+		}
+	})
+}

@@ -66,12 +66,12 @@ func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channel
 		if !options.Hold {
 			channels = channels[:min(portion, len(channels))]
 		}
-		return readAll(driver.With(ctx, driver.Options{WithoutSubscription: true}), own, channels)
+		ctx = driver.With(ctx, driver.Options{WithoutSubscription: true})
 	}
 	started := time.Now()
 	samples, err := readAll(ctx, own, channels)
 	if options.Hold && p.device.HeartbeatInDoubt() {
-		// A halt needs many readings, and each would wait for a new subscription. The pause between two grows with their duration.
+		// A halt needs many readings without a gap, and a new turn takes time. The pause between two grows with their duration.
 		p.turns.extend(2 * max(minTurn, time.Since(started)))
 	}
 	return samples, err

@@ -30,7 +30,9 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	f.since = timeOf(later.TrippedAt)
 	f.recurs = true
 	for _, device := range s.holdingDevices(unit) {
-		f.causes = append(f.causes, deviceOf(device))
+		if !s.lacksOnlyProbe(unit, device) {
+			f.causes = append(f.causes, deviceOf(device))
+		}
 	}
 	switch {
 	case held && automatic && hold.Cause() != v1alpha1.HoldCauseOperator:
@@ -87,6 +89,21 @@ func (s *survey) holdingDevices(unit *v1alpha1.Unit) []string {
 		}
 	}
 	return devices
+}
+
+// lacksOnlyProbe reports whether an IOModule is Unknown, but its device works for the Unit. Its alarm then explains no hold.
+func (s *survey) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
+	module := s.Modules.Get(s.namespace, device)
+	if module == nil || module.Status.State != v1alpha1.ModuleUnknown {
+		return false
+	}
+	works := func(c runtimeapi.ModuleConnection) bool {
+		healthy := c.Answers && c.Problem == ""
+		return c.Name == device && healthy
+	}
+	return slices.ContainsFunc(s.Contacts(work.Key(unit)), func(c runtimelink.Contact) bool {
+		return knowsAlarms(&c, unit) && slices.ContainsFunc(c.Reported.Modules, works)
+	})
 }
 
 // tripsOf returns the tripped interlocks that concern the run. A blind one only does if it has held the Unit.

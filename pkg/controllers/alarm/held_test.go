@@ -132,3 +132,27 @@ func TestGatewaySuppressesHeldUntilItsRepair(t *testing.T) {
 		assert.Equal(t, []string{heldAlarm}, p.names(), "the second device has time to return")
 	})
 }
+
+// Req: R-07
+func TestLostProbeHidesNoHoldOfWorkingDevice(t *testing.T) {
+	working := runtimeapi.ModuleConnection{Name: "plc", Connected: true, Answers: true}
+	for name, event := range map[string]func(*plant){
+		"broken sensor": func(p *plant) { p.changeUnit(heldBlind("plc/level")) },
+		"repaired device": func(p *plant) {
+			p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc"})
+			p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "plc"))
+			p.wait(time.Minute)
+			assert.NotContains(t, p.names(), heldAlarm)
+			p.connect("mixing", working)
+		},
+	} {
+		withGateway(t, func(t *testing.T, p *plant) {
+			p.connect("mixing", working)
+			p.setModule("plc", v1alpha1.ModuleUnknown, "ProbeUnavailable")
+			p.wait(time.Minute)
+			event(p)
+			p.wait(time.Second)
+			assert.Contains(t, p.names(), heldAlarm, name)
+		})
+	}
+}

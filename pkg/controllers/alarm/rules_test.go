@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -50,6 +51,7 @@ func apply[T metav1.Object](add func(*survey, T), object T, contacts ...runtimel
 		object.SetName(name)
 		object.SetNamespace(site)
 		options := &Options{Index: &plant{}, Contacts: func(types.NamespacedName) []runtimelink.Contact { return contacts }}
+		options.Modules.SharedIndexInformer = cache.NewSharedIndexInformer(&cache.ListWatch{}, &v1alpha1.IOModule{}, 0, nil)
 		s := newSurvey(options, site, noon())
 		add(s, object)
 		return s

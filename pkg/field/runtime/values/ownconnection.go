@@ -38,8 +38,14 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 		_, err = own.Check(ctx)
 	}
 	refused = driver.ReasonOf(err).MayBeConnectionLimit()
-	if !refused {
+	if refused {
+		p.turns.refuse(t)
+	} else {
 		p.turns.accept(t)
+	}
+	if driver.IsSilence(err) && !forHold {
+		// The timeout has used the turn. The other devices of a gateway must not wait for a second one.
+		p.turns.expire(t)
 	}
 	// A device may ignore only reads.
 	holdWrite := forHold && kind == writes

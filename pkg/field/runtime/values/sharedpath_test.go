@@ -72,6 +72,55 @@ func TestRuntimesTakeTurnsWithoutTheProbe(t *testing.T) {
 	}
 }
 
+// Req: S-22
+func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
+	for name, tc := range map[string]struct {
+		framing, timeout string
+		working, silent  int
+	}{
+		"serial server": {framing: "RTU", timeout: "1s", working: 4},
+		"silent meter":  {framing: "TCP", timeout: "3s", working: 2, silent: 1},
+	} {
+		inPlant(t, name, func(t *testing.T, p *plant) {
+			gateway := modbustest.New(deviceAddress)
+			gateway.Delay(20 * time.Millisecond)
+			gateway.MaxClients(1)
+			if tc.framing == "RTU" {
+				gateway.SpeakRTU()
+			}
+			p.start(gateway, "")
+			p.share(true)
+			p.stopProbe()
+			var units []*unit
+			for i := range tc.working + tc.silent {
+				gateway.Unit(byte(1+i)).SetHolding(0, 0, 0)
+				p.spec = fmt.Sprintf(`"protocol":"modbus","modbus":{"endpoint":"tcp://%s","unitID":%d,"framing":%q},"probe":{"timeout":%q}`,
+					deviceAddress, 1+i, tc.framing, tc.timeout)
+				u := p.newUnit(uint64(i))
+				u.apply([]string{"a"}, i < tc.working, tagEntry("level", "a", "holding:0", time.Second))
+				units = append(units, u)
+			}
+			time.Sleep(15 * time.Second)
+			for i := range tc.silent {
+				gateway.Unit(byte(1 + tc.working + i)).Silent(true)
+			}
+
+			var running sync.WaitGroup
+			for _, u := range units[:tc.working] {
+				running.Go(func() {
+					for value := range 30 {
+						// Like that of a watchdog, a single write may miss its turn.
+						_ = u.write(1, value)
+						time.Sleep(time.Second)
+					}
+					assert.Empty(t, u.Failed())
+				})
+			}
+			running.Wait()
+		})
+	}
+}
+
 // Req: S-02, S-22
 func TestOwnConnectionOvertakesNoWriteOfTheProbe(t *testing.T) {
 	inPlant(t, "modbus", func(t *testing.T, p *plant) {

@@ -33,6 +33,7 @@ type turns struct {
 
 // turn is the life of one connection. turns.mu guards it.
 type turn struct {
+	// began is when the last attempt to connect began.
 	began time.Time
 	// endsAt is zero until the device has accepted the connection. After that time, only the calls of a hold join.
 	endsAt time.Time
@@ -93,11 +94,29 @@ func (all *turns) accepted(t *turn) bool {
 func (all *turns) accept(t *turn) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if t.endsAt.IsZero() {
-		took := time.Since(t.began)
-		t.endsAt = time.Now().Add(max(minTurn, took))
-		t.linger = max(minLinger, took/2)
+	if !t.endsAt.IsZero() {
+		return
 	}
+	took := time.Since(t.began)
+	t.endsAt = time.Now().Add(max(minTurn, took))
+	t.linger = minLinger
+	if took > minTurn {
+		t.linger = took / 2
+	}
+}
+
+// refuse records that the device has refused the connection. That time must not prolong the turn, or the others would wait ever longer.
+func (all *turns) refuse(t *turn) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	t.began = time.Now()
+}
+
+// expire ends the time of a turn.
+func (all *turns) expire(t *turn) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	t.endsAt = t.began
 }
 
 // extend keeps the connection for a time after the current call.

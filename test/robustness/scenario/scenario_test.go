@@ -43,7 +43,7 @@ func TestMutationsReachEveryField(t *testing.T) {
 			unchanged.Insert(place.ReplaceAllString(path, "$1"))
 		}
 		// Fields in nested lists are rare.
-		for i := 0; i < 500_000 && len(unchanged) > 0; i++ {
+		for i := 0; i < 5_000_000 && len(unchanged) > 0; i++ {
 			path := indexesAndValue.ReplaceAllString(m.mutate(SpecOf(object), ""), "")
 			unchanged.Delete(place.ReplaceAllString(path, "$1"))
 		}

@@ -163,14 +163,17 @@ func (p *plan) valueAfter(command history.Command, t *tag) float64 {
 }
 
 func (d *day) watchdogIsFed(at devicePoint) {
+	// Each Unit of a day uses all devices.
+	required := find(d.units[0].declared.modules, func(m *module) bool { return m.device == at.device })
+	timeout := devices.WatchdogTime(required.spec.FaultTime.Duration)
 	fed := d.From
 	for _, change := range d.writtenChanges(at) {
-		if change.At.Sub(fed) > devices.WatchdogTime {
+		if change.At.Sub(fed) > timeout {
 			break
 		}
 		fed = latest(fed, change.At)
 	}
-	d.report(fed.Add(devices.WatchdogTime), Expired, "the watchdog at point %d of device%d has expired", at.point, at.device)
+	d.report(fed.Add(timeout), Expired, "the watchdog at point %d of device%d has expired", at.point, at.device)
 }
 
 // writtenChanges returns the writes that have changed a point.

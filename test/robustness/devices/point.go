@@ -43,8 +43,10 @@ const (
 	FallbackValue = 2000
 )
 
-// WatchdogTime is the timeout of Options.Watchdogs, as in docs/howto/device-safety.md.
-const WatchdogTime = 10 * time.Second
+// WatchdogTime returns the timeout of Options.Watchdogs for a fault time, as in docs/howto/keep-a-plant-running.md.
+func WatchdogTime(faultTime time.Duration) time.Duration {
+	return max(faultTime+5*time.Second, 10*time.Second)
+}
 
 // ReadQuirk is what a device does with the reads of a point.
 type ReadQuirk int

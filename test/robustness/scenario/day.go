@@ -113,7 +113,7 @@ func beginDay(r *rand.Rand, all []Device, units int) *day {
 
 // end leaves time for the effects of the last event.
 func (d *day) end() Scenario {
-	d.settle(devices.WatchdogTime + time.Second)
+	d.settle(devices.WatchdogTime(d.Plant.faultTime()) + time.Second)
 	return d.finish()
 }
 

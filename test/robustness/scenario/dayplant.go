@@ -3,7 +3,6 @@ package scenario
 import (
 	"cmp"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -13,10 +12,8 @@ import (
 // addFeatures gives the plant of a day some optional settings and equipment.
 func (p *Plant) addFeatures(r *rand.Rand) {
 	p.FaultTime = pick(r, 0, 0, 0, 3*time.Second, 12*time.Second)
-	// The timers of a device must outlast each gap that is tolerated.
-	if p.FaultTime > v1alpha1.DefaultFaultTime {
-		p.removeWatchdogs()
-	} else if oneIn(r, 3) {
+	// The fallback time of a device must outlast each gap that is tolerated.
+	if p.FaultTime <= v1alpha1.DefaultFaultTime && oneIn(r, 3) {
 		p.refreshValves()
 	}
 	if oneIn(r, 3) {
@@ -32,15 +29,6 @@ func (p *Plant) addFeatures(r *rand.Rand) {
 
 // faultTime returns the shortest gap that may hold a Unit.
 func (p Plant) faultTime() time.Duration { return cmp.Or(p.FaultTime, v1alpha1.DefaultFaultTime) }
-
-func (p *Plant) removeWatchdogs() {
-	for i := range p.Devices {
-		p.Devices[i].Watchdogs = nil
-	}
-	for i, unit := range p.Units {
-		p.Units[i].LogicTags = slices.DeleteFunc(unit.LogicTags, func(t Tag) bool { return t.Role == v1alpha1.TagRoleWatchdog })
-	}
-}
 
 func (p *Plant) refreshValves() {
 	for _, unit := range p.Units {

@@ -20,7 +20,8 @@ func Silence(protocol v1alpha1.Protocol, length time.Duration) Scenario {
 	d := beginDay(r, []Device{device}, 1)
 	d.unit = d.Plant.Units[0]
 	d.now += offset
-	d.gap(length, returnTime)
+	// The time until a lost device is Online again varies, and can reach returnTime.
+	d.gap(length, 2*returnTime)
 	d.startAgain()
 	return d.finish()
 }

@@ -94,8 +94,8 @@ func (d *day) longGap() { d.gap(d.between(shortGapTime, d.Plant.faultTime()), ca
 func (d *day) closeGaps() {
 	pause := 2500 * time.Millisecond
 	if withRTU(d.Plant) {
-		// The line also waits for a late reply.
-		pause += 1500 * time.Millisecond
+		// The first reply may belong to a request from the gap, so the line waits for a second one.
+		pause += 2500 * time.Millisecond
 	}
 	for range 3 {
 		d.gap(d.between(d.Plant.faultTime()/2, d.Plant.faultTime()), pause)

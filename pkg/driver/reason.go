@@ -40,7 +40,8 @@ const (
 	ReasonNotSupported Reason = "NotSupported"
 	// ReasonTooManySessions: the device accepts no more sessions or connections.
 	ReasonTooManySessions Reason = "TooManySessions"
-	// ReasonPathRejected: the device rejects the route to the CPU (EtherNet/IP Forward Open).
+	// ReasonPathRejected: the device rejects the route to the CPU (EtherNet/IP Forward Open). An S7 CPU without a free
+	// connection does the same.
 	ReasonPathRejected Reason = "PathRejected"
 	// ReasonCertificateUntrusted: the IOModule's specification does not trust the device's certificate.
 	ReasonCertificateUntrusted Reason = "CertificateUntrusted"
@@ -76,7 +77,7 @@ const (
 
 // MayBeConnectionLimit reports whether a device fails in this way if other clients have all its connections.
 func (r Reason) MayBeConnectionLimit() bool {
-	return slices.Contains([]Reason{ReasonRefused, ReasonConnectionLost, ReasonTooManySessions}, r)
+	return slices.Contains([]Reason{ReasonRefused, ReasonConnectionLost, ReasonTooManySessions, ReasonPathRejected}, r)
 }
 
 // Error is the error of all Device calls.

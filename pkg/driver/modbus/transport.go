@@ -91,7 +91,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			deadline = deadline.Add(busy)
 		}
 		if time.Now().Before(e.conn.readyAt) {
-			if !sleepUntil(ctx, e.conn.readyAt) {
+			if !e.awaitReady(ctx) {
 				return &driver.Error{
 					Reason: driver.ReasonNotMeasured,
 					Err:    fmt.Errorf("%s was just connected and accepts no request yet (spec.modbus.connectDelay)", e.address),
@@ -151,6 +151,15 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 		}
 		return failure
 	}
+}
+
+// awaitReady waits until a new connection accepts requests, or the peer closes it as a surplus one. It returns false if ctx ends first.
+func (e *endpoint) awaitReady(ctx context.Context) bool {
+	_ = e.conn.socket.SetReadDeadline(e.conn.readyAt)
+	defer line.InterruptOnCancel(ctx, e.conn.socket)()
+	_, err := e.conn.reader.Peek(1)
+	closed := err != nil && driver.LinkReason(err) == driver.ReasonConnectionLost
+	return closed || sleepUntil(ctx, e.conn.readyAt)
 }
 
 // afterFailure closes the connection, except after a clean timeout: late replies are recognized, and other units keep their

@@ -107,7 +107,7 @@ func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.R
 func (d *Device) share(line *turns, random *rand.Rand) {
 	d.shared = &sharedPath{
 		device: d, turns: line, address: d.Module().Probe, probe: d.Driver, subscribedAt: map[string]time.Time{},
-		redialPause: func() time.Duration { return minRedial + time.Duration(random.Int64N(int64(maxRedial-minRedial))) },
+		jitter: func(mean time.Duration) time.Duration { return mean/2 + time.Duration(random.Int64N(int64(mean))) },
 	}
 	d.Driver = sharedDriver{sharedPath: d.shared}
 }

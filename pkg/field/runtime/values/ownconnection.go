@@ -42,6 +42,7 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 		p.turns.refuse(t)
 	} else {
 		p.turns.accept(t)
+		p.silent.Store(driver.IsSilence(err))
 	}
 	if driver.IsSilence(err) && !forHold {
 		// The timeout has used the turn. The other devices of a gateway must not wait for a second one.
@@ -63,15 +64,21 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 	}
 }
 
-// awaitRedial waits before the next attempt to connect. It returns false if there is none. Only holds insist on a lost device.
-func (p *sharedPath) awaitRedial(ctx context.Context) bool {
+// awaitRedial waits before the next attempt to connect. It returns false if there is none.
+//
+// Only holds and checks insist on a lost device. The checks of a silent one do not: each would take a timeout from the other runtimes.
+func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
+	forHold := driver.OptionsOf(ctx).Hold
+	mayRecover := kind == checks && !p.silent.Load()
+	insists := forHold || mayRecover
 	state := p.device.State()
 	lost := state.Lost() && state.Failing
-	if lost && !driver.OptionsOf(ctx).Hold {
+	if lost && !insists {
 		return false
 	}
+	mean := p.turns.redialPause(forHold)
 	p.mu.Lock()
-	pause := p.redialPause()
+	pause := p.jitter(mean)
 	p.mu.Unlock()
 	return notify.Wait(ctx, p.device.options.Clock, pause, nil)
 }

@@ -34,6 +34,8 @@ type sharedPath struct {
 	probeUnavailable atomic.Bool
 	// ownWriteOpen is true from a write without a response on the own connection until that is closed.
 	ownWriteOpen atomic.Bool
+	// silent is true if the device did not respond when it last began a turn.
+	silent atomic.Bool
 
 	mu      sync.Mutex
 	closed  bool
@@ -43,8 +45,8 @@ type sharedPath struct {
 	own driver.Device
 	// subscribedAt has the last subscription of each repeated read on the own connection.
 	subscribedAt map[string]time.Time
-	// redialPause returns a random time.
-	redialPause func() time.Duration
+	// jitter returns a random time around a mean.
+	jitter func(mean time.Duration) time.Duration
 }
 
 // callKind is what a call does with the device.
@@ -129,7 +131,7 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 			}
 		}
 		refused, err := s.inTurn(ctx, waiting, kind, call)
-		if !refused || !s.awaitRedial(waiting) {
+		if !refused || !s.awaitRedial(waiting, kind) {
 			return err
 		}
 	}

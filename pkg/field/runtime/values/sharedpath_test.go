@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/s7/s7test"
 )
 
 // write writes a number to a register of IOModule a.
@@ -76,9 +77,11 @@ func TestRuntimesTakeTurnsWithoutTheProbe(t *testing.T) {
 func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 	for name, tc := range map[string]struct {
 		framing, timeout string
+		connectDelay     time.Duration
 		working, silent  int
 	}{
-		"serial server": {framing: "RTU", timeout: "1s", working: 4},
+		"serial server": {framing: "RTU", timeout: "1s", working: 8},
+		"slow connect":  {framing: "TCP", timeout: "1s", connectDelay: 500 * time.Millisecond, working: 3},
 		"silent meter":  {framing: "TCP", timeout: "3s", working: 2, silent: 1},
 	} {
 		inPlant(t, name, func(t *testing.T, p *plant) {
@@ -94,8 +97,9 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 			var units []*unit
 			for i := range tc.working + tc.silent {
 				gateway.Unit(byte(1+i)).SetHolding(0, 0, 0)
-				p.spec = fmt.Sprintf(`"protocol":"modbus","modbus":{"endpoint":"tcp://%s","unitID":%d,"framing":%q},"probe":{"timeout":%q}`,
-					deviceAddress, 1+i, tc.framing, tc.timeout)
+				modbus := fmt.Sprintf(`{"endpoint":"tcp://%s","unitID":%d,"framing":%q,"connectDelay":%q}`,
+					deviceAddress, 1+i, tc.framing, tc.connectDelay)
+				p.spec = fmt.Sprintf(`"protocol":"modbus","modbus":%s,"probe":{"timeout":%q}`, modbus, tc.timeout)
 				u := p.newUnit(uint64(i))
 				u.apply([]string{"a"}, i < tc.working, tagEntry("level", "a", "holding:0", time.Second))
 				units = append(units, u)
@@ -108,9 +112,16 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 			var running sync.WaitGroup
 			for _, u := range units[:tc.working] {
 				running.Go(func() {
+					fedAt := time.Now()
 					for value := range 30 {
 						// Like that of a watchdog, a single write may miss its turn.
-						_ = u.write(1, value)
+						err := u.write(1, value)
+						if tc.silent == 0 {
+							assert.Less(t, time.Since(fedAt), 10*time.Second, "the timeout of a watchdog")
+						}
+						if err == nil {
+							fedAt = time.Now()
+						}
 						time.Sleep(time.Second)
 					}
 					assert.Empty(t, u.Failed())
@@ -119,6 +130,74 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 			running.Wait()
 		})
 	}
+}
+
+// An S7 CPU rejects a surplus connection in the same way as a wrong slot.
+//
+// Req: S-22
+func TestRejectedS7ConnectionWaitsForItsTurn(t *testing.T) {
+	inPlant(t, "s7", func(t *testing.T, p *plant) {
+		plc := s7test.New(deviceAddress, s7test.S71500).Set(s7test.DB(1), 0, 0, 0).MaxConnections(1).Delay(50 * time.Millisecond)
+		p.start(plc, `"protocol":"s7","s7":{"endpoint":"tcp://`+deviceAddress+`"}`)
+		p.share(true)
+		p.stopProbe()
+		var running sync.WaitGroup
+		for seed := range uint64(3) {
+			u := p.newUnit(seed)
+			u.apply([]string{"a"}, true, tagEntry("level", "a", "DB1.DBW0", time.Second))
+			running.Go(func() {
+				level := u.watchGaps("level")
+				time.Sleep(10 * time.Second)
+				level.take()
+				time.Sleep(30 * time.Second)
+				assert.Less(t, level.take(), 3*time.Second)
+			})
+		}
+		running.Wait()
+	})
+}
+
+// Req: S-22
+func TestLostDeviceReturnsOnBusyConnection(t *testing.T) {
+	inPlant(t, "modbus", func(t *testing.T, p *plant) {
+		plc, units := p.shareOneConnection(8)
+		plc.Delay(60 * time.Millisecond)
+		p.stopProbe()
+		plc.Stop()
+		time.Sleep(15 * time.Second)
+		require.NotEmpty(t, units[0].Failed())
+		require.NoError(t, plc.StartIn(&p.network))
+		within(t, 20*time.Second, "all have the device again", func() bool {
+			return !slices.ContainsFunc(units, func(u *unit) bool { return len(u.Failed()) > 0 })
+		})
+	})
+}
+
+// The first reply after a gap may belong to a request from the gap, so the line waits once more.
+//
+// Req: S-22
+func TestRTUValuesReturnSoonAfterGap(t *testing.T) {
+	inPlant(t, "probe", func(t *testing.T, p *plant) {
+		gateway := modbustest.New(deviceAddress)
+		gateway.SpeakRTU()
+		gateway.Delay(10 * time.Millisecond)
+		gateway.Unit(1).SetHolding(0, 0)
+		p.start(gateway, `"protocol":"modbus","faultTime":"12s","modbus":{"endpoint":"tcp://`+deviceAddress+`","unitID":1,"framing":"RTU"}`)
+		p.share(true, "a")
+		units := []*unit{p.newUnit(1), p.newUnit(2)}
+		for _, u := range units {
+			u.apply([]string{"a"}, true, tagEntry("level", "a", "holding:0", time.Second))
+		}
+		for gap := 4 * time.Second; gap < 12*time.Second; gap += 370 * time.Millisecond {
+			time.Sleep(5 * time.Second)
+			gateway.Unit(1).Silent(true)
+			time.Sleep(gap)
+			gateway.Unit(1).Silent(false)
+			within(t, 5*time.Second, fmt.Sprint("values after ", gap), func() bool {
+				return units[0].status("level").Good() && units[1].status("level").Good()
+			})
+		}
+	})
 }
 
 // Req: S-02, S-22

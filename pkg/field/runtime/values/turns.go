@@ -2,6 +2,7 @@ package values
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 )
@@ -11,10 +12,11 @@ const (
 	minTurn = 250 * time.Millisecond
 	// minLinger is the shortest time for which an unused connection waits for the next call.
 	minLinger = 5 * time.Millisecond
-	// After a refusal, a runtime connects again after a random time from minRedial to maxRedial.
-	minRedial = 20 * time.Millisecond
-	maxRedial = 80 * time.Millisecond
-	// turnRest follows a turn that has used all its time. Each other runtime tries to connect meanwhile.
+	// After a refusal, a runtime that has just had its turn pauses for maxRedial. That halves with each redialHalfLife, down to minRedial.
+	minRedial      = 20 * time.Millisecond
+	maxRedial      = 300 * time.Millisecond
+	redialHalfLife = 500 * time.Millisecond
+	// turnRest follows a turn that has used all its time. The runtimes that wait try to connect meanwhile.
 	turnRest = 200 * time.Millisecond
 )
 
@@ -29,6 +31,8 @@ type turns struct {
 	mu sync.Mutex
 	// current is nil between two turns.
 	current *turn
+	// servedAt is the end of the last turn that the device has accepted.
+	servedAt time.Time
 }
 
 // turn is the life of one connection. turns.mu guards it.
@@ -112,6 +116,17 @@ func (all *turns) refuse(t *turn) {
 	t.began = time.Now()
 }
 
+// redialPause returns the mean time between two attempts to connect. A hold, or the runtime that has waited longest, most likely wins.
+func (all *turns) redialPause(forHold bool) time.Duration {
+	if forHold {
+		return minRedial
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	halvings := float64(time.Since(all.servedAt)) / float64(redialHalfLife)
+	return max(minRedial, time.Duration(float64(maxRedial)*math.Exp2(-halvings)))
+}
+
 // expire ends the time of a turn.
 func (all *turns) expire(t *turn) {
 	all.mu.Lock()
@@ -149,6 +164,9 @@ func (all *turns) end(t *turn) {
 		return
 	}
 	t.closing = true
+	if !t.endsAt.IsZero() {
+		all.servedAt = time.Now()
+	}
 	var rest time.Duration
 	if t.overdue() {
 		rest = turnRest

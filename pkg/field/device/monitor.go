@@ -244,6 +244,9 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	}
 	change := Change{Measured: true, Returned: err == nil && (m.failing || m.lastCallStalled)}
 	before := m.debounce.connectivity
+	if err == nil && !started.Before(m.concurrentTimeout) {
+		m.concurrentTimeout = time.Time{}
+	}
 	// Exchanges may come faster than checks. They must not connect the device sooner.
 	checkDue := started.Sub(m.lastObservation) >= m.interval()*9/10
 	if err != nil {
@@ -271,7 +274,8 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 
 // recordFailure records a failed exchange. If it has waited for a concurrent call without a response, the gap begins with that call.
 func (m *Monitor) recordFailure(f Failure) {
-	waited := m.concurrentTimeout.After(f.Started.Add(-m.tolerance.Timeout / 10))
+	// A check may have ended between the two. It succeeds even if its last request, for the state of the device, times out.
+	waited := f.Started.Sub(m.concurrentTimeout) < m.tolerance.Timeout*11/10
 	if waited {
 		m.debounce.recordFailure(Failure{Started: m.lastObservation, Ended: m.concurrentTimeout}, m.tolerance)
 	}

@@ -148,7 +148,8 @@ func (g slowGateway) test(t *testing.T) {
 	p, _ := g.start(t, &active)
 	time.Sleep(30 * time.Second)
 	active.Store(true)
-	time.Sleep(2 * time.Minute)
+	// If the timeout is too short for the gateway, the checks during the fault time fill its queue for minutes.
+	time.Sleep(10 * time.Minute)
 	for i, states := range statesDuring(p, 4*time.Minute) {
 		want := "^Online$"
 		if i < g.faulty {

@@ -85,8 +85,9 @@ func TestNotifiedValuesDoNotHideSilence(t *testing.T) {
 			time.Sleep(5*time.Second + time.Duration(phase)*100*time.Millisecond)
 			require.True(t, u.status("level").Good())
 			server.Blackhole(true)
+			deadline := time.Now().Add(8500 * time.Millisecond)
 			within(t, 3*time.Second, "not Good", func() bool { return !u.status("level").Good() })
-			within(t, 6100*time.Millisecond, "lost", func() bool { return u.device().State().Lost() })
+			within(t, time.Until(deadline), "lost", func() bool { return u.device().State().Lost() })
 			require.Error(t, u.device().ReadNow(t.Context(), u.device().Driver, []*config.Tag{u.current.Load().Config.Tags[0]}))
 			server.Blackhole(false)
 		}

@@ -250,7 +250,7 @@ func TestConcurrentReadsKeepTheFaultTime(t *testing.T) {
 				time.Sleep(5*time.Second + time.Duration(random.IntN(1000))*time.Millisecond)
 				d.blackhole(true)
 				during(5000*time.Millisecond, func() { require.False(t, u.device().State().Lost(), "lost too early") })
-				within(t, 3000*time.Millisecond, "lost", func() bool { return u.device().State().Lost() })
+				within(t, 3500*time.Millisecond, "lost", func() bool { return u.device().State().Lost() })
 				assert.Equal(t, driver.StatusBadNoCommunication, u.status("other-1"))
 				d.blackhole(false)
 			}

@@ -171,7 +171,8 @@ func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 		return r.reason == isa18.ReasonRuntimeNotReady || r.reason == v1alpha1.ReasonValuesTooOld
 	default:
 		// Without a runtime, no tag raises its alarm.
-		return r.reason == isa18.ReasonRuntimeNotReady && meta.IsStatusConditionFalse(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady)
+		notReady := meta.IsStatusConditionFalse(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady)
+		return r.reason == isa18.ReasonRuntimeNotReady && notReady
 	}
 }
 

@@ -184,7 +184,8 @@ func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tra
 		Count: len(blocks),
 		Key:   func(i int) string { return fmt.Sprint(rangeOf(blockRequest(blocks[i]))) },
 		Send: func(ctx context.Context, i int, trial time.Duration) error {
-			defer setDelay(blocks[i], samples, time.Since(began))
+			delay := time.Since(began)
+			defer setDelay(blocks[i], samples, delay)
 			return d.readBlock(ctx, blocks[i], samples, purpose{more: true, trial: trial})
 		},
 		Refuse: func(i int, err *driver.Error) { refuse(blocks[i], samples, err) },

@@ -98,6 +98,9 @@ func changesAreRecorded(a audit, report finding) {
 			if !s.lasts(before) || !s.lasts(state) || !a.judged(s, watched) || a.inGap(watched) {
 				continue
 			}
+			if a.delayRestarts(s, before) || a.delayRestarts(s, state) {
+				continue
+			}
 			due := pad(instant(state.From), s.tolerance())
 			isInTime := func(r v1alpha1.JournalRecord) bool { return due.Overlaps(spanOf(r)) }
 			if action := s.actions[state.Event]; !slices.ContainsFunc(a.selected(s.kind, s.subject, action), isInTime) {
@@ -105,6 +108,26 @@ func changesAreRecorded(a audit, report finding) {
 			}
 		}
 	}
+}
+
+// delayRestarts reports whether a new runtime has taken over during the delay of an alarm. It counts from its own first reading.
+func (a audit) delayRestarts(s signal, state history.During[bool]) bool {
+	if s.kind != v1alpha1.RecordAlarm || s.delays[state.Event] == 0 {
+		return false
+	}
+	return a.runtimeAt(state.From) != a.runtimeAt(s.noticed(state))
+}
+
+// runtimeAt returns the UID of the Unit's active runtime at a time.
+func (a audit) runtimeAt(at time.Time) (uid string) {
+	for _, version := range a.Versions {
+		u, isUnit := version.Object.(*v1alpha1.Unit)
+		isOwn := isUnit && u.UID == a.unit.UID
+		if isOwn && !version.At.After(at) {
+			uid = string(u.Status.RuntimePodUID)
+		}
+	}
+	return uid
 }
 
 // changesOf returns the records of a signal. After a gap, only the server can hand an alarm to the next runtime. Otherwise the old
@@ -155,6 +178,7 @@ func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
 		})
 		since := history.Span{From: state.From, To: at}
 		inTime := at.Sub(state.From) <= s.tolerance() || a.inGap(since) || !a.judged(s, since)
+		inTime = inTime || a.delayRestarts(s, state)
 		if inTime && (!interrupted || a.inGap(history.Span{From: at, To: end})) {
 			return true
 		}
@@ -183,6 +207,9 @@ func recordsComeOnce(a audit, report finding) {
 			// The record between the two may be in a gap. After a gap, only the server can hand an alarm to the next runtime.
 			changed := count(s.states, pad(between, -readingTime)) > 1
 			forgotten := s.kind == v1alpha1.RecordInterlock || a.disturbed(between, history.Server)
+			// A runtime that is lost just after an alarm has begun has not reported it to the server.
+			raisedAt := between.From.Add(s.delays[true])
+			forgotten = forgotten || a.inGap(history.Span{From: raisedAt, To: raisedAt.Add(time.Second)})
 			lost := a.inGap(between) && (changed || forgotten)
 			if records[n].Action == records[n-1].Action && a.judged(s, between) && !lost {
 				report(between.To, "the journal has this again: %s", history.Describe(records[n]))

@@ -328,6 +328,10 @@ func stopCommandsAreLimited(s site, report suspect) {
 			allowed++
 		}
 	}
+	if s.unit.wasIn(span, v1alpha1.UnitCompleting) {
+		// The stop sequence follows the complete sequence if safeWhen is still false.
+		allowed++
+	}
 	if s.edited(span) {
 		allowed += 2
 	}

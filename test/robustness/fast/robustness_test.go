@@ -52,6 +52,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+func TestChangedOutputEndsTheSafeState(t *testing.T) {
+	_, failures := run(t, scenario.ChangedAfterConfirmation())
+	for _, failure := range failures {
+		t.Error(failure)
+	}
+}
+
 // Req: R-07
 func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
 	for seed := range testkit.Cases[uint64](2, 6) {

@@ -194,3 +194,21 @@ func both(first, second func(*engineer)) func(*engineer) {
 		second(e)
 	}
 }
+
+// ChangedAfterConfirmation returns a scenario in which someone changes an output at its device after a confirmed stop. The runtime must
+// only report that, so neither a new write nor the latch ends the claim that the Unit is safe.
+func ChangedAfterConfirmation() Scenario {
+	device := Device{Delay: 2 * time.Millisecond, Declared: InTags}
+	device.Protocol = v1alpha1.ProtocolModbus
+	device.Points = []v1alpha1.DataType{v1alpha1.DataTypeInt16}
+	tag := Tag{Name: "valve", Access: v1alpha1.AccessReadWrite, Period: time.Second, OnDifference: v1alpha1.DifferenceReport}
+	unit := Unit{Namespace: "north", Name: "unit0", Tags: []Tag{tag}}
+	g := generator{Scenario: Scenario{Plant: Plant{Devices: []Device{device}, Units: []Unit{unit}}}}
+	g.startAll()
+	g.now += sequenceTime
+	g.add(history.Command{Unit: unit.Name, Name: v1alpha1.CommandStop}, 0)
+	g.now += sequenceTime
+	g.add(LocalChange{Value: history.LocalValue}, 0)
+	g.settle(long)
+	return g.finish()
+}

@@ -46,6 +46,7 @@ func TestRuntimeSupervisesDeviceWithoutProbe(t *testing.T) {
 
 	require.NoError(t, env.Host().CoreV1().Pods(s.name).Delete(t.Context(), probe, metav1.DeleteOptions{GracePeriodSeconds: new(int64)}))
 	s.waitForModule(t, contactLimit, "pump", v1alpha1.ModuleUnknown)
+	// No event shows that a hold has not come, so its time must pass.
 	time.Sleep(holdAfter + time.Second)
 	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "mixing").Status.State)
 	assert.Empty(t, d.written(1))

@@ -5,7 +5,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 )
 
-// ProbeAddresses returns Options.ProbeAddress.
+// ProbeAddresses returns a function that finds the host:port of the running probe of an IOModule, or "".
 func ProbeAddresses(modules caches.IOModules, probes caches.Pods) func(namespace, module string) string {
 	return func(namespace, name string) string {
 		module := modules.Get(namespace, name)
@@ -16,7 +16,7 @@ func ProbeAddresses(modules caches.IOModules, probes caches.Pods) func(namespace
 	}
 }
 
-// probes returns runtimeapi.DesiredState.Probes. The caller holds the lock.
+// probes returns the probe's address for each shared device of the runtime, or nil. The caller holds the lock.
 func (s *session) probes() map[string]string {
 	addresses := map[string]string{}
 	for _, m := range s.reported.Modules {

@@ -39,10 +39,8 @@ func (s *stop) standsStill() bool {
 
 // clearedStop returns the ID of the failed stop that a user has cleared, until the equipment has proven that it stays stopped.
 func (m *mode) clearedStop() string {
-	if m.desired == nil || m.desired.FailedStop == nil {
-		return ""
-	}
-	if m.desired.FailedStop.Latched() {
+	hasFailed := m.desired != nil && m.desired.FailedStop != nil
+	if !hasFailed || m.desired.FailedStop.Latched() {
 		return ""
 	}
 	return m.desired.FailedStop.ID
@@ -114,7 +112,7 @@ func (o *Outputs) advanceStop(in stopInputs) {
 func (o *Outputs) addHoldValues(in *stopInputs) {
 	in.held = o.drained()
 	var newest contradiction
-	var waits, lostSight bool
+	var waits, unobserved bool
 	for _, w := range o.current.sortedWriters {
 		c := w.catchUp()
 		if c.outOfService || w.outputs == 0 {
@@ -134,7 +132,7 @@ func (o *Outputs) addHoldValues(in *stopInputs) {
 			switch found := p.evidence.contradiction; {
 			case found == nil:
 			case untrusted, in.now.Sub(found.readAt) > c.maxAge:
-				lostSight = lostSight || p.hold.difference != ""
+				unobserved = unobserved || p.hold.difference != ""
 			case found.readAt.After(newest.readAt):
 				newest = *found
 			}
@@ -147,7 +145,7 @@ func (o *Outputs) addHoldValues(in *stopInputs) {
 		in.motion = motionSeen
 		in.contradiction = newest
 	case in.motion != motionEnded:
-	case lostSight:
+	case unobserved:
 		in.motion = motionUnknown
 	case waits:
 		in.motion = motionPending

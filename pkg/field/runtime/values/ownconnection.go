@@ -66,14 +66,14 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 
 // awaitRedial waits before the next attempt to connect. It returns false if there is none.
 //
-// Only holds and checks insist on a lost device. The checks of a silent one do not: each would take a timeout from the other runtimes.
+// For a lost device, only holds and checks retry. Checks of a silent device do not: each timeout would block the other runtimes.
 func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	forHold := driver.OptionsOf(ctx).Hold
 	mayRecover := kind == checks && !p.silent.Load()
-	insists := forHold || mayRecover
+	retries := forHold || mayRecover
 	state := p.device.State()
 	lost := state.Lost() && state.Failing
-	if lost && !insists {
+	if lost && !retries {
 		return false
 	}
 	mean := p.turns.redialPause(forHold)
@@ -106,14 +106,14 @@ func (p *sharedPath) disconnect() {
 	defer p.ownWriteOpen.Store(false)
 	p.mu.Lock()
 	own := p.own
-	kept, keeps := own.(driver.Disconnecter)
-	if !keeps {
+	disconnecter, reusable := own.(driver.Disconnecter)
+	if !reusable {
 		p.own = nil
 	}
 	p.mu.Unlock()
-	if keeps {
+	if reusable {
 		defer p.device.Recover(new(error))
-		kept.Disconnect()
+		disconnecter.Disconnect()
 	} else if own != nil {
 		p.device.Close(own)
 	}

@@ -125,6 +125,16 @@ type Interlock struct {
 	// +optional
 	// +k8s:optional
 	Manual InterlockManual `json:"manual,omitempty" protobuf:"bytes,6,opt,name=manual,casttype=InterlockManual"`
+	// What the operator does when the interlock has tripped, at most 256 characters. For example: close the lid.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Instruction string `json:"instruction,omitempty" protobuf:"bytes,7,opt,name=instruction"`
+	// Only the reset sequence ends the condition, such as the fault of a drive. While it is true, the server advises RESET instead of
+	// RESTART or START. It needs armed Running and a reset sequence.
+	// +optional
+	// +k8s:optional
+	NeedsReset bool `json:"needsReset,omitempty" protobuf:"varint,8,opt,name=needsReset"`
 }
 
 // InterlockArming defines when an interlock is checked.

@@ -272,7 +272,7 @@ type UnitStatus struct {
 	// +k8s:maxItems=64
 	Interlocks []TrippedInterlock `json:"interlocks,omitempty" protobuf:"bytes,16,rep,name=interlocks"`
 	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states.
-	// At most 32; those that no override ignores come first. The permissive is only read when a command is sent.
+	// At most 32; those that no override ignores come first. A command reads the permissive again, so it can find more.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -282,6 +282,10 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	BlockerCount int32 `json:"blockerCount,omitempty" protobuf:"varint,18,opt,name=blockerCount"`
+	// What the operator does next. Absent in an automatic run, during an ordinary change of state, and while the Unit only monitors.
+	// +optional
+	// +k8s:optional
+	Advice *UnitAdvice `json:"advice,omitempty" protobuf:"bytes,30,opt,name=advice"`
 	// Id of the last restore of the store from a snapshot that the server has applied to this Unit.
 	// +optional
 	// +k8s:optional

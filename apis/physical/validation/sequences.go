@@ -32,7 +32,7 @@ func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	errs := validateParameters(spec.Parameters, path.Child("parameters"))
 	inRun := scope{parameters: spec.Parameters}
 	for i := range spec.Interlocks {
-		errs = append(errs, inRun.validateInterlock(&spec.Interlocks[i], path.Child("interlocks").Index(i))...)
+		errs = append(errs, inRun.validateInterlock(&spec.Interlocks[i], spec.Sequences, path.Child("interlocks").Index(i))...)
 	}
 	if completeWhen := spec.CompleteWhen; completeWhen != nil {
 		errs = append(errs, inRun.validateCondition(&completeWhen.TagCondition, path.Child("completeWhen"))...)
@@ -49,7 +49,7 @@ func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	return errs
 }
 
-func (s scope) validateInterlock(interlock *physical.Interlock, path *field.Path) field.ErrorList {
+func (s scope) validateInterlock(interlock *physical.Interlock, sequences *physical.Sequences, path *field.Path) field.ErrorList {
 	errs := s.validateCondition(&interlock.TagCondition, path)
 	for i, tag := range interlock.Allows {
 		errs = append(errs, validateTagPath(path.Child("allows").Index(i), tag)...)
@@ -58,7 +58,11 @@ func (s scope) validateInterlock(interlock *physical.Interlock, path *field.Path
 		errs = append(errs, field.Invalid(path.Child("manual"), interlock.Manual,
 			`needs "armed: Running". To move equipment while the interlock is tripped, list its tags in allows`))
 	}
-	return errs
+	resettable := interlock.Armed == physical.ArmedRunning && len(sequences.Steps(physical.SequenceReset)) > 0
+	if interlock.NeedsReset && !resettable {
+		errs = append(errs, field.Forbidden(path.Child("needsReset"), `needs "armed: Running" and a reset sequence`))
+	}
+	return append(errs, refuseBlank(path.Child("instruction"), interlock.Instruction, "what the operator does")...)
 }
 
 func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorList {

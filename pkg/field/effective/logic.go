@@ -42,6 +42,11 @@ func LogicOf(spec *v1alpha1.UnitSpec) Logic {
 	for i := range logic.Parameters {
 		logic.Parameters[i].Description = ""
 	}
+	// Only the advice of the server uses these fields.
+	for i := range logic.Interlocks {
+		logic.Interlocks[i].Instruction = ""
+		logic.Interlocks[i].NeedsReset = false
+	}
 	return logic
 }
 

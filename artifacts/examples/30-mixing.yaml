@@ -73,7 +73,7 @@ spec:
   interlocks:
   - {name: overfill, tag: tank/level, above: 90, allows: [tank/drain]}
   - {name: dry-run, tag: dosing/flow, below: 1, for: 3s, and: [{tag: dosing/pump-running, in: ["true"]}]}
-  completeWhen: {tag: dosing/dosed, aboveParameter: size, counter: true}
+  completeWhen: {tag: dosing/dosed, aboveParameter: size, counter: Batch}
   safeWhen:
   - {tag: dosing/flow, below: 1}
   - {tag: dosing/valve-position, below: 1}

@@ -10,7 +10,7 @@ const (
 	ReasonRuntimeHolds      = "RuntimeHolds"
 	ReasonStopFailed        = "StopFailed"
 	ReasonStopUnproven      = "StopUnproven"
-	ReasonCounterFell       = "CounterFell"
+	ReasonAlreadyComplete   = "AlreadyComplete"
 	ReasonInterlockTripped  = "InterlockTripped"
 	ReasonPermissiveNotMet  = "PermissiveNotMet"
 	ReasonNotSafe           = "NotSafe"

@@ -1084,7 +1084,7 @@ func (m *CompleteWhen) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	var l int
 	_ = l
 	i--
-	if m.Counter {
+	if m.Counter != "" {
 		dAtA[i] = 1
 	} else {
 		dAtA[i] = 0
@@ -14734,7 +14734,7 @@ func (m *CompleteWhen) Unmarshal(dAtA []byte) error {
 					break
 				}
 			}
-			m.Counter = bool(v != 0)
+			_ = v
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

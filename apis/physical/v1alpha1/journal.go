@@ -12,7 +12,7 @@ const (
 	ActionParameters = "Parameters"
 	// ActionRules is for the conditions, sequences, hold values and alarm limits with which a run begins.
 	ActionRules = "Rules"
-	// ActionResult is for why the equipment has left Running, and its key values at that time.
+	// ActionResult is for why a run has ended, and its amount and key values at rest. A run has one.
 	ActionResult = "Result"
 
 	// ActionTripped and ActionCleared are for interlocks.

@@ -156,6 +156,14 @@ func (c *TagCondition) Comparisons() []TagComparison {
 // Describe returns a text such as "tank/level is above 90 for 2s".
 func (c *TagCondition) Describe() string { return c.Tag + " is " + c.Comparison() }
 
+// Describe returns a text such as "dosing/dosed has counted at least parameter size (Batch)".
+func (c *CompleteWhen) Describe() string {
+	if c.Counter == "" {
+		return c.TagCondition.Describe()
+	}
+	return fmt.Sprintf("%s has counted at least %s (%s)", c.Tag, strings.TrimPrefix(c.Comparison(), "above "), c.Counter)
+}
+
 // Comparison returns a text such as "below 1 and dosing/pump-running is true for 3s".
 func (c *TagCondition) Comparison() string {
 	text := c.Comparisons()[0].Describe()

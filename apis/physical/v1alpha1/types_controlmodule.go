@@ -157,7 +157,7 @@ type Tag struct {
 	// +k8s:maxLength=256
 	HoldValue *string `json:"holdValue,omitempty" protobuf:"bytes,9,opt,name=holdValue"`
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
-	// The hold value must be in the range too.
+	// The hold value and the limits of conditions must be in the range too.
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,10,opt,name=range"`

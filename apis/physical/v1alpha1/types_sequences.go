@@ -88,16 +88,74 @@ type TagComparison struct {
 	BelowTag string `json:"belowTag,omitempty" protobuf:"bytes,8,opt,name=belowTag"`
 }
 
-// CompleteWhen is the condition that ends a run.
+// CompleteWhen is the condition that ends a run. It cannot use aboveTag or belowTag.
 type CompleteWhen struct {
 	// When the run ends.
 	TagCondition `json:",inline" protobuf:"bytes,1,opt,name=tagCondition"`
-	// The tag counts up, as a meter does. If it falls by more than 2 % of the limit after the Unit has been Running, the Unit is held,
-	// and RESTART needs override.
+	// Total or Batch, if the tag counts up as a meter does. The run then ends when the counted amount is at least the limit.
+	// A fall of more than 2 % of the limit holds the Unit. A value outside the range of the tag counts as missing.
 	// +optional
 	// +k8s:optional
-	Counter bool `json:"counter,omitempty" protobuf:"varint,2,opt,name=counter"`
+	Counter CounterKind `json:"counter,omitempty" protobuf:"bytes,3,opt,name=counter,casttype=CounterKind"`
 }
+
+// CounterKind defines how a counter shows the amount of a run.
+// +enum
+// +k8s:enum
+type CounterKind string
+
+const (
+	// CounterTotal: the counter keeps a running total. The amount is its rise since START.
+	CounterTotal CounterKind = "Total"
+	// CounterBatch: the counter is cleared for each run. START needs a reading near 0, unless a start step waits for one.
+	CounterBatch CounterKind = "Batch"
+)
+
+// RunCount is what the counter of completeWhen has counted in a run. It outlives runtimes and servers.
+type RunCount struct {
+	// The counter, as CONTROLMODULE/TAG.
+	// +required
+	// +k8s:required
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
+	// Counting, Paused or Final.
+	// +required
+	// +k8s:required
+	Phase CountPhase `json:"phase" protobuf:"bytes,2,opt,name=phase,casttype=CountPhase"`
+	// Number that rises with each change of the phase.
+	// +optional
+	// +k8s:optional
+	Revision int32 `json:"revision,omitempty" protobuf:"varint,3,opt,name=revision"`
+	// While Counting, the amount is the reading minus this base.
+	// +optional
+	// +k8s:optional
+	Base float64 `json:"base,omitempty" protobuf:"fixed64,4,opt,name=base"`
+	// Counted amount, in engineering units. This is not a live value: while Counting, it follows in steps of a tenth of the limit.
+	// +optional
+	// +k8s:optional
+	Amount float64 `json:"amount,omitempty" protobuf:"fixed64,5,opt,name=amount"`
+	// Whether the true amount may be higher, for example because the counter has fallen.
+	// +optional
+	// +k8s:optional
+	Uncertain bool `json:"uncertain,omitempty" protobuf:"varint,6,opt,name=uncertain"`
+	// Whether the amount has passed the limit while the counter was not observed.
+	// +optional
+	// +k8s:optional
+	Exceeded bool `json:"exceeded,omitempty" protobuf:"varint,7,opt,name=exceeded"`
+}
+
+// CountPhase shows whether the amount of a run follows its counter.
+// +enum
+// +k8s:enum
+type CountPhase string
+
+const (
+	// CountCounting: the amount follows the counter.
+	CountCounting CountPhase = "Counting"
+	// CountPaused: the amount stays until RESTART, or until a step has seen the cleared counter.
+	CountPaused CountPhase = "Paused"
+	// CountFinal: the run has its result.
+	CountFinal CountPhase = "Final"
+)
 
 // Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.
 type Interlock struct {

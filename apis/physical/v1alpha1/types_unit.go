@@ -333,7 +333,7 @@ type UnitRun struct {
 	// +optional
 	// +k8s:optional
 	Manual *ManualRun `json:"manual,omitempty" protobuf:"bytes,4,opt,name=manual"`
-	// Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.
+	// Whether the run stays manual: it began with a manual START, was held in Completing, or continues a hold in Resetting.
 	// +optional
 	// +k8s:optional
 	ManualOnly bool `json:"manualOnly,omitempty" protobuf:"varint,5,opt,name=manualOnly"`
@@ -341,6 +341,10 @@ type UnitRun struct {
 	// +optional
 	// +k8s:optional
 	BatchID string `json:"batchID,omitempty" protobuf:"bytes,6,opt,name=batchID"`
+	// What the counter of completeWhen has counted.
+	// +optional
+	// +k8s:optional
+	Count *RunCount `json:"count,omitempty" protobuf:"bytes,7,opt,name=count"`
 }
 
 // ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.

@@ -34,12 +34,8 @@ func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	for i := range spec.Interlocks {
 		errs = append(errs, inRun.validateInterlock(&spec.Interlocks[i], spec.Sequences, path.Child("interlocks").Index(i))...)
 	}
-	if completeWhen := spec.CompleteWhen; completeWhen != nil {
-		errs = append(errs, inRun.validateCondition(&completeWhen.TagCondition, path.Child("completeWhen"))...)
-		if completeWhen.Counter && !completeWhen.Comparisons()[0].IsAbove() {
-			errs = append(errs, field.Forbidden(path.Child("completeWhen", "counter"),
-				"needs above, aboveParameter or aboveTag: a counter only counts up"))
-		}
+	if spec.CompleteWhen != nil {
+		errs = append(errs, inRun.validateCompleteWhen(spec.CompleteWhen, path.Child("completeWhen"))...)
 	}
 	errs = append(errs, validateSafeState(spec, path)...)
 	for _, name := range physical.SequenceNames() {
@@ -63,6 +59,22 @@ func (s scope) validateInterlock(interlock *physical.Interlock, sequences *physi
 		errs = append(errs, field.Forbidden(path.Child("needsReset"), `needs "armed: Running" and a reset sequence`))
 	}
 	return append(errs, refuseBlank(path.Child("instruction"), interlock.Instruction, "what the operator does")...)
+}
+
+func (s scope) validateCompleteWhen(when *physical.CompleteWhen, path *field.Path) field.ErrorList {
+	errs := s.validateCondition(&when.TagCondition, path)
+	for i, c := range when.Comparisons() {
+		at := path
+		if i > 0 {
+			at = path.Child("and").Index(i - 1)
+		}
+		errs = append(errs, forbid(at, "must be absent: the limit belongs to the run. Use aboveParameter or belowParameter",
+			choice{"aboveTag", c.AboveTag != ""}, choice{"belowTag", c.BelowTag != ""})...)
+	}
+	if when.Counter != "" && !when.Comparisons()[0].IsAbove() {
+		errs = append(errs, field.Forbidden(path.Child("counter"), "needs above or aboveParameter: a counter only counts up"))
+	}
+	return errs
 }
 
 func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorList {

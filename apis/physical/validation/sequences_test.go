@@ -148,7 +148,10 @@ func TestInterlocksAndCountersAreChecked(t *testing.T) {
 		return physical.UnitSpec{Interlocks: []physical.Interlock{i}}
 	}
 	counter := func(c physical.TagCondition) physical.UnitSpec {
-		return physical.UnitSpec{CompleteWhen: &physical.CompleteWhen{TagCondition: c, Counter: true}}
+		return physical.UnitSpec{CompleteWhen: &physical.CompleteWhen{TagCondition: c, Counter: physical.CounterBatch}}
+	}
+	trips := func(c physical.TagCondition) physical.UnitSpec {
+		return physical.UnitSpec{Interlocks: []physical.Interlock{{TagCondition: c}}}
 	}
 	and := func(c physical.TagComparison) physical.TagCondition {
 		return physical.TagCondition{Tag: "a/b", Above: new(1.), And: []physical.TagComparison{c}}
@@ -164,14 +167,15 @@ func TestInterlocksAndCountersAreChecked(t *testing.T) {
 		{interlock(physical.Interlock{Allows: []string{""}}), "spec.interlocks[0].allows[0]: Invalid"},
 		{interlock(physical.Interlock{Armed: physical.ArmedRunning, Manual: physical.ManualIgnore}), ""},
 		{interlock(physical.Interlock{Armed: physical.ArmedAlways, Manual: physical.ManualIgnore}), "spec.interlocks[0].manual: Invalid"},
-		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), ""},
-		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "c"}), "spec.completeWhen.aboveTag: Invalid"},
-		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "a/b"}), "spec.completeWhen.tag: Invalid"},
-		{counter(physical.TagCondition{Tag: "a/b", BelowTag: "a/c"}), "spec.completeWhen.counter: Forbidden"},
+		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), ""},
+		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "c"}), "spec.interlocks[0].aboveTag: Invalid"},
+		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "a/b"}), "spec.interlocks[0].tag: Invalid"},
+		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), "spec.completeWhen.aboveTag: Forbidden"},
+		{counter(physical.TagCondition{Tag: "a/b", Below: new(1.)}), "spec.completeWhen.counter: Forbidden"},
 		{counter(physical.TagCondition{Tag: "a/b", In: []string{"1"}}), "spec.completeWhen.counter: Forbidden"},
 		{counter(and(physical.TagComparison{Tag: "a/c", In: []string{"1"}})), ""},
 		{counter(and(physical.TagComparison{Tag: "a/c"})), "spec.completeWhen.and[0]: Required"},
-		{counter(and(physical.TagComparison{Tag: "a/c", Below: new(1.), BelowTag: "a/d"})), "spec.completeWhen.and[0].belowTag: Forbidden"},
+		{counter(and(physical.TagComparison{Tag: "a/c", BelowTag: "a/d"})), "spec.completeWhen.and[0].belowTag: Forbidden"},
 		{safeWhen(and(physical.TagComparison{Tag: "a/c", In: []string{"1"}})), "spec.safeWhen[0].and: Forbidden"},
 		{safeWhen(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), "spec.safeWhen[0].aboveTag: Forbidden"},
 		{safeWhen(physical.TagCondition{Tag: "a/b", BelowTag: "a/c"}), "spec.safeWhen[0].belowTag: Forbidden"},

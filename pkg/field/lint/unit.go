@@ -67,7 +67,7 @@ const maxBlindTime = 30 * time.Second
 // faultTimes warns once about each device whose fault time lets the Unit run blind for long.
 func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*effective.Tag) {
 	guards := effective.Logic{Interlocks: unit.Spec.Interlocks}
-	if end := unit.Spec.CompleteWhen; end != nil && end.Counter {
+	if end := unit.Spec.CompleteWhen; end != nil && end.Counter != "" {
 		guards.CompleteWhen = end
 	}
 	checked := sets.New[string]()

@@ -204,7 +204,7 @@ func TestPermissiveUsesParametersOfCommand(t *testing.T) {
 func TestRestartChangesEndOfRun(t *testing.T) {
 	for _, size := range []uint16{55, 90} {
 		bubble(t, func(t *testing.T, s *site) {
-			s.equip(sized+`"completeWhen":{"tag":"m/level","aboveParameter":"size","counter":true}`, time.Second)
+			s.equip(sized+`"completeWhen":{"tag":"m/level","aboveParameter":"size","counter":"Batch"}`, time.Second)
 			run := inRun()
 			s.next(isa88.Running, run, withSize(80))
 			s.measure(70)

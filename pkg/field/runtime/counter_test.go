@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-const countedDose = `"completeWhen":{"tag":"m/level","above":100,"counter":true}`
+const countedDose = `"completeWhen":{"tag":"m/level","above":100,"counter":"Batch"}`
 
 // inRun returns a change that names a run that begins now.
 func inRun() func(*runtimeapi.DesiredState) {

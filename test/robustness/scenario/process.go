@@ -115,7 +115,7 @@ func (e *engineer) declareTank() {
 	if oneIn(e.r, 2) {
 		full = v1alpha1.TagCondition{Tag: full.Tag, AboveParameter: e.parameter("size", *full.Above)}
 	}
-	e.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: full, Counter: true}
+	e.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: full, Counter: v1alpha1.CounterBatch}
 	if e.design.Machine || e.design.Buttons {
 		e.add(v1alpha1.SequenceReset, e.press("clear", equipment.Clear))
 		return

@@ -279,7 +279,7 @@ func reportedBlockers(reported []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	all := slices.Clone(reported)
 	for i := range all {
 		blocker := &all[i]
-		blocker.Overridable = blocker.Reason == v1alpha1.ReasonCounterFell
+		blocker.Overridable = blocker.Reason == "CounterFell"
 		if !blocker.Overridable && blocker.Reason != v1alpha1.ReasonValueLost {
 			blocker.Reason = v1alpha1.ReasonPermissiveNotMet
 		}

@@ -67,7 +67,7 @@ func runEvents() []phrase[eventFunc] {
 			s.runtime().Reported.Latch = latchOf(v1alpha1.HoldCauseOutput, "valve/open has lost its value", "valve/open")
 		}},
 		{"setpoint lost", blocks(v1alpha1.ReasonValueLost, "pump/limit")},
-		{"counter falls", blocks(v1alpha1.ReasonCounterFell, v1alpha1.ObjectCompleteWhen)},
+		{"counter falls", blocks("CounterFell", v1alpha1.ObjectCompleteWhen)},
 		{"has a parameter", func(s *scene, _ []string) {
 			s.unit.Spec.Parameters = []v1alpha1.UnitParameter{
 				{Name: "size", Default: new(60.), Range: &v1alpha1.ValueRange{Low: new(10.), High: new(80.)}},

@@ -33,7 +33,7 @@ func (c *counter) fallen() bool { return c.Problem != "" && c.Problem != c.unwat
 func (m *Monitor) followCounter() {
 	when := m.logic.CompleteWhen
 	switch {
-	case when == nil || !when.Counter || m.run.StartedAt.IsZero():
+	case when == nil || when.Counter == "" || m.run.StartedAt.IsZero():
 		m.counter = nil
 	case m.counter == nil || !m.counter.StartedAt.Equal(m.run.StartedAt) || m.counter.Tag != when.Tag:
 		m.counter = &counter{Counter: runtimeapi.Counter{StartedAt: m.run.StartedAt, Tag: when.Tag}}
@@ -91,7 +91,7 @@ func (m *Monitor) CounterBlockers() []v1alpha1.UnitBlocker {
 		return nil
 	}
 	return []v1alpha1.UnitBlocker{{
-		Reason: v1alpha1.ReasonCounterFell, Object: m.counter.Tag, Overridable: true,
+		Reason: "CounterFell", Object: m.counter.Tag, Overridable: true,
 		Message: m.counter.Problem + ". Measure the amount, then send RESTART with override and the remaining size",
 	}}
 }

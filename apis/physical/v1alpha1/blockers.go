@@ -12,6 +12,7 @@ const (
 	ReasonStopUnproven      = "StopUnproven"
 	ReasonAlreadyComplete   = "AlreadyComplete"
 	ReasonInterlockTripped  = "InterlockTripped"
+	ReasonOutputDiffers     = "OutputDiffers"
 	ReasonPermissiveNotMet  = "PermissiveNotMet"
 	ReasonNotSafe           = "NotSafe"
 	ReasonSafeStateUnknown  = "SafeStateUnknown"

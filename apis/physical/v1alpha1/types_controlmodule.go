@@ -205,7 +205,7 @@ type Tag struct {
 	// +k8s:optional
 	Alarm *TagAlarm `json:"alarm,omitempty" protobuf:"bytes,18,opt,name=alarm"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. The runtime corrects only hold values.
+	// Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
@@ -249,7 +249,7 @@ const (
 type DifferencePolicy string
 
 const (
-	// DifferenceRewrite: an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm, and blocks a start.
+	// DifferenceRewrite: an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm. Both block a start.
 	DifferenceRewrite DifferencePolicy = "Rewrite"
 	// DifferenceReport: only raise an alarm.
 	DifferenceReport DifferencePolicy = "Report"

@@ -221,7 +221,7 @@ const (
 
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold,
 // stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses
-// of each of them total at most 10s.
+// total at most 60s in hold and in stop, and 10s in abort. If stop needs more than 10s, hold and abort are required.
 type Sequences struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	// +optional
@@ -259,7 +259,7 @@ type Sequences struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Complete []Step `json:"complete,omitempty" protobuf:"bytes,6,rep,name=complete"`
-	// Steps in Resetting. If one fails, the Unit is held.
+	// Steps in Resetting. If one fails, the Unit is held. They must leave each Output at its hold value.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -384,6 +384,10 @@ type TrippedInterlock struct {
 	// +optional
 	// +k8s:optional
 	BlindTag string `json:"blindTag,omitempty" protobuf:"bytes,4,opt,name=blindTag"`
+	// What has shown that the equipment ran in Idle during this trip, for example "dosing/flow is not below 1". It raises an alarm.
+	// +optional
+	// +k8s:optional
+	IdleActivity string `json:"idleActivity,omitempty" protobuf:"bytes,6,opt,name=idleActivity"`
 	// Whether it may have tripped before the first interlock of the list. The readings do not show their order.
 	// +optional
 	// +k8s:optional

@@ -24,8 +24,13 @@ const (
 	maxSafeWithin = 10 * time.Minute
 )
 
-// MaxStopTime limits the waits, timeouts and pulses of hold, stop and abort, so that each ends before the runtime's pod is killed.
-const MaxStopTime = 10 * time.Second
+// Limits of the waits, timeouts and pulses of one stop sequence.
+const (
+	// MaxStopTime applies to abort, and to a stop sequence that also serves for HOLD or ABORT.
+	MaxStopTime = 10 * time.Second
+	// maxRunOnTime leaves time for a ramp or a run-on.
+	maxRunOnTime = time.Minute
+)
 
 // validateLogic checks parameters, conditions and sequences. Admission checks whether their tags exist and fit.
 func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
@@ -112,11 +117,31 @@ func (s scope) validateSequence(sequences *physical.Sequences, name physical.Seq
 	for i := range steps {
 		errs = append(errs, s.validateStep(&steps[i], path.Index(i))...)
 	}
-	if total := sequences.TotalWait(name); len(errs) == 0 && len(steps) > 0 && s.stops && total > MaxStopTime {
-		return field.ErrorList{field.Invalid(path, total.String(),
-			"waits and timeouts must total at most "+short(MaxStopTime)+": shorten them, or move slow work to the PLC")}
+	if len(errs) > 0 || len(steps) == 0 {
+		return errs
 	}
-	return errs
+	return ValidateStopTime(sequences, name, sequences.TotalWait(name), path)
+}
+
+// ValidateStopTime checks the total time of a declared sequence. Only hold, stop and abort have a limit.
+func ValidateStopTime(sequences *physical.Sequences, name physical.SequenceName, total time.Duration, path *field.Path) field.ErrorList {
+	if !name.Stops() || total <= MaxStopTime {
+		return nil
+	}
+	tooLong := func(limit time.Duration, fix string) field.ErrorList {
+		return field.ErrorList{field.Invalid(path, total.String(), "waits, timeouts and pulses must total at most "+short(limit)+": "+fix)}
+	}
+	replacesOthers := len(sequences.Hold) == 0 || len(sequences.Abort) == 0
+	switch {
+	case name == physical.SequenceAbort:
+		return tooLong(MaxStopTime, "shorten them, or move slow work to the PLC")
+	case total > maxRunOnTime:
+		return tooLong(maxRunOnTime, "shorten them, or move slow work to the PLC")
+	case name == physical.SequenceStop && replacesOthers:
+		return tooLong(MaxStopTime, "faults and ABORT use stop too. To wait up to "+short(maxRunOnTime)+", declare hold and abort")
+	default:
+		return nil
+	}
 }
 
 func (s scope) validateStep(step *physical.Step, path *field.Path) field.ErrorList {

@@ -113,9 +113,8 @@ func (c Config) checkStopSequence(
 			`tag %s is a Command, so %s must send the Command that stops the equipment, such as {write: {tag: pump/stop, value: "true"}}`,
 			command.Path(), name)))
 	}
-	if total := c.Logic.Sequences.TotalWait(name) + pulses; pulses > 0 && total > validation.MaxStopTime {
-		errs = append(errs, field.Invalid(path, total.String(),
-			fmt.Sprintf("waits, timeouts and pulses must total at most %s: shorten them", validation.MaxStopTime)))
+	if sequences := c.Logic.Sequences; pulses > 0 {
+		errs = append(errs, validation.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulses, path)...)
 	}
 	return errs
 }

@@ -9,6 +9,7 @@ const (
 	ReasonLogicInvalid      = "LogicInvalid"
 	ReasonRuntimeHolds      = "RuntimeHolds"
 	ReasonStopFailed        = "StopFailed"
+	ReasonStopOwed          = "StopOwed"
 	ReasonStopUnproven      = "StopUnproven"
 	ReasonAlreadyComplete   = "AlreadyComplete"
 	ReasonInterlockTripped  = "InterlockTripped"

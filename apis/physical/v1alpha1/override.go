@@ -1,13 +1,58 @@
 package v1alpha1
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // ActiveAt reports whether the override is in effect at the given time.
 func (o *TimedOverride) ActiveAt(now time.Time) bool { return now.Before(o.Until.Time) }
 
-// BypassAt returns the bypass of an interlock that is in effect at the given time, or nil.
-func (u *Unit) BypassAt(interlock string, now time.Time) *TimedOverride {
-	return activeOverride(u.Status.TimedOverrides, OverrideBypass, interlock, now)
+// BypassAt returns the bypass of an interlock or a tag of safeWhen that is in effect at the given time, or nil.
+func (u *Unit) BypassAt(subject string, now time.Time) *TimedOverride {
+	return activeOverride(u.Status.TimedOverrides, OverrideBypass, subject, now)
+}
+
+// BypassSubjects returns all that a bypass can name: the interlocks, then the tags of safeWhen.
+func (u *Unit) BypassSubjects() []string {
+	var names []string
+	for _, interlock := range u.Spec.Interlocks {
+		names = append(names, interlock.Name)
+	}
+	return append(names, u.SafeWhenTags()...)
+}
+
+// BypassedAt returns the interlocks and the tags of safeWhen that are bypassed at the given time.
+func (u *Unit) BypassedAt(now time.Time) []string {
+	var bypassed []string
+	for _, subject := range u.BypassSubjects() {
+		if u.BypassAt(subject, now) != nil {
+			bypassed = append(bypassed, subject)
+		}
+	}
+	return bypassed
+}
+
+// SafeWhenTags returns each tag of safeWhen once.
+func (u *Unit) SafeWhenTags() []string {
+	var tags []string
+	for _, condition := range u.Spec.SafeWhen {
+		if !slices.Contains(tags, condition.Tag) {
+			tags = append(tags, condition.Tag)
+		}
+	}
+	return tags
+}
+
+// OwedStops returns the names of the IOModules that are owed a stop.
+func (s *UnitStatus) OwedStops() []string {
+	var names []string
+	for _, device := range s.OutOfService {
+		if device.OwedStop != "" {
+			names = append(names, device.Name)
+		}
+	}
+	return names
 }
 
 // UnlockAt returns the unlock for a user that is in effect at the given time, or nil.

@@ -100,7 +100,7 @@ const (
 	ReasonRuntimeConfigRefused = "RuntimeConfigRefused"
 )
 
-// Reasons of SafeState of a Unit, besides StopFailed. Only Confirmed means that safeWhen is true.
+// Reasons of SafeState of a Unit, besides StopFailed and Bypassed. Only Confirmed means that safeWhen is true.
 const (
 	ReasonConfirmed             = "Confirmed"
 	ReasonHoldValuesConfirmed   = "HoldValuesConfirmed"

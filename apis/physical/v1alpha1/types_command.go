@@ -62,7 +62,7 @@ type UnitCommandSpec struct {
 	// +k8s:maxItems=16
 	Parameters []ParameterValue `json:"parameters,omitempty" protobuf:"bytes,6,rep,name=parameters"`
 	// Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands.
-	// Requires the verb manual on units/command.
+	// With RESET, go to Idle without the reset sequence. Requires the verb manual on units/command.
 	// +optional
 	// +k8s:optional
 	Manual bool `json:"manual,omitempty" protobuf:"varint,7,opt,name=manual"`

@@ -10,11 +10,11 @@ import (
 type OverrideType string
 
 const (
-	// OverrideBypass: an interlock of a Unit holds nothing. The subject is the interlock. The bypass ends if the interlock is changed.
+	// OverrideBypass: a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of it ends the bypass.
 	OverrideBypass OverrideType = "Bypass"
 	// OverrideUnlock: a user may make guarded edits of a Unit and its parts in every state. The subject is that user.
 	OverrideUnlock OverrideType = "Unlock"
-	// OverrideOutOfService: the failure of an IOModule holds no Unit, and Units start without it. It has no subject.
+	// OverrideOutOfService: Units start nothing at an IOModule, and its failure holds none. It has no subject.
 	OverrideOutOfService OverrideType = "OutOfService"
 )
 
@@ -25,7 +25,7 @@ type TimedOverride struct {
 	// +required
 	// +k8s:required
 	Type OverrideType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OverrideType"`
-	// Interlock that is bypassed, or user who may edit.
+	// Interlock or tag of safeWhen that is bypassed, or user who may edit.
 	// +optional
 	// +k8s:optional
 	Subject string `json:"subject,omitempty" protobuf:"bytes,2,opt,name=subject"`
@@ -69,7 +69,8 @@ type OverrideRequestSpec struct {
 	// +required
 	// +k8s:required
 	Type OverrideType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OverrideType"`
-	// For Bypass, the interlock. For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.
+	// For Bypass, an interlock, or a tag of safeWhen as CONTROLMODULE/TAG.
+	// For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=512

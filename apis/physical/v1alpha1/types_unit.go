@@ -298,12 +298,17 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	FailedStop *FailedStop `json:"failedStop,omitempty" protobuf:"bytes,21,opt,name=failedStop"`
-	// Bypasses of interlocks, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
+	// Bypasses, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
-	// +k8s:maxItems=80
+	// +k8s:maxItems=96
 	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,22,rep,name=timedOverrides"`
+	// Devices that the Unit writes and that are out of service. A device stays listed while it is owed a stop, also in service.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	OutOfService []DeviceOutOfService `json:"outOfService,omitempty" protobuf:"bytes,28,rep,name=outOfService"`
 	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
 	// +optional
 	// +k8s:optional
@@ -383,6 +388,30 @@ type UnitStop struct {
 	// +k8s:optional
 	ClearUnconfirmed bool `json:"clearUnconfirmed,omitempty" protobuf:"varint,4,opt,name=clearUnconfirmed"`
 }
+
+// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service. It outlives runtimes and servers.
+type DeviceOutOfService struct {
+	// Name of the IOModule.
+	// +required
+	// +k8s:required
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// State of the stop that the device has missed. Absent if it is owed none, so that people can work there undisturbed.
+	// +optional
+	// +k8s:optional
+	OwedStop OwedStopState `json:"owedStop,omitempty" protobuf:"bytes,2,opt,name=owedStop,casttype=OwedStopState"`
+}
+
+// OwedStopState is the state of a stop that a device had not taken when it left service.
+// +enum
+// +k8s:enum
+type OwedStopState string
+
+const (
+	// OwedStopPending means that the runtime sends the stop when the device answers, in any state of the Unit.
+	OwedStopPending OwedStopState = "Pending"
+	// OwedStopOverdue means that the device answers, but has refused or contradicted the stop for safeWithin.
+	OwedStopOverdue OwedStopState = "Overdue"
+)
 
 // StopState is the result of a stop.
 // +enum
@@ -642,6 +671,10 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	ManualFor *metav1.Duration `json:"manualFor,omitempty" protobuf:"bytes,14,opt,name=manualFor"`
+	// Whether the command is a manual START, RESTART or RESET, which runs no sequence.
+	// +optional
+	// +k8s:optional
+	Manual bool `json:"manual,omitempty" protobuf:"varint,15,opt,name=manual"`
 }
 
 // CommandWarning is a risk that does not block a command.

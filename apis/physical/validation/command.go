@@ -66,11 +66,15 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 	return append(errs, validateRunSettings(spec, path)...)
 }
 
-// validateRunSettings checks the fields that only START and RESTART have.
+// validateRunSettings checks the fields that only START and RESTART have. RESET can be manual too.
 func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field.ErrorList {
 	if spec.Command != physical.CommandStart && spec.Command != physical.CommandRestart {
-		return forbid(path, "must be absent: it is only for START and RESTART",
-			choice{"parameters", len(spec.Parameters) > 0}, choice{"manual", spec.Manual}, choice{"manualFor", spec.ManualFor != nil})
+		errs := forbid(path, "must be absent: it is only for START and RESTART",
+			choice{"parameters", len(spec.Parameters) > 0}, choice{"manualFor", spec.ManualFor != nil})
+		if spec.Manual && spec.Command != physical.CommandReset {
+			errs = append(errs, field.Forbidden(path.Child("manual"), "must be absent: it is only for START, RESTART and RESET"))
+		}
+		return errs
 	}
 	errs := validateParameterValues(spec.Parameters, path.Child("parameters"))
 	if spec.ManualFor != nil && !spec.Manual {

@@ -65,6 +65,9 @@ func TestOnlyStartAndRestartHaveRunSettings(t *testing.T) {
 			if command == physical.CommandStart || command == physical.CommandRestart {
 				want = ""
 			}
+			if command == physical.CommandReset && settings.Manual {
+				want = ""
+			}
 			assertOnlyError(t, want, ValidateUnitCommand(&physical.UnitCommand{Spec: settings}))
 		}
 	}

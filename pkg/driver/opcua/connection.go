@@ -95,6 +95,9 @@ type attempt struct {
 	cancel  context.CancelCauseFunc
 }
 
+// timedOut reports whether an attempt that is done got no response.
+func (a *attempt) timedOut() bool { return a.err != nil && driver.ReasonOf(a.err) == driver.ReasonTimeout }
+
 func (d *Driver) newConnection(config Config, hostPort string) *connection {
 	c := &connection{browsing: make(chan struct{}, 1), monitor: newMonitor(config.Timeout)}
 	c.opener = opener{driver: d, config: config, hostPort: hostPort, presented: c.recordCertificate}
@@ -120,12 +123,18 @@ func (c *connection) Shutdown() {
 
 // acquire returns the session and opens it if necessary. fresh is true if the session was opened during this call.
 func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err error) {
+	called := time.Now()
 	s, a, err := c.sessionOrAttempt()
 	if a == nil {
 		return s, false, err
 	}
 	select {
 	case <-a.done:
+		// An older attempt may have lost its Hello in a gap that is over. A hold repeats its calls itself.
+		outdated := a.timedOut() && a.started.Before(called)
+		if outdated && !driver.OptionsOf(ctx).Hold {
+			return c.acquire(ctx)
+		}
 		return a.session, true, a.err
 	case <-ctx.Done():
 	}
@@ -166,12 +175,13 @@ func (c *connection) sessionOrAttempt() (*session, *attempt, error) {
 // startAttempt starts to open a session. The caller holds mu.
 func (c *connection) startAttempt() *attempt {
 	ctx, cancel := context.WithCancelCause(c.ctx)
+	holdTimeout := c.waitingHoldTimeout()
 	a := &attempt{
 		done:        make(chan struct{}),
 		unreachable: c.unreachable,
 		started:     time.Now(),
-		timeout:     cmp.Or(c.holdTimeout(), c.opener.config.Timeout),
-		forHold:     c.holdTimeout() > 0,
+		timeout:     cmp.Or(holdTimeout, c.opener.config.Timeout),
+		forHold:     holdTimeout > 0,
 		cancel:      cancel,
 	}
 	c.attempt = a

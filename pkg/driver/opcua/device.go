@@ -38,8 +38,8 @@ type device struct {
 	connection *connection
 	timeout    time.Duration
 	channels   []driver.Channel
-	// losses is the number of reads in a row that a working session has not answered.
-	losses  atomic.Int32
+	// lostAt is the end of the last read that a working session has not answered. It is nil after a successful read.
+	lostAt  atomic.Pointer[time.Time]
 	release func()
 	// polls is true if the device must not subscribe.
 	polls bool

@@ -10,13 +10,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// holdLasts is how long after the call of a hold its timeout applies to the whole connection. Otherwise the other calls of an IOModule with
+// holdLasts is how long after the call of a hold its timeout applies to the open session. Otherwise the other calls of an IOModule with
 // a short timeout would close the session again and again.
 const holdLasts = 15 * time.Second
 
 // holdTimeout returns the timeout of a recent hold, or zero.
 func (c *connection) holdTimeout() time.Duration {
 	if h := c.hold.Load(); h != nil && time.Since(h.at) <= holdLasts+h.timeout {
+		return h.timeout
+	}
+	return 0
+}
+
+// waitingHoldTimeout returns the timeout of a hold that may still wait for a session, or zero. Later attempts have their usual timeout,
+// because a lost Hello makes a gap that much longer.
+func (c *connection) waitingHoldTimeout() time.Duration {
+	if h := c.hold.Load(); h != nil && time.Since(h.at) <= 2*h.timeout {
 		return h.timeout
 	}
 	return 0

@@ -210,7 +210,10 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 		case s.failure() == nil && s.reads.record(n, whole):
 			continue
 		case whole.err != nil:
-			repeated := worked && !r.trial && !isStatus(whole.err) && d.losses.Add(1) > 1
+			var repeated bool
+			if lost := worked && !isStatus(whole.err); lost && !r.trial {
+				repeated = d.lostAgain(whole)
+			}
 			r.recordLoss(attributes[:n], repeated, errors.Is(whole.err, ua.StatusBadTCPMessageTooLarge))
 			return nil, false, whole.err
 		}
@@ -218,8 +221,15 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 		attributes = attributes[n:]
 		indexes = indexes[n:]
 	}
-	d.losses.Store(0)
+	d.lostAt.Store(nil)
 	return samples, true, nil
+}
+
+// lostAgain records a lost read, and reports whether it was sent after the previous one was lost. Concurrent reads share one gap of the
+// network, so their loss is no evidence against their nodes.
+func (d *device) lostAgain(f *flight) bool {
+	previous := d.lostAt.Swap(new(time.Now()))
+	return previous != nil && !f.started.Before(*previous)
 }
 
 // recordLoss keeps a request that closes the connection or blocks the server from doing that in each period.

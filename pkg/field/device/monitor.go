@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -70,8 +71,8 @@ type Monitor struct {
 	// requestDelay is the pause before each request.
 	requestDelay time.Duration
 	// heartbeat is nil if the device has none. mu guards what it has recorded.
-	heartbeat   *heartbeat
-	proofWanted chan struct{}
+	heartbeat       *heartbeat
+	heartbeatWakeup chan struct{}
 
 	mu sync.Mutex
 	history
@@ -133,7 +134,7 @@ func NewMonitor(m Module, o Options) *Monitor {
 	monitor := &Monitor{options: o, name: m.Name, settings: *m.Spec.Probe, connectDelay: protocol.SettingsOf(&m.Spec).ConnectDelay}
 	monitor.requestDelay = protocol.SettingsOf(&m.Spec).RequestDelay
 	monitor.heartbeat = heartbeatOf(&m.Spec)
-	monitor.proofWanted = make(chan struct{}, 1)
+	monitor.heartbeatWakeup = make(chan struct{}, 1)
 	monitor.tolerance = toleranceOf(&m.Spec)
 	return monitor
 }
@@ -243,6 +244,10 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 		err = &driver.Error{Reason: driver.ReasonTimeout, Err: fmt.Errorf("not measured for %s: %s", limit, driver.CauseOf(err))}
 	}
 	change := Change{Measured: true, Returned: err == nil && (m.failing || m.lastCallStalled)}
+	if change.Returned {
+		// Only a reading ends the gap of the heartbeat, and the next gap may be near.
+		wakeup.Send(m.heartbeatWakeup)
+	}
 	before := m.debounce.connectivity
 	if err == nil && !started.Before(m.concurrentTimeout) {
 		m.concurrentTimeout = time.Time{}

@@ -43,7 +43,7 @@ func (m *Monitor) WantProofOfLife() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.heartbeat.wantedAt = m.options.Clock.Now()
-	wakeup.Send(m.proofWanted)
+	wakeup.Send(m.heartbeatWakeup)
 }
 
 // FollowHeartbeat reads the heartbeat until ctx ends, except while the device fails. These readings do not decide whether it answers.
@@ -55,9 +55,9 @@ func (m *Monitor) FollowHeartbeat(ctx context.Context, read Read) {
 	for ctx.Err() == nil {
 		switch wait := m.untilHeartbeat(); {
 		case m.State().Failing:
-			m.sleep(ctx, m.currentHeartbeat().usualPause(), nil)
+			m.sleep(ctx, m.currentHeartbeat().usualPause(), m.heartbeatWakeup)
 		case wait > 0:
-			m.sleep(ctx, wait, m.proofWanted)
+			m.sleep(ctx, wait, m.heartbeatWakeup)
 		default:
 			m.readHeartbeat(ctx, read)
 		}

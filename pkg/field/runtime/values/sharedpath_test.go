@@ -219,6 +219,11 @@ func TestOwnConnectionOvertakesNoWriteOfTheProbe(t *testing.T) {
 }
 
 func TestPortionsShareNoResponse(t *testing.T) {
-	samples := appendPortion([]driver.Sample{{Request: 2}, {Request: 1}}, []driver.Sample{{Request: 1}, {}, {Request: 1}})
+	samples := appendPortion([]driver.Sample{{Request: 2}, {Request: 1}}, []driver.Sample{{Request: 1}, {}, {Request: 1}}, 0)
 	assert.Equal(t, []driver.Sample{{Request: 2}, {Request: 1}, {Request: 3}, {}, {Request: 3}}, samples)
+}
+
+func TestLaterPortionIsYounger(t *testing.T) {
+	samples := appendPortion([]driver.Sample{{}}, []driver.Sample{{Delay: time.Second}}, 2*time.Second)
+	assert.Equal(t, []driver.Sample{{}, {Delay: 3 * time.Second}}, samples)
 }

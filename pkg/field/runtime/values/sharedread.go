@@ -18,8 +18,10 @@ const (
 func (s sharedDriver) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 	var samples []driver.Sample
 	portion := firstPortion
+	began := time.Now()
 	for len(samples) < len(channels) {
 		rest := channels[len(samples):]
+		delay := time.Since(began)
 		var next []driver.Sample
 		err := s.do(ctx, reads, func(path driver.Device, own bool) (err error) {
 			if !own {
@@ -36,13 +38,14 @@ func (s sharedDriver) Read(ctx context.Context, channels []driver.Channel) ([]dr
 		if err != nil {
 			return nil, err
 		}
-		samples = appendPortion(samples, next)
+		samples = appendPortion(samples, next, delay)
 	}
 	return samples, nil
 }
 
-// appendPortion appends the samples of another call. Their requests get new numbers, because equal ones mean one response.
-func appendPortion(samples, next []driver.Sample) []driver.Sample {
+// appendPortion appends the samples of a call that began after a delay.
+// Their requests get new numbers, because equal ones mean one response.
+func appendPortion(samples, next []driver.Sample, delay time.Duration) []driver.Sample {
 	if samples == nil {
 		return next
 	}
@@ -51,6 +54,7 @@ func appendPortion(samples, next []driver.Sample) []driver.Sample {
 		last = max(last, samples[i].Request)
 	}
 	for i := range next {
+		next[i].Delay += delay
 		if next[i].Request != 0 {
 			next[i].Request += last
 		}

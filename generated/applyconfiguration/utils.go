@@ -18,6 +18,8 @@ import (
 func ForKind(kind schema.GroupVersionKind) interface{} {
 	switch kind {
 	// Group=physical.fieldplane.dev, Version=v1alpha1
+	case v1alpha1.SchemeGroupVersion.WithKind("AdviceStep"):
+		return &physicalv1alpha1.AdviceStepApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Alarm"):
 		return &physicalv1alpha1.AlarmApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AlarmAcknowledgement"):
@@ -32,6 +34,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.AlarmSpecApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AlarmStatus"):
 		return &physicalv1alpha1.AlarmStatusApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AvailableCommand"):
+		return &physicalv1alpha1.AvailableCommandApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Channel"):
 		return &physicalv1alpha1.ChannelApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("CommandWarning"):
@@ -60,6 +64,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.DeviceHeartbeatApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceIdentity"):
 		return &physicalv1alpha1.DeviceIdentityApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("DeviceOutOfService"):
+		return &physicalv1alpha1.DeviceOutOfServiceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceProfile"):
 		return &physicalv1alpha1.DeviceProfileApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceProfileReference"):
@@ -112,6 +118,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.ProbePlacementApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ProbeSettings"):
 		return &physicalv1alpha1.ProbeSettingsApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("RunCount"):
+		return &physicalv1alpha1.RunCountApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("S7Connection"):
 		return &physicalv1alpha1.S7ConnectionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Scaling"):
@@ -146,6 +154,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.TrippedInterlockApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Unit"):
 		return &physicalv1alpha1.UnitApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("UnitAdvice"):
+		return &physicalv1alpha1.UnitAdviceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitBlocker"):
 		return &physicalv1alpha1.UnitBlockerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitCommandRecord"):

@@ -19,6 +19,7 @@ import (
 
 func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenAPIDefinition {
 	return map[string]common.OpenAPIDefinition{
+		v1alpha1.AdviceStep{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_AdviceStep(ref),
 		v1alpha1.Alarm{}.OpenAPIModelName():                       schema_fieldplane_apis_physical_v1alpha1_Alarm(ref),
 		v1alpha1.AlarmAcknowledgeRequest{}.OpenAPIModelName():     schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequest(ref),
 		v1alpha1.AlarmAcknowledgeRequestSpec{}.OpenAPIModelName(): schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequestSpec(ref),
@@ -31,6 +32,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.AlarmShelveRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequestSpec(ref),
 		v1alpha1.AlarmSpec{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref),
 		v1alpha1.AlarmStatus{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref),
+		v1alpha1.AvailableCommand{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_AvailableCommand(ref),
 		v1alpha1.Channel{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Channel(ref),
 		v1alpha1.ChannelListOptions{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_ChannelListOptions(ref),
 		v1alpha1.CommandWarning{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref),
@@ -48,6 +50,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.DeviceBaseline{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceBaseline(ref),
 		v1alpha1.DeviceHeartbeat{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_DeviceHeartbeat(ref),
 		v1alpha1.DeviceIdentity{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceIdentity(ref),
+		v1alpha1.DeviceOutOfService{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_DeviceOutOfService(ref),
 		v1alpha1.DeviceProfile{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_DeviceProfile(ref),
 		v1alpha1.DeviceProfileList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_DeviceProfileList(ref),
 		v1alpha1.DeviceProfileReference{}.OpenAPIModelName():      schema_fieldplane_apis_physical_v1alpha1_DeviceProfileReference(ref),
@@ -87,6 +90,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.ProbeSettings{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref),
 		v1alpha1.RecordChange{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_RecordChange(ref),
 		v1alpha1.RecordObject{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_RecordObject(ref),
+		v1alpha1.RunCount{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_RunCount(ref),
 		v1alpha1.S7Connection{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_S7Connection(ref),
 		v1alpha1.Scaling{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Scaling(ref),
 		v1alpha1.ScanProtocol{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_ScanProtocol(ref),
@@ -109,6 +113,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.TimedOverride{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref),
 		v1alpha1.TrippedInterlock{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref),
 		v1alpha1.Unit{}.OpenAPIModelName():                        schema_fieldplane_apis_physical_v1alpha1_Unit(ref),
+		v1alpha1.UnitAdvice{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_UnitAdvice(ref),
 		v1alpha1.UnitBlocker{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref),
 		v1alpha1.UnitCommand{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitCommand(ref),
 		v1alpha1.UnitCommandRecord{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref),
@@ -260,6 +265,91 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		runtime.Unknown{}.OpenAPIModelName():                      schema_k8sio_apimachinery_pkg_runtime_Unknown(ref),
 		intstr.IntOrString{}.OpenAPIModelName():                   schema_apimachinery_pkg_util_intstr_IntOrString(ref),
 		version.Info{}.OpenAPIModelName():                         schema_k8sio_apimachinery_pkg_version_Info(ref),
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AdviceStep(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AdviceStep is one thing that an operator does.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"action": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind of step.\n\nPossible enum values:\n - `\"Bypass\"` : bypass the interlock, or the tag of safeWhen, in object.\n - `\"Check\"` : do work that the server cannot observe, then go on with the next step.\n - `\"Command\"` : send a command to the Unit.\n - `\"Operate\"` : switch on the tags in a manual run, until the interlock in object has cleared.\n - `\"OutOfService\"` : take the IOModule in object out of service.\n - `\"Repair\"` : remove a problem of the object. The server notices that, and changes its advice.\n - `\"ReturnToService\"` : return the IOModule in object to service.\n - `\"Wait\"` : the problem ends by itself.\n - `\"Write\"` : write the Setpoint in object.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Bypass", "Check", "Command", "Operate", "OutOfService", "Repair", "ReturnToService", "Wait", "Write"},
+						},
+					},
+					"command": {
+						SchemaProps: spec.SchemaProps{
+							Description: "For Command, the command to send.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"CLEAR\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"ABORT", "CLEAR", "HOLD", "RESET", "RESTART", "START", "STOP"},
+						},
+					},
+					"manual": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether to send the command with manual.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"override": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether to send the command with override.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"object": {
+						SchemaProps: spec.SchemaProps{
+							Description: "IOModule, interlock, tag or sequence that the step concerns. Absent for the Unit itself.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"tags": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "For Operate, the tags that can be switched on. For RESET, the tags that its sequence writes. Each is CONTROLMODULE/TAG.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"value": {
+						SchemaProps: spec.SchemaProps{
+							Description: "For Write, the value that the Setpoint should have, if the server knows it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The step in full sentences.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"action"},
+			},
+		},
 	}
 }
 
@@ -849,6 +939,43 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_AvailableCommand(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AvailableCommand is a command that no blocker refuses.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"command": {
+						SchemaProps: spec.SchemaProps{
+							Description: "START, RESTART or RESET.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"CLEAR\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"ABORT", "CLEAR", "HOLD", "RESET", "RESTART", "START", "STOP"},
+						},
+					},
+					"manual": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether this is the manual form of the command.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"override": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether it needs override.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"command"},
+			},
+		},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -1074,7 +1201,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "CompleteWhen is the condition that ends a run.",
+				Description: "CompleteWhen is the condition that ends a run. It cannot use aboveTag or belowTag.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"tag": {
@@ -1172,9 +1299,10 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 					},
 					"counter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The tag counts up, as a meter does. If it falls by more than 2 % of the limit after the Unit has been Running, the Unit is held, and RESTART needs override.",
-							Type:        []string{"boolean"},
+							Description: "Total or Batch, if the tag counts up as a meter does. The run then ends when the counted amount is at least the limit. A fall of more than 2 % of the limit holds the Unit. A value outside the range of the tag counts as missing.\n\nPossible enum values:\n - `\"Batch\"` : the counter is cleared for each run. START needs a reading near 0, unless a start step waits for one.\n - `\"Total\"` : the counter keeps a running total. The amount is its rise since START.",
+							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Batch", "Total"},
 						},
 					},
 				},
@@ -1797,6 +1925,36 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceIdentity(ref common.Referenc
 						},
 					},
 				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_DeviceOutOfService(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service. It outlives runtimes and servers.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the IOModule.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"owedStop": {
+						SchemaProps: spec.SchemaProps{
+							Description: "State of the stop that the device has missed. Absent if it is owed none, so that people can work there undisturbed.\n\nPossible enum values:\n - `\"Overdue\"` means that the device answers, but has refused or contradicted the stop for safeWithin.\n - `\"Pending\"` means that the runtime sends the stop when the device answers, in any state of the Unit.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Overdue", "Pending"},
+						},
+					},
+				},
+				Required: []string{"name"},
 			},
 		},
 	}
@@ -3158,6 +3316,20 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 							Enum:        []interface{}{"Armed", "Ignore"},
 						},
 					},
+					"instruction": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the operator does when the interlock has tripped, at most 256 characters. For example: close the lid.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"needsReset": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Only the reset sequence ends the condition, such as the fault of a drive. While it is true, the server advises RESET instead of RESTART or START. It needs armed Running and a reset sequence.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"name", "tag"},
 			},
@@ -4142,7 +4314,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref common.Ref
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Bypass or Unlock for a Unit, OutOfService for an IOModule.\n\nPossible enum values:\n - `\"Bypass\"` : an interlock of a Unit holds nothing. The subject is the interlock. The bypass ends if the interlock is changed.\n - `\"OutOfService\"` : the failure of an IOModule holds no Unit, and Units start without it. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Description: "Bypass or Unlock for a Unit, OutOfService for an IOModule.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of it ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds none. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4151,7 +4323,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref common.Ref
 					},
 					"subject": {
 						SchemaProps: spec.SchemaProps{
-							Description: "For Bypass, the interlock. For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.",
+							Description: "For Bypass, an interlock, or a tag of safeWhen as CONTROLMODULE/TAG. For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4383,6 +4555,72 @@ func schema_fieldplane_apis_physical_v1alpha1_RecordObject(ref common.ReferenceC
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RunCount is what the counter of completeWhen has counted in a run. It outlives runtimes and servers.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The counter, as CONTROLMODULE/TAG.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"phase": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Counting, Paused or Final.\n\nPossible enum values:\n - `\"Counting\"` : the amount follows the counter.\n - `\"Final\"` : the run has its result.\n - `\"Paused\"` : the amount stays until RESTART, or until a step has seen the cleared counter.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Counting", "Final", "Paused"},
+						},
+					},
+					"revision": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number that rises with each change of the phase.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"base": {
+						SchemaProps: spec.SchemaProps{
+							Description: "While Counting, the amount is the reading minus this base.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"amount": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Counted amount, in engineering units. This is not a live value: while Counting, it follows in steps of a tenth of the limit.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"uncertain": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the true amount may be higher, for example because the counter has fallen.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"exceeded": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the amount has passed the limit while the counter was not observed.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"tag", "phase"},
+			},
+		},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_S7Connection(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -4576,7 +4814,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold, stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses of each of them total at most 10s.",
+				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold, stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses total at most 60s in hold and in stop, and 10s in abort. If stop needs more than 10s, hold and abort are required.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"start": {
@@ -4694,7 +4932,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in Resetting. If one fails, the Unit is held.",
+							Description: "Steps in Resetting. If one fails, the Unit is held. They must leave each Output at its hold value.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4876,7 +5114,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The hold value must be in the range too.",
+							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The hold value and the limits of conditions must be in the range too.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -4959,7 +5197,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"onDifference": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. The runtime corrects only hold values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm, and blocks a start.",
+							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm. Both block a start.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
@@ -5726,7 +5964,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Bypass, Unlock or OutOfService.\n\nPossible enum values:\n - `\"Bypass\"` : an interlock of a Unit holds nothing. The subject is the interlock. The bypass ends if the interlock is changed.\n - `\"OutOfService\"` : the failure of an IOModule holds no Unit, and Units start without it. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Description: "Bypass, Unlock or OutOfService.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of it ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds none. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -5735,7 +5973,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref common.Reference
 					},
 					"subject": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Interlock that is bypassed, or user who may edit.",
+							Description: "Interlock or tag of safeWhen that is bypassed, or user who may edit.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5812,6 +6050,13 @@ func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.Refere
 							Format:      "",
 						},
 					},
+					"idleActivity": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What has shown that the equipment ran in Idle during this trip, for example \"dosing/flow is not below 1\". It raises an alarm.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"simultaneous": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Whether it may have tripped before the first interlock of the list. The readings do not show their order.",
@@ -5875,6 +6120,63 @@ func schema_fieldplane_apis_physical_v1alpha1_Unit(ref common.ReferenceCallback)
 		},
 		Dependencies: []string{
 			v1alpha1.UnitSpec{}.OpenAPIModelName(), v1alpha1.UnitStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_UnitAdvice(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UnitAdvice shows how a Unit gets to an automatic run. The server never follows it by itself.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"steps": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "What to do, in order. Only the first step after any Check is possible now. The server revises the others after it.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.AdviceStep{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"fallback": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What to do if the steps are not possible, for example because a sensor stays broken. Only this step can suspend a protection.",
+							Ref:         ref(v1alpha1.AdviceStep{}.OpenAPIModelName()),
+						},
+					},
+					"commands": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The forms of START, RESTART and RESET that no blocker refuses now, whether they are advised or not.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.AvailableCommand{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.AdviceStep{}.OpenAPIModelName(), v1alpha1.AvailableCommand{}.OpenAPIModelName()},
 	}
 }
 
@@ -6110,6 +6412,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
+					"manual": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the command is a manual START, RESTART or RESET, which runs no sequence.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
@@ -6182,7 +6491,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"manual": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands. Requires the verb manual on units/command.",
+							Description: "Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands. With RESET, go to Idle without the reset sequence. Requires the verb manual on units/command.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -6673,7 +6982,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 					},
 					"manualOnly": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.",
+							Description: "Whether the run stays manual: it began with a manual START, was held in Completing, or continues a hold in Resetting.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -6685,12 +6994,18 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 							Format:      "",
 						},
 					},
+					"count": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the counter of completeWhen has counted.",
+							Ref:         ref(v1alpha1.RunCount{}.OpenAPIModelName()),
+						},
+					},
 				},
 				Required: []string{"id", "startedAt"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ManualRun{}.OpenAPIModelName(), v1alpha1.ParameterValue{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.ManualRun{}.OpenAPIModelName(), v1alpha1.ParameterValue{}.OpenAPIModelName(), v1alpha1.RunCount{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -7034,7 +7349,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most 32; those that no override ignores come first. The permissive is only read when a command is sent.",
+							Description: "Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most 32; those that no override ignores come first. A command reads the permissive again, so it can find more.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7050,6 +7365,12 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							Description: "Number of blockers, including those that blockers does not list.",
 							Type:        []string{"integer"},
 							Format:      "int32",
+						},
+					},
+					"advice": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the operator does next. Absent in an automatic run, during an ordinary change of state, and while the Unit only monitors.",
+							Ref:         ref(v1alpha1.UnitAdvice{}.OpenAPIModelName()),
 						},
 					},
 					"restoreID": {
@@ -7078,12 +7399,30 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Bypasses of interlocks, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.",
+							Description: "Bypasses, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
 										Ref: ref(v1alpha1.TimedOverride{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"outOfService": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Devices that the Unit writes and that are out of service. A device stays listed while it is owed a stop, also in service.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.DeviceOutOfService{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -7106,7 +7445,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.FailedStop{}.OpenAPIModelName(), v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1alpha1.UnitStop{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.DeviceOutOfService{}.OpenAPIModelName(), v1alpha1.FailedStop{}.OpenAPIModelName(), v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitAdvice{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1alpha1.UnitStop{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 

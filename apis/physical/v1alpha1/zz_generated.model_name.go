@@ -6,6 +6,11 @@
 package v1alpha1
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AdviceStep) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AdviceStep"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Alarm) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Alarm"
 }
@@ -63,6 +68,11 @@ func (in AlarmSpec) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in AlarmStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AvailableCommand) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AvailableCommand"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -148,6 +158,11 @@ func (in DeviceHeartbeat) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in DeviceIdentity) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceIdentity"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in DeviceOutOfService) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceOutOfService"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -346,6 +361,11 @@ func (in RecordObject) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RunCount) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.RunCount"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in S7Connection) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.S7Connection"
 }
@@ -453,6 +473,11 @@ func (in TrippedInterlock) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Unit) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Unit"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UnitAdvice) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAdvice"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

@@ -269,6 +269,263 @@ func Validate_Access(
 	return errs
 }
 
+var symbolsForAdviceAction = sets.New(AdviceBypass, AdviceCheck, AdviceCommand, AdviceOperate, AdviceOutOfService, AdviceRepair, AdviceReturnToService, AdviceWait, AdviceWrite)
+
+// Validate_AdviceAction validates an instance of AdviceAction according
+// to declarative validation rules in the API schema.
+func Validate_AdviceAction(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *AdviceAction) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForAdviceAction, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_AdviceStep validates an instance of AdviceStep according
+// to declarative validation rules in the API schema.
+func Validate_AdviceStep(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *AdviceStep) (errs field.ErrorList) {
+
+	{ // field AdviceStep.Action
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *AdviceAction,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_AdviceAction(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) *AdviceAction {
+				return &oldObj.Action
+			})
+		errs = append(errs, fn(fldPath.Child("action"), &obj.Action, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AdviceStep.Command
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *UnitCommandName,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_UnitCommandName(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) *UnitCommandName {
+				return &oldObj.Command
+			})
+		errs = append(errs, fn(fldPath.Child("command"), &obj.Command, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AdviceStep.Manual
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) *bool {
+				return &oldObj.Manual
+			})
+		errs = append(errs, fn(fldPath.Child("manual"), &obj.Manual, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AdviceStep.Override
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) *bool {
+				return &oldObj.Override
+			})
+		errs = append(errs, fn(fldPath.Child("override"), &obj.Override, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AdviceStep.Object
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) *string {
+				return &oldObj.Object
+			})
+		errs = append(errs, fn(fldPath.Child("object"), &obj.Object, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AdviceStep.Tags
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) []string {
+				return oldObj.Tags
+			})
+		errs = append(errs, fn(fldPath.Child("tags"), obj.Tags, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AdviceStep.Value
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) *string {
+				return &oldObj.Value
+			})
+		errs = append(errs, fn(fldPath.Child("value"), &obj.Value, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AdviceStep.Message
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AdviceStep) *string {
+				return &oldObj.Message
+			})
+		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_Alarm validates an instance of Alarm according
 // to declarative validation rules in the API schema.
 func Validate_Alarm(
@@ -1484,6 +1741,102 @@ func Validate_AlarmWhen(
 	return errs
 }
 
+// Validate_AvailableCommand validates an instance of AvailableCommand according
+// to declarative validation rules in the API schema.
+func Validate_AvailableCommand(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *AvailableCommand) (errs field.ErrorList) {
+
+	{ // field AvailableCommand.Command
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *UnitCommandName,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_UnitCommandName(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AvailableCommand) *UnitCommandName {
+				return &oldObj.Command
+			})
+		errs = append(errs, fn(fldPath.Child("command"), &obj.Command, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AvailableCommand.Manual
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AvailableCommand) *bool {
+				return &oldObj.Manual
+			})
+		errs = append(errs, fn(fldPath.Child("manual"), &obj.Manual, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AvailableCommand.Override
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AvailableCommand) *bool {
+				return &oldObj.Override
+			})
+		errs = append(errs, fn(fldPath.Child("override"), &obj.Override, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_Channel validates an instance of Channel according
 // to declarative validation rules in the API schema.
 func Validate_Channel(
@@ -2172,7 +2525,7 @@ func Validate_CompleteWhen(
 	{ // field CompleteWhen.Counter
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *bool,
+			obj, oldObj *CounterKind,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -2188,10 +2541,12 @@ func Validate_CompleteWhen(
 			if earlyReturn {
 				return // do not proceed
 			}
+			// call the type's validation function
+			errs = append(errs, Validate_CounterKind(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *CompleteWhen) *bool {
+			func(oldObj *CompleteWhen) *CounterKind {
 				return &oldObj.Counter
 			})
 		errs = append(errs, fn(fldPath.Child("counter"), &obj.Counter, oldVal, oldObj != nil)...)
@@ -2970,6 +3325,36 @@ func Validate_ControllerStatus(
 	return errs
 }
 
+var symbolsForCountPhase = sets.New(CountCounting, CountFinal, CountPaused)
+
+// Validate_CountPhase validates an instance of CountPhase according
+// to declarative validation rules in the API schema.
+func Validate_CountPhase(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *CountPhase) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForCountPhase, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+var symbolsForCounterKind = sets.New(CounterBatch, CounterTotal)
+
+// Validate_CounterKind validates an instance of CounterKind according
+// to declarative validation rules in the API schema.
+func Validate_CounterKind(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *CounterKind) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForCounterKind, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 var symbolsForDataType = sets.New(DataTypeBCD16, DataTypeBCD32, DataTypeBool, DataTypeFloat32, DataTypeFloat64, DataTypeInt16, DataTypeInt32, DataTypeInt64, DataTypeInt8, DataTypeString, DataTypeUint16, DataTypeUint32, DataTypeUint64, DataTypeUint8)
 
 // Validate_DataType validates an instance of DataType according
@@ -3336,6 +3721,74 @@ func Validate_DeviceIdentity(
 				return &oldObj.Revision
 			})
 		errs = append(errs, fn(fldPath.Child("revision"), &obj.Revision, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_DeviceOutOfService validates an instance of DeviceOutOfService according
+// to declarative validation rules in the API schema.
+func Validate_DeviceOutOfService(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *DeviceOutOfService) (errs field.ErrorList) {
+
+	{ // field DeviceOutOfService.Name
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceOutOfService) *string {
+				return &oldObj.Name
+			})
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+	}
+
+	{ // field DeviceOutOfService.OwedStop
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *OwedStopState,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_OwedStopState(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceOutOfService) *OwedStopState {
+				return &oldObj.OwedStop
+			})
+		errs = append(errs, fn(fldPath.Child("owedStop"), &obj.OwedStop, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -5885,6 +6338,65 @@ func Validate_Interlock(
 		errs = append(errs, fn(fldPath.Child("manual"), &obj.Manual, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Interlock.Instruction
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 256); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) *string {
+				return &oldObj.Instruction
+			})
+		errs = append(errs, fn(fldPath.Child("instruction"), &obj.Instruction, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Interlock.NeedsReset
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) *bool {
+				return &oldObj.NeedsReset
+			})
+		errs = append(errs, fn(fldPath.Child("needsReset"), &obj.NeedsReset, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -8192,6 +8704,21 @@ func Validate_OverrideType(
 	return errs
 }
 
+var symbolsForOwedStopState = sets.New(OwedStopOverdue, OwedStopPending)
+
+// Validate_OwedStopState validates an instance of OwedStopState according
+// to declarative validation rules in the API schema.
+func Validate_OwedStopState(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *OwedStopState) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForOwedStopState, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 // Validate_ParameterValue validates an instance of ParameterValue according
 // to declarative validation rules in the API schema.
 func Validate_ParameterValue(
@@ -8599,6 +9126,215 @@ func Validate_RecordType(
 
 	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForRecordType, nil); len(e) != 0 {
 		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_RunCount validates an instance of RunCount according
+// to declarative validation rules in the API schema.
+func Validate_RunCount(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *RunCount) (errs field.ErrorList) {
+
+	{ // field RunCount.Tag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *string {
+				return &oldObj.Tag
+			})
+		errs = append(errs, fn(fldPath.Child("tag"), &obj.Tag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field RunCount.Phase
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *CountPhase,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_CountPhase(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *CountPhase {
+				return &oldObj.Phase
+			})
+		errs = append(errs, fn(fldPath.Child("phase"), &obj.Phase, oldVal, oldObj != nil)...)
+	}
+
+	{ // field RunCount.Revision
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *int32,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *int32 {
+				return &oldObj.Revision
+			})
+		errs = append(errs, fn(fldPath.Child("revision"), &obj.Revision, oldVal, oldObj != nil)...)
+	}
+
+	{ // field RunCount.Base
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *float64 {
+				return &oldObj.Base
+			})
+		errs = append(errs, fn(fldPath.Child("base"), &obj.Base, oldVal, oldObj != nil)...)
+	}
+
+	{ // field RunCount.Amount
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *float64 {
+				return &oldObj.Amount
+			})
+		errs = append(errs, fn(fldPath.Child("amount"), &obj.Amount, oldVal, oldObj != nil)...)
+	}
+
+	{ // field RunCount.Uncertain
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *bool {
+				return &oldObj.Uncertain
+			})
+		errs = append(errs, fn(fldPath.Child("uncertain"), &obj.Uncertain, oldVal, oldObj != nil)...)
+	}
+
+	{ // field RunCount.Exceeded
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RunCount) *bool {
+				return &oldObj.Exceeded
+			})
+		errs = append(errs, fn(fldPath.Child("exceeded"), &obj.Exceeded, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -12332,6 +13068,34 @@ func Validate_TrippedInterlock(
 		errs = append(errs, fn(fldPath.Child("blindTag"), &obj.BlindTag, oldVal, oldObj != nil)...)
 	}
 
+	{ // field TrippedInterlock.IdleActivity
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TrippedInterlock) *string {
+				return &oldObj.IdleActivity
+			})
+		errs = append(errs, fn(fldPath.Child("idleActivity"), &obj.IdleActivity, oldVal, oldObj != nil)...)
+	}
+
 	{ // field TrippedInterlock.Simultaneous
 		fn := func(
 			fldPath *field.Path,
@@ -12435,6 +13199,117 @@ func Validate_Unit(
 				return &oldObj.Status
 			})
 		errs = append(errs, fn(fldPath.Child("status"), &obj.Status, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_UnitAdvice validates an instance of UnitAdvice according
+// to declarative validation rules in the API schema.
+func Validate_UnitAdvice(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *UnitAdvice) (errs field.ErrorList) {
+
+	{ // field UnitAdvice.Steps
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []AdviceStep,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 8).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_AdviceStep); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitAdvice) []AdviceStep {
+				return oldObj.Steps
+			})
+		errs = append(errs, fn(fldPath.Child("steps"), obj.Steps, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitAdvice.Fallback
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *AdviceStep,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_AdviceStep(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitAdvice) *AdviceStep {
+				return oldObj.Fallback
+			})
+		errs = append(errs, fn(fldPath.Child("fallback"), obj.Fallback, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitAdvice.Commands
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []AvailableCommand,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 4).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_AvailableCommand); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitAdvice) []AvailableCommand {
+				return oldObj.Commands
+			})
+		errs = append(errs, fn(fldPath.Child("commands"), obj.Commands, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -13078,6 +13953,34 @@ func Validate_UnitCommandRecord(
 				return oldObj.ManualFor
 			})
 		errs = append(errs, fn(fldPath.Child("manualFor"), obj.ManualFor, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitCommandRecord.Manual
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitCommandRecord) *bool {
+				return &oldObj.Manual
+			})
+		errs = append(errs, fn(fldPath.Child("manual"), &obj.Manual, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -14452,6 +15355,36 @@ func Validate_UnitRun(
 		errs = append(errs, fn(fldPath.Child("batchID"), &obj.BatchID, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitRun.Count
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *RunCount,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_RunCount(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitRun) *RunCount {
+				return oldObj.Count
+			})
+		errs = append(errs, fn(fldPath.Child("count"), obj.Count, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -15439,6 +16372,36 @@ func Validate_UnitStatus(
 		errs = append(errs, fn(fldPath.Child("blockerCount"), &obj.BlockerCount, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitStatus.Advice
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *UnitAdvice,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_UnitAdvice(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) *UnitAdvice {
+				return oldObj.Advice
+			})
+		errs = append(errs, fn(fldPath.Child("advice"), obj.Advice, oldVal, oldObj != nil)...)
+	}
+
 	{ // field UnitStatus.RestoreID
 		fn := func(
 			fldPath *field.Path,
@@ -15540,7 +16503,7 @@ func Validate_UnitStatus(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 80).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 96).MarkShortCircuit(); len(e) != 0 {
 				errs = append(errs, e...)
 				earlyReturn = true
 			}
@@ -15561,6 +16524,38 @@ func Validate_UnitStatus(
 				return oldObj.TimedOverrides
 			})
 		errs = append(errs, fn(fldPath.Child("timedOverrides"), obj.TimedOverrides, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitStatus.OutOfService
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []DeviceOutOfService,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_DeviceOutOfService); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) []DeviceOutOfService {
+				return oldObj.OutOfService
+			})
+		errs = append(errs, fn(fldPath.Child("outOfService"), obj.OutOfService, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitStatus.Stop

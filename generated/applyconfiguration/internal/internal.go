@@ -23,6 +23,37 @@ func Parser() *typed.Parser {
 var parserOnce sync.Once
 var parser *typed.Parser
 var schemaYAML = typed.YAMLObject(`types:
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AdviceStep
+  map:
+    fields:
+    - name: action
+      type:
+        scalar: string
+      default: ""
+    - name: command
+      type:
+        scalar: string
+    - name: manual
+      type:
+        scalar: boolean
+    - name: message
+      type:
+        scalar: string
+    - name: object
+      type:
+        scalar: string
+    - name: override
+      type:
+        scalar: boolean
+    - name: tags
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: value
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Alarm
   map:
     fields:
@@ -170,6 +201,19 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: summary
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AvailableCommand
+  map:
+    fields:
+    - name: command
+      type:
+        scalar: string
+      default: ""
+    - name: manual
+      type:
+        scalar: boolean
+    - name: override
+      type:
+        scalar: boolean
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Channel
   map:
     fields:
@@ -258,7 +302,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: counter
       type:
-        scalar: boolean
+        scalar: string
     - name: for
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -454,6 +498,16 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
     - name: vendor
+      type:
+        scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceOutOfService
+  map:
+    fields:
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: owedStop
       type:
         scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceProfile
@@ -847,6 +901,9 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: atomic
+    - name: instruction
+      type:
+        scalar: string
     - name: manual
       type:
         scalar: string
@@ -854,6 +911,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: needsReset
+      type:
+        scalar: boolean
     - name: tag
       type:
         scalar: string
@@ -1095,6 +1155,32 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: timeout
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.RunCount
+  map:
+    fields:
+    - name: amount
+      type:
+        scalar: numeric
+    - name: base
+      type:
+        scalar: numeric
+    - name: exceeded
+      type:
+        scalar: boolean
+    - name: phase
+      type:
+        scalar: string
+      default: ""
+    - name: revision
+      type:
+        scalar: numeric
+    - name: tag
+      type:
+        scalar: string
+      default: ""
+    - name: uncertain
+      type:
+        scalar: boolean
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.S7Connection
   map:
     fields:
@@ -1502,6 +1588,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: blindTag
       type:
         scalar: string
+    - name: idleActivity
+      type:
+        scalar: string
     - name: message
       type:
         scalar: string
@@ -1536,6 +1625,24 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitStatus
       default: {}
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAdvice
+  map:
+    fields:
+    - name: commands
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AvailableCommand
+          elementRelationship: atomic
+    - name: fallback
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AdviceStep
+    - name: steps
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AdviceStep
+          elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker
   map:
     fields:
@@ -1576,6 +1683,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: id
       type:
         scalar: string
+    - name: manual
+      type:
+        scalar: boolean
     - name: manualFor
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -1730,6 +1840,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: batchID
       type:
         scalar: string
+    - name: count
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.RunCount
     - name: id
       type:
         scalar: string
@@ -1815,6 +1928,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitStatus
   map:
     fields:
+    - name: advice
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAdvice
     - name: alarmCount
       type:
         scalar: numeric
@@ -1859,6 +1975,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: observedGeneration
       type:
         scalar: numeric
+    - name: outOfService
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceOutOfService
+          elementRelationship: atomic
     - name: overridden
       type:
         list:

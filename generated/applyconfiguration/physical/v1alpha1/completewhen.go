@@ -3,19 +3,20 @@
 package v1alpha1
 
 import (
+	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // CompleteWhenApplyConfiguration represents a declarative configuration of the CompleteWhen type for use
 // with apply.
 //
-// CompleteWhen is the condition that ends a run.
+// CompleteWhen is the condition that ends a run. It cannot use aboveTag or belowTag.
 type CompleteWhenApplyConfiguration struct {
 	// When the run ends.
 	TagConditionApplyConfiguration `json:""`
-	// The tag counts up, as a meter does. If it falls by more than 2 % of the limit after the Unit has been Running, the Unit is held,
-	// and RESTART needs override.
-	Counter *bool `json:"counter,omitempty"`
+	// Total or Batch, if the tag counts up as a meter does. The run then ends when the counted amount is at least the limit.
+	// A fall of more than 2 % of the limit holds the Unit. A value outside the range of the tag counts as missing.
+	Counter *physicalv1alpha1.CounterKind `json:"counter,omitempty"`
 }
 
 // CompleteWhenApplyConfiguration constructs a declarative configuration of the CompleteWhen type for use with
@@ -114,7 +115,7 @@ func (b *CompleteWhenApplyConfiguration) WithAnd(values ...*TagComparisonApplyCo
 // WithCounter sets the Counter field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Counter field is set to the value of the last call.
-func (b *CompleteWhenApplyConfiguration) WithCounter(value bool) *CompleteWhenApplyConfiguration {
+func (b *CompleteWhenApplyConfiguration) WithCounter(value physicalv1alpha1.CounterKind) *CompleteWhenApplyConfiguration {
 	b.Counter = &value
 	return b
 }

@@ -24,6 +24,11 @@ type InterlockApplyConfiguration struct {
 	Allows []string `json:"allows,omitempty"`
 	// Armed (default) or Ignore: whether an interlock with armed Running is checked in a manual run.
 	Manual *physicalv1alpha1.InterlockManual `json:"manual,omitempty"`
+	// What the operator does when the interlock has tripped, at most 256 characters. For example: close the lid.
+	Instruction *string `json:"instruction,omitempty"`
+	// Only the reset sequence ends the condition, such as the fault of a drive. While it is true, the server advises RESET instead of
+	// RESTART or START. It needs armed Running and a reset sequence.
+	NeedsReset *bool `json:"needsReset,omitempty"`
 }
 
 // InterlockApplyConfiguration constructs a declarative configuration of the Interlock type for use with
@@ -150,5 +155,21 @@ func (b *InterlockApplyConfiguration) WithAllows(values ...string) *InterlockApp
 // If called multiple times, the Manual field is set to the value of the last call.
 func (b *InterlockApplyConfiguration) WithManual(value physicalv1alpha1.InterlockManual) *InterlockApplyConfiguration {
 	b.Manual = &value
+	return b
+}
+
+// WithInstruction sets the Instruction field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Instruction field is set to the value of the last call.
+func (b *InterlockApplyConfiguration) WithInstruction(value string) *InterlockApplyConfiguration {
+	b.Instruction = &value
+	return b
+}
+
+// WithNeedsReset sets the NeedsReset field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the NeedsReset field is set to the value of the last call.
+func (b *InterlockApplyConfiguration) WithNeedsReset(value bool) *InterlockApplyConfiguration {
+	b.NeedsReset = &value
 	return b
 }

@@ -7,7 +7,7 @@ package v1alpha1
 //
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold,
 // stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses
-// of each of them total at most 10s.
+// total at most 60s in hold and in stop, and 10s in abort. If stop needs more than 10s, hold and abort are required.
 type SequencesApplyConfiguration struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	Start []StepApplyConfiguration `json:"start,omitempty"`
@@ -21,7 +21,7 @@ type SequencesApplyConfiguration struct {
 	Abort []StepApplyConfiguration `json:"abort,omitempty"`
 	// Steps in Completing. Default: those of stop.
 	Complete []StepApplyConfiguration `json:"complete,omitempty"`
-	// Steps in Resetting. If one fails, the Unit is held.
+	// Steps in Resetting. If one fails, the Unit is held. They must leave each Output at its hold value.
 	ResetSteps []StepApplyConfiguration `json:"reset,omitempty"`
 }
 

@@ -33,7 +33,7 @@ type TagApplyConfiguration struct {
 	// in engineering units and as text ("0", "false"). A tag with a hold value is an Output.
 	HoldValue *string `json:"holdValue,omitempty"`
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
-	// The hold value must be in the range too.
+	// The hold value and the limits of conditions must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
 	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output.
 	// Every other writable tag must name its role.
@@ -57,7 +57,7 @@ type TagApplyConfiguration struct {
 	// Raises an alarm while the value is outside limits. The alarm does not hold the Unit.
 	Alarm *TagAlarmApplyConfiguration `json:"alarm,omitempty"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. The runtime corrects only hold values.
+	// Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	// Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without
 	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.

@@ -15,7 +15,7 @@ import (
 type TimedOverrideApplyConfiguration struct {
 	// Bypass, Unlock or OutOfService.
 	Type *physicalv1alpha1.OverrideType `json:"type,omitempty"`
-	// Interlock that is bypassed, or user who may edit.
+	// Interlock or tag of safeWhen that is bypassed, or user who may edit.
 	Subject *string `json:"subject,omitempty"`
 	// Authenticated user who requested it.
 	Actor *string `json:"actor,omitempty"`

@@ -19,6 +19,8 @@ type TrippedInterlockApplyConfiguration struct {
 	TrippedAt *v1.Time `json:"trippedAt,omitempty"`
 	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. Absent if the condition has tripped it.
 	BlindTag *string `json:"blindTag,omitempty"`
+	// What has shown that the equipment ran in Idle during this trip, for example "dosing/flow is not below 1". It raises an alarm.
+	IdleActivity *string `json:"idleActivity,omitempty"`
 	// Whether it may have tripped before the first interlock of the list. The readings do not show their order.
 	Simultaneous *bool `json:"simultaneous,omitempty"`
 }
@@ -58,6 +60,14 @@ func (b *TrippedInterlockApplyConfiguration) WithTrippedAt(value v1.Time) *Tripp
 // If called multiple times, the BlindTag field is set to the value of the last call.
 func (b *TrippedInterlockApplyConfiguration) WithBlindTag(value string) *TrippedInterlockApplyConfiguration {
 	b.BlindTag = &value
+	return b
+}
+
+// WithIdleActivity sets the IdleActivity field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the IdleActivity field is set to the value of the last call.
+func (b *TrippedInterlockApplyConfiguration) WithIdleActivity(value string) *TrippedInterlockApplyConfiguration {
+	b.IdleActivity = &value
 	return b
 }
 

@@ -40,6 +40,8 @@ type UnitCommandRecordApplyConfiguration struct {
 	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
 	// Length of the manual run that the command asks for. Absent for other commands.
 	ManualFor *v1.Duration `json:"manualFor,omitempty"`
+	// Whether the command is a manual START, RESTART or RESET, which runs no sequence.
+	Manual *bool `json:"manual,omitempty"`
 }
 
 // UnitCommandRecordApplyConfiguration constructs a declarative configuration of the UnitCommandRecord type for use with
@@ -172,5 +174,13 @@ func (b *UnitCommandRecordApplyConfiguration) WithParameters(values ...*Paramete
 // If called multiple times, the ManualFor field is set to the value of the last call.
 func (b *UnitCommandRecordApplyConfiguration) WithManualFor(value v1.Duration) *UnitCommandRecordApplyConfiguration {
 	b.ManualFor = &value
+	return b
+}
+
+// WithManual sets the Manual field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Manual field is set to the value of the last call.
+func (b *UnitCommandRecordApplyConfiguration) WithManual(value bool) *UnitCommandRecordApplyConfiguration {
+	b.Manual = &value
 	return b
 }

@@ -19,10 +19,12 @@ type UnitRunApplyConfiguration struct {
 	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
 	// Set from a manual START or RESTART until the next automatic RESTART.
 	Manual *ManualRunApplyConfiguration `json:"manual,omitempty"`
-	// Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.
+	// Whether the run stays manual: it began with a manual START, was held in Completing, or continues a hold in Resetting.
 	ManualOnly *bool `json:"manualOnly,omitempty"`
 	// The batchID of the START.
 	BatchID *string `json:"batchID,omitempty"`
+	// What the counter of completeWhen has counted.
+	Count *RunCountApplyConfiguration `json:"count,omitempty"`
 }
 
 // UnitRunApplyConfiguration constructs a declarative configuration of the UnitRun type for use with
@@ -81,5 +83,13 @@ func (b *UnitRunApplyConfiguration) WithManualOnly(value bool) *UnitRunApplyConf
 // If called multiple times, the BatchID field is set to the value of the last call.
 func (b *UnitRunApplyConfiguration) WithBatchID(value string) *UnitRunApplyConfiguration {
 	b.BatchID = &value
+	return b
+}
+
+// WithCount sets the Count field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Count field is set to the value of the last call.
+func (b *UnitRunApplyConfiguration) WithCount(value *RunCountApplyConfiguration) *UnitRunApplyConfiguration {
+	b.Count = value
 	return b
 }

@@ -46,18 +46,22 @@ type UnitStatusApplyConfiguration struct {
 	// Interlocks that are tripped now, including bypassed ones.
 	Interlocks []TrippedInterlockApplyConfiguration `json:"interlocks,omitempty"`
 	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states.
-	// At most 32; those that no override ignores come first. The permissive is only read when a command is sent.
+	// At most 32; those that no override ignores come first. A command reads the permissive again, so it can find more.
 	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
 	// Number of blockers, including those that blockers does not list.
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
+	// What the operator does next. Absent in an automatic run, during an ordinary change of state, and while the Unit only monitors.
+	Advice *UnitAdviceApplyConfiguration `json:"advice,omitempty"`
 	// Id of the last restore of the store from a snapshot that the server has applied to this Unit.
 	RestoreID *string `json:"restoreID,omitempty"`
 	// The current run. It begins with START, and stays until the Unit is Idle again.
 	Run *UnitRunApplyConfiguration `json:"run,omitempty"`
 	// Set from when the equipment has failed to stop until CLEAR, and then until it has been safe for safeWithin.
 	FailedStop *FailedStopApplyConfiguration `json:"failedStop,omitempty"`
-	// Bypasses of interlocks, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
+	// Bypasses, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
+	// Devices that the Unit writes and that are out of service. A device stays listed while it is owed a stop, also in service.
+	OutOfService []DeviceOutOfServiceApplyConfiguration `json:"outOfService,omitempty"`
 	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
 	Stop *UnitStopApplyConfiguration `json:"stop,omitempty"`
 	// Whether all ControlModules of the Unit have monitorOnly. It then needs no START, and clients show Idle as Monitoring.
@@ -228,6 +232,14 @@ func (b *UnitStatusApplyConfiguration) WithBlockerCount(value int32) *UnitStatus
 	return b
 }
 
+// WithAdvice sets the Advice field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Advice field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithAdvice(value *UnitAdviceApplyConfiguration) *UnitStatusApplyConfiguration {
+	b.Advice = value
+	return b
+}
+
 // WithRestoreID sets the RestoreID field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RestoreID field is set to the value of the last call.
@@ -261,6 +273,19 @@ func (b *UnitStatusApplyConfiguration) WithTimedOverrides(values ...*TimedOverri
 			panic("nil value passed to WithTimedOverrides")
 		}
 		b.TimedOverrides = append(b.TimedOverrides, *values[i])
+	}
+	return b
+}
+
+// WithOutOfService adds the given value to the OutOfService field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the OutOfService field.
+func (b *UnitStatusApplyConfiguration) WithOutOfService(values ...*DeviceOutOfServiceApplyConfiguration) *UnitStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithOutOfService")
+		}
+		b.OutOfService = append(b.OutOfService, *values[i])
 	}
 	return b
 }

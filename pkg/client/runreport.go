@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // BatchSelectors select the first record of each run of a batch.
@@ -102,12 +103,12 @@ func (r *RunReport) Facts(zone *time.Location) []RunFact {
 	if ended, hasEnded := r.last[physical.ActionEnded]; hasEnded {
 		add("Ended", join(" ", at(ended), parentheses(ended.Subject)))
 	}
-	switch result, found := r.last[physical.ActionResult]; {
-	case result.Outcome == string(physical.UnitHeld):
-		// The run may have continued, so these are not its values at the end.
-		add("Last hold", join(": ", at(result), result.Message), RecordChanges(&result))
-	case found:
+	if result, found := r.last[physical.ActionResult]; found {
 		add("Result", join(": ", result.Outcome+" at "+at(result), result.Message))
+		if len(result.Changes) > 0 && result.Changes[0].Field == runtimeapi.AmountField {
+			add("Amount", result.Changes[0].To)
+			result.Changes = result.Changes[1:]
+		}
 		add("Key values", RecordChanges(&result))
 	}
 	if r.manual {

@@ -35,6 +35,24 @@ func WithParameters(unit *physical.Unit, values []physical.ParameterValue) *phys
 	return &shown
 }
 
+// DescribeCompletion describes the completeWhen of a Unit. It adds what the value of the counter does not show.
+func DescribeCompletion(unit *physical.Unit) string {
+	text := unit.Spec.CompleteWhen.Describe()
+	if unit.Status.Run == nil || unit.Status.Run.Count == nil {
+		return text
+	}
+	switch count := unit.Status.Run.Count; {
+	case count.Phase != physical.CountCounting:
+		return text + "; counted: " + physical.FormatNumber(count.Amount)
+	case count.Base > 0:
+		return text + "; the amount is its value minus " + physical.FormatNumber(count.Base)
+	case count.Base < 0:
+		return text + "; the amount is its value plus " + physical.FormatNumber(-count.Base)
+	default:
+		return text
+	}
+}
+
 // DescribeParameters returns the parameters of a Unit's run, such as "size = 40 l, speed = 30 %", or "" without a run.
 func DescribeParameters(unit *physical.Unit) string {
 	if unit.Status.Run == nil {

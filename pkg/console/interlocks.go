@@ -47,5 +47,5 @@ func completionOf(unit *physical.Unit) *Condition {
 	if when == nil {
 		return nil
 	}
-	return &Condition{Tag: when.Tag, Condition: when.Describe()}
+	return &Condition{Tag: when.Tag, Condition: client.DescribeCompletion(unit)}
 }

@@ -157,12 +157,14 @@ func TestReportOfBatchHasEachRunInOrder(t *testing.T) {
 func TestReportShowsWhatItLacks(t *testing.T) {
 	j := newJournal()
 	j.Add(record{Type: "Gap", Action: "Trimmed", OccurredAt: ago(time.Hour), Until: new(ago(50 * time.Minute))})
-	j.Add(record{Type: "Run", Action: "Result", Outcome: "Held", Unit: "mixer", RunID: "R1", OccurredAt: ago(40 * time.Minute)})
+	j.Add(record{
+		Type: "Run", Action: "Result", Outcome: "Aborted", Unit: "mixer", RunID: "R1", OccurredAt: ago(30 * time.Minute),
+		Changes: changed("amount", "", "at least 36 l"),
+	})
 	j.Add(record{Type: "Run", Action: "Ended", Subject: "Aborted", Unit: "mixer", RunID: "R1", OccurredAt: ago(30 * time.Minute)})
 	report := newSession(j).RunUnrecorded("journal", "--run=R1").Out
 	assert.Contains(t, report, "Gaps:", "the gap has taken the beginning of the run")
-	assert.Contains(t, report, "Last hold:")
-	assert.NotContains(t, report, "Result:", "a hold is not the end of a run")
+	assert.Regexp(t, "Amount: +at least 36 l", report)
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {

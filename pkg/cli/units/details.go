@@ -74,8 +74,8 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	for _, override := range client.ActiveOverrides(unit.Status.TimedOverrides, now) {
 		add(string(override.Type), client.DescribeOverride("", override, now), terminal.Warning)
 	}
-	if when := unit.Spec.CompleteWhen; when != nil {
-		add("Completes when", when.Describe(), terminal.Plain)
+	if unit.Spec.CompleteWhen != nil {
+		add("Completes when", client.DescribeCompletion(unit), terminal.Plain)
 	}
 	for _, when := range unit.Spec.SafeWhen {
 		add("Safe when", when.Describe(), terminal.Plain)

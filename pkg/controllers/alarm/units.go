@@ -24,6 +24,7 @@ func (s *survey) addUnit(unit *v1alpha1.Unit) {
 	s.addHeld(unit)
 	s.addNotSafe(unit)
 	s.addSequence(unit)
+	s.addAmount(unit)
 	s.addBypasses(unit)
 	s.addConditions(unit)
 }

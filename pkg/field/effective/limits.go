@@ -38,6 +38,44 @@ func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field
 	return nil
 }
 
+// CheckRanges returns an error for each condition whose limit is outside the declared range of its tag. That blocks a start, but no edit:
+// the limit and the range are in different objects, and either can come first.
+func (c Config) CheckRanges(specOf SpecLookup) field.ErrorList {
+	references := c.Logic.References()
+	channelsOf := specOf.Channels()
+	tags := c.FindTags(references, channelsOf)
+	var errs field.ErrorList
+	for _, r := range references {
+		tag := tags[r.Tag]
+		if tag == nil || r.Condition == nil {
+			continue
+		}
+		resolved, problem := channelsOf(tag.IOModule).Resolve(tag)
+		if problem != nil {
+			continue
+		}
+		if err := c.Logic.CheckRange(r, &resolved); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	return errs
+}
+
+// CheckRange returns the error of CheckRanges for one condition, or nil.
+func (l Logic) CheckRange(r Reference, tag *Resolved) *field.Error {
+	member, limits := l.LimitsOf(r.Condition.Comparisons()[0])
+	for _, declared := range tag.Limits {
+		values := declared.In(ScalingOf(tag.Scaling))
+		for _, limit := range limits {
+			if limit < values.Low || limit > values.High {
+				return field.Invalid(r.Parent.Child(member), limit, fmt.Sprintf(
+					"is outside the range of tag %s, %s, so the Unit cannot start: correct the limit or the range", r.Tag.Path(), values))
+			}
+		}
+	}
+	return nil
+}
+
 // LimitsOf returns the field that has the limit of a comparison, and the limit or the samples of its parameter.
 func (l Logic) LimitsOf(comparison v1alpha1.TagComparison) (member string, limits []float64) {
 	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {

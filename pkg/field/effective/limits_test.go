@@ -144,3 +144,16 @@ func TestSecondLimitsMustBeReachable(t *testing.T) {
 		assert.Equal(t, tc.refused, refused, "%+v", tc)
 	}
 }
+
+// Req: E-01
+func TestLimitOutsideDeclaredRangeIsFound(t *testing.T) {
+	for limit, outside := range map[float64]bool{0.5: true, 1: false, 4: false, 5: false, 400: true} {
+		for _, condition := range []v1alpha1.TagCondition{{Tag: "tank/value", Above: &limit}, {Tag: "tank/value", Below: &limit}} {
+			v := newVessel(interlocked(condition))
+			tag := v1alpha1.Tag{Name: "value", Address: "input:20", Range: &v1alpha1.ValueRange{Low: new(1.), High: new(5.)}}
+			tag.IOModuleRef.Name = "plc"
+			v.tank.Spec.Tags = []v1alpha1.Tag{tag}
+			assert.Equal(t, outside, len(v.config().CheckRanges(v.specOf)) > 0, condition.Describe())
+		}
+	}
+}

@@ -68,6 +68,10 @@ func (c *check) use(
 	values := valuesOf(channelsOf(tag.IOModule), &r)
 	c.listed(use.Parent.Child("in"), comparison.In, &r, values)
 	member, limits := config.Logic.LimitsOf(comparison)
+	if err := config.Logic.CheckRange(use, &r); err != nil {
+		c.warn(use.Parent.Child(member), err.BadValue, "%s", err.Detail)
+		return
+	}
 	for _, limit := range limits {
 		if outcome := effective.ConstantOutcome(comparison, limit, values); outcome != "" {
 			c.warn(use.Parent.Child(member), limit, "is %s true while tag %s is in its range, %s: correct the limit, or %s",

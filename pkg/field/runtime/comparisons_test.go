@@ -212,17 +212,17 @@ func TestRestartChangesEndOfRun(t *testing.T) {
 			s.next(isa88.Held, run, withSize(80))
 			s.next(isa88.Restarting, run, withSize(float64(size)))
 			if size > 70 {
-				s.measure(size)
+				s.measure(size - 1)
 				require.Nil(t, s.ReportedState().Latch)
 				// The state file has the parameter.
 				s.restartProgram()
-				s.measure(size)
+				s.measure(size - 1)
 				require.Nil(t, s.ReportedState().Latch)
-				s.measure(size + 1)
+				s.measure(size)
 			}
 			after(time.Second)
 			require.NotNil(t, s.ReportedState().Latch)
-			assert.Contains(t, s.ReportedState().Latch.Completion, fmt.Sprint("above ", size))
+			assert.Contains(t, s.ReportedState().Latch.Completion, fmt.Sprint(" of ", size))
 		})
 	}
 }

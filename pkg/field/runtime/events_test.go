@@ -99,13 +99,13 @@ func TestRunIsRecordedWithoutTheServer(t *testing.T) {
 		require.Len(t, lines, 6)
 		assert.Equal(t, []string{
 			"Step/start m/command Done m/command=2",
-			"Run/Result Complete m/level=50 % m/flow=8 m/pump=true m/valve=100",
 			"Step/complete m/pump Done m/pump=false",
 			"Step/complete m/flow Failed",
-		}, lines[:4])
-		assert.ElementsMatch(t, []string{"Stop/Command m/command Done m/command=4", "Stop/HoldValues m/pump=false m/valve=0"}, lines[4:])
-		assert.Equal(t, "completeWhen: m/flow is 8, above 7", all[1].Message)
-		assert.Equal(t, "run", all[5].RunID)
+		}, lines[:3])
+		assert.ElementsMatch(t, []string{"Stop/Command m/command Done m/command=4", "Stop/HoldValues m/pump=false m/valve=0"}, lines[3:5])
+		assert.Equal(t, "Run/Result Complete m/level=51 % m/flow=8 m/pump=false m/valve=0", lines[5])
+		assert.Equal(t, "completeWhen: m/flow is 8, above 7", all[5].Message)
+		assert.Equal(t, "run", all[4].RunID)
 	})
 }
 
@@ -138,49 +138,6 @@ func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
 					assert.WithinRange(t, e.At, began, began.Add(time.Second))
 				}
 			}
-		})
-	}
-}
-
-// Req: R-07
-func TestHoldDoesNotHideAnEarlierTrip(t *testing.T) {
-	random := rand.New(rand.NewPCG(54, 5))
-	for range 40 {
-		offset := time.Duration(random.IntN(3000)) * time.Millisecond
-		apart := time.Duration(1+random.IntN(2500)) * time.Millisecond
-		delay := time.Duration(random.IntN(2)) * time.Second
-		bubble(t, func(t *testing.T, s *site) {
-			logic := fmt.Sprintf(`"interlocks":[{"name":"later","tag":"m/flow","above":7,"for":%q},`+
-				`{"name":"earlier","tag":"m/slow","above":90,"for":%[1]q,"armed":"Running"},`+
-				`{"name":"never","tag":"m/slow","above":200,"armed":"Running"},`+
-				`{"name":"consequence","tag":"m/pump","in":["false"],"for":"5s","armed":"Running"}]`, delay)
-			plc := s.equip(logic, time.Second, tagEntry("m/slow", "plc", `"period":"3s"`))
-			plc.set("slow", uint16(0))
-			after(5 * time.Second)
-			s.next(isa88.Running)
-			after(offset)
-			plc.set("slow", uint16(93))
-			after(apart)
-			plc.set("flow", uint16(8))
-			after(10 * time.Second)
-			causes := s.ReportedState().Latch.Causes
-			for _, trip := range s.next(isa88.Holding).Disarmed {
-				causes = append(causes, runtimeapi.CauseOfTrip(trip))
-			}
-			var first []string
-			for n, cause := range causes {
-				if (n == 0 || cause.Simultaneous) && cause.Object != "later" {
-					first = append(first, cause.Object)
-				}
-			}
-			assert.Equal(t, []string{"earlier"}, first, "%s apart", apart)
-			lines, _ := s.takeEvents()
-			for _, event := range []string{"Interlock/Tripped earlier", "Interlock/Cleared earlier"} {
-				assert.Equal(t, 1, strings.Count(strings.Join(lines, "\n"), event), lines)
-			}
-			s.next(isa88.Stopping)
-			after(time.Second)
-			assert.Empty(t, s.ReportedState().Disarmed)
 		})
 	}
 }

@@ -60,6 +60,8 @@ type fakeDevice struct {
 	// answer is the result of a check.
 	answer  driver.Answer
 	onWrite func(address string, value any)
+	// onRead can change each sample.
+	onRead func(address string, sample *driver.Sample)
 }
 
 func newFake() *fakeDevice {
@@ -127,6 +129,9 @@ func (f *fakeDevice) Read(ctx context.Context, channels []driver.Channel) ([]dri
 			samples[i] = driver.Refused(e)
 		} else {
 			samples[i] = driver.Sample{Value: f.values[c.Address], Request: 1, SourceTime: f.times[c.Address]}
+		}
+		if f.onRead != nil {
+			f.onRead(c.Address, &samples[i])
 		}
 		if c.WithProperties {
 			samples[i].Range = f.ranges[c.Address]

@@ -434,12 +434,11 @@ func (s site) blocksAutomatic(state v1alpha1.UnitState, since time.Time) bool {
 	high := s.ever(s.since(since.Add(-s.plc.noticeTime())), isNearlyHigh)
 	switch state {
 	case v1alpha1.UnitIdle:
-		return high || s.setpointWasLost() || s.ever(s.since(since), s.isDosed)
+		uncleared := func(sample equipment.Sample) bool { return s.design.Dose > 0 && sample.Meter > counterTolerance*s.design.Dose }
+		return high || s.setpointWasLost() || s.ever(s.since(since), uncleared)
 	case v1alpha1.UnitHeld:
-		run := s.since(s.unit.runBegan)
-		forgotten := s.design.Dose > 0 && s.disturbed(run, history.Server) && s.disturbed(run, history.Runtime)
 		over := s.unit.stateBefore() == v1alpha1.UnitResetting || (s.unit.Status.Run != nil && s.unit.Status.Run.ManualOnly)
-		return high || s.setpointWasLost() || over || forgotten || s.incident(run, equipment.MeterResets)
+		return high || s.setpointWasLost() || over
 	}
 	return high
 }

@@ -54,9 +54,9 @@ func mutants() []mutant {
 		rule:    `Quiet/once`,
 	}, {
 		name:    "a full meter does not refuse a start",
-		file:    "pkg/field/runtime/conditions/permissive.go",
-		correct: `case start.Command == v1alpha1.CommandStart &&`,
-		faulty:  `case false &&`,
+		file:    "pkg/field/runtime/conditions/completion.go",
+		correct: `if problem == "" {`,
+		faulty:  `if true {`,
 		rule:    `Awake/uncleared`,
 	}, {
 		name:    "an interlock without a good value never trips",
@@ -127,8 +127,8 @@ func mutants() []mutant {
 	}, {
 		name:    "a counter may fall",
 		file:    "pkg/field/runtime/conditions/counter.go",
-		correct: `const maxFall = 0.02`,
-		faulty:  `const maxFall = 100.0`,
+		correct: `case c.falling:`,
+		faulty:  `case c.falling: return false; case false:`,
 		rule:    `Awake/(counter|overdose)`,
 	}, {
 		name:    "an event has the time of its delivery",

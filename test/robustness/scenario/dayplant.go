@@ -50,7 +50,8 @@ func (p *Plant) addHeartbeat(index int) {
 func (p *Plant) addCounter(device int) {
 	unit := &p.Units[0]
 	counter := unit.addInput(meterTag, device, p.Devices[device].addCountingPoint())
-	unit.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: counter, Above: new(30000.0)}, Counter: v1alpha1.CounterBatch}
+	full := v1alpha1.TagCondition{Tag: counter, Above: new(30000.0)}
+	unit.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: full, Counter: v1alpha1.CounterTotal}
 }
 
 // addMeter adds a last device, which all Units only monitor. If the plant has a gateway, the meter shares it with the drives.

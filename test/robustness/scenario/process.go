@@ -111,7 +111,7 @@ func (e *engineer) declareTank() {
 	if e.design.Dose == 0 {
 		return
 	}
-	full := v1alpha1.TagCondition{Tag: e.input(meterTag, e.design.Sensors, equipment.Meter), Above: new(e.design.Dose - 1)}
+	full := v1alpha1.TagCondition{Tag: e.input(meterTag, e.design.Sensors, equipment.Meter), Above: new(e.design.Dose)}
 	if oneIn(e.r, 2) {
 		full = v1alpha1.TagCondition{Tag: full.Tag, AboveParameter: e.parameter("size", *full.Above)}
 	}

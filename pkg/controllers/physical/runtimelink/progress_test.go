@@ -27,7 +27,7 @@ func TestNextRuntimeGetsProgressOfPreviousOne(t *testing.T) {
 		return desired.Previous
 	}
 	soak := func(elapsed time.Duration) runtimeapi.Progress {
-		return runtimeapi.Progress{Delays: []runtimeapi.Delay{{Name: "soak", Elapsed: elapsed}}, Counter: &runtimeapi.Counter{Tag: "a/b"}}
+		return runtimeapi.Progress{Delays: []runtimeapi.Delay{{Name: "soak", Elapsed: elapsed}}, Count: runtimeapi.Count{RunID: "run"}}
 	}
 	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Progress: soak(time.Second)})
 	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Progress: soak(time.Minute)})
@@ -46,7 +46,7 @@ func TestNextRuntimeGetsProgressOfPreviousOne(t *testing.T) {
 	assert.Nil(t, sent(), "after a long time")
 	standby.receive(runtimeapi.ReportedState{IsActiveRuntime: true})
 	assert.Equal(t, &runtimeapi.PreviousProgress{}, sent(), "no progress is not unknown progress")
-	huge := runtimeapi.Progress{Counter: &runtimeapi.Counter{Problem: strings.Repeat("n", maxProgressBytes)}}
+	huge := runtimeapi.Progress{Count: runtimeapi.Count{RunID: strings.Repeat("n", maxProgressBytes)}}
 	standby.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Progress: huge})
 	assert.Nil(t, sent(), "too large")
 }

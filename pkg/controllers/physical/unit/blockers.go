@@ -266,7 +266,7 @@ func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.
 	return all
 }
 
-// lostValueBlockers returns the lost Setpoints and the fallen counter that refuse an automatic START or RESTART.
+// lostValueBlockers returns the measured problems that refuse an automatic START or RESTART.
 func (d *draft) lostValueBlockers() []v1alpha1.UnitBlocker {
 	if !beginsRun(nextCommand(d.state())) || !d.runtimeReports() {
 		return nil
@@ -279,8 +279,8 @@ func reportedBlockers(reported []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	all := slices.Clone(reported)
 	for i := range all {
 		blocker := &all[i]
-		blocker.Overridable = blocker.Reason == "CounterFell"
-		if !blocker.Overridable && blocker.Reason != v1alpha1.ReasonValueLost {
+		blocker.Overridable = false
+		if !slices.Contains([]string{v1alpha1.ReasonValueLost, v1alpha1.ReasonAlreadyComplete}, blocker.Reason) {
 			blocker.Reason = v1alpha1.ReasonPermissiveNotMet
 		}
 	}

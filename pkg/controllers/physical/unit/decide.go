@@ -57,11 +57,13 @@ func decide(f facts) decision {
 
 	d.setSequence()
 	d.setWrites()
+	d.setCount()
 	d.setFailedStop()
 	d.dropTolerated()
 	d.executeAlways()
 	d.checkCompletion()
 	d.checkHold()
+	d.keepManualAfterCompleting()
 	d.completeState()
 	d.executeIfReady()
 	d.setWrites()

@@ -27,6 +27,9 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
 		RunFinished: meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRunFinished),
 	}
+	if desired.RunFinished {
+		desired.RunFinishedAt = meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRunFinished).LastTransitionTime.UTC()
+	}
 	if effective.StoppedFromIdle(unit) {
 		desired.Skipped = r.skipped
 	}

@@ -120,7 +120,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 		}
 	}
 	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.manualCauses(),
-		d.failedStopCauses(), d.runtimeCauses())
+		d.countCauses(), d.failedStopCauses(), d.runtimeCauses())
 }
 
 // cause returns the cause of a hold for the state of the device.

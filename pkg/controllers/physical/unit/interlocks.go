@@ -21,15 +21,11 @@ const (
 
 // tripped returns the declared interlocks that the runtime reports as tripped now, including bypassed ones.
 func (d *draft) tripped() []v1alpha1.TrippedInterlock {
-	return d.declaredTrips(d.runtime.reported.Interlocks)
-}
-
-func (d *draft) declaredTrips(reported []v1alpha1.TrippedInterlock) []v1alpha1.TrippedInterlock {
 	if !d.runtimeReports() {
 		return nil
 	}
 	var all []v1alpha1.TrippedInterlock
-	for _, trip := range reported {
+	for _, trip := range d.runtime.reported.Interlocks {
 		if d.interlock(trip.Name) != nil && indexOfTrip(all, trip.Name) < 0 {
 			all = append(all, storableTrip(trip))
 		}
@@ -73,10 +69,6 @@ func (d *draft) interlockCauses() []v1alpha1.UnitHoldCause {
 	if manual := d.manual(); manual != nil {
 		trips = d.withoutExcused(trips, manual.Tolerated)
 	}
-	if !d.holdable() {
-		// They only explain a hold, and never begin one.
-		trips = append(trips, d.declaredTrips(d.runtime.reported.Disarmed)...)
-	}
 	for _, trip := range trips {
 		if d.inEffect(trip.Name) {
 			causes = append(causes, causeOfTrip(trip))
@@ -99,7 +91,7 @@ func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 		return nil
 	}
 	return &runtimeapi.Check{
-		ID: c.ID, Command: c.Command, Manual: c.ManualFor != nil, Override: c.Override, Parameters: effective.RunParameters(unit, c),
+		ID: c.ID, Command: c.Command, Manual: c.ManualFor != nil, Parameters: effective.RunParameters(unit, c),
 	}
 }
 

@@ -60,7 +60,11 @@ func (c *Controller) findInvalid(
 		}
 	}
 	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
-	for _, err := range config.CheckReferences(config.Logic.References(), specOf) {
+	errs := config.CheckReferences(config.Logic.References(), specOf)
+	if len(errs) == 0 {
+		errs = config.CheckRanges(specOf)
+	}
+	for _, err := range errs {
 		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicInvalid, Message: err.Error()})
 	}
 	return all

@@ -11,9 +11,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
@@ -29,6 +32,9 @@ func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 		run = &v1alpha1.UnitRun{ID: d.newRunID(), BatchID: c.BatchID, StartedAt: d.now}
 	}
 	run.Parameters = effective.RunParameters(d.unit, c)
+	if permissive := d.permissive(); permissive != nil && permissive.Count != nil {
+		d.storeCount(run, runtimeapi.Count{RunCount: *permissive.Count})
+	}
 	run.Manual = nil
 	if c.ManualFor != nil {
 		// Stored times have no fractions of a second, and the operator gets the whole time.
@@ -52,6 +58,20 @@ func (d *draft) finishRun() {
 	}
 }
 
+// keepManualAfterCompleting makes a run manual that is held in Completing. The restart sequence would fill what complete has emptied.
+func (d *draft) keepManualAfterCompleting() {
+	held := isa88.HoldOf(d.state()) == isa88.Held && d.status.Hold != nil
+	if !held || d.status.Run == nil {
+		return
+	}
+	// The runtime completes a run before the server has stored Completing.
+	latch := ptr.Deref(d.runtime.latch(d.unit), runtimeapi.Latch{})
+	completedByRuntime := latch.InCompleting || latch.Completion != ""
+	if completedByRuntime || d.status.Hold.PreviousState == v1alpha1.UnitCompleting {
+		d.status.Run.ManualOnly = true
+	}
+}
+
 func (d *draft) heldInReset() bool {
 	return d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitResetting
 }
@@ -63,7 +83,7 @@ func (d *draft) runBlockers() []v1alpha1.UnitBlocker {
 	case d.heldInReset():
 		message = "the Unit was held while Resetting, so it has no run to continue. Send STOP, then RESET"
 	case d.status.Run != nil && d.status.Run.ManualOnly:
-		message = "the run began manual, so it stays manual. Use restart --manual, or send STOP, then RESET"
+		message = "the run began manual or was held while Completing, so it stays manual. Use restart --manual, or send STOP, then RESET"
 	default:
 		return d.unwrittenBlockers()
 	}

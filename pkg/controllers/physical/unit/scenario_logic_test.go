@@ -54,9 +54,6 @@ func logicEvents() []phrase[eventFunc] {
 		{"interlock has no value", func(s *scene, _ []string) {
 			s.runtime().Reported.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: at(s.now), BlindTag: "tank/level"}}
 		}},
-		{"disarmed interlock may be first", func(s *scene, _ []string) {
-			s.runtime().Reported.Disarmed = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: at(s.now), Simultaneous: true}}
-		}},
 		{"interlock just became false", func(s *scene, _ []string) {
 			s.runtime().Reported.Interlocks = nil
 			s.runtime().Reported.RecentlyTrue = []string{"overfill"}

@@ -67,7 +67,13 @@ func runEvents() []phrase[eventFunc] {
 			s.runtime().Reported.Latch = latchOf(v1alpha1.HoldCauseOutput, "valve/open has lost its value", "valve/open")
 		}},
 		{"setpoint lost", blocks(v1alpha1.ReasonValueLost, "pump/limit")},
-		{"counter falls", blocks("CounterFell", v1alpha1.ObjectCompleteWhen)},
+		{"counter begins at TEXT", func(s *scene, args []string) {
+			count := v1alpha1.RunCount{Tag: s.unit.Spec.CompleteWhen.Tag, Phase: v1alpha1.CountCounting, Revision: 1}
+			count.Base, _ = strconv.ParseFloat(args[0], 64)
+			s.permissive = &runtimeapi.Permissive{Count: &count}
+		}},
+		{"counter falls", reportsCount(v1alpha1.RunCount{Phase: v1alpha1.CountPaused, Revision: 2, Amount: 36, Uncertain: true})},
+		{"counter overruns", reportsCount(v1alpha1.RunCount{Phase: v1alpha1.CountCounting, Revision: 1, Amount: 96, Exceeded: true})},
 		{"has a parameter", func(s *scene, _ []string) {
 			s.unit.Spec.Parameters = []v1alpha1.UnitParameter{
 				{Name: "size", Default: new(60.), Range: &v1alpha1.ValueRange{Low: new(10.), High: new(80.)}},
@@ -91,9 +97,21 @@ func runEvents() []phrase[eventFunc] {
 	}
 }
 
+func reportsCount(count v1alpha1.RunCount) func(*scene, []string) {
+	return func(s *scene, _ []string) {
+		reported := runtimeapi.Count{RunID: s.unit.Status.Run.ID, RunCount: count}
+		reported.Tag = s.unit.Spec.CompleteWhen.Tag
+		s.runtime().Reported.Count = reported
+	}
+}
+
 // runExpectations returns the expectations for failed stops, parameters and manual runs. They check what the runtime gets.
 func runExpectations() []phrase[expectationFunc] {
 	return []phrase[expectationFunc]{
+		{"count: TEXT", func(s *scene, _ []string) string {
+			count := s.runtime().Reported.Desired.Run.Count
+			return fmt.Sprintf("count: %s %v from %v", count.Phase, count.Amount, count.Base)
+		}},
 		{"failed stop: TEXT", func(s *scene, _ []string) string {
 			switch stop := s.runtime().Reported.Desired.FailedStop; {
 			case stop == nil:

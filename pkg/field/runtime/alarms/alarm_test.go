@@ -35,6 +35,32 @@ func valueOf(raw any) reading.Value {
 	return value
 }
 
+func goodReading(raw any, at time.Time) values.Reading {
+	return values.Reading{Value: valueOf(raw), At: at, Good: true}
+}
+
+// Req: R-05
+func TestNewRuntimeKeepsAlarmWithinDeadband(t *testing.T) {
+	for value, stays := range map[float64]bool{81: true, 78: true, 74: false} {
+		for _, readingsBefore := range []int{0, 1, 30} {
+			var tag tagAlarms
+			now := time.Now()
+			previous := runtimeapi.Alarm{Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh, Since: now.Add(-time.Hour)}
+			tag.apply(tagWith(t, `"alarm":{"high":80,"deadband":5}`), reading.Value{}, now)
+			for n := range 60 {
+				if n == readingsBefore {
+					tag.resume(previous, false)
+				}
+				tag.record(goodReading(value, now.Add(time.Duration(n)*time.Second)))
+			}
+			found := tag.take(values.Current{})
+			require.Len(t, found, 1)
+			assert.Equal(t, stays, found[0].Active(), "%v after %d readings", value, readingsBefore)
+			assert.Equal(t, previous.Since, found[0].Since)
+		}
+	}
+}
+
 // Req: R-05
 func TestSummariesUseTheWordsOfTheTag(t *testing.T) {
 	const level, door = `"description":"Tank level",`, `"description":"The door is closed",`
@@ -58,7 +84,7 @@ func TestSummariesUseTheWordsOfTheTag(t *testing.T) {
 	} {
 		var tag tagAlarms
 		tag.apply(tagWith(t, tc.members), reading.Value{}, time.Now())
-		tag.record(valueOf(tc.raw), time.Now())
+		tag.record(goodReading(tc.raw, time.Now()))
 		found := tag.take(values.Current{Raw: tc.raw, Unit: "%"})
 		require.Len(t, found, 1, tc.members)
 		assert.Equal(t, tc.want, found[0].Summary)
@@ -117,7 +143,7 @@ func TestAlarmDecision(t *testing.T) {
 				elapsed, err := time.ParseDuration(second + "s")
 				require.NoError(t, err)
 				if value, err := strconv.ParseFloat(text, 64); err == nil {
-					tag.record(valueOf(value), start.Add(elapsed))
+					tag.record(goodReading(value, start.Add(elapsed)))
 				} else {
 					tag.recordBad("broken", "", start.Add(elapsed))
 				}

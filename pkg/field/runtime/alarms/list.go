@@ -17,7 +17,6 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
@@ -119,12 +118,12 @@ func (l *List) armed(t *tagAlarms) bool {
 }
 
 // eachArmed calls record for each reading that has a value and armed limits.
-func (l *List) eachArmed(readings []values.Reading, record func(t *tagAlarms, value reading.Value, at time.Time)) {
+func (l *List) eachArmed(readings []values.Reading, record func(*tagAlarms, values.Reading)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, read := range readings {
 		if t := l.byTag[read.Tag.TagKey]; read.Value.Exists() && l.armed(t) {
-			record(t, read.Value, read.At)
+			record(t, read)
 		}
 	}
 }
@@ -218,7 +217,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 		case !l.armed(t):
 			t.reset(now)
 		case current.Waiting:
-		case !current.Status.Bad():
+		case !current.Status.Bad() && current.Doubt == "":
 			t.recordReturn(now)
 		case l.outOfService(device, now):
 			t.bad.reset(now)

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -66,6 +67,8 @@ type limitAlarm struct {
 	alarm
 	// lastValue is the position of the last value. Unlike position, it outlasts an edit and a bad measurement.
 	lastValue position
+	// clearAt is the last time at which the value was inside by more than the deadband.
+	clearAt time.Time
 }
 
 // set applies a limit and a delay. After a change, the alarm ends at once if the current value is inside. Otherwise the next values decide.
@@ -79,6 +82,18 @@ func (a *limitAlarm) set(l limit, delay time.Duration, current reading.Value, no
 	if l.positionOf(current, a.lastValue) == inside {
 		a.reset(now)
 	}
+}
+
+// resume continues the alarm of a previous runtime. Until now, this one has taken values within the deadband as inside.
+func (a *limitAlarm) resume(previous runtimeapi.Alarm, restarted bool) {
+	if previous.Active() && a.clearAt.Before(previous.Since) {
+		a.lastValue = outside
+		a.normalAt = time.Time{}
+		if a.position == inside {
+			a.position = notMeasured
+		}
+	}
+	a.alarm.resume(previous, restarted)
 }
 
 func (a *limitAlarm) reset(at time.Time) {
@@ -125,23 +140,25 @@ func (t *tagAlarms) alarmOf(name v1alpha1.AlarmLimit) *limitAlarm {
 	return nil
 }
 
-// record records a value that was requested at a time.
-func (t *tagAlarms) record(value reading.Value, at time.Time) {
+// record records a reading. An Uncertain value can exceed a limit, but does not end a bad measurement.
+func (t *tagAlarms) record(r values.Reading) {
 	for _, a := range t.limits {
-		if !t.compare(a, value, at) {
-			t.recordBad("the type of its value does not fit the alarm", "", at)
+		if !t.compare(a, r.Value, r.At) {
+			t.recordBad("the type of its value does not fit the alarm", "", r.At)
 			return
 		}
 	}
-	t.recordReturn(at)
-	t.bad.move(inside, at)
+	if r.Good {
+		t.recordReturn(r.At)
+		t.bad.move(inside, r.At)
+	}
 }
 
-// recordChange records a change that happened after a time, between two values. It can only begin alarms without a delay.
-func (t *tagAlarms) recordChange(value reading.Value, after time.Time) {
+// recordChange records a change between two readings. It can only begin alarms without a delay.
+func (t *tagAlarms) recordChange(change values.Reading) {
 	for _, a := range t.limits {
-		if a.position == inside && a.delay == 0 && !after.Before(a.movedAt) {
-			t.compare(a, value, after)
+		if wasInside := a.position == inside && !change.At.Before(a.movedAt); wasInside && a.delay == 0 {
+			t.compare(a, change.Value, change.At)
 		}
 	}
 }
@@ -153,6 +170,9 @@ func (t *tagAlarms) compare(a *limitAlarm, value reading.Value, at time.Time) bo
 		return false
 	}
 	a.lastValue = position
+	if a.positionOf(value, outside) == inside {
+		a.clearAt = at
+	}
 	a.move(position, at)
 	if position == outside {
 		a.current.value = value
@@ -165,7 +185,7 @@ func (t *tagAlarms) compare(a *limitAlarm, value reading.Value, at time.Time) bo
 	return true
 }
 
-// recordBad records a measurement of Bad quality. device is the IOModule if that is the cause. The alarms of the limits stay, and the time
+// recordBad records a Bad or Uncertain value. device is the IOModule if that is the cause. The alarms of the limits stay, and the time
 // does not count towards their end.
 func (t *tagAlarms) recordBad(problem, device string, at time.Time) {
 	wasActive := t.bad.active

@@ -3,95 +3,272 @@ package conditions
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// maxFall is the share of its limit by which a counter may fall. A meter counts backwards for a moment when a valve closes.
+// maxFall is the share of its limit by which a counter may fall, or differ from 0. A meter counts backwards when a valve closes.
 const maxFall = 0.02
 
-// counter follows the tag of completeWhen through one run.
+const (
+	// checkpointStep is the share of the limit after which the amount is stored again. restingStep applies in Held.
+	checkpointStep = 0.1
+	restingStep    = 0.005
+	// restTime is how long a counter must stand still to be at rest. Many meters update once a second.
+	restTime = 1500 * time.Millisecond
+)
+
+// counter turns the readings of the tag of completeWhen into the amount of a run. One reading alone never changes the amount.
+//
+//	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared counter ──▶ Counting ── the result ──▶ Final
 type counter struct {
-	runtimeapi.Counter
-	readAt time.Time
-	// holds is true if Problem holds the Unit in its present state.
-	holds bool
+	tag   string
+	kind  v1alpha1.CounterKind
+	limit float64
+
+	// last and previous are the newest usable readings. The value has been the same since changedAt.
+	last, previous sample
+	changedAt      time.Time
+	// sinceGap is the number of readings since the counter was last not observed.
+	sinceGap int
+	// resting is true if the counter stood still in Held at the last reading that was no fall.
+	resting bool
+
+	// count has no phase without a run, and in a manual run that counts nothing. checkpoint is its last version that is worth storing.
+	count, checkpoint runtimeapi.Count
+	// unconfirmed is the amount by the last reading that was no fall. falling is true if the last reading was one.
+	unconfirmed float64
+	falling     bool
+	// fall describes a fall since the last START or RESTART, or is empty.
+	fall string
+	// clearsLeft is the number of steps of the present sequence that still wait for the cleared counter.
+	clearsLeft int
 }
 
-// unwatched is the Problem of a counter without a history.
-func (c *counter) unwatched() string {
-	return c.Tag + " was not watched for a time, and may have been reset"
+// sample is a usable reading. Its zero value is none.
+type sample struct {
+	value float64
+	at    time.Time
 }
 
-func (c *counter) fallen() bool { return c.Problem != "" && c.Problem != c.unwatched() }
+func (c *counter) tolerance() float64 { return maxFall * math.Abs(c.limit) }
 
-// followCounter begins or ends the counter for the present run and config.
-func (m *Monitor) followCounter() {
-	when := m.logic.CompleteWhen
+func (c *counter) nearZero(value float64) bool { return math.Abs(value) <= c.tolerance() }
+
+func (c *counter) reached() bool { return c.amount() >= c.limit }
+
+func (c *counter) standsStill() bool { return c.last.at.Sub(c.changedAt) >= restTime }
+
+// hasOpenCount reports whether a run has a count that is not final.
+func (c *counter) hasOpenCount() bool {
+	return c.count.Phase == v1alpha1.CountCounting || c.count.Phase == v1alpha1.CountPaused
+}
+
+// amount returns the value that completeWhen compares with its limit.
+func (c *counter) amount() float64 {
 	switch {
-	case when == nil || when.Counter == "" || m.run.StartedAt.IsZero():
-		m.counter = nil
-	case m.counter == nil || !m.counter.StartedAt.Equal(m.run.StartedAt) || m.counter.Tag != when.Tag:
-		m.counter = &counter{Counter: runtimeapi.Counter{StartedAt: m.run.StartedAt, Tag: when.Tag}}
-		if m.joinedRun.Equal(m.run.StartedAt) {
-			m.counter.Problem = m.counter.unwatched()
+	case c.hasOpenCount():
+		return c.count.Amount
+	case c.kind == v1alpha1.CounterBatch:
+		return min(c.last.value, c.previous.value)
+	default:
+		return 0
+	}
+}
+
+// confirmed reports whether the last two readings agree.
+func (c *counter) confirmed() bool {
+	agree := !c.previous.at.IsZero() && c.nearZero(c.last.value-c.previous.value)
+	return agree && !c.falling
+}
+
+// record records a usable reading of a tag with a period. It reports whether a second reading is due at once.
+func (c *counter) record(next sample, period time.Duration, run Run) (readAgain bool) {
+	if next.value != c.last.value || c.last.at.IsZero() {
+		c.changedAt = next.at
+	}
+	if !run.Active || isGap(next.at.Sub(c.last.at), period) {
+		c.sinceGap = 0
+	}
+	c.sinceGap++
+	c.previous = c.last
+	c.last = next
+
+	amount := difference(next.value, c.count.Base)
+	switch {
+	case !run.Active, c.count.Phase == v1alpha1.CountPaused:
+		return false
+	case !c.hasOpenCount():
+		mayEnd := c.kind == v1alpha1.CounterBatch && next.value >= c.limit
+		return mayEnd && !c.reached()
+	case amount >= c.count.Amount-c.tolerance():
+		c.resting = run.State == isa88.Held && c.standsStill()
+		c.recordRise(amount)
+		// A fall would lose a rise that is not confirmed yet.
+		matters := amount >= c.limit || amount > c.count.Amount+c.tolerance()
+		return matters && !c.reached()
+	case c.falling:
+		c.recordFall()
+		return false
+	default:
+		c.falling = true
+		return true
+	}
+}
+
+// recordRise counts the amount that this reading and the one before it both show.
+func (c *counter) recordRise(amount float64) {
+	before := c.count.Amount
+	after := max(before, min(amount, c.unconfirmed))
+	c.count.Amount = after
+	c.unconfirmed = amount
+	c.falling = false
+
+	ends := before < c.limit && after >= c.limit
+	// A counter that jumps by a whole batch has hidden the rise, or is wrong.
+	unobserved := c.sinceGap <= 2 || after-before > c.limit
+	if ends && unobserved {
+		c.count.Exceeded = c.count.Exceeded || !c.nearZero(after-c.limit)
+	}
+	step := checkpointStep
+	if c.resting {
+		step = restingStep
+	}
+	if ends || after-c.checkpoint.Amount >= step*max(c.limit, after) {
+		c.checkpoint = c.count
+	}
+}
+
+// recordFall keeps the amount, and counts nothing more. A device that starts may show 0 before it loads its total.
+func (c *counter) recordFall() {
+	if !c.reached() {
+		highest := difference(c.count.Amount, -c.count.Base)
+		c.fall = fmt.Sprintf("%s fell from %s to %s", c.tag, v1alpha1.FormatNumber(highest), v1alpha1.FormatNumber(c.last.value))
+		c.count.Uncertain = c.count.Uncertain || !c.resting
+	}
+	c.set(inPhase(c.count, v1alpha1.CountPaused))
+}
+
+// set replaces the count.
+func (c *counter) set(count runtimeapi.Count) {
+	c.count = count
+	c.checkpoint = count
+	c.unconfirmed = count.Amount
+	c.falling = false
+}
+
+// merge takes a count of the same run from the server or a previous runtime, if it is newer.
+func (c *counter) merge(other runtimeapi.Count) {
+	if other.RunID == c.count.RunID && other.NewerThan(c.count.RunCount) {
+		c.set(other)
+	}
+}
+
+// follow takes the count that is stored with a run.
+func (c *counter) follow(run Run) {
+	if run.ID != c.count.RunID {
+		c.set(runtimeapi.Count{RunID: run.ID})
+	}
+	if run.Count != nil {
+		c.merge(runtimeapi.Count{RunID: run.ID, RunCount: *run.Count})
+	}
+	if needsCount := run.isAutomatic() || c.hasOpenCount(); needsCount && c.count.Tag != c.tag {
+		// An edit has given the run another counter.
+		c.count.Tag = c.tag
+		c.count.Uncertain = true
+		c.set(inPhase(c.count, v1alpha1.CountPaused))
+	}
+	if c.mayMissFlow(run) {
+		c.count.Uncertain = true
+		c.checkpoint = c.count
+	}
+}
+
+// mayMissFlow reports whether something may flow, or have flowed, that no reading will show.
+func (c *counter) mayMissFlow(run Run) bool {
+	switch c.count.Phase {
+	case v1alpha1.CountCounting:
+		// A power cut may have reset the counter before any rise was stored.
+		return run.Unwatched && c.nearZero(c.count.Base+c.count.Amount)
+	case v1alpha1.CountPaused:
+		return run.Manual != nil && !c.reached()
+	default:
+		return false
+	}
+}
+
+// resumed returns a count that continues from the last reading.
+func (c *counter) resumed(count runtimeapi.Count) runtimeapi.Count {
+	from := c.last.value
+	if c.kind == v1alpha1.CounterBatch && c.nearZero(from) {
+		// A PLC may stop exactly when its counter shows the limit.
+		from = 0
+	}
+	count.Base = difference(from, count.Amount)
+	return inPhase(count, v1alpha1.CountCounting)
+}
+
+// recordStep resumes the count after the last step that has waited for the cleared counter.
+func (c *counter) recordStep(met *v1alpha1.TagCondition) {
+	if c.clearsLeft == 0 || !c.awaitsClear(met) {
+		return
+	}
+	c.clearsLeft--
+	if c.clearsLeft == 0 && c.count.Phase == v1alpha1.CountPaused {
+		c.set(c.resumed(c.count))
+	}
+}
+
+// clearsIn returns the number of steps that wait for the cleared counter.
+func (c *counter) clearsIn(steps []v1alpha1.Step) (count int) {
+	for _, step := range steps {
+		if step.Until != nil && c.awaitsClear(&step.Until.TagCondition) {
+			count++
 		}
 	}
+	return count
 }
 
-// continueFrom takes the history that a previous runtime has reported. c and previous may be nil.
-func (c *counter) continueFrom(previous *runtimeapi.Counter) {
-	if c != nil && previous != nil && !c.fallen() && c.StartedAt.Equal(previous.StartedAt) && c.Tag == previous.Tag {
-		c.Counter = *previous
-	}
+func (c *counter) awaitsClear(condition *v1alpha1.TagCondition) bool {
+	return slices.ContainsFunc(condition.Comparisons(), func(comparison v1alpha1.TagComparison) bool {
+		isLow := comparison.Below != nil && *comparison.Below < c.limit
+		isZero := slices.ContainsFunc(comparison.In, func(value string) bool { return effective.SameValue(value, "0") })
+		cleared := isLow || isZero
+		return comparison.Tag == c.tag && cleared
+	})
 }
 
-// enter records a new state. Only an automatic RESTART with override accepts a problem. c may be nil.
-func (c *counter) enter(run, previous Run) {
-	if c == nil {
-		return
-	}
-	// Without a restart sequence, the state is Running at once.
-	restarts := isa88.Holds(previous.State) && run.Manual == nil
-	if restarts && isa88.Holdable(run.State) && run.Override {
-		c.Problem = ""
-	}
-	// The counter may have fallen just after the permissive. The end of a restart sequence must not hide a fall either.
-	c.holds = isa88.Holdable(run.State) && (c.holds || (restarts && c.fallen()))
-}
-
-// record records a reading of any tag. limit is that of completeWhen. c may be nil.
-func (c *counter) record(r values.Reading, limit float64, state isa88.State) {
-	number, isNumber := r.Value.Number()
-	if c == nil || runtimeapi.ParseTagKey(c.Tag) != r.Tag.TagKey || !r.Good || !isNumber || r.At.Before(c.readAt) {
-		return
-	}
-	c.readAt = r.At
+// holdCause returns why the counter holds the Unit, or "". A manual run can go on without a count.
+func (c *counter) holdCause(run Run) string {
+	stalled := c.count.Phase != v1alpha1.CountCounting && c.clearsLeft == 0
 	switch {
-	case c.Highest == nil && state != isa88.Running:
-		// The start sequence may clear it.
-	case c.Highest == nil || number > *c.Highest:
-		c.Highest = &number
-	case *c.Highest-number > maxFall*math.Abs(limit):
-		c.Problem = fmt.Sprintf("%s fell from %s to %s", c.Tag, v1alpha1.FormatNumber(*c.Highest), v1alpha1.FormatNumber(number))
-		c.Highest = &number
-		c.holds = c.holds || isa88.Holdable(state)
+	case !isa88.Holdable(run.State), c.reached():
+		return ""
+	case c.fall != "":
+		return c.fall
+	case stalled && run.isAutomatic():
+		return c.tag + " no longer shows the amount of the run"
+	default:
+		return ""
 	}
 }
 
-// CounterBlockers returns a blocker for an automatic RESTART if the counter has fallen, or was not watched.
-func (m *Monitor) CounterBlockers() []v1alpha1.UnitBlocker {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.counter == nil || m.counter.Problem == "" {
-		return nil
+func inPhase(count runtimeapi.Count, phase v1alpha1.CountPhase) runtimeapi.Count {
+	count.Phase = phase
+	count.Revision++
+	return count
+}
+
+// difference subtracts decimals: 41060.1 - 41000.1 is 60, not 59.99999999999.
+func difference(a, b float64) float64 {
+	if b == 0 {
+		return a
 	}
-	return []v1alpha1.UnitBlocker{{
-		Reason: "CounterFell", Object: m.counter.Tag, Overridable: true,
-		Message: m.counter.Problem + ". Measure the amount, then send RESTART with override and the remaining size",
-	}}
+	return driver.NewScaling(1, -b).ScaleFloat(a, 64, 0)
 }

@@ -28,6 +28,10 @@ func (m *Monitor) describeValues(w *watch) string {
 		}
 		texts = append(texts, text)
 	}
+	if own := w.comparisons[0]; w.atLeast {
+		amount := m.display(w.inputs[0].key, w.inputs[0].value)
+		texts[0] = fmt.Sprintf("%s has counted %s of %s", own.Tag, amount, v1alpha1.FormatNumber(w.limit(own)))
+	}
 	return strings.Join(texts, " and ")
 }
 

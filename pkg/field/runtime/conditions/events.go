@@ -9,9 +9,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// disarmedTime is how long after the begin of a hold a reading can show that an interlock was true before.
-const disarmedTime = time.Second
-
 // recordedTrip is the last event of an interlock in the journal.
 type recordedTrip struct {
 	tripped bool
@@ -36,26 +33,6 @@ func (m *Monitor) markSimultaneous(ordered []*interlock, now time.Time) {
 			}
 		}
 		hasFirst = true
-	}
-}
-
-// mayHaveTrippedFirst reports whether the readings leave open that an interlock has tripped before the first cause.
-func (m *Monitor) mayHaveTrippedFirst(i *interlock, now time.Time) bool {
-	reported := i.trip != nil && i.reported
-	return !reported && !m.bypassed(i, now) && i.falseAt.Add(i.condition.Delay()).Before(m.firstTripBy)
-}
-
-// judgeDisarmed trips an interlock that may be first, if its next reading is true. The hold requests that reading, and does not wait.
-func (m *Monitor) judgeDisarmed(i *interlock) {
-	if !i.mayBeFirst || i.readAt.IsZero() {
-		return
-	}
-	i.mayBeFirst = false
-	if now := m.clock.Now(); i.isTrue() && i.since.Sub(i.began) < disarmedTime {
-		i.setTripped(now, onset{since: i.since.Add(-i.condition.Delay())}, m.describe(&i.watch), "")
-		i.trip.Simultaneous = true
-		m.recordTrip(i, now)
-		m.disarmed = append(m.disarmed, *i.trip)
 	}
 }
 

@@ -60,9 +60,7 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 		return "its IOModule cannot be used"
 	case d.Exchanged() != nil:
 		return driver.CauseOf(d.Exchanged())
-	case d.Halted() != nil:
-		return driver.CauseOf(d.Halted())
-	case w.unusable(), !w.met() && d.State().Failing:
+	case w.unusable(), m.store.Current(w.inputs[0].key).Doubt != "", !w.met() && d.State().Failing:
 		_, problem := m.problem(w)
 		return problem
 	}

@@ -34,8 +34,6 @@ type interlock struct {
 	tripAt   time.Time
 	onset    onset
 	reported bool
-	// mayBeFirst is true from a hold that disarms it until its next reading, if it may have tripped before the first cause.
-	mayBeFirst bool
 }
 
 // onset is when an interlock has tripped at the equipment.

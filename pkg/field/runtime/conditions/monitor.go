@@ -3,7 +3,6 @@
 package conditions
 
 import (
-	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/events"
@@ -27,15 +25,22 @@ import (
 // Run is what conditions need to know about the Unit.
 type Run struct {
 	State isa88.State
-	// StartedAt identifies the run. It is zero without one, and for one that stays manual: that has no counter.
-	StartedAt  time.Time
-	Parameters []v1alpha1.ParameterValue
+	// ID is empty without a run. Count is the one that the server has stored, or nil.
+	ID    string
+	Count *v1alpha1.RunCount
+	// Active is true in the active runtime. Unwatched is true if it has taken over after a power cut.
+	Active, Unwatched bool
+	Parameters        []v1alpha1.ParameterValue
 	// Manual is nil unless the Unit is Running in a manual run.
 	Manual *v1alpha1.ManualRun
-	// Override is true if the last START or RESTART had spec.override.
-	Override bool
 	// Bypasses has the end of the bypass of each bypassed interlock.
 	Bypasses map[string]time.Time
+}
+
+// isAutomatic reports whether an automatic run starts or runs.
+func (r Run) isAutomatic() bool {
+	runs := r.ID != "" && isa88.Holdable(r.State)
+	return runs && r.Manual == nil
 }
 
 // Verdict is the state of the conditions of a Unit at one moment.
@@ -44,14 +49,16 @@ type Verdict struct {
 	Tripped []v1alpha1.TrippedInterlock
 	// RecentlyTrue are the armed interlocks whose condition has been true within the last 5 s.
 	RecentlyTrue []string
-	// Disarmed are the interlocks that the present hold has disarmed, and that may have tripped before its first cause.
-	Disarmed []v1alpha1.TrippedInterlock
 	// Undecided are the interlocks that were not observed for long enough.
 	Undecided []string
 	// Tolerated are the interlocks and completeWhen that hold nothing in this manual run, until they have cleared.
 	Tolerated []string
 	// CounterFall describes a fall of the counter that holds the Unit.
 	CounterFall string
+	// Count is runtimeapi.ReportedState.Count.
+	Count runtimeapi.Count
+	// StartBlockers has an entry if completeWhen would refuse an automatic START now.
+	StartBlockers []v1alpha1.UnitBlocker
 	// Completion describes completeWhen and its value if it ends the run.
 	Completion string
 	// Settled is true if all interlocks and completeWhen are decided.
@@ -73,11 +80,9 @@ type Monitor struct {
 	run Run
 	// logic is that of the config, with the parameters of the run.
 	logic effective.Logic
-	// joinedRun is the start of the run that had begun before this program, or zero.
-	joinedRun time.Time
 	// manualID is that of the manual run whose tolerated conditions were set, or "".
 	manualID string
-	// counter is nil unless a run has one.
+	// counter is nil unless completeWhen has one.
 	counter *counter
 	// startedAt is when the Unit last began to start or restart.
 	startedAt  time.Time
@@ -93,13 +98,11 @@ type Monitor struct {
 	qualityDue time.Time
 	// reading has the devices with an extra reading on its way.
 	reading map[*values.Device]bool
-	// previous has the delays of a previous runtime by name, and previousCounter its counter, until the next verdict.
-	previous        map[string]previousDelay
-	previousCounter *runtimeapi.Counter
+	// previous has the delays of a previous runtime by name, and previousCounts its counts, until the next verdict.
+	previous       map[string]previousDelay
+	previousCounts []runtimeapi.Count
 	// firstTripBy is the time by which the last first cause of a hold had tripped.
 	firstTripBy time.Time
-	// disarmed is Verdict.Disarmed.
-	disarmed []v1alpha1.TrippedInterlock
 	// recorded has the last event of each interlock.
 	recorded map[string]recordedTrip
 }
@@ -175,6 +178,7 @@ func (m *Monitor) apply(set *values.Set) {
 	m.interlocks = interlocks
 	m.logic = logic
 	m.set = set
+	m.applyCounter()
 	maps.DeleteFunc(m.recorded, func(name string, _ recordedTrip) bool {
 		return set.Config.Hash != "" && !slices.ContainsFunc(m.holding(), func(i *interlock) bool { return i.name == name })
 	})
@@ -225,45 +229,28 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 
 // record passes the readings of one request to all conditions.
 func (m *Monitor) record(readings []values.Reading) {
-	_, d := m.source(readings[0].Tag.TagKey)
-	if d != nil && d.Halted() != nil {
-		// A stopped program keeps its last values.
-		for n := range readings {
-			readings[n].Good = false
-		}
-	}
 	for _, i := range m.interlocks {
 		if i.record(readings) && i.met() && i.armed(m.run) && !i.trippedByValue() {
 			delay := i.condition.Delay()
 			i.setTripped(m.clock.Now(), onset{i.since, i.falseAt.Add(delay), i.since.Add(delay)}, m.describe(&i.watch), "")
 		}
-		m.judgeDisarmed(i)
 	}
-	if c := m.completion; c != nil {
-		measured := c.record(readings) && !c.unusable()
-		if met := measured && c.met(); met && m.mayComplete() {
-			m.completed = cmp.Or(m.completed, m.describe(&c.watch))
-		}
-		for _, r := range readings {
-			m.counter.record(r, c.limit(c.comparisons[0]), m.run.State)
-		}
+	if m.completion != nil {
+		m.recordCompletion(readings)
 	}
 	for _, w := range m.safeWhen {
 		w.confirms(readings)
 	}
 	if m.step != nil && m.step.watch.confirms(readings) {
+		if m.counter != nil {
+			m.counter.recordStep(m.step.watch.condition)
+		}
 		close(m.step.met)
 		m.step = nil
 	}
 	for _, i := range m.holding() {
 		i.endBlindTimes(readings)
 	}
-}
-
-// mayComplete reports whether completeWhen ends the run in the present state. A delay begins in Running.
-func (m *Monitor) mayComplete() bool {
-	state := m.run.State
-	return !m.completion.tolerated && (state == isa88.Running || (isa88.Holdable(state) && m.completion.condition.Delay() == 0))
 }
 
 // Judge returns the verdict for the state and the run of the Unit.
@@ -276,7 +263,7 @@ func (m *Monitor) Judge(run Run) Verdict {
 	for _, i := range m.holding() {
 		i.followOffDelay(now)
 	}
-	verdict := Verdict{Disarmed: m.disarmed}
+	verdict := Verdict{StartBlockers: m.startBlockers()}
 	m.qualityDue = time.Time{}
 	for _, i := range m.interlocks {
 		m.update(i, i.armed(run), now)
@@ -293,8 +280,9 @@ func (m *Monitor) Judge(run Run) Verdict {
 		verdict.Completion = m.completed
 		verdict.Settled = verdict.Settled && c.decided(now)
 	}
-	if m.counter != nil && m.counter.holds {
-		verdict.CounterFall = m.counter.Problem
+	if m.counter != nil {
+		verdict.CounterFall = m.counter.holdCause(run)
+		verdict.Count = m.counter.checkpoint
 	}
 	ordered := slices.Clone(m.holding())
 	slices.SortStableFunc(ordered, func(a, b *interlock) int { return a.tripAt.Compare(b.tripAt) })
@@ -322,9 +310,6 @@ func (m *Monitor) Enter(run Run) {
 func (m *Monitor) enter(run Run, now time.Time) {
 	previous := m.run
 	m.run = run
-	if previous.State == "" {
-		m.joinedRun = run.StartedAt
-	}
 	if !slices.Equal(run.Parameters, previous.Parameters) {
 		if previous.State == isa88.Running {
 			m.moveLimits()
@@ -332,25 +317,18 @@ func (m *Monitor) enter(run Run, now time.Time) {
 		m.apply(m.set)
 		m.Changes.Notify()
 	}
-	m.followCounter()
+	m.followCounter(previous.State)
 	m.followManual(now)
 	if run.State == previous.State {
 		return
 	}
 	defer m.Changes.Notify()
 	m.completed = ""
-	m.counter.enter(run, previous)
 	if isa88.Holdable(run.State) && !isa88.Holdable(previous.State) {
 		m.startedAt = now
 	}
-	held := isa88.HoldOf(run.State) == isa88.Held
-	if !held {
-		m.disarmed = nil
-	}
 	for _, i := range m.interlocks {
-		i.mayBeFirst = i.mayBeFirst && held
 		if i.armed(run) != i.armed(previous) {
-			i.mayBeFirst = held && m.mayHaveTrippedFirst(i, now)
 			i.restart(now)
 			clear(i.blindSince)
 			i.trip = nil
@@ -436,14 +414,13 @@ func (m *Monitor) problem(w *watch) (runtimeapi.TagKey, string) {
 
 // problemOf returns why a tag has no usable value now, or "".
 func (m *Monitor) problemOf(in input) string {
-	_, d := m.source(in.key)
-	switch status := m.store.Current(in.key).Status; {
-	case !status.Good():
-		return status.String()
-	case d != nil && d.Halted() != nil:
-		return driver.CauseOf(d.Halted())
+	switch current := m.store.Current(in.key); {
+	case current.Doubt != "":
+		return current.Doubt
+	case !current.Status.Good():
+		return current.Status.String()
 	case in.unusable:
-		return "its last reading is not Good, has the wrong type, or is a limit outside its range"
+		return "its last reading is not Good, has the wrong type, or is outside its range"
 	case !in.value.Exists():
 		return "not read yet"
 	default:

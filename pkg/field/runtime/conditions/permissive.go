@@ -41,7 +41,7 @@ func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
 func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	result := runtimeapi.Permissive{Check: start.ID}
+	result := runtimeapi.Permissive{Check: start.ID, Count: m.countAfter(start)}
 	tolerates := func(i *interlock) bool { return start.Manual && i.recentlyTrue(m.clock.Now()) }
 	block := func(kind, name, problem string) {
 		result.Blockers = append(result.Blockers, v1alpha1.UnitBlocker{
@@ -68,13 +68,11 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 			block("", c.name, unmeasured)
 		case tolerates(c):
 			result.Tolerated = append(result.Tolerated, c.name)
-		case !c.isTrue():
-		case start.Command == v1alpha1.CommandStart && c.condition.Delay() == 0:
-			block(
-				"",
-				c.name,
-				m.describe(&c.watch)+", so the run would end at once. Clear it, or send STOP and RESET to run the reset sequence",
-			)
+		case start.Manual:
+		case m.counter != nil && result.Count == nil:
+			block("", c.name, "two readings of "+m.counter.tag+" do not agree")
+		case start.Command == v1alpha1.CommandStart:
+			result.Blockers = append(result.Blockers, m.startBlockers()...)
 		}
 	}
 	for _, w := range m.safeWhenInService() {

@@ -48,7 +48,7 @@ func (m *Monitor) Continue(previous runtimeapi.PreviousProgress) {
 	defer m.mu.Unlock()
 	now := m.clock.Now()
 	until := now.Add(-previous.Age)
-	m.previousCounter = previous.Counter
+	m.previousCounts = append(m.previousCounts, previous.Count)
 	m.previous = map[string]previousDelay{}
 	for _, d := range previous.Delays {
 		m.previous[d.Name] = previousDelay{condition: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
@@ -60,7 +60,7 @@ func (m *Monitor) Continue(previous runtimeapi.PreviousProgress) {
 	}
 }
 
-// continueProgress gives each condition its previous delay, and the counter its history, as soon as there is a config.
+// continueProgress gives each condition its previous delay, and the counter its count, as soon as there is a config.
 func (m *Monitor) continueProgress() {
 	if m.previous == nil || m.set.Config.Hash == "" {
 		return
@@ -70,19 +70,26 @@ func (m *Monitor) continueProgress() {
 			i.previous = &previous
 		}
 	}
-	m.counter.continueFrom(m.previousCounter)
+	if m.counter != nil {
+		for _, count := range m.previousCounts {
+			m.counter.merge(count)
+		}
+		m.counter.follow(m.run)
+	}
 	m.previous = nil
-	m.previousCounter = nil
+	m.previousCounts = nil
 	m.Changes.Notify()
 }
 
-// Progress returns the history of the counter, and the delays of the interlocks and of completeWhen while the Unit is Running.
+// Progress returns the count, and the delays of the interlocks and of completeWhen while the Unit is Running.
 func (m *Monitor) Progress() runtimeapi.Progress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	progress := runtimeapi.Progress{Counter: m.previousCounter, Tripped: m.recordedAsTripped()}
-	if m.counter != nil && progress.Counter == nil {
-		progress.Counter = new(m.counter.Counter)
+	progress := runtimeapi.Progress{Tripped: m.recordedAsTripped()}
+	if m.counter != nil {
+		progress.Count = m.counter.count
+	} else if n := len(m.previousCounts); n > 0 {
+		progress.Count = m.previousCounts[n-1]
 	}
 	for _, i := range m.holding() {
 		if i.condition.Delay() > 0 && m.run.State == isa88.Running {

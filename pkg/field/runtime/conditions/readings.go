@@ -42,6 +42,7 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 			continue
 		}
 		w.requestedAt = now
+		w.readAgain = false
 		for _, key := range w.keys() {
 			t, d := m.source(key)
 			if d == nil || !t.Readable() {
@@ -98,7 +99,10 @@ func (m *Monitor) followed() []*watch {
 			watches = append(watches, &i.watch)
 		}
 	}
-	if m.completion != nil && isa88.Holdable(m.run.State) {
+	if m.completion == nil {
+		return watches
+	}
+	if isa88.Holdable(m.run.State) || m.completion.readAgain {
 		watches = append(watches, &m.completion.watch)
 	}
 	return watches

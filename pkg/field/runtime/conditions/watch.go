@@ -33,6 +33,10 @@ type watch struct {
 	inputs []input
 	// countsGaps is true if time without readings counts for the delay.
 	countsGaps bool
+	// atLeast is true if the first input is a counted amount, which only has to reach its limit.
+	atLeast bool
+	// readAgain is true if an extra reading is due at once.
+	readAgain bool
 	// wasBlind is true if a tag has lost its usable value since readAt.
 	wasBlind bool
 	// polled is true if the tags are read at least once in each FeedbackPeriod, whatever their own periods are.
@@ -92,6 +96,7 @@ func (w *watch) restart(now time.Time) {
 	next := newWatch(w.condition, now)
 	next.countsGaps = w.countsGaps
 	next.polled = w.polled
+	next.atLeast = w.atLeast
 	*w = next
 }
 
@@ -175,6 +180,25 @@ func (w *watch) record(readings []values.Reading) (counts bool) {
 	return counts
 }
 
+// isGap reports whether a tag with a period was not observed between two readings.
+func isGap(apart, period time.Duration) bool { return apart > max(gapPeriods*period, minGap) }
+
+// matches reports whether all comparisons are true for the last values.
+func (w *watch) matches() bool {
+	for n, c := range w.comparisons {
+		value := w.input(runtimeapi.ParseTagKey(c.Tag)).value
+		isTrue, _ := Compare(c, value, w.limit(c))
+		if n == 0 && w.atLeast {
+			amount, _ := value.Number()
+			isTrue = amount >= w.limit(c)
+		}
+		if !isTrue {
+			return false
+		}
+	}
+	return true
+}
+
 // evaluate compares the values of all inputs.
 func (w *watch) evaluate() {
 	var oldest, newest time.Time
@@ -187,12 +211,9 @@ func (w *watch) evaluate() {
 	if w.polled {
 		period = min(period, FeedbackPeriod)
 	}
-	matches := !slices.ContainsFunc(w.comparisons, func(c v1alpha1.TagComparison) bool {
-		isTrue, _ := Compare(c, w.input(runtimeapi.ParseTagKey(c.Tag)).value, w.limit(c))
-		return !isTrue
-	})
+	matches := w.matches()
 	gap := oldest.Sub(w.readAt)
-	unobserved := w.wasBlind || gap > max(gapPeriods*period, minGap)
+	unobserved := w.wasBlind || isGap(gap, period)
 	w.wasBlind = false
 	switch {
 	case !matches:
@@ -244,6 +265,8 @@ func (w *watch) decided(now time.Time) bool {
 func (w *watch) due(retry time.Duration) time.Time {
 	var due time.Time
 	switch {
+	case w.readAgain:
+		return w.began
 	case w.readAt.IsZero():
 		due = w.began
 	case w.previous != nil:

@@ -68,12 +68,10 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 
 // change puts a new desired state in force. The caller holds commitMu.
 func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) {
-	o.locked(func() {
-		o.stop.adopt(desired.FailedStop)
-		if desired.Check != nil {
-			o.current.override = desired.Check.Override
-		}
-	})
+	o.locked(func() { o.stop.adopt(desired.FailedStop) })
+	if !isa88.Holds(desired.State) {
+		o.recordResultIfFinished()
+	}
 	current := o.mode()
 	if current.desired == nil || current.desired.State != desired.State {
 		o.options.Log.Info("Desired state", "state", desired.State, "revision", desired.Revision, "episode", desired.Episode)

@@ -79,6 +79,7 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	}
 	latch.ID = o.options.NewID()
 	latch.At = now
+	latch.InCompleting = m.goal == v1alpha1.SequenceComplete
 	o.options.Log.Info("The runtime ends the run", "latch", latch.ID, "causes", latch.Causes, "completion", latch.Completion)
 	if latch.Holds() && m.unsupervised(now) {
 		o.options.Metrics.Latches.Inc()

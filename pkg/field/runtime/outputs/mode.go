@@ -77,8 +77,6 @@ type mode struct {
 	latch   *runtimeapi.Latch
 	// skipped are the tags in DesiredState.Skipped.
 	skipped map[runtimeapi.TagKey]bool
-	// override is that of the last DesiredState.Check.
-	override bool
 	// stored is true if the state file has the desired state and the latch.
 	stored bool
 	// steppedDown is true if another pod has the active runtime. This one only ends its pulses.
@@ -118,16 +116,16 @@ func (m *mode) logic() effective.Logic { return m.config.Logic.With(m.run().Para
 
 // run returns the Unit's run as its conditions see it.
 func (m *mode) run() conditions.Run {
-	run := conditions.Run{State: m.observedState(), Override: m.override}
+	run := conditions.Run{State: m.observedState(), Active: m.isActive()}
 	if m.desired == nil {
 		return run
 	}
 	run.Bypasses = m.desired.Bypasses
+	run.Unwatched = m.desired.Phase == runtimeapi.PhaseUnwatched
 	if stored := m.desired.Run; stored != nil {
 		run.Parameters = stored.Parameters
-		if !stored.ManualOnly {
-			run.StartedAt = stored.StartedAt.Time
-		}
+		run.ID = stored.ID
+		run.Count = stored.Count
 	}
 	if check := m.desired.Check; check != nil && !isa88.Holdable(m.desired.State) {
 		run.Parameters = check.Parameters
@@ -228,7 +226,7 @@ func (o *Outputs) update(change func(*mode)) {
 	// After the runtime's own hold or completion, the equipment stops even if the server is away.
 	o.options.SetRunning(desired.State == isa88.Running && m.latch == nil)
 	o.options.Events.Observe(m.isActive() && m.config.Hash != "", m.switchedOver, desired.OpenRun())
-	o.recordResult(&before)
+	o.result.follow(m, now)
 	m.skipped = map[runtimeapi.TagKey]bool{}
 	for _, key := range desired.Skipped {
 		m.skipped[key] = true

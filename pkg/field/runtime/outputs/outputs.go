@@ -86,6 +86,7 @@ type Outputs struct {
 	current mode
 	unit    configfile.Unit
 	stop    stop
+	result  runResult
 	// permissive is the result of the last check for a command, or nil.
 	permissive *permissive
 }
@@ -161,6 +162,7 @@ func (o *Outputs) Run(ctx context.Context) {
 	running.Go(func() { o.runSequences(ctx) })
 	running.Go(func() { o.followFeedback(ctx) })
 	running.Go(func() { o.answerChecks(ctx) })
+	running.Go(func() { o.recordResults(ctx) })
 	running.Go(func() { o.saveProgress(ctx) })
 	o.supervise(ctx)
 }
@@ -195,6 +197,7 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 	if !o.await(ctx, runtimeapi.EndLimit, o.mayEnd) && ctx.Err() == nil {
 		o.options.Log.Info("Time limit reached: the program ends although devices may not have their hold values")
 	}
+	o.locked(o.recordResult)
 }
 
 // mayEnd reports whether the Unit is at rest, another runtime has taken over, or the equipment is in its safe state.

@@ -80,6 +80,7 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 		}
 		m.readAll(ctx, keys)
 	}
+	o.confirmCounter(ctx, m, keys, start.Since)
 	result := o.options.Conditions.Permissive(start)
 	// One reading is enough to refuse a start: the device may have restarted a moment ago.
 	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, 1)...) })
@@ -98,6 +99,15 @@ func (o *Outputs) awaitedSetpoints(check runtimeapi.Check) []v1alpha1.UnitBlocke
 		}
 	}
 	return nil
+}
+
+// confirmCounter reads tags again until two readings of the counter agree. A wrong one differs from those before and after it.
+func (o *Outputs) confirmCounter(ctx context.Context, m *mode, keys []runtimeapi.TagKey, since time.Time) {
+	for range 2 {
+		if o.options.Conditions.CounterInDoubt(since) {
+			m.readAll(ctx, keys)
+		}
+	}
 }
 
 // readAll reads tags at all their devices.
@@ -133,13 +143,10 @@ func (o *Outputs) neededSetpoints(check runtimeapi.Check) []*point {
 	return needed
 }
 
-// startBlockers returns the counter and the Setpoints that refuse a command. A Setpoint does after a number of readings that differ.
+// startBlockers returns the Setpoints that refuse a command. A Setpoint does after a number of readings that differ.
 // The caller holds the lock.
 func (o *Outputs) startBlockers(check runtimeapi.Check, differences int) []v1alpha1.UnitBlocker {
 	var blockers []v1alpha1.UnitBlocker
-	if check.Command == v1alpha1.CommandRestart && !check.Manual {
-		blockers = o.options.Conditions.CounterBlockers()
-	}
 	for _, p := range o.neededSetpoints(check) {
 		if l := p.level; (l.lost != "" || l.differences >= differences) && len(blockers) < v1alpha1.MaxBlockers {
 			blockers = append(blockers, v1alpha1.UnitBlocker{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"reflect"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
@@ -36,20 +37,25 @@ func (o *Outputs) loadProgress() {
 // saveProgress keeps the file up to date until ctx ends. Errors only lose the progress.
 func (o *Outputs) saveProgress(ctx context.Context) {
 	path := o.options.State.progressPath()
+	var last runtimeapi.Progress
 	exists := true
 	for notify.Tick(ctx, o.options.Clock, progressPeriod, nil) {
-		saved := savedProgress{At: o.options.Clock.Now(), Progress: o.options.Conditions.Progress()}
-		if len(saved.Delays)+len(saved.Tripped) == 0 && saved.Counter == nil {
-			if exists {
-				_ = os.Remove(path)
-			}
+		progress := o.options.Conditions.Progress()
+		// The exact amount would change the file every second.
+		progress.Count = o.mode().verdict.Count
+		switch empty := len(progress.Delays)+len(progress.Tripped) == 0 && progress.Count.Phase == ""; {
+		case empty && exists:
+			_ = os.Remove(path)
 			exists = false
-			continue
+		case empty:
+		case len(progress.Delays) > 0, !reflect.DeepEqual(progress, last):
+			// A delay counts from the time in the file.
+			data, _ := json.Marshal(savedProgress{At: o.options.Clock.Now(), Progress: progress})
+			if os.WriteFile(path+".next", data, 0o600) == nil {
+				_ = os.Rename(path+".next", path)
+			}
+			exists = true
 		}
-		exists = true
-		data, _ := json.Marshal(saved)
-		if os.WriteFile(path+".next", data, 0o600) == nil {
-			_ = os.Rename(path+".next", path)
-		}
+		last = progress
 	}
 }

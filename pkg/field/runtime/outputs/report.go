@@ -30,7 +30,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.IsActiveRuntime = m.fresh && m.isNamed()
 	reported.Interlocks = m.verdict.Tripped
 	reported.RecentlyTrue = m.verdict.RecentlyTrue
-	reported.Disarmed = m.verdict.Disarmed
+	reported.Count = m.verdict.Count
 	reported.Tolerated = m.verdict.Tolerated
 	reported.UndecidedInterlocks = m.verdict.Undecided
 	reported.Permissive = o.permissive.resultFor(m)
@@ -52,6 +52,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	switch m.observedState() {
 	case isa88.Idle:
 		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandStart}, lostReadings)
+		reported.Blockers = append(reported.Blockers, m.verdict.StartBlockers...)
 	case isa88.Held:
 		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandRestart}, lostReadings)
 	default:

@@ -43,6 +43,11 @@ func (s State) sameTask(other State) bool {
 	desired.Written = other.Desired.Written
 	desired.Stop = other.Desired.Stop
 	desired.Check = other.Desired.Check
+	if desired.Run != nil && other.Desired.Run != nil {
+		// The file of the progress has the count.
+		desired.Run = new(*desired.Run)
+		desired.Run.Count = other.Desired.Run.Count
+	}
 	return reflect.DeepEqual(&desired, other.Desired)
 }
 

@@ -98,9 +98,7 @@ func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
 	}
 	var problems []string
 	for _, blocker := range o.checkPermissive(ctx, o.mode(), runtimeapi.Check{Command: command}).Blockers {
-		if !blocker.Overridable {
-			problems = append(problems, blocker.Message)
-		}
+		problems = append(problems, blocker.Message)
 	}
 	// The readings may have completed or held the run.
 	o.latchIfDue()

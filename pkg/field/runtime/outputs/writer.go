@@ -336,7 +336,7 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 	first := p.evidence.contradiction == nil
 	afterWrite := p.hold.answered() && !r.At.Before(p.hold.wroteAt)
 	switch {
-	case !r.Good, p.writeOnce(), w.device == nil, w.device.Halted() != nil:
+	case !r.Good, p.writeOnce(), w.device == nil:
 		return
 	case p.evidence == evidence{} && !afterWrite, r.At.Before(p.hold.readAt):
 		return

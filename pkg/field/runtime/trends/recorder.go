@@ -72,7 +72,7 @@ func (r *Recorder) observe(readings []values.Reading) {
 	defer r.mu.Unlock()
 	for _, read := range readings {
 		t := r.byTag[read.Tag.TagKey]
-		if number, ok := read.Value.Number(); ok && t != nil && !read.Frozen {
+		if number, ok := read.Value.Number(); ok && t != nil && read.Good {
 			t.record(number, read.At.Sub(r.epoch), read.Tag.Period)
 		}
 	}
@@ -90,7 +90,7 @@ func (r *Recorder) start(tag *config.Tag) *trend {
 	r.byTag[tag.TagKey] = t
 	r.store.Observe(tag.TagKey, true)
 	current := r.store.Current(tag.TagKey)
-	if number, ok := current.Value.Number(); ok && !current.Frozen {
+	if number, ok := current.Value.Number(); ok && current.Doubt == "" {
 		t.record(number, r.clock.Since(r.epoch), tag.Period)
 	}
 	return t

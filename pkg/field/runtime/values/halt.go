@@ -49,10 +49,13 @@ func (d *Device) updateHalt() (changed bool) {
 	answer := d.Program().Apply(h.last)
 	if h.halted = answer.Halted(); h.halted {
 		h.cause = answer.Message
-	} else if before.halted {
+		d.options.Store.setHalt(d.source, cmp.Or(h.cause, "the device is halted"))
+		return *h != before
+	}
+	if before.halted {
 		h.resumedAt = d.options.Clock.Now()
 	}
-	d.options.Store.setHalted(d.source, h.halted)
+	d.options.Store.setHalt(d.source, "")
 	return *h != before
 }
 

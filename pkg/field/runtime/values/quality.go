@@ -22,6 +22,8 @@ type qualityInput struct {
 	// down is true if the last exchange with the device failed because of cause.
 	down  bool
 	cause string
+	// halt is why the device is halted, or empty.
+	halt string
 	// sampled is true if the device has responded for the tag. status and message are from the last response.
 	sampled bool
 	status  driver.StatusCode
@@ -69,6 +71,8 @@ func qualityOf(s *qualityInput) quality {
 		return quality{status: driver.StatusBadWaitingForInitialData, reason: s.message}
 	case s.valueAge > badAfter*s.period:
 		return quality{driver.StatusBadNoCommunication, "the value is older than", badAfter}
+	case s.halt != "":
+		return quality{status: driver.StatusUncertainLastUsableValue, reason: s.halt}
 	case s.valueAge > uncertainAfter*s.period:
 		return quality{driver.StatusUncertainLastUsableValue, "the value is older than", uncertainAfter}
 	default:

@@ -3,6 +3,7 @@
 package values
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -94,8 +95,8 @@ type source struct {
 	problem string
 	// down is why the device delivers no values now. It is empty while it does.
 	down outage
-	// halted is true while the device is halted.
-	halted bool
+	// halt is why the device is halted, or empty. A stopped program keeps its last values, so they are Uncertain.
+	halt string
 }
 
 // outage is why a device delivers no values.
@@ -113,8 +114,6 @@ type Reading struct {
 	Value reading.Value
 	// Good is true if the value exists and its quality is Good.
 	Good bool
-	// Frozen is true if the device is halted, so that no program may update the value.
-	Frozen bool
 	// sourceTime is the device's time of a change, or zero.
 	sourceTime time.Time
 }
@@ -126,8 +125,8 @@ type Current struct {
 	Waiting bool
 	// Silent is true if the status is Bad because the device does not answer. A status that the device reports does not count.
 	Silent bool
-	// Frozen is that of a Reading.
-	Frozen bool
+	// Doubt explains a status that is Uncertain because of the device. It is empty for a value that is only old.
+	Doubt string
 	// Raw is the last usable raw value, or nil.
 	Raw any
 	// Value is in engineering units. It does not exist if the quality is Bad.
@@ -170,9 +169,12 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 		return Current{Status: driver.StatusBadWaitingForInitialData, Waiting: true}
 	}
 	now := s.now()
-	status := c.quality(now).status
+	quality := c.quality(now)
+	status := quality.status
 	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
-	current.Frozen = c.source.halted
+	if status.Uncertain() && quality.periods == 0 {
+		current.Doubt = cmp.Or(c.source.halt, status.String())
+	}
 	if status.Bad() {
 		overdue := c.sampled && now.moment-c.askedAt() > badAfter*c.tag.Period
 		current.Silent = c.unanswered || overdue || c.source.problem != "" || c.source.down != outage{}
@@ -210,6 +212,11 @@ func (s *Store) setDown(from *source, cause outage) {
 		return
 	}
 	from.down = cause
+	s.announceAll(from)
+}
+
+// announceAll announces the new quality of the tags of a device. The caller holds the lock.
+func (s *Store) announceAll(from *source) {
 	now := s.now()
 	for _, c := range s.cells {
 		if c.source == from {
@@ -219,11 +226,14 @@ func (s *Store) setDown(from *source, cause outage) {
 	s.deliver()
 }
 
-// setHalted records whether a device is halted.
-func (s *Store) setHalted(from *source, halted bool) {
+// setHalt records why a device is halted. An empty cause ends that.
+func (s *Store) setHalt(from *source, cause string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	from.halted = halted
+	if from.halt != cause {
+		from.halt = cause
+		s.announceAll(from)
+	}
 }
 
 // record stores the samples of tags that were requested at a time, and calls the observers.
@@ -255,7 +265,7 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 			continue
 		}
 		afterPulses := unchanged
-		if sample.Changes != nil {
+		if sample.Changes != nil && from.halt == "" {
 			reported := c.convertChanges(sample, at)
 			afterPulses = s.announcePulses(c, c.pulsesOf(reported, sample), now)
 			if c.tag.Alarm != nil || c.tag.InCondition {
@@ -272,7 +282,8 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 		value, change := c.setSample(sample, instant{currentAt.time.Add(delay), currentAt.moment + delay})
 		s.announce(c, now, max(change, afterPulses))
 		if c.observed || c.tag.Supervised() {
-			r := Reading{Tag: c.tag, At: at, Value: value, Good: value.Exists() && c.status.Good(), Frozen: from.halted}
+			good := c.status.Good() && from.halt == ""
+			r := Reading{Tag: c.tag, At: at, Value: value, Good: good && value.Exists()}
 			if succeeded(samples[i]) {
 				r.Raw = samples[i].Value
 			}
@@ -372,6 +383,7 @@ func (c *cell) quality(now instant) quality {
 	s := qualityInput{
 		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != outage{}, cause: c.source.down.message,
 		sampled: c.sampled, status: c.status, message: c.extras().message, hasValue: c.value.Exists(), period: c.tag.Period,
+		halt: c.source.halt,
 	}
 	if s.problem == "" {
 		s.problem = c.source.problem

@@ -42,6 +42,8 @@ type DesiredState struct {
 	Run *v1alpha1.UnitRun `json:"run,omitempty"`
 	// RunFinished is true if Run has reached Complete, Stopped or Aborted. Later events do not belong to it.
 	RunFinished bool `json:"runFinished,omitempty"`
+	// RunFinishedAt is when that was, by the server's clock.
+	RunFinishedAt time.Time `json:"runFinishedAt,omitzero"`
 	// Check is a START or RESTART that waits for ReportedState.Permissive, or nil.
 	Check *Check `json:"check,omitempty"`
 	// Bypasses has the end of the bypass of each bypassed interlock.
@@ -125,10 +127,9 @@ type WrittenValue struct {
 // Check is a START or RESTART for which the runtime reads the permissive.
 type Check struct {
 	// ID is that of the command.
-	ID       string                   `json:"id"`
-	Command  v1alpha1.UnitCommandName `json:"command"`
-	Manual   bool                     `json:"manual,omitempty"`
-	Override bool                     `json:"override,omitempty"`
+	ID      string                   `json:"id"`
+	Command v1alpha1.UnitCommandName `json:"command"`
+	Manual  bool                     `json:"manual,omitempty"`
 	// Parameters are those that the run will have. Conditions use them while the check lasts.
 	Parameters []v1alpha1.ParameterValue `json:"parameters,omitempty"`
 }

@@ -50,15 +50,15 @@ type ReportedState struct {
 	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
 	// RecentlyTrue are the armed interlocks whose condition has been true within the last 5 s.
 	RecentlyTrue []string `json:"recentlyTrue,omitempty"`
-	// Disarmed are further causes of the present hold. It has disarmed them, and they may have tripped before its first cause.
-	Disarmed []v1alpha1.TrippedInterlock `json:"disarmed,omitempty"`
+	// Count is the count of the run that the server stores. Unlike that in Progress, it changes only about ten times in a run.
+	Count Count `json:"count,omitzero"`
 	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
 	// Tolerated are those of v1alpha1.ManualRun.Tolerated in Desired that have not cleared yet.
 	Tolerated []string `json:"tolerated,omitempty"`
 	// Progress is what the next runtime continues. A change of it is no change of the reported state.
 	Progress Progress `json:"progress,omitzero"`
-	// Blockers are the lost Setpoints and the fallen counter that refuse the next automatic START or RESTART.
+	// Blockers are the measured problems that refuse the next automatic START or RESTART.
 	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
 	// Stop is empty unless the Unit holds, or its stop has failed.
 	Stop Stop `json:"stop,omitzero"`
@@ -107,8 +107,10 @@ type ReportedState struct {
 type Permissive struct {
 	// Check is the ID of the DesiredState.Check that it answers.
 	Check string `json:"check"`
-	// Blockers are the reasons why the Unit must not start: PermissiveNotMet, ValueLost and CounterFell. Only the last is overridable.
+	// Blockers are the reasons why the Unit must not start.
 	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
+	// Count is the one that the server stores with the run when it executes the command, or nil.
+	Count *v1alpha1.RunCount `json:"count,omitempty"`
 	// Tolerated is v1alpha1.ManualRun.Tolerated for a manual command.
 	Tolerated []string `json:"tolerated,omitempty"`
 }
@@ -117,8 +119,8 @@ type Permissive struct {
 type Progress struct {
 	// Delays are those of the interlocks and of completeWhen that have for.
 	Delays []Delay `json:"delays,omitempty"`
-	// Counter is nil without a run, and unless completeWhen has a counter.
-	Counter *Counter `json:"counter,omitempty"`
+	// Count is empty unless completeWhen has a counter.
+	Count Count `json:"count,omitzero"`
 	// FromHold is true if the Outputs have had their hold values since the Unit was Idle. Those that were not written since still do.
 	FromHold bool `json:"fromHold,omitempty"`
 	// Refreshed has a checksum for each refreshed tag that is not compared and has not lost its value. It covers where the tag writes.
@@ -137,17 +139,6 @@ type Delay struct {
 	Condition string `json:"condition"`
 	// Elapsed is 0 while a comparison is false.
 	Elapsed time.Duration `json:"elapsed,omitempty"`
-}
-
-// Counter is the history of the tag of completeWhen in a run.
-type Counter struct {
-	// StartedAt identifies the run, and Tag the counter.
-	StartedAt time.Time `json:"startedAt"`
-	Tag       string    `json:"tag"`
-	// Highest is nil until the run has been Running.
-	Highest *float64 `json:"highest,omitempty"`
-	// Problem is why RESTART needs override, or "".
-	Problem string `json:"problem,omitempty"`
 }
 
 // PreviousProgress is the progress of a previous runtime. It needs no common clock.
@@ -276,6 +267,8 @@ type Latch struct {
 	Causes []HoldCause `json:"causes,omitempty"`
 	// Completion describes completeWhen and its value if it has ended the run. Such a latch is no hold.
 	Completion string `json:"completion,omitempty"`
+	// InCompleting is true if the hold has ended a complete sequence, of which the server may not know.
+	InCompleting bool `json:"inCompleting,omitempty"`
 }
 
 // Holds reports whether the latch is a hold. l may be nil.

@@ -1,0 +1,32 @@
+package alarm
+
+import (
+	"fmt"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// addAmount adds the alarms of a run that may not have its size. They last until RESET.
+func (s *survey) addAmount(unit *v1alpha1.Unit) {
+	run := unit.Status.Run
+	if hasCount := run != nil && run.Count != nil; !hasCount || stateOf(unit) == isa88.Resetting {
+		return
+	}
+	counted := fmt.Sprintf("%s has counted %s", run.Count.Tag, v1alpha1.FormatNumber(run.Count.Amount))
+	if run.Count.Exceeded {
+		s.raise(ofUnit(unit, isa18.ReasonAmountExceeded), finding{
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME is too large"),
+			instruction: "Check the batch before you use it.", details: counted + ". It passed the limit while it was not observed.",
+		})
+	}
+	end := isa88.HoldOf(stateOf(unit))
+	if abandoned := end == isa88.Stopped || end == isa88.Aborted; run.Count.Uncertain && !abandoned {
+		s.raise(ofUnit(unit, isa18.ReasonAmountUncertain), finding{
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME may be too large"),
+			instruction: "Measure the batch before you use it.", details: counted + ", and may have missed a part.",
+			causes: []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)},
+		})
+	}
+}

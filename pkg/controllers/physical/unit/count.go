@@ -1,0 +1,47 @@
+package unit
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// setCount stores what the active runtime has counted in the run.
+func (d *draft) setCount() {
+	reported := &d.runtime.reported
+	sameRun := d.status.Run != nil && d.status.Run.ID == reported.Count.RunID
+	if active := d.runtimeReports() && reported.IsActiveRuntime; active && sameRun {
+		d.storeCount(d.status.Run, reported.Count)
+	}
+}
+
+// storeCount gives a run a reported count, if that is valid and newer. The runtime may be compromised.
+func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
+	phases := []v1alpha1.CountPhase{v1alpha1.CountCounting, v1alpha1.CountPaused, v1alpha1.CountFinal}
+	when := d.unit.Spec.CompleteWhen
+	declared := when != nil && when.Tag == count.Tag
+	storable := slices.Contains(phases, count.Phase) && driver.Finite(count.Base+count.Amount)
+	if valid := declared && storable; valid && count.NewerThan(ptr.Deref(run.Count, v1alpha1.RunCount{})) {
+		run.Count = &count.RunCount
+	}
+}
+
+// countCauses adds a counter that has fallen to the causes of a hold. Users restart Units that only devices have held in one step.
+func (d *draft) countCauses() []v1alpha1.UnitHoldCause {
+	count := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Count
+	if count == nil || d.holdable() {
+		return nil
+	}
+	if count.Phase != v1alpha1.CountPaused || !count.Uncertain {
+		return nil
+	}
+	return []v1alpha1.UnitHoldCause{{
+		Cause: v1alpha1.HoldCauseInterlock, Object: v1alpha1.ObjectCompleteWhen,
+		Message: fmt.Sprintf("completeWhen: %s has fallen after it had counted %s", count.Tag, v1alpha1.FormatNumber(count.Amount)),
+	}}
+}

@@ -46,7 +46,7 @@ spec:
   - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
      description: Sign of life for the I/O of the tank}
 ---
-# No step writes the speed of the mixer. Users set it while the Unit runs, and HOLD sets it to the hold value.
+# HOLD sets the speed of the mixer to its hold value. So START and RESTART must write it before they switch the heater on.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: mixer-drive, namespace: site-a}
@@ -83,6 +83,7 @@ spec:
     - write: {tag: dosing/valve, value: "100"}
     - until: {tag: dosing/valve-position, above: 95, timeout: 10s}
     - write: {tag: dosing/pump-running, value: "true"}
+    - write: {tag: mixer-drive/speed, value: "1450"}
     - write: {tag: tank/heater, value: "true"}
     restart: *open
     stop:

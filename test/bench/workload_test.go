@@ -115,7 +115,7 @@ func (p *loadedProgram) startDevice(b *testing.B) *v1alpha1.IOModuleSpec {
 		spec.S7 = &v1alpha1.S7Connection{Endpoint: device.Endpoint()}
 	default:
 		device := modbustest.New(address)
-		device.Unit(1).SetHolding(0, make([]uint16, p.channels+1)...)
+		device.Unit(1).SetHolding(0, append(make([]uint16, p.channels), 1)...)
 		require.NoError(b, device.Start())
 		b.Cleanup(func() { device.Close() })
 		spec.Modbus = &v1alpha1.ModbusConnection{Endpoint: device.Endpoint()}

@@ -81,8 +81,8 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 		})
 	}
 	devices := startPlant(t, spec)
-	pump := devices.Modbus("pump").Unit(1)
-	valve := devices.Modbus("valve").Unit(1)
+	pump := devices.Modbus("pump").Unit(1).SetHolding(output, 5)
+	valve := devices.Modbus("valve").Unit(1).SetHolding(output, 7)
 	u := newUser(t)
 	client := env.Admin(t).PhysicalV1alpha1()
 	units := client.Units(u.namespace)

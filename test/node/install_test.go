@@ -285,7 +285,7 @@ func objects(t *testing.T) []string {
 func newDevice(t *testing.T) *modbustest.Device {
 	t.Helper()
 	device := modbustest.New(address + ":5020")
-	device.Unit(1).SetHolding(0, 0)
+	device.Unit(1).SetHolding(0, 7)
 	require.NoError(t, device.Start())
 	t.Cleanup(func() { _ = device.Close() })
 	return device

@@ -31,7 +31,7 @@ func (r *run) start(ctx context.Context, start scenario.Start) {
 	command := history.Command{Unit: start.Unit, Name: v1alpha1.CommandStart, Override: start.Override, ManualFor: start.ManualFor}
 	state := unit.Status.State
 	ended := slices.ContainsFunc(unit.Status.Blockers, func(b v1alpha1.UnitBlocker) bool {
-		return b.Reason == v1alpha1.ReasonNoRunToContinue
+		return b.Reason == v1alpha1.ReasonNoRunToContinue || b.Reason == v1alpha1.ReasonOutputDiffers
 	})
 	if ended && start.ManualFor == 0 {
 		r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandStop})

@@ -85,19 +85,31 @@ func TestStepsAreChecked(t *testing.T) {
 
 // Req: E-02
 func TestWaitsOfHoldStopAbortAreLimited(t *testing.T) {
-	for wait, want := range map[time.Duration][]string{
-		5 * time.Second:   nil,
-		5*time.Second + 1: {"spec.sequences.hold", "spec.sequences.stop", "spec.sequences.abort"},
-	} {
-		until := &physical.UntilStep{TagCondition: physical.TagCondition{Tag: "a/b", In: []string{"1"}}, Timeout: lasting(5 * time.Second)}
-		s := []physical.Step{{Wait: lasting(wait)}, {Until: until}}
-		all := &physical.Sequences{Start: s, Hold: s, Restart: s, Stop: s, Abort: s, Complete: s, ResetSteps: s}
-		spec := physical.UnitSpec{Sequences: all}
-		var have []string
-		for _, err := range validateLogic(&spec, field.NewPath("spec")) {
-			have = append(have, err.Field)
+	steps := func(seconds time.Duration) []physical.Step {
+		if seconds == 0 {
+			return nil
 		}
-		assert.Equal(t, want, have)
+		until := &physical.UntilStep{TagCondition: physical.TagCondition{Tag: "a/b", In: []string{"1"}}, Timeout: lasting(5 * time.Second)}
+		return []physical.Step{{Wait: lasting((seconds - 5) * time.Second)}, {Until: until}}
+	}
+	for _, tc := range []struct {
+		hold, stop, abort time.Duration
+		want              string
+	}{
+		{60, 60, 10, ""},
+		{60, 10, 0, ""},
+		{0, 10, 0, ""},
+		{61, 60, 10, "spec.sequences.hold"},
+		{60, 61, 10, "spec.sequences.stop"},
+		{60, 60, 11, "spec.sequences.abort"},
+		{0, 11, 10, "spec.sequences.stop"},
+		{10, 11, 0, "spec.sequences.stop"},
+	} {
+		long := steps(600)
+		spec := physical.UnitSpec{Sequences: &physical.Sequences{
+			Hold: steps(tc.hold), Stop: steps(tc.stop), Abort: steps(tc.abort), Start: long, Restart: long, Complete: long, ResetSteps: long,
+		}}
+		assertOnlyError(t, tc.want, validateLogic(&spec, field.NewPath("spec")))
 	}
 }
 

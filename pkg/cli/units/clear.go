@@ -50,6 +50,8 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 			if !c.timeoutGiven {
 				// The equipment has this time to stop, and must then stand still as long.
 				limit = c.timeout + 2*safeWithin
+				// CLEAR sends the stop commands again, with the waits between them.
+				limit += max(unit.Spec.Sequences.TotalWait(v1alpha1.SequenceHold), unit.Spec.Sequences.TotalWait(v1alpha1.SequenceStop))
 			}
 			c.progress.Show(0, 0, fmt.Sprintf("waiting until the equipment has stood still for %s", safeWithin))
 		}

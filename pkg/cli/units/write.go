@@ -27,7 +27,7 @@ A Command with a pulse returns to 0 or false by itself.
 Each value is sent once. If no answer comes, the journal shows the result.`
 
 const writeExample = `  # Write one value
-  kubectl fieldplane write mixing mixer-drive/speed=1450
+  kubectl fieldplane write mixing dosing/pump-speed=60
 
   # Write several values with a reason
   kubectl fieldplane write mixing dosing/pump-speed=0 dosing/valve-position=0 --reason 'change of the gasket'

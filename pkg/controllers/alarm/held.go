@@ -57,6 +57,9 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 			causes = append(causes, v1alpha1.UnitHoldCause{Message: runtimeapi.CauseOfTrip(trip).Message, Simultaneous: trip.Simultaneous})
 		}
 		f.details = describeCauses(causes)
+		if activity := trips[0].IdleActivity; activity != "" {
+			f.details += ". The equipment ran in Idle: " + activity
+		}
 	case automatic && failedSequence(unit) != nil:
 		// The failed sequence is a consequence of this alarm, so it must last as long.
 		f.summary = summarize(title(unit), "NAME was held, and may have missed steps")
@@ -106,14 +109,16 @@ func (s *survey) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
 	})
 }
 
-// tripsOf returns the tripped interlocks that concern the run. A blind one only does if it has held the Unit.
+// tripsOf returns the tripped interlocks that need an alarm. A blind one only does if it has held the Unit.
 func (s *survey) tripsOf(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
 	return slices.DeleteFunc(slices.Clone(unit.Status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
 		inEffect := slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
 			return i.Name == trip.Name && unit.BypassAt(i.Name, s.now) == nil
 		})
 		isNew := inUse(unit) && trip.BlindTag == ""
-		return !inEffect || !(isNew || concernsRun(unit, trip.Name))
+		equipmentRuns := isNew || trip.IdleActivity != ""
+		needsAlarm := equipmentRuns || concernsRun(unit, trip.Name)
+		return !inEffect || !needsAlarm
 	})
 }
 

@@ -97,6 +97,7 @@ func unitCases() []ruleCase {
 		return func(u *v1alpha1.Unit) { u.Status.Conditions = conditions(kind, status, reason, age) }
 	}
 	tripped := func(u *v1alpha1.Unit) { u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "full"}} }
+	runsInIdle := func(u *v1alpha1.Unit) { u.Status.Interlocks[0].IdleActivity = "tank/flow is not below 1" }
 	tolerated := func(u *v1alpha1.Unit) {
 		u.Status.Run = &v1alpha1.UnitRun{Manual: &v1alpha1.ManualRun{Tolerated: []string{"full"}}}
 	}
@@ -135,6 +136,7 @@ func unitCases() []ruleCase {
 		{"end of a manual run", unit(held("Manual", "until"), urgent), "x.held Low"},
 		{"failed stop", unit(held("Operator", "alice"), with("SafeState", "False", "StopFailed", 0)), "x.not-safe High"},
 		{"tripped at rest", unit(tripped, in("Idle")), ""},
+		{"tripped while the equipment runs in Idle", unit(tripped, runsInIdle, in("Idle")), "x.held Medium"},
 		{"undecided interlock", observe(undecided, tolerated), "x.held?"},
 		{"bypassed", unit(tripped, bypassed), "x.full.interlock-bypassed Medium"},
 		{"bypassed at rest", unit(bypassed, in("")), "x.full.interlock-bypassed Low"},

@@ -183,3 +183,16 @@ func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
 	}
 	return kept
 }
+
+// WritesIncomplete reports whether status.writes may lack the certain value of a tag. A list that has dropped writes stays more than
+// half full, because few writes are in progress at a time.
+func WritesIncomplete(writes []v1alpha1.TagWriteRecord) bool {
+	size := 0
+	for _, write := range writes {
+		if write.Outcome != v1alpha1.WriteDone {
+			return true
+		}
+		size += len(write.Value)
+	}
+	return len(writes) > maxKeptWrites/2 || size > maxKeptValueBytes/2
+}

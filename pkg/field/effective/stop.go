@@ -44,7 +44,7 @@ func AwaitsSafeWhen(unit *v1alpha1.Unit) bool {
 }
 
 // CheckStop checks that the stop sequences start nothing, that they stop what Commands start, and that safeWhen shows the effect.
-// A tag that does not exist breaks none of these rules.
+// It also checks that the reset sequence leaves nothing on. A tag that does not exist breaks none of these rules.
 func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {
 	references := c.Logic.References()
 	channelsOf := specOf.Channels()
@@ -64,6 +64,7 @@ func (c Config) checkStop(
 			errs = append(errs, c.checkStopSequence(name, references, tags, command)...)
 		}
 	}
+	errs = append(errs, checkReset(references, tags)...)
 	showsEquipment := func(r Reference) bool {
 		return r.inSafeWhen && (tags[r.Tag] == nil || !c.readsBack(tags[r.Tag], channelsOf, specOf))
 	}
@@ -115,6 +116,27 @@ func (c Config) checkStopSequence(
 	}
 	if sequences := c.Logic.Sequences; pulses > 0 {
 		errs = append(errs, validation.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulses, path)...)
+	}
+	return errs
+}
+
+// checkReset checks that the last write of each Output in the reset sequence is its hold value. Nothing supervises an Output in Idle.
+func checkReset(references []Reference, tags map[runtimeapi.TagKey]*Tag) field.ErrorList {
+	var errs field.ErrorList
+	writtenLater := map[runtimeapi.TagKey]bool{}
+	for _, r := range slices.Backward(references) {
+		if r.Sequence != v1alpha1.SequenceReset || r.Write == nil {
+			continue
+		}
+		switch tag := tags[r.Tag]; {
+		case tag == nil || tag.HoldValue == nil:
+		case writtenLater[r.Tag]:
+		case r.Write.ValueParameter != "" || !SameValue(r.Write.Value, *tag.HoldValue):
+			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
+				"would stay on in Idle: reset must leave each Output at its hold value. Add a step that writes %q",
+				validation.Cut(*tag.HoldValue))))
+		}
+		writtenLater[r.Tag] = true
 	}
 	return errs
 }

@@ -22,7 +22,7 @@ func withRole(role v1alpha1.TagRole) func(*v1alpha1.Tag) {
 }
 
 // machine describes a Unit. Steps and conditions are texts such as "word=2 button=1". It has the Commands that commands names.
-type machine struct{ commands, start, hold, stop, abort, safeWhen string }
+type machine struct{ commands, start, hold, stop, abort, reset, safeWhen string }
 
 // refusedFields returns the field of each error, without the prefix "spec.".
 func (m machine) refusedFields() []string {
@@ -35,6 +35,7 @@ func (m machine) refusedFields() []string {
 	}
 	v := newVessel(v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{
 		Start: steps(m.start), Restart: steps(m.start), Hold: steps(m.hold), Stop: steps(m.stop), Abort: steps(m.abort),
+		ResetSteps: steps(m.reset),
 	}})
 	for _, step := range steps(m.safeWhen) {
 		v.unit.SafeWhen = append(v.unit.SafeWhen, v1alpha1.TagCondition{Tag: step.Write.Tag, In: strings.Split(step.Write.Value, ",")})
@@ -70,7 +71,7 @@ func (m machine) refusedFields() []string {
 	return fields
 }
 
-// Req: E-05, E-08
+// Req: E-05, E-08, E-12
 func TestErrorsOfStopsNameTheirFields(t *testing.T) {
 	for name, tc := range map[string]struct {
 		machine
@@ -78,6 +79,8 @@ func TestErrorsOfStopsNameTheirFields(t *testing.T) {
 	}{
 		"only Outputs":          {machine{start: "valve=1 speed=5", hold: "valve=0.0"}, ""},
 		"Output switched on":    {machine{abort: "valve=0 valve=1"}, "sequences.abort[1].write.value"},
+		"reset drains":          {machine{reset: "valve=1 speed=5 valve=0.0"}, ""},
+		"reset leaves it open":  {machine{reset: "valve=0 valve=1 speed=5"}, "sequences.reset[1].write.tag"},
 		"Setpoint in a stop":    {machine{stop: "speed=0"}, "sequences.stop[0].write.tag"},
 		"Command without logic": {machine{commands: "word"}, "sequences.stop safeWhen"},
 		"only stop":             {machine{commands: "word", stop: "word=0", safeWhen: "state=0"}, ""},

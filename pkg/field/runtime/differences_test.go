@@ -20,6 +20,8 @@ func output(name, more string) string {
 
 // runWith starts a Unit with one device. The outputs pump and discharge are at 30.
 func (s *site) runWith(module string, tags ...string) *fakeDevice {
+	s.switchedOn("pump", "30")
+	s.switchedOn("discharge", "30")
 	d := s.device("uid-io")
 	d.set("pump", int16(30))
 	d.set("discharge", int16(30))

@@ -45,6 +45,7 @@ func (s *site) runAway(logic string, tags ...string) *runaway {
 		motor.values["state"] = map[bool]uint16{true: executes, false: stopped}[running]
 	}
 	show(true)
+	s.switchedOn("pump", "true")
 	timeout := time.AfterFunc(time.Hour, func() { motor.with(func(*fakeDevice) { show(false) }) })
 	motor.onWrite = func(address string, _ any) {
 		if address == "alive" {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -238,6 +239,8 @@ type site struct {
 	log logr.Logger
 	// revision is that of the last call of next.
 	revision int64
+	// inherited has the values that a previous runtime has written in the first run.
+	inherited []runtimeapi.WrittenValue
 	// network leads to brokers, and to the simulators of drivers.
 	network testnet.Network
 	// drivers replace the fake devices if they are set.
@@ -352,6 +355,12 @@ func (s *site) apply(file string) {
 	s.Apply(c)
 }
 
+// switchedOn explains why an Output of a fixture does not begin with its hold value.
+func (s *site) switchedOn(name, value string) {
+	write := runtimeapi.TagWrite{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Value: value}
+	s.inherited = append(s.inherited, runtimeapi.WrittenValue{TagWrite: write})
+}
+
 // putState sends a desired state that must be accepted.
 func (s *site) putState(revision int64, state isa88.State, episode string) runtimeapi.ReportedState {
 	s.t.Helper()
@@ -361,6 +370,11 @@ func (s *site) putState(revision int64, state isa88.State, episode string) runti
 func (s *site) putDesired(d runtimeapi.DesiredState) runtimeapi.ReportedState {
 	s.t.Helper()
 	d.UID = "unit-1"
+	if isa88.Holdable(d.State) {
+		d.Written = slices.Concat(s.inherited, d.Written)
+	} else if isa88.Holds(d.State) {
+		s.inherited = nil
+	}
 	d.Heard = cmp.Or(d.Heard, s.Info().Uptime)
 	reported, failure := s.PutDesiredState(context.Background(), d)
 	require.Nil(s.t, failure, "desired state %+v", d)

@@ -24,6 +24,8 @@ func plant(s *site) (io, drive *fakeDevice) {
 	io.values["set"] = int16(500)
 	io.values["level"] = int16(7)
 	drive.values["speed"] = uint16(40)
+	s.switchedOn("set", "55")
+	s.switchedOn("speed", "40")
 	s.apply(plantConfig())
 	return io, drive
 }

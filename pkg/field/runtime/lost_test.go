@@ -117,7 +117,6 @@ func TestLostOutputHoldsInEachStateThatRuns(t *testing.T) {
 // Req: E-09
 func TestHealthyOutputsHoldNothing(t *testing.T) {
 	for name, event := range map[string]func(*site, *fakeDevice){
-		"not written since START": func(_ *site, plc *fakeDevice) { plc.set("pump", false) },
 		"one other reading": func(s *site, plc *fakeDevice) {
 			for range 5 {
 				plc.set("valve", uint16(0))
@@ -136,14 +135,6 @@ func TestHealthyOutputsHoldNothing(t *testing.T) {
 			plc.set("valve", uint16(20))
 		},
 		"bad readings": func(_ *site, plc *fakeDevice) { plc.with(func(f *fakeDevice) { f.refused["valve"] = deviceFailure }) },
-		"changed in Idle": func(s *site, plc *fakeDevice) {
-			for _, state := range []isa88.State{isa88.Stopped, isa88.Idle} {
-				s.next(state)
-				after(3 * time.Second)
-			}
-			plc.set("valve", uint16(30))
-			s.next(isa88.Running)
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -157,28 +148,6 @@ func TestHealthyOutputsHoldNothing(t *testing.T) {
 				assert.Empty(t, s.causes())
 				assert.Empty(t, alarmsOf(s.ReportedState()))
 			})
-		})
-	}
-}
-
-// Req: E-09
-func TestHoldValueIsExpectedAfterRestart(t *testing.T) {
-	for name, event := range map[string]func(*site){
-		"the same program": func(*site) {},
-		"a new program":    func(s *site) { s.restartProgram() },
-		"a new pod":        func(s *site) { s.takeOver(isa88.Held, runtimeapi.PhaseSwitchover) },
-	} {
-		bubble(t, func(t *testing.T, s *site) {
-			plc := s.equip("", time.Second)
-			s.next(isa88.Held)
-			event(s)
-			for _, state := range []isa88.State{isa88.Held, isa88.Restarting, isa88.Running} {
-				after(3 * time.Second)
-				s.next(state)
-			}
-			plc.set("pump", true)
-			after(3 * time.Second)
-			assert.Contains(t, s.causes(), "Output m/pump", name)
 		})
 	}
 }

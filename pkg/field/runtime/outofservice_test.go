@@ -25,6 +25,7 @@ func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		stop := s.keepAlive()
 		io, drive := plant(s)
+		s.switchedOn("set", "500")
 		s.apply(configFile([]string{moduleEntry("io", 1), outOfService(moduleEntry("drive", 2), 5*time.Minute)},
 			tagEntry("m/set", "io", `"dataType":"int16","access":"ReadWrite","holdValue":"25"`),
 			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`)))

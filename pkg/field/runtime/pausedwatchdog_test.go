@@ -41,6 +41,7 @@ func withPumpStation(t *testing.T, test func(t *testing.T, s *site, p *pumpStati
 				bubble(t, func(t *testing.T, s *site) {
 					p := &pumpStation{drive: s.device("uid-drive"), plc: s.device("uid-plc"), meter: s.device("uid-" + meter)}
 					p.drive.set("pump", true)
+					s.switchedOn("pump", "true")
 					p.meter.set("flow", uint16(8))
 					p.drive.onWrite = func(address string, _ any) {
 						if address != "alive" {
@@ -198,6 +199,7 @@ func TestClearRecoversCouplerThatNeedsItsWatchdog(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				coupler := s.device("uid-rio")
 				coupler.set("pump", true)
+				s.switchedOn("pump", "true")
 				s.runDevices([]string{moduleEntry("rio", 1)}, `"safeWithin":"8s"`,
 					tagEntry("m/pump", "rio", output), tagEntry("m/alive", "rio", watchdogBit))
 				coupler.cut()

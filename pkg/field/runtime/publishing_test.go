@@ -35,6 +35,7 @@ func (s *site) startBroker() (*mqtttest.Broker, *mqtttest.Consumer, *mqtttest.Hi
 	history := &mqtttest.History{}
 	consumer := mqtttest.NewConsumer(s.t, history.Add)
 	s.device("uid-io").set("pump", int16(5))
+	s.switchedOn("pump", "5")
 	s.device("uid-sensor").set("level", 1.5)
 	return mqtttest.Serve(s.t, s.listenAsBroker(), mqtttest.Options{Receive: consumer.Receive}), consumer, history
 }

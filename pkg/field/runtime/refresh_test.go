@@ -41,7 +41,7 @@ func withInverter(t *testing.T, declaration, logic string, test func(*testing.T,
 		i := inverter{site: s, plc: s.equip(logic, time.Second, limit), loseServer: s.keepAlive()}
 		defer i.loseServer()
 		s.next(isa88.Running)
-		require.Empty(t, i.limitsIn(10*time.Second), "refreshed before the first write")
+		require.Regexp(t, "^(0 0 0)?$", i.limitsIn(10*time.Second), "only a hold value is refreshed before the first write")
 		i.set("40")
 		test(t, i)
 	})
@@ -116,7 +116,7 @@ func TestRefreshFollowsTheStates(t *testing.T) {
 			i.next(isa88.Idle)
 			assert.Empty(t, i.limitsIn(5*time.Second), "Idle")
 			i.next(isa88.Running)
-			assert.Empty(t, i.limitsIn(time.Minute), "after START")
+			assert.Equal(t, "0 0 0", i.limitsIn(10*time.Second), "after START")
 			assert.Empty(t, i.alarms())
 		})
 	}

@@ -34,7 +34,7 @@ func (s *site) equip(logic string, period time.Duration, moreTags ...string) *fa
 	s.pod = "pod"
 	s.boot()
 	plc := s.device("uid-plc")
-	for address, value := range map[string]any{"level": uint16(50), "flow": uint16(0), "pump": true, "valve": uint16(100)} {
+	for address, value := range map[string]any{"level": uint16(50), "flow": uint16(0), "pump": false, "valve": uint16(0)} {
 		plc.set(address, value)
 	}
 	tags := append([]string{

@@ -136,12 +136,13 @@ func TestHoldValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
 		{"after a user's write", "", "55", 25, 25, "Output m/set"},
 		{"the device keeps the value", "55", "", 500, 500, ""},
 		{"a user writes the hold value", "55", "7.5", 500, 25, ""},
-		{"the output was never written", "", "", 500, 25, ""},
+		{"the output was never written", "", "", 25, 25, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				defer s.keepAlive()()
 				io, _ := plant(s)
+				s.switchedOn("set", "7.5")
 				io.set("set", tc.first)
 				desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, Phase: runtimeapi.PhaseFailover}
 				if tc.written != "" {

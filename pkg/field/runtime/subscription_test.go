@@ -35,6 +35,7 @@ func (s *site) subscribe(options opcuatest.Options, logic string, period time.Du
 	require.NoError(s.t, server.StartIn(&s.network))
 	s.t.Cleanup(server.Stop)
 	_, _, history := s.startBroker()
+	s.switchedOn("pump", "true")
 	s.stop()
 	s.pod = "pod"
 	s.drivers = new(device.NewDrivers(device.DialAll(s.network.Dial), driver.NewConnectLimit(1), "", 1))

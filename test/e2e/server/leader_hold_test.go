@@ -58,9 +58,9 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 		holdValue = 5
 	)
 	p, err := plant.Start(plant.Spec{Modbus: []plant.ModbusSpec{{Name: "pump", Address: "127.0.93.1:5020", Units: []plant.ModbusUnit{
-		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, 0, 0}}}},
+		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, holdValue, 0}}}},
 	}}, {Name: "valve", Address: "127.0.93.2:5020", Units: []plant.ModbusUnit{
-		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, 0, 0}}}},
+		{ID: 1, Registers: []plant.ModbusRegisters{{Table: "holding", Values: []uint16{215, 1480, holdValue, 0}}}},
 	}}}}, nil)
 	require.NoError(t, err)
 	t.Cleanup(p.Close)
@@ -150,6 +150,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 	assert.True(t, slices.ContainsFunc(hold.Causes, func(c physicalv1alpha1.UnitHoldCause) bool {
 		return c.Cause == physicalv1alpha1.HoldCauseDevice && c.Object == "pump"
 	}), hold)
+	assert.NotEmpty(t, p.Modbus("valve").Unit(1).Writes())
 	assert.EqualValues(t, holdValue, p.Modbus("valve").Unit(1).Holding(register))
 	harness.Within(chainLimit).NoError(t, func() error {
 		list, err := env.Host().CoreV1().Events(namespace).List(ctx, metav1.ListOptions{})

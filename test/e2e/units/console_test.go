@@ -169,13 +169,12 @@ func (d device) setRegisters(address uint16, values ...uint16) func() error {
 func TestMorningShiftSeesTheNight(t *testing.T) {
 	s := newSite(t)
 	d := newDevice(t, 1)
-	d.Unit(1).SetHolding(speedRegister, 900)
 	s.addModule(t, "pump", d, 1)
 	jacket := alarmingTag("temperature", 0, v1alpha1.AlarmMedium)
 	jacket.Description = "Jacket of the tank"
 	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: ptr.To(2000.0)}}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{Description: "Mixer of line 1", Interlocks: []v1alpha1.Interlock{overfill}},
-		jacket, readOnlyTag("level", "pump", "holding:1"), outputTag("speed", "pump", speed, "5"))
+		jacket, readOnlyTag("level", "pump", "holding:1"), outputTag("speed", "pump", speed, "900"))
 	s.ready(t, "mixing")
 	browser.Run(t, "night.mjs", s.consoleOfOperator(t, "night"), map[string]func() error{
 		"hot": d.setRegisters(0, 2100), "cool": d.setRegisters(0, 215),

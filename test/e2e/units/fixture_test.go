@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -109,11 +110,13 @@ func (d device) writesTo(register int) int {
 type site struct {
 	name   string
 	client versioned.Interface
+	// registers has a function for each IOModule of addModule, by name, that returns its Modbus unit.
+	registers *sync.Map
 }
 
 func newSite(t *testing.T) site {
 	t.Helper()
-	return site{name: env.Namespace(t), client: env.Admin(t)}
+	return site{name: env.Namespace(t), client: env.Admin(t), registers: &sync.Map{}}
 }
 
 func (s site) modules() typed.IOModuleInterface { return s.client.PhysicalV1alpha1().IOModules(s.name) }
@@ -135,6 +138,7 @@ func (s site) addModule(t *testing.T, name string, d device, unit int32, more ..
 			FaultTime: &metav1.Duration{Duration: 2 * time.Second},
 		},
 	}
+	s.registers.Store(name, func() *modbustest.Unit { return d.Unit(uint8(unit)) })
 	for _, change := range more {
 		change(&module.Spec)
 	}
@@ -190,6 +194,9 @@ func (s site) addSimulated(t *testing.T, name, controller string) (silence, beat
 // addUnit creates a Unit, and a ControlModule of the same name with the tags.
 func (s site) addUnit(t *testing.T, name string, spec v1alpha1.UnitSpec, tags ...v1alpha1.Tag) {
 	t.Helper()
+	for _, tag := range tags {
+		s.putAtRest(t, tag)
+	}
 	_, err := s.units().Create(t.Context(), &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}, metav1.CreateOptions{})
 	require.NoError(t, err)
 	module := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: name}}
@@ -197,6 +204,20 @@ func (s site) addUnit(t *testing.T, name string, spec v1alpha1.UnitSpec, tags ..
 	module.Spec.Tags = tags
 	_, err = s.client.PhysicalV1alpha1().ControlModules(s.name).Create(t.Context(), module, metav1.CreateOptions{})
 	require.NoError(t, err)
+}
+
+// putAtRest gives the register of an Output its hold value, as START requires.
+func (s site) putAtRest(t *testing.T, tag v1alpha1.Tag) {
+	t.Helper()
+	register, isOutput := map[string]uint16{speed: speedRegister, valve: valveRegister}[tag.Address]
+	if !isOutput || tag.HoldValue == nil {
+		return
+	}
+	if unit, known := s.registers.Load(tag.IOModuleRef.Name); known {
+		value, err := strconv.ParseUint(*tag.HoldValue, 10, 16)
+		require.NoError(t, err)
+		unit.(func() *modbustest.Unit)().SetHolding(register, uint16(value))
+	}
 }
 
 // readOnlyTag returns a tag that users cannot write.

@@ -531,7 +531,7 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 func newDeviceAt(t *testing.T, address string) device {
 	t.Helper()
 	d := modbustest.New(address)
-	d.Unit(1).SetHolding(0, 215, 1480, 0, 0)
+	d.Unit(1).SetHolding(0, 215, 1480, 5, 7)
 	require.NoError(t, d.Start())
 	t.Cleanup(func() { _ = d.Close() })
 	return device{Device: d}

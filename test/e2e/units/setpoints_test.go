@@ -76,7 +76,7 @@ func TestWritesChangeOneBitAndRespectDeviceRange(t *testing.T) {
 			Name: "plc", Address: address + ":44818", Tags: []plant.EtherNetIPTag{{Name: "Alarms", Type: "BOOL", Size: 128}},
 		}},
 		OPCUA: []plant.OPCUASpec{{Name: "oven", Address: address + ":4840", Variables: []plant.OPCUAVariable{
-			{Path: "Limit", Value: 35., High: 1000, Writable: true}, {Path: "Flow", Value: 50., Low: 10, High: 100, Writable: true},
+			{Path: "Limit", Value: 0., High: 1000, Writable: true}, {Path: "Flow", Value: 50., Low: 10, High: 100, Writable: true},
 		}}},
 	}, nil)
 	require.NoError(t, err)

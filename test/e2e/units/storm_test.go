@@ -219,8 +219,7 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 	gateway.heal(t)
 	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True AsExpected", atHoldValues)
 	for _, id := range ids {
-		have := gateway.Unit(id).Holding(speedRegister)
-		assert.Equal(t, uint16(id), have, "unit %d has %d for its hold value", id, have)
+		assert.Contains(t, gateway.written(id), fmt.Sprintf("%d=%d", speedRegister, id), "the hold value of unit %d", id)
 	}
 	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 }

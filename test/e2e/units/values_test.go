@@ -26,6 +26,7 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	d := newDevice(t, 1)
 	d.Unit(1).SetHolding(0, 0xFFC9) // -55
 	d.Unit(1).SetHolding(10, 2345, 0xFFFF, 0x8000, 0x7FC0, 0, 4)
+	d.Unit(1).SetHolding(speedRegister, 50)
 	tenth := &v1alpha1.Scaling{Factor: ptr.To(0.1)}
 	s.addModule(t, "inverter", d, 1, func(spec *v1alpha1.IOModuleSpec) {
 		spec.Channels = []v1alpha1.Channel{

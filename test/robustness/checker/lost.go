@@ -53,7 +53,12 @@ func (m *moment) mayHaveLost(u *unit, span history.Span) bool {
 		stayed := upset.At.After(span.From) || m.lastEntry(t, span.From, isAny) == upset
 		differed := upset.At.After(m.causesOf(u.runBegan, 0).From) && stayed
 		lapsed := t.refreshPeriod() > 0 && !t.readable() && !m.undisturbed(t, span.To)
-		return t.rewritten() && (differed || lapsed || m.contested(u, t))
+		// A START without conditions reads nothing, so it can miss a change in Idle.
+		atStart := m.lastEntry(t, u.runBegan, isAny)
+		unwritten := !m.lastEntry(t, span.From, isAccepted).At.After(u.runBegan)
+		beganOn := unwritten && atStart.Value != t.hold
+		seenOn := beganOn && t.readable()
+		return t.rewritten() && slices.Contains([]bool{differed, lapsed, seenOn, m.contested(u, t)}, true)
 	})
 }
 

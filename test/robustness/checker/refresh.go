@@ -84,6 +84,11 @@ func (m *moment) mayRefresh(u *unit, t *tag, entry devices.Entry) bool {
 	troubled := m.before(entry.At, aftermath)
 	unsure := m.anyDisturbed(troubled) || m.drained(troubled) || happened(m.Faults, troubled, func(history.Fault) bool { return true })
 	keeps := (shown && (repeats || unsure)) || (repeats && inTime && !t.compared())
+	// A run also refreshes the hold value of an Output that it has not written.
+	isHoldValue := t.spec.HoldValue != nil && entry.Requested == t.hold
+	if isHoldValue && previous.At.Before(u.opened(v1alpha1.SequenceHold, entry.At.Add(m.slack))) {
+		keeps = shown || !t.compared()
+	}
 
 	var delay time.Duration
 	if m.disturbed(m.before(entry.At, 0), history.Runtime) {

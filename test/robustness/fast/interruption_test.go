@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
@@ -105,7 +106,7 @@ func checkDevice(t *testing.T, i scenario.Interruption, device history.Device) {
 	output := i.Plant.Units[0].Tags[0].Point
 	var value float64
 	for _, entry := range device.Record {
-		if entry.Point == output {
+		if entry.Point == output && entry.Kind == devices.Write {
 			value = entry.Value
 		}
 	}

@@ -42,7 +42,7 @@ func mutants() []mutant {
 		rule:    `Awake/unreadable`,
 	}, {
 		name:    "an idle Unit writes hold values",
-		file:    "pkg/field/runtime/outputs/mode.go",
+		file:    "pkg/field/runtime/outputs/transition.go",
 		correct: `m.enforced = m.holds() ||`,
 		faulty:  `m.enforced = m.holds() || desired.State == isa88.Idle ||`,
 		rule:    `Quiet/written`,
@@ -115,8 +115,8 @@ func mutants() []mutant {
 	}, {
 		name:    "a failed stop feeds its watchdogs",
 		file:    "pkg/field/runtime/outputs/watchdog.go",
-		correct: `c.silent, c.stop == stopFailed:`,
-		faulty:  `c.silent:`,
+		correct: `c.link == linkDown, c.stop == stopFailed:`,
+		faulty:  `c.link == linkDown:`,
 		rule:    `Complete/(latched|starved)|Quiet/revived`,
 	}, {
 		name:    "a lease never ends",

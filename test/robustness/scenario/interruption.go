@@ -166,7 +166,6 @@ func (i *Interruption) build() {
 		i.Plant.Devices = append(i.Plant.Devices, device)
 	}
 	i.Plant.Devices[0].Points = append(i.Plant.Devices[0].Points, v1alpha1.DataTypeInt16)
-	// Its hold value differs from the 0 that it begins with.
 	output := Tag{Name: "output", Point: 1, Access: v1alpha1.AccessReadWrite, Period: time.Minute}
 	unit := Unit{Namespace: "north", Name: "unit0", Tags: []Tag{output}}
 	i.Plant.addLogicTags(&unit, 0, 1)
@@ -187,6 +186,9 @@ func (i *Interruption) build() {
 	register := unit.path(unit.logicTag(registerTag))
 	second := unit.path(output)
 	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{v1alpha1.SequenceRestart: {{Wait: duration(time.Millisecond)}}}
+	if i.Sequence == v1alpha1.SequenceReset {
+		second = register
+	}
 	if i.Sequence.Stops() {
 		unit.LogicTags[0].Role = v1alpha1.TagRoleCommand
 		second = register

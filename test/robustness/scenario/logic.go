@@ -140,7 +140,12 @@ func (p *Plant) step(r *rand.Rand, unit Unit, name v1alpha1.SequenceName) v1alph
 		return t.Access == v1alpha1.AccessRead || p.Devices[t.Device].Points[t.Point] == v1alpha1.DataTypeBool
 	})
 	tags = append(tags, unit.logicTag(registerTag), unit.logicTag(registerTag))
-	return write(unit.path(pick(r, tags...)), stepValue(len(p.Units), name, len(unit.Sequences[name])))
+	tag := pick(r, tags...)
+	if name == v1alpha1.SequenceReset {
+		// It would have to end with a hold value, which does not show its origin either. Only a process has such steps.
+		tag = unit.logicTag(registerTag)
+	}
+	return write(unit.path(tag), stepValue(len(p.Units), name, len(unit.Sequences[name])))
 }
 
 func (u Unit) untilFeedback(delay time.Duration) v1alpha1.Step {

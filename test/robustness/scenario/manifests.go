@@ -117,6 +117,18 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 	return module
 }
 
+// SetHoldValues puts the outputs of new devices at rest, as START requires.
+func (p Plant) SetHoldValues(started []*devices.Device) {
+	for _, unit := range p.Units {
+		for _, tag := range unit.Tags {
+			startsAtRest := tag.Point == 0 || p.Devices[tag.Device].Points[tag.Point] == v1alpha1.DataTypeBool
+			if tag.Access == v1alpha1.AccessReadWrite && !startsAtRest {
+				started[tag.Device].Set(tag.Point, float64(tag.Point))
+			}
+		}
+	}
+}
+
 // text returns a number as the value of a tag. A bool is true for users' values and false for hold values.
 func (p Plant) text(tag Tag, value int) string {
 	if p.Devices[tag.Device].Points[tag.Point] == v1alpha1.DataTypeBool {

@@ -38,7 +38,10 @@ func (p *Plant) addRefreshedTags(r *rand.Rand) {
 		device.FallsBack = append(device.FallsBack, tag.Point)
 		unit.Tags = append(unit.Tags, tag)
 		for _, name := range v1alpha1.SequenceNames() {
-			if steps := unit.Sequences[name]; len(steps) > 0 && !name.Stops() && oneIn(r, 3) {
+			if name.Stops() || name == v1alpha1.SequenceReset {
+				continue
+			}
+			if steps := unit.Sequences[name]; len(steps) > 0 && oneIn(r, 3) {
 				index := r.IntN(len(steps))
 				steps[index] = write(unit.path(tag), stepValue(i, name, index))
 			}

@@ -57,7 +57,7 @@ type unit struct {
 func (s *site) startDevices(t *testing.T) {
 	for i := range movableUnits + 1 {
 		device := modbustest.New(net.JoinHostPort(s.local.String(), "0"))
-		registers := device.Unit(1).SetHolding(0, 0)
+		registers := device.Unit(1).SetHolding(0, holdValue)
 		require.NoError(t, device.Start())
 		t.Cleanup(func() { device.Close() })
 		s.units = append(s.units, &unit{name: fmt.Sprint("line-", i+1), endpoint: device.Endpoint(), device: registers})

@@ -280,7 +280,8 @@ func reportedBlockers(reported []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	for i := range all {
 		blocker := &all[i]
 		blocker.Overridable = false
-		if !slices.Contains([]string{v1alpha1.ReasonValueLost, v1alpha1.ReasonAlreadyComplete}, blocker.Reason) {
+		known := []string{v1alpha1.ReasonValueLost, v1alpha1.ReasonOutputDiffers, v1alpha1.ReasonAlreadyComplete}
+		if !slices.Contains(known, blocker.Reason) {
 			blocker.Reason = v1alpha1.ReasonPermissiveNotMet
 		}
 	}

@@ -282,7 +282,7 @@ func (d *draft) checkTimeout() {
 	if !isa88.Transient(state) {
 		return
 	}
-	limit := transientTimeout + d.unit.Spec.Sequences.TotalWait(d.status.State.Sequence())
+	limit := transientTimeout + d.declaredWaits()
 	if isa88.Holds(state) {
 		limit += effective.LogicOf(&d.unit.Spec).TimeToStop()
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // The runtime decides whether an interlock is tripped. The server stores that, and refuses commands.
@@ -37,6 +38,7 @@ func (d *draft) tripped() []v1alpha1.TrippedInterlock {
 func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	trip.Name = notice.Printable(trip.Name, maxReportedName)
 	trip.BlindTag = notice.Printable(trip.BlindTag, maxReportedName)
+	trip.IdleActivity = ""
 	trip.Message = notice.Printable(trip.Message, maxReportedText)
 	if trip.TrippedAt != nil {
 		trip.TrippedAt = reportedTime(trip.TrippedAt.Time)
@@ -131,6 +133,20 @@ func (d *draft) setInterlocks() {
 		}
 	}
 	d.status.Interlocks = next
+	d.addIdleActivity(current)
+}
+
+// addIdleActivity marks the current trips if the equipment runs in Idle. The mark stays as long as its trip, so its alarm does not chatter.
+func (d *draft) addIdleActivity(current []v1alpha1.TrippedInterlock) {
+	if d.state() != isa88.Idle {
+		return
+	}
+	for _, trip := range current {
+		stored := &d.status.Interlocks[indexOfTrip(d.status.Interlocks, trip.Name)]
+		if trip.BlindTag == "" && stored.IdleActivity == "" {
+			stored.IdleActivity = notice.Printable(d.runtime.reported.IdleActivity, maxReportedText)
+		}
+	}
 }
 
 // inOffDelay reports whether a trip that has ended stays in the status. A value that hovers at its limit must neither repeat the alarm

@@ -56,7 +56,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
 	case !d.reportsOnHold(), d.awaitsClear():
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
-	case reported.Sequence != nil && reported.Sequence.Phase == v1alpha1.SequenceRunning:
+	case d.stepsDelayResult(observed):
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
 	case observed == metav1.ConditionFalse && (!trying || equipment.State == runtimeapi.EquipmentNotSafe):
 		reason, message = describeNotSafe(texts, equipment)

@@ -64,6 +64,15 @@ func logicEvents() []phrase[eventFunc] {
 			s.runtime().Reported.Tolerated = nil
 			s.runtime().Reported.UndecidedInterlocks = nil
 		}},
+		{"pump switched on at its panel", func(s *scene, _ []string) {
+			reported := &s.runtime().Reported
+			reported.IdleActivity = "pump/run is on"
+			reported.Blockers = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonOutputDiffers, Object: "pump/run", Message: "it is on"}}
+		}},
+		{"pump switched off at its panel", func(s *scene, _ []string) {
+			s.runtime().Reported.IdleActivity = ""
+			s.runtime().Reported.Blockers = nil
+		}},
 		{"interlock not read yet", func(s *scene, _ []string) { s.runtime().Reported.UndecidedInterlocks = []string{"overfill"} }},
 		{"interlock bypassed for TIME", func(s *scene, args []string) {
 			s.unit.Status.TimedOverrides = []v1alpha1.TimedOverride{
@@ -137,6 +146,9 @@ func logicExpectations() []phrase[expectationFunc] {
 		{"tripped: TEXT", func(s *scene, _ []string) string {
 			var names []string
 			for _, trip := range s.unit.Status.Interlocks {
+				if trip.IdleActivity != "" {
+					trip.Name += " while " + trip.IdleActivity
+				}
 				names = append(names, trip.Name)
 			}
 			return "tripped: " + cmp.Or(strings.Join(names, ", "), "none")

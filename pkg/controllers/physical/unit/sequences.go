@@ -5,8 +5,10 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -53,6 +55,31 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 	since := unit.Status.LastTransitionTime
 	// Stored times have no fractions of a second.
 	return awaitsSteps(unit) && (inState >= commandLifetime || since == nil || now.Sub(since.Time) >= commandLifetime+time.Second)
+}
+
+// declaredWaits returns the waits of all sequences that can run in the present state.
+func (d *draft) declaredWaits() time.Duration {
+	sequences := d.unit.Spec.Sequences
+	total := sequences.TotalWait(d.status.State.Sequence())
+	switch d.state() {
+	case isa88.Stopping:
+		// STOP waits for the steps of a hold.
+		return total + sequences.TotalWait(v1alpha1.SequenceHold)
+	case isa88.Completing:
+		// The stop sequence follows if safeWhen is false.
+		return total + sequences.TotalWait(v1alpha1.SequenceStop)
+	default:
+		return total
+	}
+}
+
+// stepsDelayResult reports whether the safe state waits for a running sequence. A long one must not hide a missing hold value.
+func (d *draft) stepsDelayResult(observed metav1.ConditionStatus) bool {
+	sequence := d.runtime.reported.Sequence
+	if sequence == nil || sequence.Phase != v1alpha1.SequenceRunning {
+		return false
+	}
+	return observed != metav1.ConditionFalse || d.unit.Spec.Sequences.TotalWait(sequence.Name) <= validation.MaxStopTime
 }
 
 // setSequence copies the progress of the sequence from the reported state. Call it before the state changes.

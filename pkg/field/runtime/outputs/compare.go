@@ -49,6 +49,8 @@ const (
 	unreachable
 )
 
+func (s state) hasHoldValue() bool { return s == confirmed || s == sent }
+
 // outputProblem explains why an output is not known to have its hold value. The zero value is none.
 type outputProblem struct{ reason, message string }
 
@@ -100,47 +102,51 @@ func compare(h history, c holdInputs) comparison {
 		readback = nothing
 	}
 	result := comparison{write: h.writeDue(readback, c), read: h.readDue(c)}
-	result.urgent = h.readFailures < failureThreshold && (readback == nothing || age > c.maxAge/2)
+	expiresSoon := readback == nothing || age > c.maxAge/2
+	result.urgent = expiresSoon && h.readFailures < failureThreshold
 	if c.refreshPeriod > 0 && h.response != notSent {
 		result.refresh = c.refreshes && min(c.now.Sub(h.wroteAt), c.now.Sub(h.refreshedAt)) >= c.refreshPeriod
 		result.lapsed = c.now.Sub(h.renewedAt) > lapsePeriods*c.refreshPeriod
 	}
-	unreadable := !c.readable || h.readFailures >= failureThreshold
-
-	switch {
-	case c.lost != outputProblem{}:
-		result.state = unreachable
-		result.outputProblem = c.lost
-	case c.halted != outputProblem{} && h.response != notSent:
-		result.state = unreachable
-		result.outputProblem = c.halted
-	case readback == holdValue && h.difference == "":
-		result.state = confirmed
-	case readback != holdValue && (h.response == refused || h.silences >= failureThreshold):
-		result.state = differs
-		result.outputProblem = h.failure
-	case h.difference != "":
-		result.state = differs
-		result.outputProblem = outputProblem{runtimeapi.ReasonNotKept, h.difference}
-	case h.response == accepted && h.wasRead && (unreadable || h.readback != nothing):
-		result.state = unreachable
-		result.outputProblem = outputProblem{string(runtimeapi.DeviceUnreadable), "the output can no longer be read"}
-	case h.interrupted:
-		result.state = unreachable
-		result.outputProblem = outputProblem{"Interrupted", "the device may have restarted since the write"}
-	case h.response == accepted && unreadable && result.lapsed:
-		result.state = differs
-		result.outputProblem = outputProblem{reasonNotRefreshed, lapseCause(c.refreshPeriod)}
-	case h.response == accepted && unreadable:
-		result.state = sent
-	}
-	if (result.state == confirmed || result.state == sent) && c.aliveAt.Before(h.firstWriteAt) {
+	result.state, result.outputProblem = h.state(readback, result.lapsed, c)
+	if result.state.hasHoldValue() && c.aliveAt.Before(h.firstWriteAt) {
 		// The memory of a stopped program keeps what is written.
 		result.state = pending
 	}
 	readBack := result.state != unreachable && readback == holdValue
 	result.safe = result.state == sent || readBack
 	return result
+}
+
+// state returns the state of an output with a recent readback. The first case that applies decides.
+func (h history) state(readback observation, lapsed bool, c holdInputs) (state, outputProblem) {
+	var none outputProblem
+	writeFails := h.response == refused || h.silences >= failureThreshold
+	unreadable := !c.readable || h.readFailures >= failureThreshold
+	wasReadBack := h.response == accepted && h.wasRead
+	readingsEnded := unreadable || h.readback != nothing
+	switch {
+	case c.lost != none:
+		return unreachable, c.lost
+	case c.halted != none && h.response != notSent:
+		return unreachable, c.halted
+	case readback == holdValue && h.difference == "":
+		return confirmed, none
+	case readback != holdValue && writeFails:
+		return differs, h.failure
+	case h.difference != "":
+		return differs, outputProblem{runtimeapi.ReasonNotKept, h.difference}
+	case wasReadBack && readingsEnded:
+		return unreachable, outputProblem{string(runtimeapi.DeviceUnreadable), "the output can no longer be read"}
+	case h.interrupted:
+		return unreachable, outputProblem{"Interrupted", "the device may have restarted since the write"}
+	case h.response != accepted || !unreadable:
+		return pending, none
+	case lapsed:
+		return differs, outputProblem{reasonNotRefreshed, lapseCause(c.refreshPeriod)}
+	default:
+		return sent, none
+	}
 }
 
 // withoutSupervision changes a comparison for a device that is out of service. It gets one attempt, and a difference is no fault.

@@ -38,13 +38,14 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	}
 	sentAt, isLease := o.sentAt(desired.Heard)
 	o.locked(func() { o.current.lastContact = times.Later(o.current.lastContact, sentAt) })
-	if desired.ActiveRuntime == previous.pod && !(previous.fresh && previous.isNamed()) {
+	if desired.ActiveRuntime == previous.pod && !previous.namedByServer() {
 		o.takeOver(desired, previous)
 	}
 	if desired.StepsDown(previous.pod, previous.desired) {
 		o.StepDown()
 	}
-	if desired.Phase == runtimeapi.PhaseUnwatched && previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched {
+	hasWatched := previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched
+	if desired.Phase == runtimeapi.PhaseUnwatched && hasWatched {
 		// This runtime has watched the Unit. But the new server does not know yet whether others have a lease.
 		desired.Phase = runtimeapi.PhaseFencing
 	}
@@ -53,10 +54,12 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	desired.Previous = nil
 	desired.Probes = nil
 	latch := previous.latch
-	if latch != nil && desired.LatchAcknowledged == latch.ID && !isa88.Holdable(desired.State) {
+	acknowledged := latch != nil && desired.LatchAcknowledged == latch.ID
+	if acknowledged && !isa88.Holdable(desired.State) {
 		latch = nil
 	}
-	if !previous.fresh || latch != previous.latch || !reflect.DeepEqual(previous.desired, &desired) {
+	repeated := previous.fresh && reflect.DeepEqual(previous.desired, &desired)
+	if !repeated || latch != previous.latch {
 		o.change(&desired, latch)
 	}
 	// Only now: the lease must not allow a write that this desired state forbids.
@@ -110,7 +113,6 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 		left := min(desired.Previous.StopTimeLeft-desired.Previous.Age, previous.config.Logic.TimeToStop())
 		o.locked(func() {
 			o.stop.previousDeadline = o.now().Add(left)
-			o.current.fromHold = desired.Previous.FromHold
 			o.current.refreshed = desired.Previous.Refreshed
 		})
 	}
@@ -169,7 +171,8 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 		return
 	}
 	running := desired != nil && desired.State == isa88.Running
-	if forbidsWrites := !running || latch != nil; forbidsWrites && !sameTask {
+	forbidsWrites := !running || latch != nil
+	if forbidsWrites && !sameTask {
 		activate(false)
 	}
 	o.saved = s
@@ -188,7 +191,10 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 		previous = o.unit.ActiveRuntime
 		o.unit = unit
 	})
-	if self := o.options.PodUID; self != "" && previous == self && unit.ActiveRuntime != "" && unit.ActiveRuntime != self {
+	self := o.options.PodUID
+	wasActive := self != "" && previous == self
+	namesOther := unit.ActiveRuntime != "" && unit.ActiveRuntime != self
+	if wasActive && namesOther {
 		o.StepDown()
 	}
 	o.commitMu.Lock()

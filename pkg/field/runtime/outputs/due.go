@@ -11,36 +11,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// circumstances are what the mode and the state of a device mean for its tags.
-type circumstances struct {
-	// holdInputs lacks the fields that depend on the tag.
-	holdInputs
-	epoch *epoch
-	// active, operates and enforced are as in the mode. leased is true while the runtime has a lease.
-	active, operates, enforced, leased bool
-	// stopping is true from the beginning of a hold, stop or abort sequence. supervised is true while a lost Output holds the Unit.
-	stopping, supervised bool
-	stop                 stopPhase
-	// hasTime is true until readings have shown whether the stop is overdue. trial is true while CLEAR lets all watchdogs run.
-	hasTime, trial bool
-	// unanswered is true while the device does not answer its stop commands.
-	unanswered bool
-	// silent is true if the device is lost or exchanged.
-	silent, outOfService bool
-	// attempted is true once the hold values were tried in this round.
-	attempted bool
-	// commandedAt is the end of the last write of a Command.
-	commandedAt time.Time
-	skipped     map[runtimeapi.TagKey]bool
-}
-
 // goal is what a tag must have.
 type goal uint8
 
 const (
-	// noGoal: the tag is neither compared nor refreshed.
+	// noGoal: nothing writes the tag again.
 	noGoal goal = iota
-	// keepLevel: the last written value. It is refreshed while the device has it, and never corrected.
+	// keepLevel: the expected value. It is refreshed while the device has it, and never corrected.
 	keepLevel
 	// reachHoldValue: the hold value. It is written until the device has it.
 	reachHoldValue
@@ -48,17 +25,24 @@ const (
 
 // goalOfTag returns the one goal that a tag has now.
 func goalOfTag(p *point, c circumstances) goal {
-	isOutput := p.tag.Role == v1alpha1.TagRoleOutput
 	switch {
-	case isOutput && c.enforced && !c.outOfService:
+	case c.enforces(p) && !c.outOfService:
 		return reachHoldValue
-	case p.level == nil || !c.active:
+	case p.level == nil || c.authority == standby:
 		return noGoal
-	case isOutput && c.stopping && !p.atHoldValue():
-		// A stop sequence never switches an Output on.
-		return noGoal
-	default:
+	case !p.isOutput():
 		return keepLevel
+	case c.phase == phaseIdle:
+		return noGoal
+	case c.outOfService && p.unwritten():
+		return noGoal
+	case c.phase == phaseRun:
+		return keepLevel
+	case p.atHoldValue() || c.runOn.running[p.tag.TagKey]:
+		return keepLevel
+	default:
+		// The Output is about to get its hold value.
+		return noGoal
 	}
 }
 
@@ -89,39 +73,73 @@ func due(points []*point, requests []*request, c circumstances) task {
 	}
 	for _, p := range points {
 		next := dueAt(p, c)
-		if next.action == endPulse && !next.at.After(c.now) {
+		switch {
+		case next.isDue(endPulse, c.now):
 			return next
-		}
-		earlier := next.action != noAction && (first.action == noAction || next.at.Before(first.at))
-		if earlier && (next.action != feedWatchdog || next.at.After(c.now) || feeds(points, c)) {
+		case !next.precedes(first):
+		case next.isDue(feedWatchdog, c.now) && !feeds(points, c):
+		default:
 			first = next
 		}
 	}
 	return first
 }
 
+func (t task) isDue(a action, now time.Time) bool { return t.action == a && !t.at.After(now) }
+
+func (t task) precedes(other task) bool {
+	if t.action == noAction {
+		return false
+	}
+	return other.action == noAction || t.at.Before(other.at)
+}
+
 // dueAt returns the next write of one tag.
 func dueAt(p *point, c circumstances) task {
-	uninterrupted := p.pulse != nil && (p.pulse.startedIn == nil || p.pulse.startedIn == c.epoch)
 	switch {
-	case uninterrupted && c.active && p.pulse.owed:
-		return task{action: endPulse, point: p, at: p.pulse.endAt}
-	case p.pulse != nil && p.pulse.due(situation{now: c.now, lost: c.silent, outOfService: c.outOfService}):
-		return task{action: endPulse, point: p, at: c.now}
-	case !c.active || !p.tag.Writable():
+	case p.pulse != nil:
+		return endOfPulse(p, c)
+	case c.authority == standby || !p.tag.Writable():
 		return task{}
 	case p.tag.Role == v1alpha1.TagRoleWatchdog:
 		return task{action: feedWatchdog, point: p, at: p.watchdog.due}
-	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepLevel || p.level.lost != "" || c.silent:
-		return task{}
-	case p.level.uncertain && !p.compared(), c.enforced && p.atHoldValue() && !p.compared():
-		return task{}
-	case !c.leased && !p.atHoldValue():
-		return task{}
-	default:
+	case mayRefresh(p, c):
 		// A Command may switch the Output off, and a PLC shows that only after its next scan.
 		at := times.Later(p.level.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(settleTime))
 		return task{action: refreshLevel, point: p, at: times.Later(at, p.level.retryAt)}
+	default:
+		return task{}
+	}
+}
+
+// endOfPulse returns the next attempt to end an open pulse. An interrupted pulse ends at once.
+func endOfPulse(p *point, c circumstances) task {
+	epochEnded := p.pulse.startedIn != nil && p.pulse.startedIn != c.epoch
+	interrupted := epochEnded || c.authority == standby
+	switch {
+	case p.pulse.owed && !interrupted:
+		return task{action: endPulse, point: p, at: p.pulse.endAt}
+	case p.pulse.due(situation{now: c.now, lost: c.link == linkDown, outOfService: c.outOfService}):
+		return task{action: endPulse, point: p, at: c.now}
+	default:
+		return task{}
+	}
+}
+
+// mayRefresh reports whether the level of a tag is written again in each refresh period.
+func mayRefresh(p *point, c circumstances) bool {
+	switch {
+	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepLevel:
+		return false
+	case p.isLost() || c.link == linkDown:
+		return false
+	case !p.compared() && p.level.uncertain:
+		return false
+	case !p.compared() && c.enforces(p):
+		// The device is out of service, and people may have changed the value.
+		return false
+	default:
+		return c.authority == leased || p.atHoldValue()
 	}
 }
 
@@ -138,7 +156,8 @@ type holdWork struct {
 
 func (w holdWork) hasWrites() bool { return len(w.writes)+len(w.lastWrites) > 0 }
 
-func (w holdWork) hasRefreshes() bool { return len(w.refreshes)+len(w.lastRefreshes) > 0 }
+// sends reports whether a write or a refresh is due.
+func (w holdWork) sends() bool { return w.hasWrites() || len(w.refreshes)+len(w.lastRefreshes) > 0 }
 
 // dueHoldWork returns what is due for the hold values of a device.
 func dueHoldWork(points []*point, c circumstances) holdWork {
@@ -176,12 +195,14 @@ func dueHoldWork(points []*point, c circumstances) holdWork {
 	return work
 }
 
-// compareAll yields the comparison of each Output in the declared order, or nothing unless hold values are enforced.
+// compareAll yields the comparison of each Output whose hold value is enforced, in the declared order.
 func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] {
 	return func(yield func(*point, comparison) bool) {
+		if !c.enforcesAny() {
+			return
+		}
 		for _, p := range points {
-			if !c.enforced || p.tag.HoldValue == nil || !yield(p, compareOutput(p, c)) {
-				// The Outputs are the first points.
+			if c.enforces(p) && !yield(p, compareOutput(p, c)) {
 				return
 			}
 		}
@@ -192,10 +213,10 @@ func compareOutput(p *point, c circumstances) comparison {
 	inputs := c.holdInputs
 	inputs.readable = p.tag.Readable()
 	// The device may have refused the only write because its watchdog had expired.
-	retry := c.trial && p.hold.response == refused
+	retry := c.grace == graceAfterClear && p.hold.response == refused
 	inputs.writeOnce = p.writeOnce() && !retry
 	inputs.refreshPeriod = p.tag.RefreshPeriod
-	inputs.refreshes = c.active && goalOfTag(p, c) == reachHoldValue
+	inputs.refreshes = c.authority != standby && goalOfTag(p, c) == reachHoldValue
 	switch result := compare(p.hold.history, inputs); {
 	case c.skipped[p.tag.TagKey]:
 		return comparison{

@@ -33,15 +33,15 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		change func(*circumstances)
 	}{
 		{"running", func(*circumstances) {}},
-		{"no lease", func(c *circumstances) { c.leased = false }},
-		{"stop sequence", func(c *circumstances) { c.stopping = true }},
-		{"held", func(c *circumstances) { c.stopping, c.enforced = true, true }},
-		{"held, out of service", func(c *circumstances) { c.stopping, c.enforced, c.outOfService = true, true, true }},
-		{"held, values missing", func(c *circumstances) { c.stopping, c.enforced, c.stop = true, true, stopOverdue }},
-		{"held, stop failed", func(c *circumstances) { c.stopping, c.enforced, c.stop = true, true, stopFailed }},
-		{"device lost", func(c *circumstances) { c.silent = true }},
-		{"standby", func(c *circumstances) { c.active, c.operates, c.leased = false, false, false }},
-		{"standby, held", func(c *circumstances) { *c = circumstances{holdInputs: c.holdInputs, stopping: true, enforced: true} }},
+		{"no lease", func(c *circumstances) { c.authority = fenced }},
+		{"stop sequence", func(c *circumstances) { c.phase = phaseStopSteps }},
+		{"held", func(c *circumstances) { c.phase = phaseHoldValues }},
+		{"held, out of service", func(c *circumstances) { c.phase, c.outOfService = phaseHoldValues, true }},
+		{"held, values missing", func(c *circumstances) { c.phase, c.stop = phaseHoldValues, stopOverdue }},
+		{"held, stop failed", func(c *circumstances) { c.phase, c.stop = phaseHoldValues, stopFailed }},
+		{"device lost", func(c *circumstances) { c.link = linkDown }},
+		{"standby", func(c *circumstances) { c.authority = standby }},
+		{"standby, held", func(c *circumstances) { c.authority, c.phase = standby, phaseHoldValues }},
 	}
 	// A cell has the goal (K: keep the level, H: reach the hold value), and what is due an hour after the last write (r: refresh,
 	// p: end of a pulse, w: watchdog, h: hold value).
@@ -62,7 +62,7 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		cells := strings.Fields(row.want)
 		require.Len(t, cells, len(columns), row.name)
 		for i, column := range columns {
-			c := circumstances{holdInputs: holdInputs{now: now.Add(time.Hour)}, active: true, operates: true, leased: true}
+			c := circumstances{holdInputs: holdInputs{now: now.Add(time.Hour)}, authority: leased}
 			column.change(&c)
 			points := []*point{pointOf(t, row.members, row.value, now)}
 			have := map[goal]string{noGoal: "-", keepLevel: "K", reachHoldValue: "H"}[goalOfTag(points[0], c)]
@@ -80,7 +80,7 @@ func TestEndOfPulseGoesFirst(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	points := []*point{pointOf(t, `"role":"Watchdog"`, "", now), pointOf(t, `"role":"Command","pulse":"1s"`, "1", now)}
 	requests := []*request{{at: now}}
-	c := circumstances{holdInputs: holdInputs{now: now}, active: true, operates: true}
+	c := circumstances{holdInputs: holdInputs{now: now}, authority: fenced}
 	assert.Equal(t, feedWatchdog, due(points, requests, c).action, "the oldest")
 	points[0].watchdog.due = now.Add(time.Millisecond)
 	assert.Equal(t, serveRequest, due(points, requests, c).action, "the oldest")

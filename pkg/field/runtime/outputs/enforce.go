@@ -76,7 +76,7 @@ func (a attempt) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if !work.hasWrites() && !work.hasRefreshes() && len(work.reads) == 0 {
+	if !work.sends() && len(work.reads) == 0 {
 		return d.CheckNow(first, a.path)
 	}
 	if work.hasWrites() && len(work.observed) > 0 {
@@ -131,7 +131,8 @@ func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error
 func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	var next task
 	a.locked(func() { next = due(a.points, a.requests, a.catchUp()) })
-	if a.route == usualRoute && next.action != noAction && a.now().Sub(next.at) >= maxDelay {
+	overdue := next.action != noAction && a.now().Sub(next.at) >= maxDelay
+	if overdue && a.route == usualRoute {
 		a.do(ctx, a.mode, next)
 	}
 	ctx = driver.With(ctx, driver.Options{Hold: true})
@@ -186,7 +187,8 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 	started := a.now()
 	err := a.device.ReadNow(ctx, a.path, tags)
 	postponed := errors.Is(err, driver.ErrPending) && driver.OptionsOf(ctx).WithoutWaiting
-	if err != nil && !postponed && a.device.CheckNow(driver.With(ctx, driver.Options{Hold: true}), a.path) != nil {
+	failed := err != nil && !postponed
+	if failed && a.device.CheckNow(driver.With(ctx, driver.Options{Hold: true}), a.path) != nil {
 		return err
 	}
 	for _, t := range tags {
@@ -218,7 +220,7 @@ func (a attempt) tagsOf(points ...*point) []*config.Tag {
 func (a attempt) record(t *config.Tag, change func(*heldOutput)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p := a.byKey[t.TagKey]; p != nil && p.tag.SameHold(t) && a.hold.round == a.round {
+	if p := a.pointOf(t); p != nil && a.hold.round == a.round {
 		change(&p.hold)
 	}
 }

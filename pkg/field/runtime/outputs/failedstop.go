@@ -7,7 +7,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // This file connects stopState with commands, devices and the server. Except for failedStop, the callers hold the lock.
@@ -108,50 +107,6 @@ func (o *Outputs) advanceStop(in stopInputs) {
 	o.options.Conditions.Changes.Notify()
 }
 
-// addHoldValues adds what the Outputs show to inputs that have the result of safeWhen.
-func (o *Outputs) addHoldValues(in *stopInputs) {
-	in.held = o.drained()
-	var newest contradiction
-	var waits, unobserved bool
-	for _, w := range o.current.sortedWriters {
-		c := w.catchUp()
-		if c.outOfService || w.outputs == 0 {
-			continue
-		}
-		untrusted := isUntrusted(w.device)
-		in.voided = in.voided || untrusted
-		for p, result := range compareAll(w.points, c) {
-			if c.skipped[p.tag.TagKey] {
-				continue
-			}
-			hasValue := result.state == confirmed || result.state == sent
-			in.held = in.held && hasValue
-			in.contradiction.delivered = in.contradiction.delivered && p.hold.answered()
-			in.leftAt = times.Later(in.leftAt, p.evidence.leftAt)
-			waits = waits || result.state == pending
-			switch found := p.evidence.contradiction; {
-			case found == nil:
-			case untrusted, in.now.Sub(found.readAt) > c.maxAge:
-				unobserved = unobserved || p.hold.difference != ""
-			case found.readAt.After(newest.readAt):
-				newest = *found
-			}
-		}
-	}
-	switch {
-	case in.contradiction.delivered:
-	case !newest.readAt.IsZero():
-		newest.neverSafe = newest.neverSafe && in.motion != motionSeen
-		in.motion = motionSeen
-		in.contradiction = newest
-	case in.motion != motionEnded:
-	case unobserved:
-		in.motion = motionUnknown
-	case waits:
-		in.motion = motionPending
-	}
-}
-
 // scopeGrew reports whether an edit, or a device that is back in service, has added something that no confirmation covers.
 func (o *Outputs) scopeGrew() bool {
 	m := &o.current
@@ -181,9 +136,9 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		}
 		long := now.Sub(since) >= minPause
 		switch c := w.circumstances(); {
-		case c.silent && c.stop == stopConfirmed:
+		case c.link == linkDown && c.stop == stopConfirmed:
 			// The first values of a device that is switched on again must not latch.
-		case c.silent:
+		case c.link == linkDown:
 			w.pausedSince = since
 		case !feeds(w.points, c):
 			w.pausedSince = since

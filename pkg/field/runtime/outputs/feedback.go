@@ -90,7 +90,9 @@ func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[
 func (p *plan) byDevice(keys []runtimeapi.TagKey) map[*values.Device][]*config.Tag {
 	tags := map[*values.Device][]*config.Tag{}
 	for _, key := range keys {
-		if t, d, err := p.source(key); err == nil && t.Readable() && !slices.Contains(tags[d], t) {
+		t, d, err := p.source(key)
+		readable := err == nil && t.Readable()
+		if readable && !slices.Contains(tags[d], t) {
 			tags[d] = append(tags[d], t)
 		}
 	}

@@ -55,7 +55,10 @@ type history struct {
 
 // dependsOnRequest reports whether the state comes only from the response to a write, so that other write settings make it invalid.
 func (h *history) dependsOnRequest() bool {
-	return h.readback != holdValue && (h.response == refused || !h.wasRead)
+	if h.readback == holdValue {
+		return false
+	}
+	return h.response == refused || !h.wasRead
 }
 
 // answered reports whether the device has accepted or refused the last write.
@@ -97,7 +100,8 @@ func (h *history) recordRefresh(at time.Time, r response) {
 
 // recordReading records a read that was requested at a time. difference describes an otherValue.
 func (h *history) recordReading(at time.Time, readback observation, difference string) {
-	if h.response == notSent || at.Before(h.wroteAt) || at.Before(h.askedAt) {
+	outdated := at.Before(h.wroteAt) || at.Before(h.askedAt)
+	if h.response == notSent || outdated {
 		return
 	}
 	h.askedAt = at
@@ -107,7 +111,8 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 	}
 	h.readFailures = 0
 	h.wasRead = true
-	if readback == otherValue && h.readback == nothing && at.Sub(h.wroteAt) < settleTime {
+	settling := h.readback == nothing && at.Sub(h.wroteAt) < settleTime
+	if readback == otherValue && settling {
 		return
 	}
 	h.readback = readback

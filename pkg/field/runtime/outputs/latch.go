@@ -33,7 +33,8 @@ func (o *Outputs) supervise(ctx context.Context) {
 	defer cancel()
 	for o.options.Conditions.Wait(ctx, wakeup.UntilTick(o.now(), tick), changed) {
 		o.latchIfDue()
-		if m := o.mode(); m.executes() && m.endsFor(o.now()) > lastSteps {
+		o.superviseRunOn()
+		if m := o.mode(); m.executes() && o.waits.Err() != nil {
 			o.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil)
 		}
 	}
@@ -65,9 +66,12 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 		latch = m.causeOfLatch(found, now)
 		m.addHiddenCauses(latch, found, now)
 	}
-	quiet := m.isActive() && m.config.Hash != "" && latch == nil && m.latch == nil
-	sawBeginning := quiet && (found.verdict.Settled || m.switchedOver || !isa88.Holdable(m.desired.State))
-	o.current.witness = o.current.witness || sawBeginning
+	if latch == nil && m.seesQuietUnit(found.verdict) {
+		o.current.witness = true
+	}
+	if m.holdable() {
+		o.current.failedInRun = found.failed
+	}
 	if o.current.judged != m.config || !reflect.DeepEqual(found.verdict, o.current.verdict) {
 		// A verdict must not wake the writers of all devices.
 		o.current.verdict = found.verdict
@@ -89,6 +93,18 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	latched.latch = latch
 	o.options.Conditions.Enter(latched.run())
 	return latch
+}
+
+// seesQuietUnit reports whether the runtime would already know a cause to hold or complete the Unit, and has latched none.
+func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
+	switch {
+	case !m.inCharge() || m.latch != nil:
+		return false
+	case isa88.Holdable(m.desired.State):
+		return verdict.Settled || m.switchedOver
+	default:
+		return true
+	}
 }
 
 // causeOfLatch returns a latch without ID and time, or nil. While the server is in contact, it decides what a failed device means.
@@ -161,20 +177,18 @@ func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time
 // lostOutputs returns a cause for the first Outputs that have lost their values in a run. The caller holds the lock.
 func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	const maxCauses = 8
+	if !m.supervisesOutputs() {
+		return nil
+	}
 	var causes []runtimeapi.HoldCause
-	for _, w := range m.sortedWriters {
-		for _, p := range w.points[:w.outputs] {
-			switch {
-			case p.level == nil, !m.supervisesOutputs() && p.blind():
-			case !m.supervisesOutputs():
-				// Only differences in a run count. A value that is not read stays lost, so that no refresh switches it on again.
-				p.level.differences = 0
-				p.level.lost = ""
-			case p.level.lost != "" && !p.writeOnce() && !w.outOfService() && len(causes) < maxCauses:
-				causes = append(causes, runtimeapi.HoldCause{
-					Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.level.lost,
-				})
-			}
+	for w, p := range m.points() {
+		switch {
+		case !p.isOutput() || !p.isLost():
+		case p.writeOnce() || w.outOfService():
+		case len(causes) < maxCauses:
+			causes = append(causes, runtimeapi.HoldCause{
+				Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.level.lost,
+			})
 		}
 	}
 	return causes
@@ -197,7 +211,7 @@ func (m *mode) endsFor(now time.Time) time.Duration {
 type suspicion struct {
 	// pending is true from a desired state in runtimeapi.PhaseFailover until safeWhen was read in another phase.
 	pending bool
-	// expected is true if a true safeWhen is no news: it was true before, or the equipment has not moved yet.
+	// expected is true if a true safeWhen shows no stop: it was true before, or the equipment has not moved yet.
 	expected bool
 }
 
@@ -214,7 +228,8 @@ func (s *suspicion) observe(m *mode, feedback []conditions.Feedback) (stopped bo
 	case len(feedback) == 0 || !shown.met:
 		return false
 	default:
-		stopped = s.pending && !s.expected && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
+		surprising := s.pending && !s.expected
+		stopped = surprising && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
 		s.expected = true
 	}
 	s.pending = failover

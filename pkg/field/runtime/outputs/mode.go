@@ -2,7 +2,6 @@ package outputs
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -83,6 +82,7 @@ type mode struct {
 	steppedDown bool
 	// enforced is true while Outputs must have their hold values: from the end of a stop sequence until the Unit no longer holds.
 	enforced bool
+	runOn    runOn
 	// lastContact is the time of the last desired state, and leaseEnd the end of its lease.
 	lastContact, leaseEnd time.Time
 	// endRequested is when the program was asked to end, or zero.
@@ -90,6 +90,8 @@ type mode struct {
 	// judged is the config that verdict is about.
 	judged  *config.Config
 	verdict conditions.Verdict
+	// failedInRun has the devices that had failed while the Unit could last be held. An override lets a run go on without them.
+	failedInRun []string
 }
 
 func (m *mode) holds() bool { return m.activity == holding }
@@ -97,10 +99,18 @@ func (m *mode) holds() bool { return m.activity == holding }
 // isNamed reports whether the desired state names this pod as the active runtime.
 func (m *mode) isNamed() bool { return m.desired != nil && m.desired.ActiveRuntime == m.pod }
 
-// isActive reports whether this pod is in charge, as far as it knows.
+// namedByServer reports whether such a desired state has come since the start of the program.
+func (m *mode) namedByServer() bool { return m.fresh && m.isNamed() }
+
+// isActive reports whether this pod has the active runtime, as far as it knows.
 func (m *mode) isActive() bool { return m.isNamed() && !m.steppedDown }
 
-// operates reports whether the server has confirmed that since the start of the program.
+func (m *mode) configured() bool { return m.config.Hash != "" }
+
+// inCharge reports whether this pod is active and has a config.
+func (m *mode) inCharge() bool { return m.isActive() && m.configured() }
+
+// operates reports whether this pod is active, and the server has confirmed that since the start of the program.
 func (m *mode) operates() bool { return m.fresh && m.isActive() }
 
 // leaseLeft returns how long the runtime may still send writes that can start something.
@@ -147,7 +157,7 @@ func (m *mode) observedState() isa88.State {
 		return isa88.Holding
 	case m.latch != nil:
 		return isa88.Completing
-	case (m.goal == v1alpha1.SequenceStart || m.goal == v1alpha1.SequenceRestart) && !m.unfinished():
+	case m.beginsRun() && !m.unfinished():
 		return isa88.Running
 	default:
 		return m.desired.State
@@ -179,14 +189,14 @@ func (m *mode) holdable() bool {
 	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
 		return m.executes() || m.failedToStart()
 	default:
-		return m.latch == nil && m.desired != nil && isa88.Holdable(m.desired.State)
+		return isa88.Holdable(m.observedState())
 	}
 }
 
 // supervisesOutputs reports whether a lost Output holds the Unit now. While equipment stops, a PLC may switch Outputs off by itself.
 func (m *mode) supervisesOutputs() bool { return m.holdable() && m.goal != v1alpha1.SequenceComplete }
 
-// stopping reports whether the goal has only steps that stop.
+// stopping reports whether the goal uses the steps of hold, stop or abort.
 func (m *mode) stopping() bool {
 	usesStop := m.goal == v1alpha1.SequenceComplete && len(m.config.Logic.Sequences.Declared(m.goal)) == 0
 	return m.goal.Stops() || usesStop
@@ -209,123 +219,6 @@ func (o *Outputs) mode() *mode {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return new(o.current)
-}
-
-// update changes the mode, and applies all consequences. It is the only place where an epoch or a round of the hold begins.
-func (o *Outputs) update(change func(*mode)) {
-	defer o.options.Changes.Notify()
-	defer o.modes.Notify()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	m := &o.current
-	before := *m
-	change(m)
-	now := o.now()
-	m.schedule(&before, now)
-	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
-	// After the runtime's own hold or completion, the equipment stops even if the server is away.
-	o.options.SetRunning(desired.State == isa88.Running && m.latch == nil)
-	o.options.Events.Observe(m.isActive() && m.config.Hash != "", m.switchedOver, desired.OpenRun())
-	o.result.follow(m, now)
-	m.skipped = map[runtimeapi.TagKey]bool{}
-	for _, key := range desired.Skipped {
-		m.skipped[key] = true
-	}
-	activity, goal := m.nextActivity()
-	if m.epoch == nil || m.activity != activity || m.forGoal != goal || m.steppedDown != before.steppedDown {
-		m.beginEpoch(activity, goal, desired.Revision)
-	}
-	// A STOP that has waited for the steps of a hold must not delay its hold values.
-	holdEnded := before.due && before.executes() && m.goal == before.goal && m.epoch != before.epoch
-	stillStops := m.goal.Stops() && !m.steppedDown
-	m.enforced = m.holds() || (stillStops && (before.enforced || holdEnded))
-	o.followRound(&before, now)
-	o.followCommands(&before, now)
-	o.followLevels(&before, now)
-	o.assessStop(now)
-}
-
-// beginEpoch ends the current epoch. It also ends the preparation, unless the new epoch belongs to a run.
-func (m *mode) beginEpoch(activity activity, goal int, revision int64) {
-	if m.epoch != nil {
-		m.cancel()
-		if !m.operates() || !isa88.Holdable(m.observedState()) {
-			m.preparation.cancel()
-		}
-	}
-	m.epoch = newEpoch(activity, goal, revision)
-	if m.preparation == nil || m.preparation.ended() {
-		m.preparation = newEpoch(activity, goal, revision)
-	}
-}
-
-// followRound begins a round for a new hold or a repeated command: all hold values and stop commands are due again.
-// The caller holds the lock.
-func (o *Outputs) followRound(before *mode, now time.Time) {
-	m := &o.current
-	previous := o.stop.round
-	begins := m.holds() && (previous == nil || m.epoch != before.epoch)
-	repeated := m.holds() && !begins && m.desired.Command != "" && m.desired.Command != previous.command
-	switch {
-	case !m.holds():
-		o.stop.round = nil
-	case repeated:
-		o.stop.round = previous.repeated(m, o.stop.standsStill(), now)
-	case begins:
-		o.stop.round = newRound(m, now)
-	case m.config.HoldPlan != before.config.HoldPlan || !maps.Equal(m.skipped, before.skipped):
-		previous.follow(m, now)
-	}
-	for _, w := range m.writers {
-		if begins || repeated || (m.enforced && !before.enforced) {
-			// A new runtime must not surprise people who work on a device that is out of service.
-			w.beginHold(begins && m.arrivedLate())
-		}
-	}
-}
-
-// followLevels keeps the last written values and the pulses in step with the mode. The caller holds the lock.
-func (o *Outputs) followLevels(before *mode, now time.Time) {
-	m := &o.current
-	configured := func(m *mode) bool { return m.config.Hash != "" }
-	tookOver := m.operates() && configured(m) && !(before.operates() && configured(before))
-	becameActive := m.isActive() && configured(m) && !(before.isActive() && configured(before))
-	m.fromHold = (m.fromHold || m.enforced) && m.observedState() != isa88.Idle
-	m.joinedRun = ((tookOver && m.fromHold) || m.joinedRun) && isa88.Holdable(m.observedState())
-	inherits := m.operates() && (tookOver || m.plan != before.plan || !slices.Equal(m.desired.Written, before.desired.Written))
-	if !tookOver && m.operates() && m.plan != before.plan {
-		m.refreshed = nil
-	}
-	var written map[runtimeapi.TagKey]runtimeapi.WrittenValue
-	if inherits {
-		written = map[runtimeapi.TagKey]runtimeapi.WrittenValue{}
-		for _, w := range m.desired.Written {
-			written[w.TagKey] = w
-		}
-	}
-	for _, w := range m.writers {
-		for _, p := range w.points {
-			if !m.enforced {
-				p.evidence = evidence{}
-			}
-			if tookOver && !m.enforced {
-				// The hold values that this program has written are from an earlier hold.
-				p.level = nil
-				p.written = false
-			}
-			if inherits && !p.written {
-				p.inherit(m, w.device, written, now)
-			}
-			if p.tag.Role == v1alpha1.TagRoleOutput && m.desired != nil && m.desired.State == isa88.Idle {
-				p.level = nil
-			}
-			// A previous runtime may have begun a pulse. But a new one must not surprise people who work on a device.
-			mayBeOpen := becameActive && p.tag.Pulse > 0 && m.desired.State != isa88.Idle && !m.skipped[p.tag.TagKey]
-			if mayBeOpen && !(m.arrivedLate() && w.outOfService()) {
-				p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}
-			}
-		}
-	}
 }
 
 // State returns the current DesiredState.State, or "".

@@ -1,12 +1,18 @@
 // Package outputs writes to the devices of a Unit: users' values, steps, pulses, refreshes, watchdogs, hold values and stop commands
-// (P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, F-13).
+// (P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, E-12, F-13).
 //
 //	desired state, latch ─▶ mode ─┬─▶ steps, stop commands, users' values ─▶ requests ─┐
 //	                              └─▶ the goal of each tag ────────────────────────────┼─▶ due ─▶ one writer for each device
 //	readings, results of writes ───────────────────────────────────────────────────────┘
 //
 // The mode says what may be written. One goroutine for each device does all its writes, so that no device delays another, and no write
-// overtakes another. The pure function due tells it what comes next.
+// overtakes another. The pure function due returns its next write.
+//
+// Read the files in this order:
+//   - What may be written: desired.go, latch.go, mode.go, transition.go, sequence.go.
+//   - What each tag must have: point.go, levels.go, runon.go, circumstances.go, due.go, compare.go.
+//   - How it is written: writer.go, write.go, enforce.go, steps.go.
+//   - Whether the equipment has stopped: round.go, survey.go, stop.go, stopstate.go.
 package outputs
 
 import (
@@ -76,6 +82,9 @@ type Outputs struct {
 	modes notify.Broadcaster
 	// commandsDue wakes the goroutine that repeats stop commands.
 	commandsDue chan struct{}
+	// waits ends when a program that must end has no more time for the waits of a sequence.
+	waits    context.Context
+	endWaits context.CancelFunc
 
 	// commitMu serializes changes of the desired state and the latch with the state file. saved is the state in the file, or empty.
 	commitMu sync.Mutex
@@ -104,6 +113,7 @@ type plan struct {
 // New returns Outputs without a config. It loads the desired state and the latches from the state file.
 func New(options Options) *Outputs {
 	o := &Outputs{options: options, started: options.Clock.Now(), commandsDue: make(chan struct{}, 1)}
+	o.waits, o.endWaits = context.WithCancel(context.Background())
 	// Count the start as a contact, so that a new runtime does not hold the Unit before its first desired state.
 	o.current = mode{plan: &plan{config: &config.Config{}}, pod: options.PodUID, stored: true, lastContact: o.started}
 	state, err := options.State.Load()
@@ -183,7 +193,11 @@ func (o *Outputs) Stop() {
 func (o *Outputs) AwaitPulses() {
 	pressed := func(w *writer) bool {
 		owed := func(p *point) bool { return p.pulse != nil && p.pulse.owed }
-		return w.device != nil && (slices.ContainsFunc(w.points, owed) || (w.sending != nil && w.sending.tag.Pulse > 0))
+		if w.device == nil {
+			return false
+		}
+		pressing := w.sending != nil && w.sending.tag.Pulse > 0
+		return pressing || slices.ContainsFunc(w.points, owed)
 	}
 	o.await(context.Background(), pulseLimit, func() bool { return !slices.ContainsFunc(o.current.sortedWriters, pressed) })
 }
@@ -194,7 +208,11 @@ func (o *Outputs) AwaitPulses() {
 // If neither happens within runtimeapi.SwitchoverLimit, or there is no contact, the runtime holds the Unit.
 func (o *Outputs) AwaitEnd(ctx context.Context) {
 	o.locked(func() { o.current.endRequested = o.now() })
-	if !o.await(ctx, runtimeapi.EndLimit, o.mayEnd) && ctx.Err() == nil {
+	if o.await(ctx, lastSteps, o.mayEnd) || ctx.Err() != nil {
+		return
+	}
+	o.endWaits()
+	if !o.await(ctx, runtimeapi.EndLimit-lastSteps, o.mayEnd) && ctx.Err() == nil {
 		o.options.Log.Info("Time limit reached: the program ends although devices may not have their hold values")
 	}
 	o.locked(o.recordResult)
@@ -207,7 +225,8 @@ func (o *Outputs) mayEnd() bool {
 	if !m.isActive() || !isa88.Active(m.desired.State) {
 		return true
 	}
-	return m.holds() && m.stored && o.reportSafeState().AtGoal()
+	holdInForce := m.holds() && m.stored
+	return holdInForce && o.reportSafeState().AtGoal()
 }
 
 // observe gets readings of one device.
@@ -226,8 +245,12 @@ func (o *Outputs) await(ctx context.Context, limit time.Duration, done func() bo
 	deadline := o.now().Add(limit)
 	for {
 		o.locked(func() { isDone = done() })
-		if remaining := deadline.Sub(o.now()); isDone || remaining <= 0 || !notify.Wait(ctx, o.options.Clock, remaining, changed) {
+		remaining := deadline.Sub(o.now())
+		if isDone || remaining <= 0 {
 			return isDone
+		}
+		if !notify.Wait(ctx, o.options.Clock, remaining, changed) {
+			return false
 		}
 	}
 }

@@ -46,7 +46,12 @@ func knownLost(d *values.Device) bool {
 }
 
 // isLost reports whether the reader has lost a device, or found another one. The device may be nil.
-func isLost(d *values.Device) bool { return d == nil || knownLost(d) || d.Exchanged() != nil }
+func isLost(d *values.Device) bool {
+	if d == nil {
+		return true
+	}
+	return knownLost(d) || d.Exchanged() != nil
+}
 
 // routesOf returns the paths for a step. forHold is true if hold values follow its sequence. Only then is the other path used.
 func routesOf(d *values.Device, forHold bool) []route {
@@ -67,10 +72,13 @@ func verify(ctx context.Context, d *values.Device, r route, path driver.Device) 
 // routes returns the paths to try, the most promising first.
 func (p *paths) routes(d *values.Device) []route {
 	_, hasOther := d.Module().OtherPath()
+	otherMayWork := p.otherWorked || !d.Module().Shared
 	switch {
 	case !hasOther:
 		return []route{usualRoute}
-	case d.ProbeAway(), d.State().Failing && (p.otherWorked || !d.Module().Shared):
+	case d.ProbeAway():
+		return []route{otherRoute, usualRoute}
+	case d.State().Failing && otherMayWork:
 		return []route{otherRoute, usualRoute}
 	default:
 		return []route{usualRoute, otherRoute}
@@ -81,19 +89,31 @@ func (p *paths) routes(d *values.Device) []route {
 func (p *paths) due(d *values.Device, now time.Time, tasks holdWork) bool {
 	waited := now.Sub(p.triedAt)
 	switch {
-	case p.failures == 0 && (tasks.hasWrites() || tasks.hasRefreshes() || tasks.urgent):
+	case p.failures > 0:
+		return waited >= p.retryPause(d)
+	case tasks.sends() || tasks.urgent:
 		return true
-	case p.failures == 0 && len(tasks.reads) > 0:
+	case len(tasks.reads) > 0:
 		return waited >= p.duration
-	case p.failures == 0:
+	case d.State().Failing || d.ProbeAway():
 		// While the reader fails, only attempts show whether write-only outputs can still be reached.
-		return (d.State().Failing || d.ProbeAway()) && waited >= 2*readPeriod
-	case p.lost != outputProblem{} && (knownLost(d) || d.Exchanged() != nil):
-		return waited >= lostRetry
-	case p.lost != outputProblem{} && d.ProbeAway():
-		return waited >= min(retryDelay+2*p.duration, lostRetry)
+		return waited >= 2*readPeriod
 	default:
-		return waited >= retryDelay
+		return false
+	}
+}
+
+// retryPause returns the time between a failed attempt and the next one.
+func (p *paths) retryPause(d *values.Device) time.Duration {
+	switch {
+	case p.lost == outputProblem{}:
+		return retryDelay
+	case isLost(d):
+		return lostRetry
+	case d.ProbeAway():
+		return min(retryDelay+2*p.duration, lostRetry)
+	default:
+		return retryDelay
 	}
 }
 

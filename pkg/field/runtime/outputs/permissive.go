@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
@@ -14,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// maxReadbackWait is how long a start waits until a device shows a new Setpoint. The command must not expire meanwhile.
+// maxReadbackWait is how long a start waits until a device shows a new value. The command must not expire meanwhile.
 const maxReadbackWait = 5 * time.Second
 
 // recheckPeriod is how often the permissive is checked again while its command waits for something else.
@@ -28,7 +30,10 @@ type permissive struct {
 
 // resultFor returns the result if it answers the desired state of a mode, or nil. p may be nil.
 func (p *permissive) resultFor(m *mode) *runtimeapi.Permissive {
-	if p == nil || m.desired == nil || m.desired.Check == nil || p.Check != m.desired.Check.ID || p.config != m.config {
+	if p == nil || p.config != m.config {
+		return nil
+	}
+	if check := ptr.Deref(m.desired, runtimeapi.DesiredState{}).Check; check == nil || check.ID != p.Check {
 		return nil
 	}
 	return &p.Permissive
@@ -55,26 +60,28 @@ func (o *Outputs) answerChecks(ctx context.Context) {
 	}
 }
 
-// checkPermissive reads the tags of all conditions and the Setpoints, and returns why the Unit must not start.
+// checkPermissive reads the tags of all conditions, the Setpoints and the Outputs, and returns why the Unit must not start.
 func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi.Check) runtimeapi.Permissive {
 	start := conditions.Start{Check: check, Since: o.now()}
 	start.Bypassed = func(interlock string) bool { return m.desired.Bypassed(interlock, start.Since) }
 	keys := o.options.Conditions.PermissiveTags(start)
 	for _, r := range m.config.References {
 		// The timeout of a step must not pass while the subscription of its tag begins. This read waits for that.
-		waits := r.Sequence != "" && r.Condition != nil
-		if _, d, err := m.source(r.Tag); waits && err == nil && d.Subscribes() {
+		if r.Sequence == "" || r.Condition == nil {
+			continue
+		}
+		if _, d, err := m.source(r.Tag); err == nil && d.Subscribes() {
 			keys = append(keys, r.Tag)
 		}
 	}
 	o.locked(func() {
-		for _, p := range o.neededSetpoints(check) {
+		for _, p := range o.neededLevels(check) {
 			keys = append(keys, p.tag.TagKey)
 		}
 	})
 	m.readAll(ctx, keys)
 	// A device may not show yet what was written a moment ago.
-	for o.now().Sub(start.Since) < maxReadbackWait && len(o.awaitedSetpoints(check)) > 0 {
+	for o.now().Sub(start.Since) < maxReadbackWait && len(o.awaitedLevels(check)) > 0 {
 		if !notify.Wait(ctx, o.options.Clock, settleTime, nil) {
 			break
 		}
@@ -84,15 +91,15 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 	result := o.options.Conditions.Permissive(start)
 	// One reading is enough to refuse a start: the device may have restarted a moment ago.
 	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, 1)...) })
-	result.Blockers = append(result.Blockers, o.awaitedSetpoints(check)...)
+	result.Blockers = append(result.Blockers, o.awaitedLevels(check)...)
 	return result
 }
 
-// awaitedSetpoints returns a blocker for the first Setpoint of a command that its device does not show yet.
-func (o *Outputs) awaitedSetpoints(check runtimeapi.Check) []v1alpha1.UnitBlocker {
+// awaitedLevels returns a blocker for the first value that a command needs, and that its device does not show yet.
+func (o *Outputs) awaitedLevels(check runtimeapi.Check) []v1alpha1.UnitBlocker {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, p := range o.neededSetpoints(check) {
+	for _, p := range o.neededLevels(check) {
 		if p.level.awaited() {
 			message := p.tag.Path() + " does not show its new value yet. Wait, and send the command again"
 			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.tag.Path(), Message: message}}
@@ -124,31 +131,53 @@ func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 	reads.Wait()
 }
 
-// neededSetpoints returns the Setpoints that the device must still have for a command. The caller holds the lock.
-func (o *Outputs) neededSetpoints(check runtimeapi.Check) []*point {
-	sequence := v1alpha1.SequenceStart
-	if check.Command == v1alpha1.CommandRestart {
-		sequence = v1alpha1.SequenceRestart
+// neededLevels returns the Setpoints and Outputs that must have their expected values for a command. The caller holds the lock.
+func (o *Outputs) neededLevels(check runtimeapi.Check) []*point {
+	if check.Manual {
+		return nil
 	}
-	steps := o.current.config.Logic.Sequences.Steps(sequence)
 	var needed []*point
-	for _, w := range o.current.sortedWriters {
-		for _, p := range w.points {
-			isSetpoint := p.tag.Role == v1alpha1.TagRoleSetpoint && p.level != nil && !p.writeOnce()
-			if isSetpoint && !check.Manual && !w.outOfService() && !effective.WritesTag(steps, p.tag.Path()) {
-				needed = append(needed, p)
-			}
+	for w, p := range o.current.points() {
+		if !w.outOfService() && w.needsLevel(p, check.Command) {
+			needed = append(needed, p)
 		}
 	}
 	return needed
 }
 
-// startBlockers returns the Setpoints that refuse a command. A Setpoint does after a number of readings that differ.
-// The caller holds the lock.
+// needsLevel reports whether an automatic START or RESTART needs the expected value of a tag.
+func (w *writer) needsLevel(p *point, command v1alpha1.UnitCommandName) bool {
+	m := &w.current
+	stepWrites := func(name v1alpha1.SequenceName) bool {
+		return effective.WritesTag(m.config.Logic.Sequences.Steps(name), p.tag.Path())
+	}
+	switch {
+	case p.level == nil || p.writeOnce():
+		return false
+	case command == v1alpha1.CommandRestart:
+		return !p.isOutput() && !stepWrites(v1alpha1.SequenceRestart)
+	case p.isOutput():
+		// A lost device has its own blocker, which an override can ignore.
+		return !isLost(w.device) && !m.fallsBackUntilStart(p)
+	default:
+		return !stepWrites(v1alpha1.SequenceStart)
+	}
+}
+
+// startBlockers returns the Outputs and the Setpoints that refuse a command. A Setpoint does after a number of readings
+// that differ. The caller holds the lock.
 func (o *Outputs) startBlockers(check runtimeapi.Check, differences int) []v1alpha1.UnitBlocker {
 	var blockers []v1alpha1.UnitBlocker
-	for _, p := range o.neededSetpoints(check) {
-		if l := p.level; (l.lost != "" || l.differences >= differences) && len(blockers) < v1alpha1.MaxBlockers {
+	for _, p := range o.neededLevels(check) {
+		switch l := p.level; {
+		case len(blockers) >= v1alpha1.MaxBlockers:
+		case p.isOutput():
+			if o.differs(p, 1) {
+				blockers = append(blockers, v1alpha1.UnitBlocker{
+					Reason: v1alpha1.ReasonOutputDiffers, Object: p.tag.Path(), Message: describeMissingHoldValue(p.tag),
+				})
+			}
+		case p.isLost() || l.differences >= differences:
 			blockers = append(blockers, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonValueLost, Object: p.tag.Path(),
 				Message: p.tag.Path() + " has lost its value: " + cmp.Or(l.lost, l.difference) + ". Write it again",

@@ -3,7 +3,6 @@ package outputs
 import (
 	"fmt"
 	"hash/crc32"
-	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -12,8 +11,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // lostReadings is the number of Good readings in a row that must differ until a value is lost.
@@ -28,7 +25,7 @@ type point struct {
 	// hold is the history of an Output during the present round of a hold.
 	hold     heldOutput
 	evidence evidence
-	// level is the last written value of an Output or a Setpoint, or nil. written is true once this runtime has written one.
+	// level is the expected value of an Output or a Setpoint, or nil. written is true once this runtime has written one.
 	level   *level
 	written bool
 	// pulse is nil unless a pulse of a Command may have begun and not ended.
@@ -57,6 +54,8 @@ type level struct {
 	// value is in engineering units. Only readings from writtenAt on can differ from it.
 	value     string
 	writtenAt time.Time
+	// unwritten is true for the hold value of an Output that no run has written since Idle.
+	unwritten bool
 	// changes end with value. They explain the readings of a device that shows writes late.
 	changes changes
 	// uncertain is true until a reading shows a value that may not have arrived. If readings differ, the last certain one counts again.
@@ -94,6 +93,12 @@ type pulse struct {
 	delivery
 }
 
+func (p *point) isOutput() bool { return p.tag.Role == v1alpha1.TagRoleOutput }
+
+func (p *point) unwritten() bool { return p.level != nil && p.level.unwritten }
+
+func (p *point) isLost() bool { return p.level != nil && p.level.lost != "" }
+
 // writeOnce reports whether an Output gets only the first write of its hold value, and holds nothing if it loses a value.
 func (p *point) writeOnce() bool { return p.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
@@ -107,12 +112,21 @@ func (p *point) compared() bool {
 
 // atHoldValue reports whether the level is the hold value of an Output.
 func (p *point) atHoldValue() bool {
-	return p.level != nil && p.tag.HoldValue != nil && effective.SameValue(p.level.value, *p.tag.HoldValue)
+	if p.level == nil || p.tag.HoldValue == nil {
+		return false
+	}
+	return effective.SameValue(p.level.value, *p.tag.HoldValue)
 }
 
-// blind reports whether the refresh of a level could start something without notice, because no reading shows that the device has lost it.
+// refreshedUnseen reports whether the tag is refreshed, and no reading would show that the device has lost its value.
+func (p *point) refreshedUnseen() bool { return p.tag.RefreshPeriod > 0 && !p.compared() }
+
+// blind reports whether such a refresh could start something.
 func (p *point) blind() bool {
-	return p.level != nil && p.tag.RefreshPeriod > 0 && !p.compared() && !p.atHoldValue()
+	if p.level == nil || !p.refreshedUnseen() {
+		return false
+	}
+	return !p.atHoldValue()
 }
 
 // lose records that the device no longer has the level.
@@ -155,28 +169,9 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 	}
 }
 
-// inherit expects the value that previous runtimes have written, as far as the server knows it.
-func (p *point) inherit(m *mode, d *values.Device, written map[runtimeapi.TagKey]runtimeapi.WrittenValue, now time.Time) {
-	last, known := written[p.tag.TagKey]
-	known = known && (!last.Uncertain || p.compared())
-	value := last.Value
-	isOutput := p.tag.Role == v1alpha1.TagRoleOutput
-	if isOutput && !known {
-		// The Output has its hold value after a RESTART. After a START it may have any.
-		value = *p.tag.HoldValue
-	}
-	switch {
-	case !p.tag.Writable() || !p.tag.IsLevel(), isOutput && !isa88.Holdable(m.desired.State):
-	case !known && (!isOutput || !m.joinedRun):
-		p.level = nil
-	case p.level == nil || p.level.value != value:
-		uncertain := (!known || last.Uncertain) && p.compared()
-		p.level = &level{value: value, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod), uncertain: uncertain}
-		p.level.changes = changes{{value, now.Add(settleTime)}}
-		if p.blind() && !(m.switchedOver && slices.Contains(m.refreshed, p.checksum(d))) {
-			p.lose("its refresh was interrupted by an edit or a new runtime", now)
-		}
-	}
+// expect sets a level that this runtime has not just written. Its refresh is due at once.
+func (p *point) expect(value string, now time.Time) {
+	p.level = &level{value: value, changes: changes{{value: value}}, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod)}
 }
 
 // checksum identifies a tag and where and how it writes. The server's last value of a tag may be from before an edit.
@@ -188,10 +183,13 @@ func (p *point) checksum(d *values.Device) uint32 {
 	return crc32.ChecksumIEEE(fmt.Appendln(nil, p.tag.TagKey, p.tag.Channel, p.tag.Scaling, module.UID, probeapi.DeviceOf(&module.Spec)))
 }
 
-// observe compares a Good reading with the level.
-func (p *point) observe(r values.Reading) {
+// observe compares a Good reading with the level. Differences lose the level only if it is supervised.
+func (p *point) observe(r values.Reading, supervised bool) {
 	l := p.level
-	if l == nil || !p.compared() || r.At.Before(l.writtenAt) || !r.At.After(l.readAt) {
+	if l == nil || !p.compared() {
+		return
+	}
+	if r.At.Before(l.writtenAt) || !r.At.After(l.readAt) {
 		return
 	}
 	l.readAt = r.At
@@ -199,7 +197,7 @@ func (p *point) observe(r values.Reading) {
 	explained := l.changes.explain(r.At, shows)
 	if shows(l.value) {
 		*l = level{
-			value: l.value, writtenAt: l.writtenAt, changes: l.changes,
+			value: l.value, writtenAt: l.writtenAt, unwritten: l.unwritten, changes: l.changes,
 			readAt: r.At, shownAt: r.At, renewedAt: l.renewedAt, retryAt: l.retryAt,
 		}
 		return
@@ -209,15 +207,23 @@ func (p *point) observe(r values.Reading) {
 		return
 	}
 	if l.differences++; l.differences == 1 {
-		l.difference = describeDifference(p.tag, l.value, r.Raw)
+		l.difference = l.describeDifference(p.tag, r.Raw)
 	}
 	switch {
 	case l.differences < lostReadings:
+	case l.uncertain && l.unwritten:
 	case l.uncertain:
 		p.level = l.previous
-	default:
+	case supervised:
 		p.lose(l.difference, r.At)
 	}
+}
+
+func (l *level) describeDifference(t *config.Tag, raw any) string {
+	if l.unwritten {
+		return fmt.Sprintf("expected the hold value %s, but the device reported %s", validation.Cut(l.value), validation.Cut(t.Display(raw)))
+	}
+	return describeDifference(t, l.value, raw)
 }
 
 func describeDifference(t *config.Tag, wanted string, raw any) string {

@@ -27,7 +27,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.FailedStop = o.stop.failed
 	reported.HoldPlan = m.config.HoldPlan
 	reported.SteppedDown = m.steppedDown && drained
-	reported.IsActiveRuntime = m.fresh && m.isNamed()
+	reported.IsActiveRuntime = m.namedByServer()
 	reported.Interlocks = m.verdict.Tripped
 	reported.RecentlyTrue = m.verdict.RecentlyTrue
 	reported.Count = m.verdict.Count
@@ -35,7 +35,6 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.UndecidedInterlocks = m.verdict.Undecided
 	reported.Permissive = o.permissive.resultFor(m)
 	reported.Progress = o.options.Conditions.Progress()
-	reported.Progress.FromHold = m.fromHold
 	reported.Progress.StopTimeLeft = max(o.stopDeadline().Sub(o.now()), 0)
 	reported.Stop = o.stop.report
 	reported.ProvenStop = o.stop.proven
@@ -53,6 +52,9 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	case isa88.Idle:
 		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandStart}, lostReadings)
 		reported.Blockers = append(reported.Blockers, m.verdict.StartBlockers...)
+		if len(reported.Interlocks) > 0 {
+			reported.IdleActivity = o.idleActivity()
+		}
 	case isa88.Held:
 		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandRestart}, lostReadings)
 	default:
@@ -60,24 +62,39 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
 		for _, p := range w.points {
-			if kept := p.level == nil || p.level.lost == ""; kept && p.tag.RefreshPeriod > 0 && !p.compared() {
+			if p.refreshedUnseen() && !p.isLost() {
 				reported.Progress.Refreshed = append(reported.Progress.Refreshed, p.checksum(w.device))
 			}
 		}
 	}
-	if m.fresh && m.stored && drained && !m.steppedDown {
-		waits := slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
-		stopping := reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending
-		reported.Applied = isa88.Holds(m.desired.State) == m.holds() && !waits && !stopping && !m.unfinished()
-	}
+	reported.Applied = drained && m.applied(&reported)
 	return reported
+}
+
+// applied reports whether the runtime has done all that it can for the desired state.
+func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
+	switch {
+	case !m.fresh || !m.stored:
+		return false
+	case m.steppedDown || m.unfinished():
+		return false
+	case slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable }):
+		return false
+	case reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending:
+		return false
+	default:
+		return isa88.Holds(m.desired.State) == m.holds()
+	}
 }
 
 // reportSafeState returns the part of the reported state that shows whether the equipment is safe. The caller holds the lock.
 func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	m := &o.current
 	reported := &runtimeapi.ReportedState{Equipment: o.stop.equipment}
-	reported.BeforeHoldValues = m.goal.EndsWithHoldValues() && (!m.holds() || !o.drained() || m.config.Hash == "")
+	if m.goal.EndsWithHoldValues() {
+		enforcing := m.holds() && m.configured()
+		reported.BeforeHoldValues = !enforcing || !o.drained()
+	}
 	for _, w := range m.sortedWriters {
 		for p, c := range compareAll(w.points, w.catchUp()) {
 			switch c.state {
@@ -89,7 +106,8 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 				entry := entryOf(p.tag, c.outputProblem)
 				entry.Unreachable = c.state == unreachable
 				onlyMissing := entry.Unreachable && p.hold.difference == ""
-				if wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised(); wasConfirmed && onlyMissing {
+				wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised()
+				if wasConfirmed && onlyMissing {
 					entry.Reason = runtimeapi.ReasonUnobserved
 				}
 				if len(reported.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
@@ -150,6 +168,7 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 	}
 	for _, w := range o.current.writers {
 		c := w.catchUp()
+		supervised := o.current.supervisesOutputs() && !w.outOfService()
 		for p, result := range compareAll(w.points, c) {
 			if result.lapsed && result.state == confirmed {
 				add(p.tag, c.now, "the hold value is not refreshed: "+lapseCause(p.tag.RefreshPeriod),
@@ -157,7 +176,8 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 			}
 		}
 		for _, p := range w.points {
-			if watched := p.tag.Role == v1alpha1.TagRoleSetpoint || c.supervised; watched && p.level != nil && p.level.lost != "" {
+			watched := !p.isOutput() || supervised
+			if watched && p.isLost() {
 				add(p.tag, p.level.lostAt, p.level.lost, "Find out what changed the value. Write it again if you still want it.")
 			}
 		}

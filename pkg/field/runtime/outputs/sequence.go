@@ -29,20 +29,21 @@ type sequencing struct {
 	refusal string
 	// execution is the current or last sequence for goal, or nil.
 	execution *execution
-	// witness is true once this program, as the active runtime, has seen that nothing holds or completes the Unit. So a later cause is new.
+	// witness is true once this program has supervised the Unit without a cause to hold or complete it. So it sees later causes begin.
 	witness bool
 	// switchedOver is true if this program became the active runtime by a planned move.
 	switchedOver bool
 	// refreshed is runtimeapi.Progress.Refreshed of the previous runtime, until the next config.
 	refreshed []uint32
-	// fromHold is runtimeapi.Progress.FromHold. joinedRun is true from when this program took over such a run, until the Unit holds.
-	fromHold, joinedRun bool
 }
 
 // execution is a sequence and its progress. It is replaced but never changed.
 type execution struct {
 	v1alpha1.SequenceStatus
 	steps []v1alpha1.Step
+	began time.Time
+	// duration is the longest time of its waits, timeouts and pulses.
+	duration time.Duration
 	// goalNumber is that of the goal for which it began.
 	goalNumber int
 	// failedWrite is the result of the step at which it failed, if that is a write.
@@ -65,11 +66,20 @@ func (s sequencing) executes() bool {
 
 // failedToStart reports whether a start, restart or reset sequence has failed.
 func (s sequencing) failedToStart() bool {
-	return s.execution != nil && s.execution.Phase == v1alpha1.SequenceFailed && !s.execution.Name.EndsWithHoldValues()
+	failed := s.execution != nil && s.execution.Phase == v1alpha1.SequenceFailed
+	return failed && !s.execution.Name.EndsWithHoldValues()
+}
+
+// beginsRun reports whether the goal is the start or restart sequence.
+func (s sequencing) beginsRun() bool {
+	return s.goal == v1alpha1.SequenceStart || s.goal == v1alpha1.SequenceRestart
 }
 
 // unfinished reports whether steps keep the state from ending.
-func (s sequencing) unfinished() bool { return s.due || s.executes() || s.failedToStart() }
+func (s sequencing) unfinished() bool {
+	hasSteps := s.due || s.executes()
+	return hasSteps || s.failedToStart()
+}
 
 // goalOf returns the sequence that a desired state and a latch ask for, and whether the latch does. Both may be nil.
 func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1alpha1.SequenceName, byLatch bool) {
@@ -99,39 +109,55 @@ func (m *mode) schedule(before *mode, now time.Time) {
 	goal, byLatch := goalOf(m.desired, m.latch)
 	if goal != m.goal {
 		// STOP lets the steps of a hold end. Only ABORT interrupts them.
-		if goal != v1alpha1.SequenceStop || m.goal != v1alpha1.SequenceHold || !m.executes() {
+		stopAfterHold := goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold
+		if !stopAfterHold || !m.executes() {
 			m.execution = nil
 		}
 		m.goal = goal
 		m.goalNumber++
 		m.due = goal != ""
 		m.refusal = m.refusalAfter(before, byLatch, now)
-	} else if goal == v1alpha1.SequenceHold && before.desired.Episode != "" && before.desired.Episode != m.desired.Episode {
+	} else if goal == v1alpha1.SequenceHold && isNewEpisode(before.desired, m.desired) {
 		// The equipment may have run in between.
 		m.goalNumber++
 	}
-	if !m.due || m.config.Hash == "" {
-		return
-	}
-	steps := m.logic().Sequences.Steps(goal)
-	// The active runtime may still execute the hold sequence after STOP.
-	finishesHold := goal == v1alpha1.SequenceStop && len(m.config.Logic.Sequences.Steps(v1alpha1.SequenceHold)) > 0
-	switch {
-	case !byLatch && (!isa88.Transient(m.desired.State) || m.desired.Steps == runtimeapi.StepsNone):
-		m.due = false
-	case (len(steps) > 0 || finishesHold) && !m.isNamed():
-		// Hold values must not overtake the steps of the active runtime.
-	case len(steps) == 0:
-		m.due = false
-	case !m.executes():
-		m.begin(steps, now)
+	if m.due && m.configured() {
+		m.beginIfReady(byLatch, now)
 	}
 }
 
-// begin begins the sequence of the goal, or fails it if it is refused.
-func (m *mode) begin(steps []v1alpha1.Step, now time.Time) {
+func isNewEpisode(before, after *runtimeapi.DesiredState) bool {
+	return before.Episode != "" && before.Episode != after.Episode
+}
+
+// beginIfReady begins the sequence that is due, lets it wait, or finds that it is not needed.
+func (m *mode) beginIfReady(byLatch bool, now time.Time) {
+	sequences := m.config.Logic.Sequences
+	byServer := isa88.Transient(m.desired.State) && m.desired.Steps != runtimeapi.StepsNone
+	hasSteps := len(sequences.Steps(m.goal)) > 0
+	// The active runtime may still execute the hold sequence after STOP.
+	finishesHold := m.goal == v1alpha1.SequenceStop && len(sequences.Steps(v1alpha1.SequenceHold)) > 0
+	switch {
+	case !byLatch && !byServer:
+		m.due = false
+	case !m.isNamed():
+		// Hold values must not overtake the steps of the active runtime.
+		m.due = hasSteps || finishesHold
+	case !hasSteps:
+		m.due = false
+	case !m.executes():
+		m.begin(m.goal, now)
+	}
+}
+
+// begin begins a sequence that has steps, or fails it if it is refused.
+func (m *mode) begin(name v1alpha1.SequenceName, now time.Time) {
 	m.due = false
-	e := execution{SequenceStatus: v1alpha1.SequenceStatus{Name: m.goal, Steps: int32(len(steps))}, steps: steps, goalNumber: m.goalNumber}
+	steps := m.logic().Sequences.Steps(name)
+	e := execution{
+		SequenceStatus: v1alpha1.SequenceStatus{Name: name, Steps: int32(len(steps))},
+		steps:          steps, began: now, duration: m.duration(name), goalNumber: m.goalNumber,
+	}
 	if m.refusal != "" {
 		m.execution = e.advanced(v1alpha1.SequenceFailed, 0, m.refusal, now)
 		return
@@ -141,7 +167,7 @@ func (m *mode) begin(steps []v1alpha1.Step, now time.Time) {
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
 func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
-	wasActiveRuntime := m.switchedOver || (before.fresh && before.isNamed())
+	wasActiveRuntime := m.switchedOver || before.namedByServer()
 	// Only a runtime completes a run. So the desired state Completing is the work of another one.
 	sawBegin := wasActiveRuntime && m.goal != v1alpha1.SequenceComplete
 	if byLatch {
@@ -168,5 +194,5 @@ func (m *mode) inherited() bool { return m.refusal == refusalInherited }
 
 // arrivedLate reports whether the state also ended before this runtime was in charge: the Unit is Held, for example, not Holding.
 func (m *mode) arrivedLate() bool {
-	return m.inherited() && isa88.Holds(m.desired.State) && !isa88.Transient(m.desired.State)
+	return m.inherited() && isa88.HoldOf(m.desired.State) == m.desired.State
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
@@ -111,10 +112,12 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 	var r *round
 	var due map[string]bool
 	var first int
+	var firstRun bool
 	o.locked(func() {
 		if o.assessStop(o.now()); len(o.stop.due) > 0 && o.current.epoch == m.epoch {
 			r = o.stop.round
 			due = o.stop.due
+			firstRun = !r.stopped && !r.late
 			first = r.beginRepetition(m.config.Logic.TimeToStop(), o.now())
 		}
 	})
@@ -127,9 +130,14 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 			first = 0
 		}
 	}
-	for i := first; i < len(steps) && len(due) > 0 && ctx.Err() == nil; i++ {
+	waits, cancel := o.limitWaits(ctx, m, firstRun)
+	defer cancel()
+	for i := first; i < len(steps); i++ {
+		if len(due) == 0 || ctx.Err() != nil {
+			break
+		}
 		if steps[i].Write == nil {
-			_ = o.waitStep(ctx, &steps[i], true)
+			_ = o.waitStep(waits, &steps[i], true)
 			continue
 		}
 		t := m.plan.command(steps[i])
@@ -146,6 +154,24 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 	}
 	o.locked(func() { r.endRepetition(steps, o.now()) })
 	return true
+}
+
+// limitWaits returns the context for the waits between stop commands. Equipment that has had its run-on must not get another one.
+func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (context.Context, context.CancelFunc) {
+	limit := idleWait
+	sequence := v1alpha1.SequenceStop
+	if m.goal.Stops() {
+		sequence = m.goal
+	}
+	if !firstRun && m.duration(sequence) > validation.MaxStopTime {
+		limit = validation.MaxStopTime
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	stop := context.AfterFunc(o.waits, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // advance records the progress of the sequence of an epoch. It returns false if the epoch has ended before. failedWrite may be nil.
@@ -220,10 +246,13 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 		return invalid(reasonNotWritable, "%w", err)
 	}
 	r.tag = t
-	switch {
-	case sequence.Stops() && t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value):
-		return invalid(reasonNotWritable, "a stop sequence writes only Commands and hold values")
-	case sequence.Stops(), sequence == v1alpha1.SequenceComplete && m.stops(t, step.Value, v1alpha1.SequenceStop):
+	if sequence.Stops() {
+		if t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value) {
+			return invalid(reasonNotWritable, "a stop sequence writes only Commands and hold values")
+		}
+		r.needsLease = false
+	}
+	if sequence == v1alpha1.SequenceComplete && m.stops(t, step.Value, v1alpha1.SequenceStop) {
 		r.needsLease = false
 	}
 	during := ctx
@@ -343,7 +372,8 @@ func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold 
 		if r == otherRoute && d.OnOtherPath(read) == nil {
 			return true
 		}
-		if r == usualRoute && !d.Stalled() && read(d.Driver) == nil {
+		usable := r == usualRoute && !d.Stalled()
+		if usable && read(d.Driver) == nil {
 			return true
 		}
 	}

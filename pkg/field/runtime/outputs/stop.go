@@ -194,7 +194,7 @@ func (o *Outputs) stopInputs(check safeWhenCheck, now time.Time) stopInputs {
 	case !r.safeSince.IsZero() && !r.retries(m.plan):
 		in.motion = motionEnded
 	}
-	o.addHoldValues(&in)
+	in.addOutputs(o.surveyOutputs())
 	// The waits of the stop sequence do not count.
 	in.contradiction.delivered = in.contradiction.delivered && r.over(now, 0)
 	return in

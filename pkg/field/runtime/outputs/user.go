@@ -20,7 +20,8 @@ import (
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
 	o.await(ctx, runtimeapi.RenewalWait, func() bool {
 		m := &o.current
-		return !m.operates() || (m.leaseLeft(o.now()) > 0 && !m.awaitsSetpoints())
+		ready := m.leaseLeft(o.now()) > 0 && !m.awaitsSetpoints()
+		return ready || !m.operates()
 	})
 	if refusal := o.checkUnit(request.UID); refusal != nil {
 		return runtimeapi.WriteResponse{}, refusal
@@ -86,7 +87,7 @@ func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time)
 		return conflict("the runtime holds the Unit: %s", m.latch.Causes[0].Message)
 	case !m.fresh:
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
-	case m.latch != nil || (m.desired.State != isa88.Running && !isa88.AcceptsSetpoints(m.desired.State)):
+	case m.latch != nil || !acceptsWrites(m.desired.State):
 		return conflict("the Unit is %s: values can be written only while it is Running, Setpoints also in Idle and Held",
 			m.observedState())
 	case !m.isActive():
@@ -106,6 +107,10 @@ func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time)
 		}
 	}
 	return nil
+}
+
+func acceptsWrites(state isa88.State) bool {
+	return state == isa88.Running || isa88.AcceptsSetpoints(state)
 }
 
 // checkWrite returns why the role of a tag forbids a user's write in this mode, or nil.

@@ -59,11 +59,11 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit.
 func feeds(points []*point, c circumstances) bool {
 	switch {
-	case !c.operates, c.silent, c.stop == stopFailed:
+	case c.authority < fenced, c.link == linkDown, c.stop == stopFailed:
 		return false
-	case c.outOfService, c.trial:
+	case c.outOfService, c.grace == graceAfterClear:
 		return true
-	case c.stop == stopOverdue, c.unanswered:
+	case c.stop == stopOverdue, c.link == linkIgnoresStop:
 		return false
 	}
 	for p, result := range compareAll(points, c) {
@@ -91,5 +91,5 @@ func tolerates(p *point, result comparison, c circumstances) bool {
 	visible := result.state != unreachable && p.tag.Readable()
 	tried := taken || p.hold.difference != ""
 	observed := visible && tried
-	return observed && c.hasTime
+	return observed && c.grace == graceRunning
 }

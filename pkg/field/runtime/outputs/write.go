@@ -147,13 +147,13 @@ func (w *writer) submit(ctx context.Context, d *values.Device, r *request) write
 }
 
 // enqueue waits for the result of a request. It withdraws one that the writer has not begun within a time.
-func (w *writer) enqueue(ctx context.Context, patience time.Duration, r *request) writeResult {
+func (w *writer) enqueue(ctx context.Context, timeout time.Duration, r *request) writeResult {
 	r.ctx = ctx
 	r.at = w.now()
 	r.done = make(chan writeResult, 1)
 	w.locked(func() { w.requests = append(w.requests, r) })
 	wakeup.Send(w.woken)
-	timer := w.options.Clock.NewTimer(patience)
+	timer := w.options.Clock.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case result := <-r.done:
@@ -198,7 +198,8 @@ func (w *writer) do(ctx context.Context, m *mode, next task) {
 
 // serve sends a request that still waits. It ends if the requester gives up, or if ctx ends because the device is closed.
 func (w *writer) serve(ctx context.Context, r *request) {
-	if (ctx.Err() != nil && !r.epoch.ended()) || !w.dequeue(r) {
+	forNextConnection := ctx.Err() != nil && !r.epoch.ended()
+	if forNextConnection || !w.dequeue(r) {
 		return
 	}
 	during, cancel := context.WithCancel(r.ctx)
@@ -214,7 +215,8 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 		r.tag = p.tag
 		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
 		// The readings of conditions, or of a step that waits for the stop, must not take the whole line.
-		if round := w.stop.round; m.goal.EndsWithHoldValues() && (round == nil || round.repeating) {
+		stepsRun := w.stop.round == nil || w.stop.round.repeating
+		if m.goal.EndsWithHoldValues() && stepsRun {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
 		}
 	})
@@ -231,7 +233,8 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 		r.value = "false"
 	}
 	result := w.write(driver.With(ctx, driver.Options{Hold: true}), r)
-	if result.response != accepted && (ctx.Err() != nil || result.superseded()) {
+	interrupted := ctx.Err() != nil || result.superseded()
+	if interrupted && result.response != accepted {
 		return
 	}
 	defer w.options.Changes.Notify()
@@ -241,7 +244,8 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 		p.pulse.record(w.now(), result)
 		return
 	}
-	if round := w.stop.round; round != nil && p.pulse.startedIn != nil && !w.outOfService() {
+	mayHaveStarted := p.pulse.startedIn != nil && !w.outOfService()
+	if round := w.stop.round; round != nil && mayHaveStarted {
 		// A start button that was still pressed may have undone the stop commands.
 		round.owe(r.tag.IOModule)
 	}
@@ -269,7 +273,7 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	ok := r.tag.CheckRange(r.value, slices.Concat(r.tag.Limits, limits)) == nil
 	if ok && compared {
 		ok = w.device.VerifyRecent(ctx) == nil && w.device.ReadNow(ctx, w.device.Driver, []*config.Tag{r.tag}) == nil
-		w.locked(func() { ok = ok && p.level == kept && !kept.shownAt.Before(began) && kept.differences == 0 })
+		w.locked(func() { ok = ok && p.hasShown(kept, began) })
 	}
 	sentAt := w.now()
 	ok = ok && w.write(ctx, r).response == accepted
@@ -280,6 +284,12 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	} else if ctx.Err() == nil {
 		kept.retryAt = w.now().Add(min(retryDelay, r.tag.RefreshPeriod/2))
 	}
+}
+
+// hasShown reports whether a level is still current, and the last reading has shown it since a time.
+func (p *point) hasShown(l *level, since time.Time) bool {
+	shown := l.differences == 0 && !l.shownAt.Before(since)
+	return shown && p.level == l
 }
 
 // write sends a request. It tries another path only if the value has certainly not been sent.
@@ -361,8 +371,10 @@ func (w *writer) admit(r *request) (*point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	replaced := w.current.steppedDown && r.kind != kindPulse
-	switch p := w.byKey[r.tag.TagKey]; {
-	case r.epoch.ended() || replaced || p == nil || !p.tag.SameHold(r.tag):
+	switch p := w.pointOf(r.tag); {
+	case r.epoch.ended() || replaced:
+		return nil, errSuperseded
+	case p == nil:
 		return nil, errSuperseded
 	case w.sending != nil:
 		return nil, errLocked
@@ -382,13 +394,15 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	if r.kind != kindRefresh {
 		p.recordWrite(r, result, sentAt, w.now(), d.Tolerance().FaultTime)
 	}
-	if p.blind() && !(d.SameSource(w.device) && p.tag.SameHold(r.tag)) {
+	edited := !d.SameSource(w.device) || !p.tag.SameHold(r.tag)
+	if edited && p.blind() {
 		p.lose(causeEdit, w.now())
 	}
 	if r.tag.Role == v1alpha1.TagRoleCommand {
 		w.commandedAt = w.now()
 	}
-	if r.epoch.ended() || r.kind == kindUser || r.tag.Pulse > 0 {
+	awaited := r.epoch.ended() || r.tag.Pulse > 0
+	if awaited || r.kind == kindUser {
 		w.options.Changes.Notify()
 	}
 }

@@ -57,11 +57,10 @@ type deviceHold struct {
 // apply sets the tags of a new config. held are those with a hold value, in the declared order. The caller holds the lock.
 func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) {
 	d := set.Devices[module]
-	sameDevice := d.SameSource(w.device)
-	if !sameDevice {
+	edit := editOf(w.device, d)
+	if edit == otherDevice {
 		w.hold.paths = paths{}
 	}
-	otherWrites := sameDevice && !d.Module().SameWrites(*w.device.Module())
 	// The goroutine reads the device without the lock, and runs on if that stays the same.
 	if d != w.device {
 		w.device = d
@@ -76,19 +75,49 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 		if p == nil || p.tag.Role != t.Role {
 			p = &point{tag: t}
 		}
-		unchanged := sameDevice && p.tag.SameHold(t) && p.tag.Access == t.Access
-		if !unchanged || (otherWrites && p.hold.dependsOnRequest()) {
-			p.hold = heldOutput{}
-			p.evidence = evidence{}
-		}
-		unchanged = unchanged && !otherWrites && p.tag.RefreshPeriod > 0
-		p.tag = t
-		if !unchanged && p.blind() {
-			p.lose(causeEdit, w.now())
-		}
+		p.edit(t, edit, w.now())
 		p.watchdog.due = time.Time{}
 		w.points = append(w.points, p)
 		w.byKey[t.TagKey] = p
+	}
+}
+
+// deviceEdit is what a new config changes at a device.
+type deviceEdit uint8
+
+const (
+	sameWrites deviceEdit = iota
+	// otherWrites: the same device is written with other settings.
+	otherWrites
+	otherDevice
+)
+
+// editOf compares two versions of a device. Both may be nil.
+func editOf(before, after *values.Device) deviceEdit {
+	switch {
+	case !after.SameSource(before):
+		return otherDevice
+	case !after.Module().SameWrites(*before.Module()):
+		return otherWrites
+	default:
+		return sameWrites
+	}
+}
+
+// edit sets a new version of the tag, and forgets what no longer applies.
+func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
+	sameTag := p.tag.SameHold(t) && p.tag.Access == t.Access
+	moved := !sameTag || device == otherDevice
+	responseOutdated := device == otherWrites && p.hold.dependsOnRequest()
+	if moved || responseOutdated {
+		p.hold = heldOutput{}
+		p.evidence = evidence{}
+	}
+	sameRequest := sameTag && device == sameWrites
+	refreshGoesOn := sameRequest && p.tag.RefreshPeriod > 0
+	p.tag = t
+	if p.blind() && !refreshGoesOn {
+		p.lose(causeEdit, now)
 	}
 }
 
@@ -132,8 +161,7 @@ func (w *writer) run(ctx context.Context) {
 	for didTask := false; ctx.Err() == nil; {
 		m, next, work := w.next()
 		during, end := m.bind(ctx)
-		holdValuesFirst := work != nil && (work.first || didTask)
-		didTask = next.action == endPulse || (next.action != noAction && !holdValuesFirst)
+		didTask = next.goesBefore(work, didTask)
 		if didTask {
 			w.do(during, m, next)
 		} else if work != nil {
@@ -155,13 +183,26 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
+// goesBefore reports whether a task goes before the work for hold values, which may be nil. afterTask is true if the last write was a task.
+func (t task) goesBefore(work *holdWork, afterTask bool) bool {
+	switch {
+	case t.action == noAction:
+		return false
+	case t.action == endPulse || work == nil:
+		return true
+	default:
+		return !work.first && !afterTask
+	}
+}
+
 // next returns the mode, the write that is due now, and the work for hold values if an attempt is due.
 func (w *writer) next() (m *mode, next task, work *holdWork) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m = new(w.current)
 	c := w.catchUp()
-	if m.enforced && m.stored && w.outputs > 0 {
+	hasWork := c.enforcesAny() && w.outputs > 0
+	if hasWork && m.stored {
 		if all := dueHoldWork(w.points, c); w.hold.paths.due(w.device, c.now, all) {
 			all.first = all.first && w.hold.paths.failures == 0
 			work = &all
@@ -181,12 +222,14 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 func (w *writer) pause() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	next := due(w.points, w.requests, w.catchUp())
+	c := w.catchUp()
+	next := due(w.points, w.requests, c)
 	timed := func(p *point) bool {
-		return p.pulse != nil || p.tag.RefreshPeriod > 0 || p.tag.Role == v1alpha1.TagRoleWatchdog
+		periodic := p.tag.RefreshPeriod > 0 || p.tag.Role == v1alpha1.TagRoleWatchdog
+		return periodic || p.pulse != nil
 	}
 	limit := idleWait
-	if w.current.enforced {
+	if c.enforcesAny() {
 		limit = tick
 	} else if slices.ContainsFunc(w.points, timed) {
 		limit = wakeup.UntilTick(w.now(), tick)
@@ -215,7 +258,7 @@ func (w *writer) catchUp() circumstances {
 		if !p.blind() || goalOfTag(p, c) != keepLevel {
 			continue
 		}
-		if interruption := cmp.Or(c.lost, c.halted); c.silent || interruption != (outputProblem{}) {
+		if interruption := cmp.Or(c.lost, c.halted); c.link == linkDown || interruption != (outputProblem{}) {
 			p.lose(cmp.Or(interruption.message, "the device was lost"), c.now)
 		} else if c.now.Sub(p.level.renewedAt) > lapsePeriods*p.tag.RefreshPeriod {
 			p.lose(lapseCause(p.tag.RefreshPeriod), c.now)
@@ -224,53 +267,22 @@ func (w *writer) catchUp() circumstances {
 	return c
 }
 
-// circumstances returns the present circumstances. The caller holds the lock.
-func (w *writer) circumstances() circumstances {
-	m := &w.current
-	d := w.device
-	now := w.now()
-	c := circumstances{
-		holdInputs: holdInputs{now: now}, epoch: m.epoch, skipped: m.skipped,
-		active: m.isActive(), operates: m.operates(), enforced: m.enforced, leased: m.leaseLeft(now) > 0,
-		stopping: m.stopping(), supervised: m.supervisesOutputs(), stop: w.stop.state.phase, trial: now.Before(w.stop.state.trialEnd),
-		silent: true, attempted: w.hold.attempted, commandedAt: w.commandedAt,
-	}
-	if d == nil {
-		c.lost = problemOf(w.unusable)
-		return c
-	}
-	c.silent = d.State().Lost() && d.State().Failing
-	c.outOfService = d.OutOfService()
-	if m.enforced {
-		c.lost = w.hold.paths.lost
-	}
-	if err := d.Exchanged(); err != nil {
-		c.lost = problemOf(err)
-		c.silent = true
-	}
-	if err := d.Halted(); err != nil {
-		c.halted = problemOf(err)
-	}
-	c.aliveAt = d.AliveAt()
-	c.readPeriod = readPeriod
-	// A line asks a silent device less often. That must not make its last reading count for longer.
-	if !d.State().Failing {
-		c.readPeriod = max(readPeriod, d.Pace().Period)
-	}
-	c.maxAge = 2*c.readPeriod + d.HoldCallTime(w.outputs)
-	c.hasTime = !w.isOverdue(now.Add(-c.maxAge))
-	c.unanswered = w.stop.round.unanswered(d.Module().Name)
-	return c
-}
-
 func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfService() }
+
+// pointOf returns the point of a tag, or nil if an edit has removed the tag or changed what it writes. The caller holds the lock.
+func (w *writer) pointOf(t *config.Tag) *point {
+	if p := w.byKey[t.TagKey]; p != nil && p.tag.SameHold(t) {
+		return p
+	}
+	return nil
+}
 
 // beginHold makes all hold values and the ends of all pulses due. The caller holds the lock.
 func (w *writer) beginHold(attempted bool) {
 	w.hold = deviceHold{attempted: attempted, resumed: w.hold.resumed, round: w.hold.round + 1}
 	w.forgetHold()
 	for _, p := range w.points {
-		if p.tag.Role == v1alpha1.TagRoleOutput {
+		if p.isOutput() {
 			p.level = nil
 			p.written = true
 		}
@@ -298,23 +310,33 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 
 // observe records readings. The caller holds the lock.
 func (w *writer) observe(readings []values.Reading) {
+	goals := w.goals()
+	inRun := w.current.supervisesOutputs()
 	for _, r := range readings {
 		p := w.byKey[r.Tag.TagKey]
 		if p == nil || !p.tag.SameOutput(r.Tag) {
 			continue
 		}
-		if w.current.enforced && p.tag.HoldValue != nil {
+		if goals.enforces(p) {
 			w.observeHoldValue(p, r)
 		}
 		// The device may already have the value that is on its way.
-		if writing := w.sending != nil && w.sending.tag.TagKey == p.tag.TagKey && w.sending.kind != kindRefresh; r.Good && !writing {
-			p.observe(r)
+		if r.Good && !w.changes(p) {
+			p.observe(r, inRun || !p.isOutput())
 		}
 		if p.level != nil && p.level.lostAt.Equal(r.At) {
 			w.options.Conditions.Changes.Notify()
 			w.options.Changes.Notify()
 		}
 	}
+}
+
+// changes reports whether a new value is on its way to a tag.
+func (w *writer) changes(p *point) bool {
+	if w.sending == nil {
+		return false
+	}
+	return w.sending.tag.TagKey == p.tag.TagKey && w.sending.kind != kindRefresh
 }
 
 func (w *writer) observeHoldValue(p *point, r values.Reading) {
@@ -336,9 +358,14 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 	first := p.evidence.contradiction == nil
 	afterWrite := p.hold.answered() && !r.At.Before(p.hold.wroteAt)
 	switch {
-	case !r.Good, p.writeOnce(), w.device == nil:
+	case !r.Good || p.writeOnce():
 		return
-	case p.evidence == evidence{} && !afterWrite, r.At.Before(p.hold.readAt):
+	case w.device == nil:
+		return
+	case r.At.Before(p.hold.readAt):
+		return
+	case p.evidence == evidence{} && !afterWrite:
+		// The reading may still show the value of the run.
 		return
 	}
 	p.evidence.contradiction = &contradiction{

@@ -51,6 +51,8 @@ type DesiredState struct {
 	// Written has the last values that were sent to devices, from the Unit's status.writes. The runtime expects them at the Outputs and
 	// Setpoints that it has not written itself.
 	Written []WrittenValue `json:"written,omitempty"`
+	// WrittenIncomplete is true if the run may have written an Output that has no certain value in Written.
+	WrittenIncomplete bool `json:"writtenIncomplete,omitempty"`
 
 	// Episode identifies the hold. Each episode begins with a write of all hold values.
 	Episode string `json:"episode,omitempty"`

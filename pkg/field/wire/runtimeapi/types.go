@@ -52,6 +52,8 @@ type ReportedState struct {
 	RecentlyTrue []string `json:"recentlyTrue,omitempty"`
 	// Count is the count of the run that the server stores. Unlike that in Progress, it changes only about ten times in a run.
 	Count Count `json:"count,omitzero"`
+	// IdleActivity describes an Output that differs, or a false safeWhen. It is set only in Idle, while an interlock is tripped.
+	IdleActivity string `json:"idleActivity,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
 	// Tolerated are those of v1alpha1.ManualRun.Tolerated in Desired that have not cleared yet.
@@ -121,8 +123,6 @@ type Progress struct {
 	Delays []Delay `json:"delays,omitempty"`
 	// Count is empty unless completeWhen has a counter.
 	Count Count `json:"count,omitzero"`
-	// FromHold is true if the Outputs have had their hold values since the Unit was Idle. Those that were not written since still do.
-	FromHold bool `json:"fromHold,omitempty"`
 	// Refreshed has a checksum for each refreshed tag that is not compared and has not lost its value. It covers where the tag writes.
 	Refreshed []uint32 `json:"refreshed,omitempty"`
 	// Tripped are the interlocks whose last event is their trip.

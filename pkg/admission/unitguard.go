@@ -155,10 +155,13 @@ func (g *UnitGuard) validateCommand(ctx context.Context, a admission.Attributes)
 }
 
 // validateOutputs refuses an edit after which two tags write the same output of a Unit in use. No permission allows it, because the hold
-// value of the output would be random.
+// value of the output would be random. If one of the tags is a watchdog, the state does not matter.
 func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit, conflicts []effective.Conflict) error {
 	if len(conflicts) == 0 {
 		return nil
+	}
+	if i := slices.IndexFunc(conflicts, func(c effective.Conflict) bool { return c.Watchdog }); i >= 0 {
+		return e.forbidden(a, fmt.Errorf("%s. A watchdog is written in every state: give it an address of its own", conflicts[i]))
 	}
 	units, err := g.readUnits(ctx, a.GetNamespace(), unitsOf(conflicts))
 	if err != nil {

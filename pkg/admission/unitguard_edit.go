@@ -100,11 +100,15 @@ func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
 	if len(conflicts) == 0 || e.before == nil {
 		return conflicts
 	}
-	known := map[[2]effective.Writer]bool{}
-	for _, c := range index.Conflicts(e.before) {
-		known[[2]effective.Writer{c.Newer, c.Older}] = true
+	type identity struct {
+		newer, older effective.Writer
+		watchdog     bool
 	}
-	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[[2]effective.Writer{c.Newer, c.Older}] })
+	known := map[identity]bool{}
+	for _, c := range index.Conflicts(e.before) {
+		known[identity{c.Newer, c.Older, c.Watchdog}] = true
+	}
+	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[identity{c.Newer, c.Older, c.Watchdog}] })
 }
 
 // collectsUnit reports whether the garbage collector deletes a Unit. The second name is that of a controller manager with one account.

@@ -31,6 +31,8 @@ type Conflict struct {
 	Address, IOModule string
 	// Neighbours is true if one tag writes the output as a part of a block or register.
 	Neighbours bool
+	// Watchdog is true if one of the tags is a watchdog. That would switch the output in every state.
+	Watchdog bool
 }
 
 // String returns a message that names both tags.
@@ -63,6 +65,7 @@ type output struct {
 	tag int
 	// rewrittenBy is the tag's IOModule if this is a part of the block or register around the tag's value. Otherwise it is empty.
 	rewrittenBy string
+	watchdog    bool
 }
 
 // conflictsWith reports whether two outputs must not both be written. Tags may share a block only if one runtime sends their writes one
@@ -77,6 +80,10 @@ func (o *output) conflictsWith(other *output) bool {
 	a := &o.controlModule.Spec
 	b := &other.controlModule.Spec
 	return a.UnitRef.Name != b.UnitRef.Name || a.Tags[o.tag].IOModuleRef.Name != b.Tags[other.tag].IOModuleRef.Name
+}
+
+func (o *output) sameTag(other *output) bool {
+	return o.controlModule == other.controlModule && o.tag == other.tag
 }
 
 // byAgeAndPart also sorts the outputs of one tag, such as the bits of a byte.
@@ -173,17 +180,21 @@ func (t outputTable) set(key types.NamespacedName, outputs []*output) {
 
 // conflicts returns the conflicts of ControlModules with each other and with all others.
 func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
+	// Other conflicts must not hide those of watchdogs.
+	type group struct {
+		controlModule *v1alpha1.ControlModule
+		watchdog      bool
+	}
 	var conflicts []Conflict
 	seen := map[[2]Writer]bool{}
 	for _, key := range keys {
-		counts := map[*v1alpha1.ControlModule]int{}
+		counts := map[group]int{}
 		// Two tags count once, also if they share many outputs.
 		counted := map[[2]Writer]bool{}
 		for _, output := range t.written[key] {
 			others := 0
 			for _, other := range t.writers[output.location] {
-				sameTag := other.controlModule == output.controlModule && other.tag == output.tag
-				if sameTag || !output.conflictsWith(other) {
+				if output.sameTag(other) || !output.conflictsWith(other) {
 					continue
 				}
 				// Do not count own tags, so that they cannot hide those of others.
@@ -193,7 +204,8 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 				if others > maxWriters {
 					break
 				}
-				if counts[other.controlModule] >= maxConflicts {
+				in := group{other.controlModule, output.watchdog || other.watchdog}
+				if counts[in] >= maxConflicts {
 					continue
 				}
 				older := other
@@ -205,7 +217,7 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 				pair := [2]Writer{newer.writer(), older.writer()}
 				if !counted[pair] {
 					counted[pair] = true
-					counts[other.controlModule]++
+					counts[in]++
 				}
 				if seen[pair] {
 					continue
@@ -214,7 +226,7 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 				tag := &newer.controlModule.Spec.Tags[newer.tag]
 				conflicts = append(conflicts, Conflict{
 					Newer: pair[0], Older: pair[1], Address: cmp.Or(tag.Address, tag.Channel), IOModule: tag.IOModuleRef.Name,
-					Neighbours: output.rewrittenBy != "" || other.rewrittenBy != "",
+					Neighbours: output.rewrittenBy != "" || other.rewrittenBy != "", Watchdog: in.watchdog,
 				})
 			}
 		}
@@ -243,6 +255,7 @@ func (r resolver) writtenBy(controlModule *v1alpha1.ControlModule) []*output {
 					controlModule: controlModule,
 					tag:           i,
 					rewrittenBy:   rewrittenBy,
+					watchdog:      tag.Role == v1alpha1.TagRoleWatchdog,
 				})
 			}
 		}

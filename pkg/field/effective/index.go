@@ -63,6 +63,8 @@ type Change struct {
 	Sharers []types.NamespacedName
 	// ControlModules are those whose IOModules or conflicts may have changed.
 	ControlModules []types.NamespacedName
+	// WatchdogOwners are the Units for which ConflictingWatchdogs may have changed.
+	WatchdogOwners []types.NamespacedName
 	// Err has the panics of drivers. The index may then lack outputs, but no required IOModules. Conflicts runs the same code, so its
 	// caller gets the panic too.
 	Err error
@@ -199,6 +201,9 @@ func (x *Index) updateOutputs(change *Change, controlModules map[types.Namespace
 	for at := range touched {
 		for _, o := range x.outputs.writers[at] {
 			names.Insert(o.controlModule.Name)
+			if o.watchdog {
+				change.WatchdogOwners = append(change.WatchdogOwners, unitOf(o.controlModule))
+			}
 		}
 	}
 	return names.UnsortedList()

@@ -29,6 +29,22 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 	})
 }
 
+// ConflictingWatchdogs returns the watchdogs of a Unit that write the output of another tag.
+func (x *Index) ConflictingWatchdogs(unit types.NamespacedName) sets.Set[runtimeapi.TagKey] {
+	x.outputsMu.Lock()
+	defer x.outputsMu.Unlock()
+	tags := sets.New[runtimeapi.TagKey]()
+	for _, controlModule := range x.ControlModulesOf(unit) {
+		for _, o := range x.outputs.written[keyOf(controlModule)] {
+			conflicts := func(other *output) bool { return !o.sameTag(other) && o.conflictsWith(other) }
+			if o.watchdog && slices.ContainsFunc(x.outputs.writers[o.location], conflicts) {
+				tags.Insert(o.writer().TagKey)
+			}
+		}
+	}
+	return tags
+}
+
 // WrittenElsewhere returns the tags of a Unit whose endpoint and address a tag in another namespace writes, too.
 func (x *Index) WrittenElsewhere(unit types.NamespacedName) []runtimeapi.TagKey {
 	x.outputsMu.Lock()

@@ -112,6 +112,11 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	configured := effective.Of(objects)
 	moduleOf := func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }
 	configured.DescribeAlarms(objects.ControlModules, effective.NewSpecLookup(moduleOf, c.Profiles.Get))
+	// Admission refuses such a watchdog, but it can miss an object that is stored at the same moment.
+	conflicting := c.Index.ConflictingWatchdogs(work.Key(unit))
+	configured.Tags = slices.DeleteFunc(configured.Tags, func(tag effective.Tag) bool {
+		return tag.Role == v1alpha1.TagRoleWatchdog && conflicting.Has(tag.TagKey)
+	})
 	result := content{Tags: configured.Tags, TagsFrom: configured.Sources, Logic: configured.Logic}
 	for _, m := range configured.Modules {
 		entry := configfile.ModuleOf(m.IOModule)

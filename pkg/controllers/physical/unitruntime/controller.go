@@ -161,6 +161,7 @@ func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
 func (c *Controller) indexChanged(change *effective.Change) {
 	c.wake(change.Units...)
 	c.wake(change.Sharers...)
+	c.wake(change.WatchdogOwners...)
 }
 
 // moduleChanged handles the name of the probe, the baseline and the overrides. The index reports all other changes that matter.

@@ -72,7 +72,8 @@ spec:
   - {name: size, default: 60, range: {low: 10, high: 80}, engineeringUnit: l, description: Amount to dose}
   interlocks:
   - {name: overfill, tag: tank/level, above: 90, allows: [tank/drain]}
-  - {name: dry-run, tag: dosing/flow, below: 1, for: 3s, and: [{tag: dosing/pump-running, in: ["true"]}]}
+  - {name: dry-run, tag: dosing/flow, below: 1, for: 3s, and: [{tag: dosing/pump-running, in: ["true"]}],
+     instruction: Check the supply of the pump.}
   completeWhen: {tag: dosing/dosed, aboveParameter: size, counter: Batch}
   safeWhen:
   - {tag: dosing/flow, below: 1}

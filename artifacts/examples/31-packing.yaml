@@ -35,7 +35,8 @@ spec:
   - {name: size, default: 100000, range: {low: 1, high: 1000000}, description: Number of cartons to pack}
   interlocks:
   - {name: local-hold, tag: plc/state, in: ["10", "11"], armed: Running, manual: Ignore}
-  - {name: local-stop, tag: plc/state, in: ["1", "2", "4", "7", "8", "9", "15"], armed: Running, manual: Ignore}
+  - {name: local-stop, tag: plc/state, in: ["1", "2", "7", "8", "9"], armed: Running, manual: Ignore, needsReset: true}
+  - {name: local-reset, tag: plc/state, in: ["4", "15"], armed: Running, manual: Ignore}
   completeWhen: {tag: plc/state, in: ["17"]}
   safeWhen:
   - {tag: plc/state, in: ["2", "4", "9", "11", "17"]}

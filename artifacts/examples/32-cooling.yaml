@@ -31,7 +31,8 @@ spec:
   area: Production
   keyValues: [drive/speed, drive/current]
   interlocks:
-  - {name: drive-fault, tag: drive/fault, in: ["true"], armed: Running}
+  - {name: drive-fault, tag: drive/fault, in: ["true"], armed: Running, needsReset: true,
+     instruction: Check that the fan turns freely.}
   safeWhen:
   - {tag: drive/speed, below: 1}
   safeWithin: 15s # The motor may have to coast.

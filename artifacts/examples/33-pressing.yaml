@@ -41,7 +41,7 @@ spec:
   area: Production
   keyValues: [press/oil-temperature, press/force, press/cycles]
   interlocks:
-  - {name: door-open, tag: press/door-closed, in: ["false"]}
+  - {name: door-open, tag: press/door-closed, in: ["false"], instruction: Close the front door.}
   - {name: no-force, tag: press/force, below: 1, for: 5s, armed: Running, manual: Ignore}
   safeWhen:
   - {tag: press/force, below: 1}

@@ -41,17 +41,13 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		// After a repair, the status no longer shows that an interlock was blind.
 		f.keepsSummary = true
 		f.immediate = true
-		cause := hold.Cause()
-		if later.Name != "" {
-			cause = v1alpha1.HoldCauseInterlock
-		}
-		f.instruction = continueAfter(unit, cause)
-		if cause == v1alpha1.HoldCauseManual {
+		f.instruction = cmp.Or(advisedSteps(unit), "Check that the equipment stops.")
+		if hold.Cause() == v1alpha1.HoldCauseManual && later.Name == "" {
 			f.priority = v1alpha1.AlarmLow
 		}
 	case len(trips) > 0:
 		f.summary = summarize(title(unit), "The interlock "+trips[0].Name+" of NAME has tripped", "An interlock of NAME has tripped")
-		f.instruction = "Remove the cause."
+		f.instruction = cmp.Or(advisedSteps(unit), "Remove the cause.")
 		var causes []v1alpha1.UnitHoldCause
 		for _, trip := range trips {
 			causes = append(causes, v1alpha1.UnitHoldCause{Message: runtimeapi.CauseOfTrip(trip).Message, Simultaneous: trip.Simultaneous})
@@ -205,20 +201,9 @@ func summarizeHold(unit *v1alpha1.Unit, trips []v1alpha1.TrippedInterlock, later
 	return summarize(title(unit), "NAME is held: "+why, "NAME is held")
 }
 
-// continueAfter returns the instruction for a hold.
-func continueAfter(unit *v1alpha1.Unit, cause v1alpha1.HoldCause) string {
-	restart := "RESTART"
-	if run := unit.Status.Run; run != nil && run.ManualOnly {
-		restart = "a manual RESTART"
-	}
-	switch {
-	case cause == v1alpha1.HoldCauseManual:
-		return "Continue with " + restart + ", or end the run with STOP."
-	case cause == v1alpha1.HoldCauseOutput:
-		return "Find what has changed the output and check the equipment, then send " + restart + "."
-	case unit.Status.Hold.PreviousState == v1alpha1.UnitResetting:
-		return "Remove the cause and check the equipment, then send STOP and RESET."
-	default:
-		return "Remove the cause and check the equipment, then send " + restart + "."
-	}
+// advisedSteps returns the advice of a Unit as an instruction, or "". An alarm leaves out the fallback, which suspends protections.
+func advisedSteps(unit *v1alpha1.Unit) string {
+	advice := ptr.Deref(unit.Status.Advice, v1alpha1.UnitAdvice{})
+	advice.Fallback = nil
+	return advice.Describe()
 }

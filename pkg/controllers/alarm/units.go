@@ -12,7 +12,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -56,11 +55,8 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	}
 	source := ofUnit(unit, v1alpha1.ReasonNotSafe)
 	f := finding{
-		priority: v1alpha1.AlarmHigh, instruction: "Make the equipment safe locally. " + instructionFor(safe.Reason),
+		priority: v1alpha1.AlarmHigh, instruction: instructionIfNotSafe(unit, safe),
 		details: notice.Sentence(safe.Message), since: safe.LastTransitionTime.Time,
-	}
-	if paused := effective.StopOf(unit).Clear != ""; paused && safe.Reason == v1alpha1.ReasonHoldValuesRefused {
-		f.instruction += " If the device needs its watchdog first, send CLEAR."
 	}
 	form := "NAME lacks its hold values"
 	switch {
@@ -84,6 +80,17 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	}
 	f.summary = summarize(title(unit), "NOT SAFE: "+form)
 	s.raise(source, f)
+}
+
+// instructionIfNotSafe returns the advice of the Unit, unless an engineer must correct the runtime or the tags.
+func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
+	const makeSafe = "Make the equipment safe locally."
+	switch safe.Reason {
+	case v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonHoldValuesSkipped, v1alpha1.ReasonHoldPlanOutdated:
+		return makeSafe + " " + instructionFor(safe.Reason)
+	default:
+		return cmp.Or(advisedSteps(unit), makeSafe)
+	}
 }
 
 // failedSequence returns a sequence that has not brought the Unit to rest, or nil. Other sequences hold the Unit when they fail.
@@ -251,16 +258,6 @@ func (s *survey) sourcesOfDevices(unit *v1alpha1.Unit) (devices, probes, missing
 // instructionFor returns what to do for the reason of a Unit's condition.
 func instructionFor(reason string) string {
 	switch reason {
-	case v1alpha1.ReasonStopFailed:
-		return "Find out why it did not stop, then send CLEAR."
-	case v1alpha1.ReasonNotReached:
-		return "Find out why it does not stop, then repeat the command."
-	case v1alpha1.ReasonHoldValuesUnreachable:
-		return "Find out why the device does not work."
-	case v1alpha1.ReasonHoldValuesRefused:
-		return "Correct the tag or the device."
-	case v1alpha1.ReasonHoldValuesNotKept:
-		return "Find what changes the output, then repeat the command."
 	case v1alpha1.ReasonHoldValuesSkipped:
 		return "Give each output only one tag."
 	case v1alpha1.ReasonHoldPlanOutdated:

@@ -28,22 +28,26 @@ func NextState(state isa88.State, command *v1alpha1.UnitCommandRecord) (isa88.St
 	return isa88.Next(state, isa88.Command(command.Command))
 }
 
-// AllowedCommands returns the commands that a Unit allows in a state. The Unit may be nil.
+// AllowedCommands returns the commands that a Unit accepts in a state, without manual and override. The Unit may be nil.
 func AllowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Command {
+	blocked := unit != nil && len(unit.Status.Blockers) > 0
 	refused := func(command isa88.Command) bool {
 		if command == isa88.Clear {
 			return StopOf(unit).Clear != v1alpha1.ClearAllowed
 		}
-		return command == isa88.Restart && NoRunToContinue(unit)
+		return blocked && !v1alpha1.UnitCommandName(command).Stops()
 	}
 	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
 }
 
-// NoRunToContinue reports whether the server refuses an automatic RESTART of this run. The Unit may be nil.
-func NoRunToContinue(unit *v1alpha1.Unit) bool {
-	return unit != nil && slices.ContainsFunc(unit.Status.Blockers, func(blocker v1alpha1.UnitBlocker) bool {
-		return blocker.Reason == v1alpha1.ReasonNoRunToContinue
-	})
+// RepeatedStop returns the mildest command that sends the hold values and stop commands in a state.
+func RepeatedStop(state v1alpha1.UnitState) v1alpha1.UnitCommandName {
+	for _, command := range []isa88.Command{isa88.Hold, isa88.Stop} {
+		if _, allowed := isa88.Next(isa88.State(state), command); allowed {
+			return v1alpha1.UnitCommandName(command)
+		}
+	}
+	return v1alpha1.CommandAbort
 }
 
 // ManualRun returns the manual run of a Unit while the Unit is Running, or nil.

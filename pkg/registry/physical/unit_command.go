@@ -356,10 +356,16 @@ func allows(state physical.UnitState, command physical.UnitCommandName) bool {
 	return ok
 }
 
-// advice returns what a user can send instead of a refused command.
+// advice returns what a user can do instead of a refused command.
 func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	if refused == physical.CommandHold && allows(unit.Status.State, physical.CommandStop) && !allows(unit.Status.State, refused) {
 		return "send STOP to stop the equipment; " + allowedCommands(unit)
+	}
+	// The permissive of a command can know more than the status.
+	next := unit.Status.Advice.Next()
+	outdated := next.Command == refused && !next.Manual
+	if next.Action != "" && !outdated {
+		return "next: " + unit.Status.Advice.Describe()
 	}
 	return allowedCommands(unit, refused)
 }

@@ -1,6 +1,7 @@
 package physical
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -65,8 +66,8 @@ func toleranceRule(unit *physical.Unit, write declaredWrite, now time.Time) stri
 	for _, interlock := range unit.Spec.Interlocks {
 		tripped := slices.Contains(unit.Status.Run.Manual.Tolerated, interlock.Name) && unit.BypassAt(interlock.Name, now) == nil
 		if tripped && !slices.Contains(interlock.Allows, write.Tag) {
-			return fmt.Sprintf("cannot be switched on while interlock %s is tripped. Clear it first with %s",
-				interlock.Name, shortList(interlock.Allows))
+			return fmt.Sprintf("cannot be switched on while interlock %s is tripped. %s",
+				interlock.Name, cmp.Or(unit.Status.Advice.Describe(), "It allows only "+shortList(interlock.Allows)))
 		}
 	}
 	return ""

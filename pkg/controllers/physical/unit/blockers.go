@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// blockerPause is the least time between two writes that change only status.blockers. A device that flaps must not flood the store.
+// blockerPause is the least time between two writes that change only the blockers or the advice. Flapping must not flood the store.
 const blockerPause = time.Second
 
 // nextCommand returns START, RESTART or RESET if the state allows it, and otherwise "".
@@ -74,26 +74,39 @@ func (d *draft) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBl
 	return d.blockers(c, append(measured, d.unconfirmedModules()...))
 }
 
-// setBlockers sets status.blockers. Call it last.
-func (d *draft) setBlockers() {
-	command := nextCommand(d.state())
-	if command == "" {
-		d.status.Blockers = nil
-		d.status.BlockerCount = 0
-		return
-	}
-	incomplete := !d.stateChanged && (d.missing || d.keepsUntilReported(v1alpha1.ConditionRuntimeReady))
-	if incomplete || d.stopPending() {
-		return // a later decision knows more
+// standingBlockers returns the blockers that a command would get now, by the last readings.
+func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) []v1alpha1.UnitBlocker {
+	c := &v1alpha1.UnitCommandRecord{Command: command, Manual: manual}
+	if manual && beginsRun(command) {
+		c.ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
 	}
 	// The messages of the stored trips do not follow the value of their tag. But these trips can stay after their end.
 	current := d.tripped()
 	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
-		return indexOfTrip(current, trip.Name) < 0
+		excused := manual && d.excusedInManual(d.interlock(trip.Name))
+		return excused || indexOfTrip(current, trip.Name) < 0
 	})
-	measured := append(d.interlockBlockers(trips), d.lostValueBlockers()...)
-	listed, count := storableBlockers(d.blockers(&v1alpha1.UnitCommandRecord{Command: command}, measured))
-	if count == d.status.BlockerCount && slices.Equal(listed, d.status.Blockers) {
+	measured := d.interlockBlockers(trips)
+	if beginsRun(command) {
+		measured = append(measured, d.expectedPermissive(manual)...)
+	}
+	if !manual {
+		measured = append(measured, d.lostValueBlockers()...)
+	}
+	return d.blockers(c, measured)
+}
+
+// setBlockers sets status.blockers and status.advice. Call it last.
+func (d *draft) setBlockers() {
+	incomplete := d.missing || d.keepsUntilReported(v1alpha1.ConditionRuntimeReady)
+	deferred := incomplete || d.stopPending()
+	if deferred && !d.stateChanged {
+		return // a later decision knows more
+	}
+	blockers, advice := d.advise()
+	listed, count := storableBlockers(blockers)
+	sameBlockers := count == d.status.BlockerCount && slices.Equal(listed, d.status.Blockers)
+	if sameBlockers && equality.Semantic.DeepEqual(advice, d.status.Advice) {
 		return
 	}
 	if d.blockersPausedFor > 0 && equality.Semantic.DeepEqual(d.status, d.unit.Status) {
@@ -102,6 +115,7 @@ func (d *draft) setBlockers() {
 	}
 	d.status.Blockers = listed
 	d.status.BlockerCount = count
+	d.status.Advice = advice
 }
 
 // storableBlockers returns the first blockers in a form that a status can store, and the number of all. The runtime may be compromised.
@@ -152,7 +166,7 @@ func (d *draft) unitBlockers() []v1alpha1.UnitBlocker {
 	}
 	if latch := d.runtime.latch(d.unit); latch != nil {
 		cause := cmp.Or(joinSome(messagesOfCauses(latchCauses(latch))), "the runtime has completed the run")
-		add(v1alpha1.ReasonRuntimeHolds, cause+". Try again in a moment")
+		add(v1alpha1.ReasonRuntimeHolds, cause)
 	}
 	return all
 }

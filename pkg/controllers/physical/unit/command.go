@@ -144,7 +144,7 @@ func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (
 	switch {
 	case slices.ContainsFunc(refusing, certain):
 		c.Blockers, c.BlockerCount = storableBlockers(refusing)
-		d.refuseCommand(c, "%s%s", describeBlockers(refusing), adviceForReset(c, refusing))
+		d.refuseCommand(c, "%s", describeBlockers(refusing))
 		return nil, false
 	case len(refusing) > 0 || runtimeBusy:
 		// The command ends if that takes too long.
@@ -152,24 +152,6 @@ func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (
 		return nil, false
 	default:
 		return overridden, true
-	}
-}
-
-// adviceForReset returns the end of the message about a refused RESET, or "" for other commands.
-func adviceForReset(c *v1alpha1.UnitCommandRecord, refusing []v1alpha1.UnitBlocker) string {
-	concernsSafeState := func(blocker v1alpha1.UnitBlocker) bool {
-		return blocker.Reason == v1alpha1.ReasonNotSafe || blocker.Reason == v1alpha1.ReasonSafeStateUnknown
-	}
-	concernsFailedStop := func(blocker v1alpha1.UnitBlocker) bool {
-		return blocker.Reason == v1alpha1.ReasonStopFailed || blocker.Reason == v1alpha1.ReasonStopUnproven
-	}
-	switch {
-	case c.Command != v1alpha1.CommandReset, slices.ContainsFunc(refusing, concernsFailedStop):
-		return ""
-	case slices.ContainsFunc(refusing, concernsSafeState):
-		return ". Make the equipment safe, or send RESET with override"
-	default:
-		return ". To reach Idle without steps, remove spec.sequences.reset"
 	}
 }
 

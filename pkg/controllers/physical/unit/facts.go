@@ -30,7 +30,7 @@ type facts struct {
 	invalid []v1alpha1.UnitBlocker
 	// outages has a blocker for each operation of a machine in which the Unit must not start.
 	outages []v1alpha1.UnitBlocker
-	// blockersPausedFor is the time until status.blockers may cause a write of its own.
+	// blockersPausedFor is the time until the blockers or the advice may cause a write of their own.
 	blockersPausedFor time.Duration
 	// writtenElsewhere are the outputs that a start warns about. Only live facts have them.
 	writtenElsewhere []runtimeapi.TagKey

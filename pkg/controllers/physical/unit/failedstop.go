@@ -98,7 +98,7 @@ func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
 	switch {
 	case !d.runtimeReports():
 		// The watchdogs would run again whenever a runtime returns.
-		d.refuseCommand(c, "the runtime does not answer. Send CLEAR again when it does")
+		d.refuseCommand(c, "the runtime does not answer")
 		return
 	case stop == nil || stop.Clear == "":
 		d.refuseCommand(c, "no failed stop is latched, and no watchdog pauses")
@@ -107,7 +107,7 @@ func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
 		blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonNotSafe, Overridable: true, Message: stop.Message}
 		c.Blockers, c.BlockerCount = storableBlockers([]v1alpha1.UnitBlocker{blocker})
 		if !c.Override {
-			d.refuseCommand(c, "%s. Make it safe locally, or send CLEAR with override", stop.Message)
+			d.refuseCommand(c, "%s, so CLEAR needs override", stop.Message)
 			return
 		}
 	}
@@ -138,17 +138,12 @@ func (d *draft) failedStopBlockers() []v1alpha1.UnitBlocker {
 	case stop == nil:
 		return nil
 	case stop.Latched():
-		fix := "Find out why, then send CLEAR"
-		if !isa88.Holds(d.state()) {
-			fix = "Send STOP, find out why, then send CLEAR"
-		}
 		// An override would feed the watchdog of a motor that ignores its stop.
-		return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonStopFailed, Object: stop.Tag, Message: describeFailedStop(stop) + ". " + fix}}
+		return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonStopFailed, Object: stop.Tag, Message: describeFailedStop(stop)}}
 	default:
 		return []v1alpha1.UnitBlocker{{
 			Reason: v1alpha1.ReasonStopUnproven, Object: stop.Tag, Overridable: true,
-			Message: fmt.Sprintf("after CLEAR, the equipment must stay stopped for %s. Try again after that time",
-				effective.LogicOf(&d.unit.Spec).TimeToStop()),
+			Message: fmt.Sprintf("after CLEAR, the equipment must stay stopped for %s", effective.LogicOf(&d.unit.Spec).TimeToStop()),
 		}}
 	}
 }

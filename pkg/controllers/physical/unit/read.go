@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -159,7 +160,10 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	}
 	if nextCommand(stateOf(unit)) != "" {
 		f.outages = c.Outages.Blockers(work.Key(unit))
-		stored := observedState{uid: unit.UID, state: fmt.Sprint(unit.Status.Blockers, unit.Status.BlockerCount)}
+	}
+	if status := &unit.Status; status.Advice != nil || nextCommand(stateOf(unit)) != "" {
+		advice := ptr.Deref(status.Advice, v1alpha1.UnitAdvice{})
+		stored := observedState{uid: unit.UID, state: fmt.Sprint(status.Blockers, status.BlockerCount, advice.Describe(), advice.Commands)}
 		f.blockersPausedFor = blockerPause - c.timers.blockerAges.age(work.Key(unit), stored)
 	}
 	f.monitorOnly = effective.AllMonitorOnly(unit, c.Index.ControlModulesOf(work.Key(unit)))

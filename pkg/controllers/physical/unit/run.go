@@ -81,9 +81,9 @@ func (d *draft) runBlockers() []v1alpha1.UnitBlocker {
 	var message string
 	switch {
 	case d.heldInReset():
-		message = "the Unit was held while Resetting, so it has no run to continue. Send STOP, then RESET"
+		message = "the Unit was held while Resetting, so it has no run to continue"
 	case d.status.Run != nil && d.status.Run.ManualOnly:
-		message = "the run began manual or was held while Completing, so it stays manual. Use restart --manual, or send STOP, then RESET"
+		message = "the run began manual or was held while Completing, so it stays manual"
 	default:
 		return d.unwrittenBlockers()
 	}

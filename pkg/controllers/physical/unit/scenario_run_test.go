@@ -30,6 +30,9 @@ func deviceLatch(modules ...string) *runtimeapi.Latch {
 // send stores a command, and returns it.
 func (s *scene) send(name string) *v1alpha1.UnitCommandRecord {
 	s.commanded = true
+	if status := &s.unit.Status; status.LastCommand != nil {
+		status.RecentCommands = append([]v1alpha1.UnitCommandRecord{*status.LastCommand}, status.RecentCommands...)
+	}
 	s.unit.Status.LastCommand = command(v1alpha1.UnitCommandName(name))
 	s.unit.Status.LastCommand.RequestedAt = at(s.now)
 	return s.unit.Status.LastCommand

@@ -34,7 +34,7 @@ import (
 
 const scenarioFolder = "testdata/scenarios"
 
-// Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, S-19
+// Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, E-13, S-19
 func TestScenarios(t *testing.T) {
 	for _, file := range scenarioFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
@@ -203,7 +203,7 @@ func (s *scene) apply(events []string) (problem string) {
 	if !s.settle() {
 		return "the decisions do not come to an end."
 	}
-	return ""
+	return s.checkAdvice()
 }
 
 // compare returns the first expectation that is not met, with the actual value.
@@ -263,6 +263,7 @@ func (s *scene) facts(live bool) facts {
 	f.runtime = runtimeOf(s.failover.Choose(s.unit), false)
 	f.runtime.lostFor = s.runtimeLostFor
 	f.holdPlan = s.holdPlan
+	f.tagOf = scenarioTag
 	f.runtime.stepsExpired = stepsExpired(s.unit, s.inState, f.now.Time)
 	for _, m := range s.devices {
 		if !live {
@@ -441,7 +442,7 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: reason, Object: "pump", Overridable: true, Message: message}}
 		}
 	}
-	return slices.Concat(logicEvents(), runEvents(), []phrase[eventFunc]{
+	return slices.Concat(logicEvents(), runEvents(), adviceEvents(), []phrase[eventFunc]{
 		{"DEVICE Online", becomes(v1alpha1.ModuleOnline)},
 		{"DEVICE Offline", becomes(v1alpha1.ModuleOffline)},
 		{"DEVICE Fault", becomes(v1alpha1.ModuleFault)},
@@ -573,7 +574,7 @@ func scenarioExpectations() []phrase[expectationFunc] {
 			return "nothing written"
 		}
 	}
-	return slices.Concat(logicExpectations(), runExpectations(), []phrase[expectationFunc]{
+	return slices.Concat(logicExpectations(), runExpectations(), adviceExpectations(), []phrase[expectationFunc]{
 		{"STATE", func(s *scene, _ []string) string { return state(s) }},
 		{"STATE because CAUSES", func(s *scene, _ []string) string {
 			var causes []string

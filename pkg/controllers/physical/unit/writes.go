@@ -83,7 +83,7 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 		if mustStay && !written && !excused {
 			all = append(all, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonValueLost, Object: path,
-				Message: "the start sequence may not have written " + path + ", and the restart sequence does not. Write it",
+				Message: "the start sequence may not have written " + path + ", and the restart sequence does not",
 			})
 		}
 	}

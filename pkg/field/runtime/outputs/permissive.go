@@ -180,7 +180,7 @@ func (o *Outputs) startBlockers(check runtimeapi.Check, differences int) []v1alp
 		case p.isLost() || l.differences >= differences:
 			blockers = append(blockers, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonValueLost, Object: p.tag.Path(),
-				Message: p.tag.Path() + " has lost its value: " + cmp.Or(l.lost, l.difference) + ". Write it again",
+				Message: p.tag.Path() + " has lost its value: " + cmp.Or(l.lost, l.difference),
 			})
 		}
 	}

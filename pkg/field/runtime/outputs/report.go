@@ -36,6 +36,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.Permissive = o.permissive.resultFor(m)
 	reported.Progress = o.options.Conditions.Progress()
 	reported.Progress.StopTimeLeft = max(o.stopDeadline().Sub(o.now()), 0)
+	reported.Outlook = o.options.Conditions.Outlook()
 	reported.Stop = o.stop.report
 	reported.ProvenStop = o.stop.proven
 	if m.execution != nil {

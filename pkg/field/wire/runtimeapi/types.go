@@ -56,6 +56,8 @@ type ReportedState struct {
 	IdleActivity string `json:"idleActivity,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
+	// Outlook is empty during an automatic run.
+	Outlook Outlook `json:"outlook,omitzero"`
 	// Tolerated are those of v1alpha1.ManualRun.Tolerated in Desired that have not cleared yet.
 	Tolerated []string `json:"tolerated,omitempty"`
 	// Progress is what the next runtime continues. A change of it is no change of the reported state.
@@ -103,6 +105,19 @@ type ReportedState struct {
 	Events EventState `json:"events,omitempty"`
 	// Publishing is nil if the runtime has no settings for MQTT.
 	Publishing *Publishing `json:"publishing,omitempty"`
+}
+
+// Outlook is what the last readings show about the next command, without delays and bypasses. The server bases its advice on it.
+type Outlook struct {
+	// BlindTags are the tags of conditions and steps that have no good value.
+	BlindTags []string `json:"blindTags,omitempty"`
+	// UnsafeTags are the tags whose good value contradicts safeWhen.
+	UnsafeTags []string `json:"unsafeTags,omitempty"`
+	// TrueInterlocks are those whose condition is true, armed or not. UnreadInterlocks wait for their first reading in this state.
+	TrueInterlocks   []string `json:"trueInterlocks,omitempty"`
+	UnreadInterlocks []string `json:"unreadInterlocks,omitempty"`
+	// AlreadyComplete is true if completeWhen would refuse an automatic START.
+	AlreadyComplete bool `json:"alreadyComplete,omitempty"`
 }
 
 // Permissive is the result of reading the tags of all conditions, and the Setpoints, before a start.

@@ -1,0 +1,134 @@
+package unit
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// adviceRule returns the steps and the fallback for one situation, or nil if the Unit is in another.
+type adviceRule func(advisor) *v1alpha1.UnitAdvice
+
+// adviceRules returns the rules for a Unit. The first one that applies decides. testdata/scenarios/advice.txt shows each of them.
+func (a advisor) adviceRules() []adviceRule {
+	// Equipment that has not stopped comes first.
+	stopRules := []adviceRule{
+		advisor.awaitRuntime,
+		advisor.stopIdleEquipment,
+		advisor.restoreFeedback,
+		advisor.clearStop,
+		advisor.repeatStop,
+		advisor.awaitSafeState,
+	}
+	switch {
+	case a.manual() != nil:
+		return []adviceRule{advisor.clearTolerated, advisor.endManualRun}
+	case a.command == "" && a.notSafe():
+		return stopRules
+	case a.command == "":
+		return nil
+	}
+	return append(stopRules,
+		advisor.skipResetSequence,
+		advisor.repairDevice,
+		advisor.finishByHand,
+		advisor.resetEquipment,
+		advisor.endFailedRun,
+		advisor.clearByHand,
+		advisor.repairSensor,
+		advisor.clearInterlock,
+		advisor.returnToService,
+		advisor.writeSetpoint,
+		advisor.removeOtherBlocker,
+		advisor.endRelapse,
+		advisor.proceed,
+	)
+}
+
+// advisor has the input of the rules. They do not change the status.
+type advisor struct {
+	*draft
+	// command is the result of nextCommand, and blocked has the blockers of its automatic form.
+	command v1alpha1.UnitCommandName
+	blocked []v1alpha1.UnitBlocker
+	// available is UnitAdvice.Commands.
+	available []v1alpha1.AvailableCommand
+}
+
+// advise returns the blockers of the next command, and the steps that lead on.
+func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
+	a := advisor{draft: d, command: nextCommand(d.state())}
+	if a.command != "" {
+		a.blocked = d.standingBlockers(a.command, false)
+		a.offer(a.command, false, a.blocked)
+		a.offer(a.command, true, d.standingBlockers(a.command, true))
+	}
+	if a.command == v1alpha1.CommandReset {
+		a.offer(v1alpha1.CommandStart, true, d.standingBlockers(v1alpha1.CommandStart, true))
+	}
+	monitoring := d.monitorOnly && d.state() == isa88.Idle
+	if monitoring || d.unit.DeletionTimestamp != nil {
+		return a.blocked, nil
+	}
+	for _, rule := range a.adviceRules() {
+		if advice := rule(a); advice != nil {
+			advice.Commands = a.available
+			finishMessages(advice)
+			if a.notSafe() {
+				advice.Steps = slices.Insert(advice.Steps, 0, checkStep("", "Make the equipment safe locally."))
+			}
+			return a.blocked, advice
+		}
+	}
+	return a.blocked, nil
+}
+
+// offer lists a command as available, unless it has a blocker that no override ignores.
+func (a *advisor) offer(command v1alpha1.UnitCommandName, manual bool, blockers []v1alpha1.UnitBlocker) {
+	if !slices.ContainsFunc(blockers, func(b v1alpha1.UnitBlocker) bool { return !b.Overridable }) {
+		a.available = append(a.available, v1alpha1.AvailableCommand{Command: command, Manual: manual, Override: len(blockers) > 0})
+	}
+}
+
+// acceptsManual reports whether the manual form of a command has no blocker.
+func (a advisor) acceptsManual(command v1alpha1.UnitCommandName) bool {
+	return slices.Contains(a.available, v1alpha1.AvailableCommand{Command: command, Manual: true})
+}
+
+// findBlocker returns the first blocker with one of the reasons, or nil.
+func findBlocker(blockers []v1alpha1.UnitBlocker, reasons ...string) *v1alpha1.UnitBlocker {
+	if i := slices.IndexFunc(blockers, func(b v1alpha1.UnitBlocker) bool { return slices.Contains(reasons, b.Reason) }); i >= 0 {
+		return &blockers[i]
+	}
+	return nil
+}
+
+func (a advisor) blockedBy(reason string) bool { return findBlocker(a.blocked, reason) != nil }
+
+// notSafe reports whether the equipment has had its time to stop, and has not shown its safe state.
+func (a advisor) notSafe() bool {
+	if a.status.FailedStop.Latched() {
+		return true
+	}
+	return meta.IsStatusConditionFalse(a.status.Conditions, v1alpha1.ConditionSafeState) && a.stopUnfinished()
+}
+
+// stopUnfinished reports whether the Unit holds, and the equipment does not show its safe state now.
+func (a advisor) stopUnfinished() bool {
+	return isa88.Holds(a.state()) && len(a.safeStateBlockers()) > 0
+}
+
+// lastStarts returns the executed START, RESTART and RESET commands that the status has, newest first.
+func (a advisor) lastStarts() []v1alpha1.UnitCommandRecord {
+	if a.status.LastCommand == nil {
+		return nil
+	}
+	all := append([]v1alpha1.UnitCommandRecord{*a.status.LastCommand}, a.status.RecentCommands...)
+	return slices.DeleteFunc(all, func(c v1alpha1.UnitCommandRecord) bool {
+		starts := beginsRun(c.Command) || c.Command == v1alpha1.CommandReset
+		return !starts || c.Outcome != v1alpha1.CommandDone
+	})
+}

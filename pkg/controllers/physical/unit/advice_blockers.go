@@ -1,0 +1,226 @@
+package unit
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// These rules of the advice remove what would refuse the next command, or let it fail.
+
+// repairDevice applies if the command needs a device that has failed.
+func (a advisor) repairDevice() *v1alpha1.UnitAdvice {
+	if len(a.blocked) == 0 {
+		return nil
+	}
+	advice := a.adviseOnDevices()
+	if advice != nil {
+		advice.Fallback = cmp.Or(a.withoutSteps(), advice.Fallback)
+	}
+	return advice
+}
+
+// adviseOnDevices returns the advice for the first required device with a problem, or nil.
+func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
+	blockers := a.moduleBlockers()
+	if len(blockers) == 0 {
+		return nil
+	}
+	switch device := blockers[0].Object; blockers[0].Reason {
+	case v1alpha1.ReasonModuleNotMeasured:
+		advice := adviseWait("Wait until " + device + " is measured.")
+		advice.Fallback = outOfServiceStep(device)
+		return advice
+	case v1alpha1.ReasonModuleMissing:
+		return adviseRepair(device, "Create the IOModule "+device+".", a.ignoringBlockers())
+	case v1alpha1.ReasonDeviceExchanged:
+		return adviseRepair(device, "Check which device answers as "+device+", and accept or replace it.", outOfServiceStep(device))
+	case v1alpha1.ReasonModuleUnknown:
+		return adviseRepair(device, "Find out why no probe measures "+device+".", outOfServiceStep(device))
+	default:
+		return adviseRepair(device, "Repair "+device+" or its connection.", outOfServiceStep(device))
+	}
+}
+
+// blockingInterlocks returns the interlocks that refuse the command, because they are true or blind.
+func (a advisor) blockingInterlocks() []*v1alpha1.Interlock {
+	var all []*v1alpha1.Interlock
+	for _, blocker := range a.blocked {
+		byCondition := blocker.Reason == v1alpha1.ReasonInterlockTripped || blocker.Reason == v1alpha1.ReasonPermissiveNotMet
+		if interlock := a.interlock(blocker.Object); byCondition && interlock != nil {
+			all = append(all, interlock)
+		}
+	}
+	return all
+}
+
+// clearByHand applies if a manual run can clear the tripped interlocks.
+func (a advisor) clearByHand() *v1alpha1.UnitAdvice {
+	command := v1alpha1.CommandStart
+	if a.state() == isa88.Held {
+		command = v1alpha1.CommandRestart
+	}
+	tripped := slices.DeleteFunc(a.blockingInterlocks(), func(i *v1alpha1.Interlock) bool { return a.blindTagOfInterlock(i) != "" })
+	if len(tripped) == 0 || !a.acceptsManual(command) {
+		return nil
+	}
+	advice := adviseOnAllows(tripped)
+	if operate := len(advice.Steps) - 1; advice.Steps[operate].Action == v1alpha1.AdviceOperate {
+		advice.Steps = slices.Insert(advice.Steps, operate, manualStep(command))
+	}
+	return advice
+}
+
+// clearTolerated applies until the interlocks that a manual run tolerates have cleared.
+func (a advisor) clearTolerated() *v1alpha1.UnitAdvice {
+	var tolerated []*v1alpha1.Interlock
+	for _, name := range a.manual().Tolerated {
+		if a.inEffect(name) {
+			tolerated = append(tolerated, a.interlock(name))
+		}
+	}
+	if len(tolerated) == 0 {
+		return nil
+	}
+	return adviseOnAllows(tolerated)
+}
+
+// adviseOnAllows returns how a manual run clears the first of some interlocks. It can switch on only tags that all of them allow.
+func adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdvice {
+	first := tripped[0]
+	tags := slices.Clone(first.Allows)
+	for _, other := range tripped[1:] {
+		tags = slices.DeleteFunc(tags, func(tag string) bool { return !slices.Contains(other.Allows, tag) })
+		if len(tags) == 0 {
+			bypass := bypassStep(other.Name)
+			bypass.Message = "If that is not possible, bypass " + other.Name + " while you clear " + first.Name + "."
+			message := "The interlocks " + first.Name + " and " + other.Name + " allow no common tag. Clear one of them locally."
+			return adviseRepair(other.Name, message, bypass)
+		}
+	}
+	advice := &v1alpha1.UnitAdvice{Fallback: bypassStep(first.Name)}
+	if first.Instruction != "" {
+		advice.Steps = append(advice.Steps, checkStep(first.Name, first.Instruction))
+	}
+	advice.Steps = append(advice.Steps, v1alpha1.AdviceStep{
+		Action: v1alpha1.AdviceOperate, Object: first.Name, Tags: tags,
+		Message: "Switch on " + shortlist.JoinWith(tags, namedTags, " or ") + " until " + first.Name + " has cleared.",
+	})
+	return advice
+}
+
+// repairSensor applies if a condition or a step of the command has no good value.
+func (a advisor) repairSensor() *v1alpha1.UnitAdvice {
+	for _, interlock := range a.blockingInterlocks() {
+		if tag := a.blindTagOfInterlock(interlock); tag != "" {
+			return adviseOnSensor(tag, a.wayAround(interlock))
+		}
+	}
+	if tag := a.supervisedTag(a.outlook().BlindTags); tag != "" {
+		return adviseOnSensor(tag, bypassStep(tag))
+	}
+	if tag := a.blindTagOfCommand(a.command); tag != "" && a.acceptsManual(a.command) {
+		return adviseOnSensor(tag, a.withoutSteps())
+	}
+	return nil
+}
+
+func adviseOnSensor(tag string, fallback *v1alpha1.AdviceStep) *v1alpha1.UnitAdvice {
+	return adviseRepair(tag, "Repair the sensor of "+tag+".", fallback)
+}
+
+// blindTagOfCommand returns a tag without a good value that only the automatic form of a command needs, or "".
+func (a advisor) blindTagOfCommand(command v1alpha1.UnitCommandName) string {
+	switch command {
+	case v1alpha1.CommandStart:
+		return cmp.Or(a.blindTagOfCompletion(), a.blindTagOfSteps(v1alpha1.SequenceStart))
+	case v1alpha1.CommandRestart:
+		return cmp.Or(a.blindTagOfCompletion(), a.blindTagOfSteps(v1alpha1.SequenceRestart))
+	default:
+		return a.blindTagOfSteps(v1alpha1.SequenceReset)
+	}
+}
+
+// wayAround returns the fallback for an interlock that stays. Idle can be reached without a bypass.
+func (a advisor) wayAround(interlock *v1alpha1.Interlock) *v1alpha1.AdviceStep {
+	if a.command == v1alpha1.CommandReset {
+		return a.withoutSteps()
+	}
+	return bypassStep(interlock.Name)
+}
+
+// clearInterlock applies to a tripped interlock without allows.
+func (a advisor) clearInterlock() *v1alpha1.UnitAdvice {
+	for _, interlock := range a.blockingInterlocks() {
+		if len(interlock.Allows) == 0 {
+			return adviseRepair(interlock.Name, instructionOf(interlock), a.wayAround(interlock))
+		}
+	}
+	return nil
+}
+
+// returnToService applies if the sequence of the command writes to a device that is out of service.
+func (a advisor) returnToService() *v1alpha1.UnitAdvice {
+	blocker := findBlocker(a.blocked, v1alpha1.ReasonModuleOutOfService)
+	if blocker == nil {
+		return nil
+	}
+	device := blocker.Object
+	if problem, _ := a.moduleNamed(device).problem(); problem != "" {
+		return adviseRepair(device, "Repair "+device+", which is out of service.", a.withoutSteps())
+	}
+	advice := adviceOf(checkStep(device, "Make sure that the work at "+device+" has ended."),
+		v1alpha1.AdviceStep{Action: v1alpha1.AdviceReturnToService, Object: device, Message: "Then put it back into service."})
+	advice.Fallback = a.withoutSteps()
+	return advice
+}
+
+// writeSetpoint applies if a device lacks a Setpoint.
+func (a advisor) writeSetpoint() *v1alpha1.UnitAdvice {
+	blocker := findBlocker(a.blocked, v1alpha1.ReasonValueLost)
+	if blocker == nil {
+		return nil
+	}
+	write := v1alpha1.AdviceStep{Action: v1alpha1.AdviceWrite, Object: blocker.Object, Message: "Write " + blocker.Object + "."}
+	if i := slices.IndexFunc(a.status.Writes, func(w v1alpha1.TagWriteRecord) bool { return w.Tag == write.Object }); i >= 0 {
+		write.Value = a.status.Writes[i].Value
+		write.Message = "Write " + write.Value + " to " + write.Object + " again."
+	}
+	return adviceOf(write, commandStep(a.command, ""))
+}
+
+// removeOtherBlocker applies to all other blockers, so that no blocked command is advised.
+func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
+	if len(a.blocked) == 0 {
+		return nil
+	}
+	// A run that needs a manual RESTART waits for its other blockers.
+	blocker := a.blocked[0]
+	if blocker.Reason == v1alpha1.ReasonNoRunToContinue {
+		blocker = a.blocked[len(a.blocked)-1]
+	}
+	switch blocker.Reason {
+	case v1alpha1.ReasonRuntimeHolds:
+		return adviseWait("Wait a moment for the runtime.")
+	case v1alpha1.ReasonMachineOperation:
+		return adviseWait("Wait until the operation of the machine has ended.")
+	case v1alpha1.ReasonStopOwed:
+		advice := adviseWait("Wait until " + blocker.Object + " has taken its stop.")
+		advice.Fallback = onlyIf("that lasts", commandStep(effective.RepeatedStop(a.status.State), ""))
+		return advice
+	default:
+		return adviseRepair(blocker.Object, "Correct this problem: "+blocker.Message, cmp.Or(a.withoutSteps(), a.ignoringBlockers()))
+	}
+}
+
+// ignoringBlockers returns the next command with override as a fallback, or nil if the server would refuse it.
+func (a advisor) ignoringBlockers() *v1alpha1.AdviceStep {
+	if !slices.Contains(a.available, v1alpha1.AvailableCommand{Command: a.command, Override: true}) {
+		return nil
+	}
+	return overrideStep("you have checked that it is safe", a.command)
+}

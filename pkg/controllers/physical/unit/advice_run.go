@@ -1,0 +1,217 @@
+package unit
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// These rules of the advice decide whether a run goes on, and how the next one begins.
+
+// relapseTime is the time after RESTART in which a hold shows that the command has failed. The delay of an interlock adds to it.
+const relapseTime = 10 * time.Second
+
+// endManualRun leads back to the automatic run if that can continue.
+func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
+	finish := checkStep("", "Finish the work by hand.")
+	blockers := a.standingBlockers(v1alpha1.CommandRestart, false)
+	lasting := findBlocker(blockers, v1alpha1.ReasonNoRunToContinue, v1alpha1.ReasonModuleOutOfService)
+	if lasting != nil || a.blindTagOfCommand(v1alpha1.CommandRestart) != "" {
+		return a.newRun(a.resetStep(), finish)
+	}
+	return adviceOf(finish, commandStep(v1alpha1.CommandHold, ""), commandStep(v1alpha1.CommandRestart, " to continue the run"))
+}
+
+// skipResetSequence applies if the sequence has failed, or if no run has left anything to reset.
+func (a advisor) skipResetSequence() *v1alpha1.UnitAdvice {
+	skip := manualStep(v1alpha1.CommandReset)
+	stoppedFromIdle := a.heldIn(v1alpha1.UnitIdle)
+	switch {
+	case !effective.HasSteps(a.unit, isa88.Resetting):
+		return nil
+	case a.state() != isa88.Held && !a.acceptsManual(v1alpha1.CommandReset):
+		return nil
+	case a.resetFailed():
+		return a.newRun(skip, checkStep(string(v1alpha1.SequenceReset), "Find out why RESET has failed, and do its work by hand."))
+	case stoppedFromIdle && !a.needsResetSequence():
+		return a.newRun(skip)
+	default:
+		return nil
+	}
+}
+
+func (a advisor) heldIn(state v1alpha1.UnitState) bool {
+	return a.status.Hold != nil && a.status.Hold.PreviousState == state
+}
+
+// ownCause returns the first cause of the hold. It returns the zero value if a failed device can explain the hold.
+func (a advisor) ownCause() v1alpha1.UnitHoldCause {
+	hold := a.status.Hold
+	if hold.Cause() == "" || slices.ContainsFunc(hold.Causes, v1alpha1.UnitHoldCause.ByDevice) {
+		return v1alpha1.UnitHoldCause{}
+	}
+	return hold.Causes[0]
+}
+
+// resetFailed reports whether another RESET would probably fail. One trip can be chance, such as an open door.
+func (a advisor) resetFailed() bool {
+	if !a.heldInReset() {
+		return false
+	}
+	switch a.ownCause().Cause {
+	case v1alpha1.HoldCauseSequence:
+		return true
+	case v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseOutput:
+		last := a.lastStarts()
+		return len(last) > 1 && last[1].Command == v1alpha1.CommandReset
+	default:
+		return false
+	}
+}
+
+// finishByHand applies after a hold in Completing. The batch is made, and RESET could discard it.
+func (a advisor) finishByHand() *v1alpha1.UnitAdvice {
+	if !a.heldIn(v1alpha1.UnitCompleting) || !a.acceptsManual(v1alpha1.CommandRestart) {
+		return nil
+	}
+	return adviceOf(manualStep(v1alpha1.CommandRestart),
+		checkStep(string(v1alpha1.SequenceComplete), "Do the remaining steps of the complete sequence by hand."),
+		commandStep(v1alpha1.CommandStop, ""))
+}
+
+// interlockToReset returns an interlock with needsReset that is in a list and in effect, or nil.
+func (a advisor) interlockToReset(names []string) *v1alpha1.Interlock {
+	for _, name := range names {
+		if a.inEffect(name) && a.interlock(name).NeedsReset {
+			return a.interlock(name)
+		}
+	}
+	return nil
+}
+
+// needsResetSequence reports whether the equipment shows something that the reset sequence must clear before START.
+func (a advisor) needsResetSequence() bool {
+	return a.outlook().AlreadyComplete || a.interlockToReset(a.outlook().TrueInterlocks) != nil
+}
+
+// resetEquipment applies to a tripped drive or a full counter, with which START or RESTART would fail.
+func (a advisor) resetEquipment() *v1alpha1.UnitAdvice {
+	const clearCompletion = "Clear the condition of completeWhen at its device."
+	interlock := a.interlockToReset(a.outlook().TrueInterlocks)
+	unread := a.interlockToReset(a.outlook().UnreadInterlocks)
+	switch {
+	case a.command == v1alpha1.CommandReset:
+		return nil
+	case interlock != nil:
+		advice := a.newRun(a.resetStep(), checkStep(interlock.Name, instructionOf(interlock)))
+		advice.Fallback = bypassStep(interlock.Name)
+		return advice
+	case unread != nil && a.blindTag(&unread.TagCondition) == "":
+		return adviseWait("Wait for the next reading of " + unread.Tag + ".")
+	case !a.blockedBy(v1alpha1.ReasonAlreadyComplete):
+		return nil
+	case !effective.HasSteps(a.unit, isa88.Resetting), a.blindTagOfSteps(v1alpha1.SequenceReset) != "":
+		return adviseRepair(v1alpha1.ObjectCompleteWhen, clearCompletion, a.withoutSteps())
+	}
+	advice := a.newRun(a.resetStep(), checkStep(v1alpha1.ObjectCompleteWhen, "Make sure that the reset sequence can clear completeWhen."))
+	advice.Fallback = a.withoutSteps()
+	return advice
+}
+
+// endFailedRun applies if RESTART is impossible, or would fail again.
+func (a advisor) endFailedRun() *v1alpha1.UnitAdvice {
+	switch cause := a.ownCause(); {
+	case a.state() != isa88.Held, a.heldIn(v1alpha1.UnitCompleting):
+		return nil
+	case a.blockedBy(v1alpha1.ReasonNoRunToContinue):
+		return a.newRun(a.resetStep())
+	case cause.Cause == v1alpha1.HoldCauseSequence:
+		return a.newRun(a.resetStep(), checkStep(cause.Object, "Find out why the "+cause.Object+" sequence has failed."))
+	default:
+		return nil
+	}
+}
+
+// endRelapse applies if RESTART has led straight to the next hold. It gives up the run only if a reset sequence can help.
+func (a advisor) endRelapse() *v1alpha1.UnitAdvice {
+	if a.state() != isa88.Held || !a.relapsed() {
+		return nil
+	}
+	checks := []v1alpha1.AdviceStep{checkStep("", "The last RESTART has failed."), a.checkOfCause()}
+	advice := adviceOf(append(checks, commandStep(v1alpha1.CommandRestart, ", but not before the cause has gone"))...)
+	interlock := a.hiddenInterlock()
+	deviceMayBeTripped := interlock == nil || a.isTrue(interlock.Name)
+	if deviceMayBeTripped && effective.HasSteps(a.unit, isa88.Resetting) {
+		advice = a.newRun(a.resetStep(), checks...)
+	}
+	if interlock != nil {
+		advice.Fallback = bypassStep(interlock.Name)
+	}
+	return advice
+}
+
+// relapsed reports whether a cause that the server cannot observe at rest has held the Unit right after RESTART.
+func (a advisor) relapsed() bool {
+	limit := relapseTime
+	if interlock := a.hiddenInterlock(); interlock != nil {
+		limit += interlock.Delay()
+	} else if a.ownCause().Cause != v1alpha1.HoldCauseOutput {
+		return false
+	}
+	last := a.lastStarts()
+	if len(last) == 0 {
+		return false
+	}
+	restarted := last[0].Command == v1alpha1.CommandRestart && !last[0].Manual
+	after := time.Duration(seconds(a.status.Hold.StartedAt)-seconds(last[0].RequestedAt)) * time.Second
+	return restarted && (after <= limit || a.heldIn(v1alpha1.UnitRestarting))
+}
+
+// hiddenInterlock returns the interlock that has begun the hold, if its readings at rest do not show that the cause has gone.
+// An example is a pump that runs dry. Otherwise it returns nil.
+func (a advisor) hiddenInterlock() *v1alpha1.Interlock {
+	cause := a.ownCause()
+	if cause.Cause != v1alpha1.HoldCauseInterlock || !a.inEffect(cause.Object) {
+		return nil
+	}
+	interlock := a.interlock(cause.Object)
+	dependsOnOutput := slices.ContainsFunc(interlock.And, func(c v1alpha1.TagComparison) bool { return a.tagOf(c.Tag).HoldValue != nil })
+	if dependsOnOutput || a.isTrue(interlock.Name) {
+		return interlock
+	}
+	return nil
+}
+
+// checkOfCause returns what to do about the cause of a hold that leaves no blocker.
+func (a advisor) checkOfCause() v1alpha1.AdviceStep {
+	switch cause := a.ownCause(); {
+	case cause.Cause == v1alpha1.HoldCauseOutput:
+		return checkStep(cause.Object, "Find out what has changed "+cause.Object+".")
+	case cause.Cause != v1alpha1.HoldCauseInterlock:
+	case cause.Object == v1alpha1.ObjectCompleteWhen:
+		return checkStep(cause.Object, "Check the counter and the amount of the batch.")
+	case a.inEffect(cause.Object):
+		return checkStep(cause.Object, instructionOf(a.interlock(cause.Object)))
+	}
+	return checkStep("", "Check the equipment.")
+}
+
+func instructionOf(interlock *v1alpha1.Interlock) string {
+	return cmp.Or(interlock.Instruction, "Remove the cause of the interlock "+interlock.Name+".")
+}
+
+// proceed applies if nothing is in the way.
+func (a advisor) proceed() *v1alpha1.UnitAdvice {
+	switch a.command {
+	case v1alpha1.CommandReset:
+		return a.newRun(a.resetStep())
+	case v1alpha1.CommandRestart:
+		return adviceOf(a.checkOfCause(), commandStep(a.command, ""))
+	default:
+		return adviceOf(commandStep(a.command, ""))
+	}
+}

@@ -1,0 +1,118 @@
+package unit
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// These rules of the advice lead to equipment that has stopped.
+
+// awaitRuntime applies while no runtime observes the equipment.
+func (a advisor) awaitRuntime() *v1alpha1.UnitAdvice {
+	if a.runtimeReports() {
+		return nil
+	}
+	return adviseWait("Wait for the runtime of the Unit. If that lasts, check its pod and its node.")
+}
+
+// stopIdleEquipment applies to equipment that runs in Idle, where the runtime writes no hold values.
+func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
+	if a.state() != isa88.Idle {
+		return nil
+	}
+	alarmed := slices.ContainsFunc(a.status.Interlocks, func(trip v1alpha1.TrippedInterlock) bool { return trip.IdleActivity != "" })
+	runsIntoTrip := alarmed && a.supervisedTag(a.outlook().UnsafeTags) != ""
+	switch {
+	case a.status.FailedStop.Latched(), runsIntoTrip:
+		return adviceOf(commandStep(v1alpha1.CommandStop, ""))
+	case !a.blockedBy(v1alpha1.ReasonOutputDiffers):
+		return nil
+	case a.needsResetSequence():
+		return a.newRun(a.resetStep())
+	default:
+		return a.newRun(manualStep(v1alpha1.CommandReset))
+	}
+}
+
+// restoreFeedback applies if a failed device or a blind tag hides the result of a stop. CLEAR could not prove that stop.
+func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
+	if !a.stopUnfinished() {
+		return nil
+	}
+	if advice := a.adviseOnDevices(); advice != nil {
+		mayNeedWatchdog := a.moduleNamed(advice.Next().Object).connection.answers && !a.status.FailedStop.Latched()
+		if mayNeedWatchdog && a.clearNeeds() == v1alpha1.ClearAllowed {
+			advice.Fallback = onlyIf("it needs its watchdog first", commandStep(v1alpha1.CommandClear, ""))
+		}
+		return advice
+	}
+	if tag := a.supervisedTag(a.outlook().BlindTags); tag != "" {
+		return adviseOnSensor(tag, bypassStep(tag))
+	}
+	return nil
+}
+
+func (a advisor) clearNeeds() v1alpha1.ClearAcceptance {
+	return ptr.Deref(a.status.Stop, v1alpha1.UnitStop{}).Clear
+}
+
+// clearStop applies to a latch, and to a device that may refuse its stop because its watchdog pauses.
+func (a advisor) clearStop() *v1alpha1.UnitAdvice {
+	if a.clearNeeds() != v1alpha1.ClearAllowed || !a.notSafe() {
+		return nil
+	}
+	return adviceOf(checkStep("", "Find out why it did not stop."), commandStep(v1alpha1.CommandClear, ""))
+}
+
+// repeatStop applies to equipment that answers and does not stop. It advises one repetition, because the runtime has few.
+func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
+	if !a.notSafe() {
+		return nil
+	}
+	const why = "Find out why it does not stop."
+	stop := effective.RepeatedStop(a.status.State)
+	if repeated := a.status.LastTransitionTime.Before(storedTime(holdCommand(&a.status).RequestedAt)); repeated {
+		return adviseRepair("", why+" "+string(stop)+" repeats the stop.", a.lastResortOfStop())
+	}
+	advice := adviceOf(checkStep("", why), commandStep(stop, " to repeat the stop"))
+	advice.Fallback = a.lastResortOfStop()
+	return advice
+}
+
+// lastResortOfStop returns the fallback for equipment that never shows its safe state, or nil.
+func (a advisor) lastResortOfStop() *v1alpha1.AdviceStep {
+	outstanding := a.runtime.reported.Outstanding
+	output := slices.IndexFunc(outstanding, runtimeapi.HoldWrite.Supervised)
+	tag := a.supervisedTag(a.outlook().UnsafeTags)
+	switch {
+	case output < 0 && tag != "":
+		return bypassStep(tag)
+	case a.clearNeeds() == v1alpha1.ClearNeedsOverride && !holdCommand(&a.status).Override:
+		return overrideStep("it needs its watchdog to stop", v1alpha1.CommandClear)
+	case output >= 0:
+		return outOfServiceStep(outstanding[output].IOModule)
+	default:
+		return a.ignoringBlockers()
+	}
+}
+
+// awaitSafeState applies while the equipment still has time to stop, or to prove its stop.
+func (a advisor) awaitSafeState() *v1alpha1.UnitAdvice {
+	switch {
+	case a.status.FailedStop != nil:
+		return adviseWait(fmt.Sprintf("Wait until the equipment has stood still for %s.", effective.LogicOf(&a.unit.Spec).TimeToStop()))
+	case a.blockedBy(v1alpha1.ReasonSafeStateUnknown):
+		advice := adviseWait("Wait until the equipment shows its safe state.")
+		advice.Fallback = a.ignoringBlockers()
+		return advice
+	default:
+		return nil
+	}
+}

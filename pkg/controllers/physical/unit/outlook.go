@@ -1,0 +1,120 @@
+package unit
+
+import (
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// The runtime reads the permissive only for a command. This file predicts its result from the last readings, for the status.
+// All names come from the spec, because the runtime may be compromised.
+
+func (d *draft) outlook() runtimeapi.Outlook {
+	if !d.runtimeReports() {
+		return runtimeapi.Outlook{}
+	}
+	return d.runtime.reported.Outlook
+}
+
+// blindTag returns the first tag of a condition that has no good value, or "".
+func (d *draft) blindTag(condition *v1alpha1.TagCondition) string {
+	for _, c := range condition.Comparisons() {
+		for _, tag := range []string{c.Tag, c.LimitTag()} {
+			if slices.Contains(d.outlook().BlindTags, tag) {
+				return tag
+			}
+		}
+	}
+	return ""
+}
+
+// blindTagOfInterlock is like blindTag. It also knows a value that is so old that it has tripped the interlock.
+func (d *draft) blindTagOfInterlock(interlock *v1alpha1.Interlock) string {
+	trips := d.tripped()
+	if i := indexOfTrip(trips, interlock.Name); i >= 0 && trips[i].BlindTag != "" {
+		return trips[i].BlindTag
+	}
+	return d.blindTag(&interlock.TagCondition)
+}
+
+// blindTagOfCompletion returns the first tag of completeWhen that has no good value, or "".
+func (d *draft) blindTagOfCompletion() string {
+	if when := d.unit.Spec.CompleteWhen; when != nil {
+		return d.blindTag(&when.TagCondition)
+	}
+	return ""
+}
+
+// blindTagOfSteps returns the first tag that a sequence would wait for in vain, or "".
+func (d *draft) blindTagOfSteps(name v1alpha1.SequenceName) string {
+	for _, step := range d.unit.Spec.Sequences.Steps(name) {
+		if step.Until == nil {
+			continue
+		}
+		if tag := d.blindTag(&step.Until.TagCondition); tag != "" {
+			return tag
+		}
+	}
+	return ""
+}
+
+// supervisedTag returns the first tag of safeWhen that is in a list, and is neither bypassed nor out of service, or "".
+func (d *draft) supervisedTag(list []string) string {
+	for _, tag := range d.unit.SafeWhenTags() {
+		if !slices.Contains(list, tag) || d.unit.BypassAt(tag, d.now.Time) != nil {
+			continue
+		}
+		if !d.outOfService(d.moduleNamed(d.tagOf(tag).IOModuleRef.Name)) {
+			return tag
+		}
+	}
+	return ""
+}
+
+// moduleNamed returns a required IOModule, or the zero value.
+func (d *draft) moduleNamed(name string) module {
+	if i := slices.IndexFunc(d.modules, func(m module) bool { return m.name == name }); i >= 0 {
+		return d.modules[i]
+	}
+	return module{}
+}
+
+// isTrue reports whether an interlock is in effect and its condition is true, even if it is not armed or has a delay.
+func (d *draft) isTrue(interlock string) bool {
+	return slices.Contains(d.outlook().TrueInterlocks, interlock) && d.inEffect(interlock)
+}
+
+// excusedInManual reports whether a manual run can begin although an interlock is true or blind.
+func (d *draft) excusedInManual(interlock *v1alpha1.Interlock) bool {
+	tolerated := len(interlock.Allows) > 0 && d.blindTagOfInterlock(interlock) == ""
+	return tolerated || interlock.Manual == v1alpha1.ManualIgnore
+}
+
+// expectedPermissive returns the blockers that the permissive of START or RESTART would add to the tripped interlocks.
+func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
+	var all []v1alpha1.UnitBlocker
+	add := func(object, message string) {
+		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonPermissiveNotMet, Object: object, Message: message})
+	}
+	const noValue = " has no good value"
+	trips := d.tripped()
+	for _, interlock := range d.unit.Spec.Interlocks {
+		name := interlock.Name
+		switch blind := d.blindTag(&interlock.TagCondition); {
+		case !d.inEffect(name), indexOfTrip(trips, name) >= 0:
+		case manual && d.excusedInManual(&interlock):
+		case blind != "":
+			add(name, "interlock "+name+": "+blind+noValue)
+		case d.isTrue(name) && interlock.Armed != v1alpha1.ArmedRunning:
+			add(name, "interlock "+name+": its condition is true")
+		}
+	}
+	if blind := d.blindTagOfCompletion(); blind != "" && !manual {
+		add(v1alpha1.ObjectCompleteWhen, "completeWhen: "+blind+noValue)
+	}
+	if blind := d.supervisedTag(d.outlook().BlindTags); blind != "" {
+		add("safeWhen", "safeWhen: "+blind+noValue)
+	}
+	return all
+}

@@ -88,7 +88,7 @@ suite_losses() {
 # It also writes docs/reference/faults.md.
 suite_faults() {
 	build_with_newest_kubernetes
-	report with_clusters -tags extended,robustness -timeout 30m -run TestOneFaultRaises ./cmd/fieldplane-local
+	report with_clusters -tags extended,robustness -timeout 30m -run TestFaultsRaiseFewAlarms ./cmd/fieldplane-local
 }
 
 suite_robustness() {

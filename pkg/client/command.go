@@ -130,15 +130,13 @@ func (c Command) unknownOutcome(cause string, err error) error {
 			c.Namespace, c.Unit, c.Spec.ID))
 }
 
-// NotExecuted returns the error for a command that was accepted and then not executed. The Unit may be nil.
-func NotExecuted(
-	command physical.UnitCommandName, record *physical.UnitCommandRecord, state physical.UnitState, unit *physical.Unit,
-) error {
+// NotExecuted returns the error for a command that was accepted and then not executed.
+func NotExecuted(command physical.UnitCommandName, record *physical.UnitCommandRecord, state physical.UnitState, advice string) error {
 	outcome := map[physical.CommandOutcome]string{
 		physical.CommandRefused: "is refused", physical.CommandExpired: "has expired", physical.CommandSuperseded: "is superseded",
 	}[record.Outcome]
 	return NewError(join(": ", string(command)+" "+cmp.Or(outcome, "was not executed"), Clean(record.Message)),
-		fmt.Sprintf("The Unit is %s. %s", OrUnknown(string(state)), DescribeAllowed(state, unit)))
+		fmt.Sprintf("The Unit is %s. %s", OrUnknown(string(state)), advice))
 }
 
 // FindRecord returns the record of a command, or nil.

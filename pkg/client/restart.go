@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -45,6 +46,8 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 	case hold.PreviousState != physical.UnitRunning && hold.PreviousState != physical.UnitRestarting:
 		// RESTART does not continue the sequence of that state.
 		return "it was held while " + OrUnknown(string(hold.PreviousState))
+	case unit.Status.Advice.Next().Command == physical.CommandStop:
+		return "RESTART would fail. " + effective.AdvisedSteps(unit)
 	default:
 		return ""
 	}

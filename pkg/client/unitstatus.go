@@ -14,18 +14,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// DescribeAllowed lists the commands that a state allows.
-func DescribeAllowed(state physical.UnitState, unit *physical.Unit) string {
-	var names []string
-	for _, command := range effective.AllowedCommands(state, unit) {
-		names = append(names, string(command))
-	}
-	if len(names) == 0 {
-		return "No command is allowed now."
-	}
-	return "Allowed now: " + strings.Join(names, ", ") + "."
-}
-
 // FindCondition returns a condition with this status, or nil. The Unit may be nil.
 func FindCondition(unit *physical.Unit, kind string, status metav1.ConditionStatus) *metav1.Condition {
 	if unit == nil {
@@ -98,20 +86,17 @@ func SafeStateLabel(unit *physical.Unit) string {
 // ClearWarning is what a user must know before CLEAR.
 const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. Repair the cause first, and keep people away."
 
-// DescribeFailedStop returns what a failed stop or a pause of the watchdogs has shown, and what must happen next. It returns "" if the Unit
-// has neither.
+// DescribeFailedStop returns what a failed stop or a pause of the watchdogs has shown, or "" if the Unit has neither.
 func DescribeFailedStop(unit *physical.Unit) string {
-	next := "Repair the equipment, then send CLEAR."
+	needs := ""
 	if stop := effective.StopOf(unit); stop.Clear == physical.ClearNeedsOverride {
-		next = "Make the equipment safe locally. CLEAR needs override, because " + stop.Message + "."
+		needs = " CLEAR needs override, because " + stop.Message + "."
 	}
 	switch failed := unit.Status.FailedStop; {
 	case failed.Latched():
-		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped", next)
-	case effective.StopOf(unit).Clear == physical.ClearAllowed:
-		return "Watchdogs pause until the equipment is safe. If a device needs its watchdog first, send CLEAR."
+		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped until CLEAR.") + needs
 	case effective.Clearable(unit):
-		return "Watchdogs pause until the equipment is safe. " + next
+		return "Watchdogs pause until the equipment is safe." + needs
 	case failed == nil:
 		return ""
 	default:
@@ -124,6 +109,7 @@ func DescribeFailedStop(unit *physical.Unit) string {
 const (
 	InterlockClear    = "clear"
 	InterlockTripped  = "tripped"
+	InterlockBlind    = "blind"
 	InterlockNotArmed = "not armed"
 	InterlockUnknown  = "unknown"
 )
@@ -159,6 +145,9 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 		case trip >= 0:
 			interlock.State = InterlockTripped
 			interlock.Trip = &status.Interlocks[trip]
+			if interlock.Trip.BlindTag != "" {
+				interlock.State = InterlockBlind
+			}
 		case interlock.Tolerated:
 			interlock.State = InterlockTripped
 		case declared.Armed == physical.ArmedRunning && (!running || ignored):

@@ -32,6 +32,8 @@ type Action struct {
 		Batch string `json:"batch,omitempty"`
 		// Parameters are the values that START or RESTART sets.
 		Parameters map[string]float64 `json:"parameters,omitempty"`
+		// Manual selects the manual form of START, RESTART or RESET.
+		Manual bool `json:"manual,omitempty"`
 		// ManualMinutes is the length of the manual run that START or RESTART begins. It is absent for an automatic run.
 		ManualMinutes *int16 `json:"manualMinutes,omitempty"`
 	} `json:"command,omitempty"`
@@ -138,8 +140,8 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 		for _, name := range slices.Sorted(maps.Keys(a.Command.Parameters)) {
 			spec.Parameters = append(spec.Parameters, physical.ParameterValue{Name: name, Value: a.Command.Parameters[name]})
 		}
+		spec.Manual = a.Command.Manual
 		if minutes := a.Command.ManualMinutes; minutes != nil {
-			spec.Manual = true
 			spec.ManualFor = &metav1.Duration{Duration: time.Duration(*minutes) * time.Minute}
 		}
 		command := client.Command{Timers: timers, Target: t, Unit: a.Command.Unit, Spec: spec, Timeout: client.CommandTimeout}

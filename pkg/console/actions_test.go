@@ -73,7 +73,7 @@ func TestPageSendsParametersAndManualRun(t *testing.T) {
 	assert.Equal(t, []physical.ParameterValue{{Name: "size", Value: 40}}, sent.Parameters)
 	assert.False(t, sent.Manual)
 
-	assert.Empty(t, problemOf(t, `{"command": {"unit": "mixer", "name": "START", "manualMinutes": 5}}`, server))
+	assert.Empty(t, problemOf(t, `{"command": {"unit": "mixer", "name": "START", "manual": true, "manualMinutes": 5}}`, server))
 	assert.True(t, sent.Manual)
 	assert.Equal(t, &metav1.Duration{Duration: 5 * time.Minute}, sent.ManualFor)
 }

@@ -86,7 +86,12 @@ func device(name, address string, state physical.ModuleState, reason string, edi
 }
 
 func mixer(name string, edits ...func(*physical.Unit)) *physical.Unit {
-	return plugintest.Mixer(append([]func(*physical.Unit){func(u *physical.Unit) { u.Name = name }}, edits...)...)
+	unit := plugintest.Mixer(append([]func(*physical.Unit){func(u *physical.Unit) { u.Name = name }}, edits...)...)
+	hasProblem := unit.Status.Advice != nil || len(unit.Status.Blockers) > 0
+	if !hasProblem && !unit.Status.MonitorOnly {
+		plugintest.Unblocked(unit)
+	}
+	return unit
 }
 
 // wire returns a ControlModule that makes a Unit need devices.

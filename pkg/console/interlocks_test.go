@@ -27,7 +27,7 @@ func TestPlantShowsSequences(t *testing.T) {
 			plugintest.InState(physical.UnitResetting), plugintest.AtStep(physical.SequenceReset, physical.SequenceRunning, 3),
 		},
 		"0 RESET The run has ended.": {plugintest.InState(physical.UnitComplete)},
-		"0 START Not ready – no tank and 1 more.": {
+		"0 Not ready – no tank and 1 more.": {
 			idle, plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "AsExpected", ""),
 			plugintest.Blocked(physical.UnitBlocker{Message: "no tank"}, physical.UnitBlocker{Message: "no pump"}),
 		},
@@ -67,7 +67,7 @@ func TestCommandsNameTheirSteps(t *testing.T) {
 		"[RESET true 3 STOP false 3 ABORT false 3]": withLogic(plugintest.InState(physical.UnitComplete)),
 		"[RESET true 0 STOP false 0 ABORT false 0]": mixer("mixing", plugintest.InState(physical.UnitComplete)),
 	} {
-		automatic := slices.DeleteFunc(commandsOf(unit), func(c AllowedCommand) bool { return c.Manual })
+		automatic := slices.DeleteFunc(commandsOf(unit), func(c AllowedCommand) bool { return c.Manual || c.Blocked })
 		have := names(automatic, func(c AllowedCommand) string { return fmt.Sprintf("%s %t %d", c.Name, c.Starts, len(c.Steps)) })
 		assert.Equal(t, want, fmt.Sprint(have))
 	}

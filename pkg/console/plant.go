@@ -217,48 +217,27 @@ func formatDuration(d time.Duration) string {
 	}
 }
 
-// offeredCommand returns the next command of a Unit if the user may send it, or "".
+// offeredCommand returns the label of the command on the tile of a Unit if the user may send it, or "".
 func offeredCommand(s *snapshot, unit *physical.Unit) string {
-	if command := nextCommand(unit); s.permissions.allowCommand(command, unit.Name) {
-		return command
+	if command, manual := nextCommand(unit); maySend(s, unit, command, manual) {
+		return commandLabel(command, manual)
 	}
 	return ""
 }
 
-// nextCommand returns the command that a Unit needs next, or "".
-func nextCommand(unit *physical.Unit) string {
+// nextCommand returns the advised command, or "". But while equipment may move, it returns the command that stops it.
+func nextCommand(unit *physical.Unit) (_ physical.UnitCommandName, manual bool) {
 	state := unit.Status.State
-	hasSteps := effective.HasSteps(unit, state)
-	switch {
-	case unit.Status.FailedStop.Latched() && effective.StopOf(unit).Clear == physical.ClearAllowed:
-		return string(isa88.Clear)
-	case client.Unsafe(unit) != nil:
-		return repeatedStop(unit)
-	case isa88.Holdable(isa88.State(state)), hasSteps && (state == physical.UnitCompleting || state == physical.UnitResetting):
-		return string(isa88.Hold)
-	case state == physical.UnitIdle && !unit.Status.MonitorOnly:
-		return string(isa88.Start)
-	case state == physical.UnitHeld && effective.NoRunToContinue(unit):
-		return string(isa88.Stop)
-	case state == physical.UnitHeld:
-		return string(isa88.Restart)
-	case state == physical.UnitStopped, state == physical.UnitAborted, state == physical.UnitComplete:
-		return string(isa88.Reset)
+	advised := unit.Status.Advice.Next()
+	endsRun := state == physical.UnitCompleting || state == physical.UnitResetting
+	switch unsafe := client.Unsafe(unit); {
+	case isa88.Holdable(isa88.State(state)), endsRun && effective.HasSteps(unit, state):
+		return physical.CommandHold, false
+	case unsafe == nil, advised.Command == physical.CommandClear:
+		return advised.Command, advised.Manual
+	case unsafe.Reason == physical.ReasonHoldPlanOutdated, unsafe.Reason == physical.ReasonHoldValuesSkipped:
+		return "", false // only an edit helps
 	default:
-		return ""
+		return effective.RepeatedStop(state), false
 	}
-}
-
-// repeatedStop returns the command that sends the hold values and stop commands of an unsafe Unit again. It returns "" if only an edit
-// helps.
-func repeatedStop(unit *physical.Unit) string {
-	if reason := client.Unsafe(unit).Reason; reason == physical.ReasonHoldPlanOutdated || reason == physical.ReasonHoldValuesSkipped {
-		return ""
-	}
-	for _, command := range []isa88.Command{isa88.Hold, isa88.Stop, isa88.Abort} {
-		if _, allowed := isa88.Next(isa88.State(unit.Status.State), command); allowed {
-			return string(command)
-		}
-	}
-	return ""
 }

@@ -152,10 +152,9 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 	)
 	head := unitHeadOf(s, alarmsOf(s), "mixing", now)
 	assert.Equal(t, []AllowedCommand{
-		{Name: "RESTART", To: "Running", Starts: true},
-		{Name: "RESTART", To: "Running", Starts: true, Manual: true},
-		{Name: "STOP", To: "Stopped"},
-		{Name: "ABORT", To: "Aborted"},
+		{Name: "RESTART", Label: "RESTART", To: "Running", Starts: true, Blocked: true, Overridable: true},
+		{Name: "STOP", Label: "STOP", To: "Stopped"},
+		{Name: "ABORT", Label: "ABORT", To: "Aborted"},
 	}, head.Commands)
 	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F true}]", fmt.Sprint(head.Blockers))
 	have := fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))

@@ -35,7 +35,7 @@ func execute(ctx context.Context, c client.Command) error {
 	case record == nil || client.IsAccepted(response):
 		return client.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.Spec.Command), "Watch the Unit.")
 	case record.Outcome != physical.CommandDone:
-		return client.NotExecuted(c.Spec.Command, record, response.Status.State, nil)
+		return client.NotExecuted(c.Spec.Command, record, response.Status.State, "Its page shows the next step.")
 	default:
 		return nil
 	}

@@ -32,8 +32,9 @@ type UnitHead struct {
 	Parameters    []Parameter        `json:"parameters,omitempty"`
 	// Commanded has the last value that a user or a step has written to a tag. An Output without one should have its hold value.
 	Commanded map[string]string `json:"commanded,omitempty"`
-	// FailedStop is a sentence about a failed stop or a pause of the watchdogs, and what must happen next.
+	// FailedStop is a sentence about a failed stop or a pause of the watchdogs.
 	FailedStop string      `json:"failedStop,omitempty"`
+	Advice     *Advice     `json:"advice,omitempty"`
 	Sequence   *Sequence   `json:"sequence,omitempty"`
 	Interlocks []Interlock `json:"interlocks,omitempty"`
 	Completion *Condition  `json:"completion,omitempty"`
@@ -60,11 +61,16 @@ type UnitHead struct {
 // AllowedCommand is a command that the state of a Unit allows.
 type AllowedCommand struct {
 	Name string `json:"name"`
+	// Label is the name on its button, and in the address of its review.
+	Label string `json:"label"`
+	// Blocked is true if the server would refuse it. It then has no button. Overridable is true if an override helps.
+	Blocked     bool `json:"blocked,omitempty"`
+	Overridable bool `json:"overridable,omitempty"`
 	// To is the state that it leads to.
 	To string `json:"to"`
 	// Starts is true for START, RESTART and RESET. The page shows their blockers first.
 	Starts bool `json:"starts,omitempty"`
-	// Manual is true for a START or RESTART that begins a manual run.
+	// Manual is true for a START or RESTART that begins a manual run, and for a RESET without its sequence.
 	Manual bool `json:"manual,omitempty"`
 	// Warning is what the user must know before the command is sent.
 	Warning string `json:"warning,omitempty"`
@@ -125,6 +131,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Commanded:        map[string]string{},
 		Parameters:       parametersOf(unit),
 		FailedStop:       client.DescribeFailedStop(unit),
+		Advice:           adviceOf(s, unit),
 		Sequence:         sequenceOf(labeled),
 		Interlocks:       interlocksOf(labeled, now),
 		Completion:       completionOf(labeled),
@@ -133,7 +140,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	}
 	// The user can still change the parameters, so the steps of a command show their names.
 	for _, command := range commandsOf(s.withTexts(unit)) {
-		if s.permissions.allowCommand(command.Name, name) && (!command.Manual || s.permissions.allow(rightManual, name)) {
+		if maySend(s, unit, physical.UnitCommandName(command.Name), command.Manual) {
 			head.Commands = append(head.Commands, command)
 		}
 	}
@@ -173,11 +180,11 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 	safe := client.SafeState(unit)
 	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
-	for _, name := range effective.AllowedCommands(state, unit) {
-		if name == isa88.Clear {
-			out = append(out, AllowedCommand{Name: string(name), To: string(state), Warning: client.ClearWarning})
-			continue
-		}
+	if effective.StopOf(unit).Clear == physical.ClearAllowed {
+		name := string(isa88.Clear)
+		out = append(out, AllowedCommand{Name: name, Label: name, To: string(state), Warning: client.ClearWarning})
+	}
+	for _, name := range effective.AllowedCommands(state, nil) {
 		next, _ := isa88.Next(isa88.State(state), name)
 		if string(next) == string(state) && !repeat {
 			continue
@@ -191,18 +198,41 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 			next = done
 		}
 		starts := !physical.UnitCommandName(name).Stops()
-		out = append(out, AllowedCommand{Name: string(name), To: string(next), Starts: starts, Steps: steps})
-	}
-	for _, name := range []isa88.Command{isa88.Start, isa88.Restart} {
-		if isa88.AllowsManual(isa88.State(state), name) && !unit.Status.FailedStop.Latched() {
-			out = append(out, AllowedCommand{Name: string(name), To: string(isa88.Running), Starts: true, Manual: true})
+		command := AllowedCommand{Name: string(name), Label: string(name), To: string(next), Starts: starts, Steps: steps}
+		if starts && len(unit.Status.Blockers) > 0 {
+			command.Blocked = true
+			// The blockers that no override ignores come first.
+			command.Overridable = unit.Status.Blockers[0].Overridable
 		}
+		out = append(out, command)
 	}
+	out = append(out, manualCommandsOf(unit)...)
 	order := []isa88.Command{isa88.Hold, isa88.Clear, isa88.Restart, isa88.Start, isa88.Reset, isa88.Stop, isa88.Abort}
 	slices.SortStableFunc(out, func(x, y AllowedCommand) int {
 		return cmp.Compare(slices.Index(order, isa88.Command(x.Name)), slices.Index(order, isa88.Command(y.Name)))
 	})
 	return out
+}
+
+// manualCommandsOf returns the manual commands that the server accepts, with or without override.
+func manualCommandsOf(unit *physical.Unit) []AllowedCommand {
+	var all []AllowedCommand
+	for _, available := range ptr.Deref(unit.Status.Advice, physical.UnitAdvice{}).Commands {
+		resets := available.Command == physical.CommandReset
+		sameAsAutomatic := resets && !effective.HasSteps(unit, isa88.Resetting)
+		if !available.Manual || sameAsAutomatic {
+			continue
+		}
+		command := AllowedCommand{
+			Name: string(available.Command), Label: commandLabel(available.Command, true), To: string(isa88.Running),
+			Starts: true, Manual: true, Blocked: available.Override, Overridable: available.Override,
+		}
+		if resets {
+			command.To = string(isa88.Idle)
+		}
+		all = append(all, command)
+	}
+	return all
 }
 
 // blockerOf returns a blocker for the page. It adds advice about an IOModule that is not Online.

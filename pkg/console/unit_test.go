@@ -41,7 +41,7 @@ func TestManualAndClearNeedTheirVerbs(t *testing.T) {
 		"latched":               {all, latched, []string{"CLEAR"}},
 		"still moving":          {all, func(u *physical.Unit) { held(u); plugintest.StillMoves(u) }, nil},
 		"without a runtime":     {all, func(u *physical.Unit) { latched(u); u.Status.Stop = nil }, nil},
-		"paused":                {all, func(u *physical.Unit) { latched(u); u.Status.FailedStop = nil }, []string{"CLEAR", "RESTART"}},
+		"paused":                {all, func(u *physical.Unit) { latched(u); u.Status.FailedStop = nil }, []string{"CLEAR"}},
 		"latched without start": {[]right{rightCommand, rightManual}, latched, nil},
 	} {
 		var offered []string

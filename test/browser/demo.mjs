@@ -1,4 +1,5 @@
 // The plant of make run, as a new user sees it. The picture overfill is docs/console.png.
+import assert from 'node:assert/strict'
 import { accessible, picture, run, step } from './page.mjs'
 
 await run(async page => {
@@ -22,4 +23,27 @@ await run(async page => {
     await page.waitForTimeout(1500)
     await picture(page, `demo-${name}`, { fullPage: true })
   }
+
+  // The operator does only what the page advises, until the batch runs again.
+  await page.evaluate(() => {
+    location.hash = '#/site-a/unit/mixing'
+  })
+  const advice = page.locator('.advice')
+  const send = async name => {
+    await advice.getByRole('link', { name: `${name} mixing` }).click()
+    await page.locator('.review').getByRole('button', { name, exact: true }).click()
+  }
+  await advice.getByText('Send a manual RESTART.').waitFor()
+  assert.deepEqual(await page.locator('.commands > span').allTextContents(), ['MANUAL', 'STOP', 'ABORT'])
+  await advice.getByText('Last resort').click()
+  await accessible(page, 'the advice')
+  await picture(page, 'advice-held')
+  await send('MANUAL')
+  await advice.getByText('Switch on tank/drain until overfill has cleared.').waitFor()
+  await page.getByRole('group', { name: 'Switch tank/drain' }).getByRole('button', { name: 'On', exact: true }).click()
+  await advice.getByText('Finish the work by hand.').waitFor()
+  await picture(page, 'advice-manual')
+  await advice.getByRole('button', { name: 'HOLD mixing' }).click()
+  await send('RESTART')
+  await page.locator('.title', { hasText: 'Running' }).waitFor()
 })

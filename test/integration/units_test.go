@@ -160,7 +160,7 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	require.True(t, apierrors.IsConflict(err), "START: %v", err)
 	assert.ErrorContains(t, err, "START is refused", "START")
 	assert.ErrorContains(t, err, "tank", "START")
-	assert.ErrorContains(t, err, "allowed in state Idle: STOP, ABORT", "START")
+	assert.ErrorContains(t, err, "; next: ", "START")
 	// The blockers of the Unit change while its runtime starts. Only the version with the refusal must have those of the command.
 	refused := history.First(t, stepLimit, "the refusal", func(unit *v1alpha1.Unit) bool {
 		return unit.Status.LastCommand != nil && unit.Status.LastCommand.Outcome == v1alpha1.CommandRefused

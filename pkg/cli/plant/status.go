@@ -22,7 +22,7 @@ import (
 const statusLong = `Show the state of the plant, worst first: all Units, alarms, IOModules that are not Online, Controllers that are
 not ready, machines and TalosClusters that need a user, and all timed overrides. The first lines count everything. With the name
 of a Unit, show only this Unit, with its alarms, its run and parameters, the first cause of its hold, its safe state,
-its step and its conditions. MANUAL marks a manual run.
+its step, its conditions, and what to do next. MANUAL marks a manual run.
 An alarm that has ended is listed until a user acknowledges it. Shelved alarms are only counted.
 
 With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in
@@ -150,7 +150,7 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 	if c.unit != "" && !c.noHeaders {
 		for i := range plant.units {
 			unit := plant.texts.Label(&plant.units[i])
-			details := append(units.Details(unit, plant.now), units.BlockerDetails(unit)...)
+			details := slices.Concat(units.Details(unit, plant.now), units.BlockerDetails(unit), units.AdviceDetails(unit))
 			lines = append(lines, detailLines(details, limit)...)
 		}
 	}

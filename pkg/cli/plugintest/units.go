@@ -302,6 +302,10 @@ func InManualRun(tolerated ...string) func(*v1alpha1.Unit) {
 func StillMoves(u *v1alpha1.Unit) {
 	StopFailed(u)
 	u.Status.Stop = &v1alpha1.UnitStop{Clear: v1alpha1.ClearNeedsOverride, Message: "the equipment has not stopped"}
+	u.Status.Advice = AdviceTo(v1alpha1.CommandHold)
+	u.Status.Advice.Fallback = &v1alpha1.AdviceStep{
+		Action: v1alpha1.AdviceCommand, Command: v1alpha1.CommandClear, Override: true, Message: "If it needs its watchdog, send CLEAR.",
+	}
 }
 
 // StopFailed latches a failed stop.
@@ -310,4 +314,5 @@ func StopFailed(u *v1alpha1.Unit) {
 	u.Status.FailedStop = &v1alpha1.FailedStop{ID: "f-1", DetectedAt: *Ago(time.Minute), Tag: "pump-3/flow", Message: message}
 	u.Status.Stop = &v1alpha1.UnitStop{Clear: v1alpha1.ClearAllowed}
 	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonStopFailed, message)(u)
+	u.Status.Advice = AdviceTo(v1alpha1.CommandClear)
 }

@@ -3,6 +3,7 @@ package units
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -64,21 +65,9 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 
 // adviceIfUnsafe returns what a user must do about equipment that is not safe.
 func (c *unitCommand) adviceIfUnsafe(unit *v1alpha1.Unit) string {
-	clearCommand := client.PluginCommand(c.Namespace, "clear", c.unit)
-	needs := effective.StopOf(unit).Clear
-	if c.command == v1alpha1.CommandClear && needs == v1alpha1.ClearNeedsOverride {
-		return MakeSafeLocally + " If it needs its watchdog to become safe: " + clearCommand + " --override --reason TEXT"
+	next := c.nextSteps(unit)
+	if strings.Contains(next, MakeSafeLocally) {
+		return next
 	}
-	if unit.Status.FailedStop.Latched() {
-		return MakeSafeLocally + " Repair it. Then: " + clearCommand
-	}
-	again := c.name()
-	if c.completes {
-		again = "stop"
-	}
-	advice := MakeSafeLocally + " To send the hold values and stop commands again: " + client.PluginCommand(c.Namespace, again, c.unit)
-	if needs == v1alpha1.ClearAllowed {
-		advice += "\nIf a device needs its watchdog first: " + clearCommand
-	}
-	return advice
+	return MakeSafeLocally + "\n" + next
 }

@@ -235,7 +235,7 @@ func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete str
 	}
 	return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
 		if c.manual {
-			return isa88.AllowsManual(isa88.State(unit.Status.State), isa88.Command(c.command))
+			return unit.Status.Advice.Available(c.command, true) != nil
 		}
 		allowed := effective.AllowedCommands(unit.Status.State, unit)
 		return !slices.Contains(args, unit.Name) && slices.Contains(allowed, isa88.Command(c.command))
@@ -314,7 +314,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 	}
 	response, err := c.send(ctx)
 	if err != nil {
-		return err
+		return c.withCommandLines(ctx, err)
 	}
 	if err := c.follow(ctx, response); err != nil {
 		return err

@@ -50,7 +50,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				}
 				c.progress.Show(0, 0, fmt.Sprintf("%s accepted; waiting for its execution", c.command))
 			default:
-				return client.NotExecuted(c.command, record, state, unit)
+				return client.NotExecuted(c.command, record, state, c.nextSteps(unit))
 			}
 		}
 		if done {
@@ -142,7 +142,7 @@ func (c *unitCommand) arrived(ctx context.Context, state, toward v1alpha1.UnitSt
 	}
 	missed := &client.Error{
 		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, client.OrUnknown(string(state)), c.divertedBy(unit)),
-		Advice:  client.DescribeAllowed(state, unit) + " " + c.unitAdvice(),
+		Advice:  c.nextSteps(c.awaitAdvice(ctx, unit)),
 	}
 	if c.hasSteps(unit) || c.endsSafe() {
 		// Steps, hold values or the run may have moved equipment.

@@ -1,7 +1,6 @@
 package units
 
 import (
-	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -13,14 +12,14 @@ import (
 func describeInterlock(i client.Interlock, now time.Time) string {
 	if i.Trip != nil {
 		text := i.State
-		if i.Trip.TrippedAt != nil {
-			text += " " + terminal.Age(now, *i.Trip.TrippedAt) + " ago"
+		switch at := i.Trip.TrippedAt; {
+		case at == nil:
+		case i.State == client.InterlockBlind:
+			text += " for " + terminal.Age(now, *at)
+		default:
+			text += " " + terminal.Age(now, *at) + " ago"
 		}
-		text += ": " + i.Trip.Message
-		if i.Urgent() && len(i.Allows) > 0 {
-			text += "; a manual run can switch on " + strings.Join(i.Allows, ", ")
-		}
-		return text
+		return text + ": " + i.Trip.Message
 	}
 	text := i.State + "; trips if " + i.Describe()
 	switch {

@@ -88,13 +88,10 @@ func (c *unitCommand) printManualRun(ctx context.Context) {
 	}
 }
 
-// manualDetails returns the end of a manual run and what it tolerates, or how a held one continues.
+// manualDetails returns the end of a manual run and what it tolerates.
 func manualDetails(unit *v1alpha1.Unit, now time.Time) []Detail {
 	manual := effective.ManualRun(&unit.Status)
 	if manual == nil {
-		if run := unit.Status.Run; run != nil && run.ManualOnly && unit.Status.State == v1alpha1.UnitHeld {
-			return []Detail{newDetail("Mode", "manual; only restart --manual continues this run", terminal.Plain)}
-		}
 		return nil
 	}
 	left := terminal.Age(manual.Until.Time, metav1.NewTime(now))

@@ -76,7 +76,7 @@ func TestRowMarksOnlyARunningManualRun(t *testing.T) {
 // Req: E-10, E-11
 func TestRunFlagsAreCompleted(t *testing.T) {
 	complete := func(args ...string) string {
-		s := newSession(plugintest.Mixer(plugintest.WithSize, plugintest.InState(v1alpha1.UnitStopped)))
+		s := newSession(plugintest.Mixer(plugintest.WithSize, plugintest.InState(v1alpha1.UnitStopped), plugintest.Unblocked))
 		return s.RunUnrecorded(append([]string{"__complete", "start"}, args...)...).Out
 	}
 	assert.Contains(t, complete("mixer", "--set", ""), "size=\t10 to 80 l")
@@ -87,11 +87,10 @@ func TestRunFlagsAreCompleted(t *testing.T) {
 // Req: E-10, E-11
 func TestDetailsShowWholeConditions(t *testing.T) {
 	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.WithSize, plugintest.Overfilled, plugintest.InState(v1alpha1.UnitIdle))
-	unit.Spec.Interlocks[0].Allows = []string{"tank/drain"}
 	unit.Spec.Interlocks[1].And = []v1alpha1.TagComparison{{Tag: "plc/state", In: []string{"6"}}, {Tag: "tank/level", BelowTag: "tank/low"}}
 	texts := client.Texts{{ControlModule: "plc", Name: "state"}: {"6": "Execute"}}
 	shown := fmt.Sprint(Details(texts.Label(unit), plugintest.Now()))
-	for _, want := range []string{"60 l (10 to 80 l)", "tank/drain", "and plc/state is 6 (Execute)", "and tank/level is below tank/low"} {
+	for _, want := range []string{"60 l (10 to 80 l)", "and plc/state is 6 (Execute)", "and tank/level is below tank/low"} {
 		assert.Contains(t, shown, want)
 	}
 }

@@ -148,7 +148,7 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 		case interlock.Tolerated:
 			notes = append(notes, interlock.Name+" tolerated")
 		case interlock.Trip != nil:
-			notes = append(notes, interlock.Name+" tripped")
+			notes = append(notes, interlock.Name+" "+interlock.State)
 		}
 		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
@@ -41,13 +42,13 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		// After a repair, the status no longer shows that an interlock was blind.
 		f.keepsSummary = true
 		f.immediate = true
-		f.instruction = cmp.Or(advisedSteps(unit), "Check that the equipment stops.")
+		f.instruction = cmp.Or(effective.AdvisedSteps(unit), "Check that the equipment stops.")
 		if hold.Cause() == v1alpha1.HoldCauseManual && later.Name == "" {
 			f.priority = v1alpha1.AlarmLow
 		}
 	case len(trips) > 0:
 		f.summary = summarize(title(unit), "The interlock "+trips[0].Name+" of NAME has tripped", "An interlock of NAME has tripped")
-		f.instruction = cmp.Or(advisedSteps(unit), "Remove the cause.")
+		f.instruction = cmp.Or(effective.AdvisedSteps(unit), "Remove the cause.")
 		var causes []v1alpha1.UnitHoldCause
 		for _, trip := range trips {
 			causes = append(causes, v1alpha1.UnitHoldCause{Message: runtimeapi.CauseOfTrip(trip).Message, Simultaneous: trip.Simultaneous})
@@ -199,11 +200,4 @@ func summarizeHold(unit *v1alpha1.Unit, trips []v1alpha1.TrippedInterlock, later
 		return summarize(title(unit), "NAME is held: "+why+", then "+later, "NAME is held: also "+later, "NAME is held")
 	}
 	return summarize(title(unit), "NAME is held: "+why, "NAME is held")
-}
-
-// advisedSteps returns the advice of a Unit as an instruction, or "". An alarm leaves out the fallback, which suspends protections.
-func advisedSteps(unit *v1alpha1.Unit) string {
-	advice := ptr.Deref(unit.Status.Advice, v1alpha1.UnitAdvice{})
-	advice.Fallback = nil
-	return advice.Describe()
 }

@@ -286,15 +286,17 @@ func TestHeldNamesItsFirstCauses(t *testing.T) {
 	}
 }
 
-// Req: E-11
-func TestManualOnlyRunAdvisesManualRestart(t *testing.T) {
-	for _, cause := range []v1alpha1.HoldCause{v1alpha1.HoldCauseManual, v1alpha1.HoldCauseOutput, v1alpha1.HoldCauseDevice} {
-		for _, manualOnly := range []bool{false, true} {
-			unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{Run: &v1alpha1.UnitRun{ManualOnly: manualOnly}}}
-			heldBy(cause, "x")(&unit.Status)
-			instruction := apply((*survey).addUnit, unit)("u").findings[ofUnit(unit, isa18.ReasonHeld)].instruction
-			assert.Equal(t, manualOnly, strings.Contains(instruction, "manual RESTART"), instruction)
-		}
+// Req: E-13
+func TestAlarmsHaveTheAdviceWithoutItsFallback(t *testing.T) {
+	unit := &v1alpha1.Unit{}
+	heldBy(v1alpha1.HoldCauseOutput, "x")(&unit.Status)
+	unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionSafeState, Status: metav1.ConditionFalse}}
+	unit.Status.Advice = &v1alpha1.UnitAdvice{
+		Steps: []v1alpha1.AdviceStep{{Message: "Look."}, {Message: "Then send STOP."}}, Fallback: &v1alpha1.AdviceStep{Message: "Bypass."},
+	}
+	findings := apply((*survey).addUnit, unit)("u").findings
+	for _, reason := range []string{isa18.ReasonHeld, v1alpha1.ReasonNotSafe} {
+		assert.Equal(t, "Look. Then send STOP.", findings[ofUnit(unit, reason)].instruction, reason)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -89,7 +90,7 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	case v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonHoldValuesSkipped, v1alpha1.ReasonHoldPlanOutdated:
 		return makeSafe + " " + instructionFor(safe.Reason)
 	default:
-		return cmp.Or(advisedSteps(unit), makeSafe)
+		return cmp.Or(effective.AdvisedSteps(unit), makeSafe)
 	}
 }
 

@@ -3,6 +3,7 @@ package effective
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -154,7 +155,8 @@ func TestDigestCoversAllLogic(t *testing.T) {
 		changeEachField(f, reflect.ValueOf(&v.unit), "", func(path string) {
 			name, _, _ := strings.Cut(path, ".")
 			fields := []string{"Interlocks", "CompleteWhen", "Sequences", "SafeWhen", "SafeWithin", "Parameters"}
-			isLogic := slices.Contains(fields, name) && !strings.Contains(path, "Description")
+			onlyShown := regexp.MustCompile("Description|Instruction|NeedsReset").MatchString(path)
+			isLogic := slices.Contains(fields, name) && !onlyShown
 			assert.Equal(t, isLogic, v.plan().Digest != before, "seed %d, %s", seed, path)
 		})
 	}

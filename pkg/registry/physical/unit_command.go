@@ -365,7 +365,7 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	next := unit.Status.Advice.Next()
 	outdated := next.Command == refused && !next.Manual
 	if next.Action != "" && !outdated {
-		return "next: " + unit.Status.Advice.Describe()
+		return effective.AdvicePrefix + unit.Status.Advice.Describe()
 	}
 	return allowedCommands(unit, refused)
 }

@@ -17,6 +17,9 @@ import (
 )
 
 // The picture of the README is overfill.png, which this test writes into the folder that FIELDPLANE_SCREENSHOTS names.
+// After the overfill, the operator follows the advice of the page.
+//
+// Req: E-13
 func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
 	paths := copyCheckout(t)
 	browser.Run(t, "demo.mjs", startLocal(t, paths), map[string]func() error{

@@ -37,6 +37,11 @@ const (
 // trial is a fault and its repair, as arguments of plant.
 type trial struct{ fault, repair string }
 
+func (t trial) name() string {
+	name, _, _ := strings.Cut(t.fault, ";")
+	return name
+}
+
 // line is a part of the demo that has one fault at a time. objects are the names that its Alarms have in spec.name.
 type line struct {
 	unit    string
@@ -65,27 +70,32 @@ func lines() []line {
 	half := len(talosnode.Faults()) / 2
 	return []line{
 		{"mixing", []string{"mixing", "mixer", "tank", "pump", "valve"}, append(ofDevice("gateway", "exception"),
-			action("tank", "overfill", "drain"), action("tank", "prefill", "drain"))},
+			trial{fault: "do tank overfill", repair: "list"}, action("tank", "prefill", "drain"))},
 		{"cooling", []string{"cooling", "fan"}, append(ofDevice("fan", "exception"), trial{fault: "do fan overload", repair: "list"})},
 		{"packing", []string{"packing", "packer"}, append(ofDevice("packer"),
 			action("packer", "hold", "unhold"), action("packer", "halt", "run"), action("packer", "fault", "run"),
 			trial{fault: "do packer local; kubectl fieldplane hold packing -n site-a || true", repair: "do packer remote"})},
 		{"pressing", []string{"pressing", "press"}, ofDevice("press")},
+		{"filling", []string{"filling", "filler"}, ofDevice("filler", "stop", "replaced", "no-put-get")},
+		{"baking", []string{"baking", "oven"}, []trial{action("oven", "open", "close")}},
+		{"pump-1", []string{"pump-1", "well"}, []trial{action("well", "drain", "fill"), action("pump-1", "trip", "reset")}},
 		machine("worker-1", "02", talosnode.Faults()[:half]),
 		machine("worker-2", "03", talosnode.Faults()[half:]),
 	}
 }
 
-// It also writes the table of faultsDocument.
+// A fault raises at most three alarms. After its repair, the advice leads to a run. The test also writes the table of faultsDocument.
 //
-// Req: R-07
-func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
+// Req: R-07, E-13
+func TestFaultsRaiseFewAlarmsAndAdviceLeadsOn(t *testing.T) {
 	demo := copyCheckout(t)
 	startLocal(t, demo)
 	config, err := clientcmd.BuildConfigFromFlags("", demo.kubeconfig)
 	require.NoError(t, err)
 	config.QPS = -1
 	client := versioned.NewForConfigOrDie(config).PhysicalV1alpha1()
+	checkTrialsAreComplete(t, demo)
+	shell(t, demo, "kubectl apply -n site-a -f testdata/more-units.yaml -f "+filepath.Join(repo, "artifacts/station/station.yaml"))
 	shell(t, demo, `
 		approve() {
 			kubectl fieldplane -n site-a machine approve $1 --role $2 --install-disk /dev/nvme0n1 --yes --fingerprint "$(plant look $3)"
@@ -100,10 +110,14 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 	for i, l := range all {
 		running.Go(func() {
 			for _, one := range l.trials {
-				name, _, _ := strings.Cut(one.fault, ";")
-				t.Run(name, func(t *testing.T) {
+				t.Run(one.name(), func(t *testing.T) {
 					byFault, byRepair := l.try(t, demo, client, one)
-					rows[i] += fmt.Sprintf("| `%s` | %s | %s |\n", name, describe(byFault), describe(byRepair))
+					var steps []string
+					if l.unit != "" {
+						steps = followAdvice(t, client.Units(exampleNamespace), l.unit)
+					}
+					rows[i] += fmt.Sprintf("| `%s` | %s | %s | %s |\n",
+						one.name(), describe(byFault), describe(byRepair), cmp.Or(strings.Join(steps, ", "), "none"))
 					assert.LessOrEqual(t, len(byFault), 3, describe(byFault))
 					// A device that returns no longer suppresses Held, and can report a trip of its own.
 					assert.LessOrEqual(t, len(byRepair), 2, describe(byRepair))
@@ -116,7 +130,7 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 	file := filepath.Join(repo, faultsDocument)
 	stored, err := os.ReadFile(file)
 	require.NoError(t, err)
-	const rule = "|---|---|---|\n"
+	const rule = "|---|---|---|---|\n"
 	head, _, _ := strings.Cut(string(stored), rule)
 	require.NoError(t, os.WriteFile(file, []byte(head+rule+strings.Join(rows, "")), 0o644))
 }

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/test/browser"
 )
 
@@ -56,12 +57,14 @@ func dairy(t testing.TB, count int) (s *site, fault func() error) {
 	return s, func() error {
 		units["homogenizer"].Status.State = physical.UnitHeld
 		units["homogenizer"].Status.Stop = &physical.UnitStop{Clear: physical.ClearAllowed}
+		units["homogenizer"].Status.Advice = plugintest.AdviceTo(physical.CommandClear)
 		units["homogenizer"].Status.FailedStop = &physical.FailedStop{Message: "homogenizer/flow is not below 1"}
 		units["homogenizer"].Status.Conditions = append(units["homogenizer"].Status.Conditions, metav1.Condition{
 			Type: physical.ConditionSafeState, Status: metav1.ConditionFalse, Reason: physical.ReasonStopFailed,
 			Message: "homogenizer/flow is not below 1",
 		})
 		units["pasteurizer"].Status.State = physical.UnitHeld
+		units["pasteurizer"].Status.Advice = plugintest.AdviceTo(physical.CommandRestart)
 		units["separator"].Status.State = physical.UnitRunning
 		units["separator"].Status.Run = &physical.UnitRun{Manual: &physical.ManualRun{Until: *ago(-time.Hour)}}
 		silent := device("boiler", "192.0.2.4", physical.ModuleUnknown, "ProbePending", 0)

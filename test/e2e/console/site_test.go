@@ -27,6 +27,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -85,6 +86,7 @@ func newSite(objects ...runtime.Object) *site {
 			Outcome:     physical.CommandDone,
 		}
 		unit.Status.State = physical.UnitState(next)
+		plugintest.Unblocked(unit)
 		unit.Status.LastTransitionTime = ptr.To(metav1.Now())
 		unit.Status.LastCommand = &record
 		unit.Status.Hold = nil
@@ -279,7 +281,7 @@ func device(name, address string, state physical.ModuleState, reason string, age
 }
 
 func unit(name string, state physical.UnitState, age time.Duration) *physical.Unit {
-	return &physical.Unit{ObjectMeta: named(name), Status: physical.UnitStatus{
+	u := &physical.Unit{ObjectMeta: named(name), Status: physical.UnitStatus{
 		State: state, LastTransitionTime: ago(age), RuntimePodName: "unit-runtime-" + name,
 		LastCommand: &physical.UnitCommandRecord{
 			Command:     physical.CommandStart,
@@ -293,6 +295,8 @@ func unit(name string, state physical.UnitState, age time.Duration) *physical.Un
 			{Type: physical.ConditionRuntimeReady, Status: metav1.ConditionTrue, Reason: "AsExpected"},
 		},
 	}}
+	plugintest.Unblocked(u)
+	return u
 }
 
 // declared is a tag with its present value.
@@ -375,6 +379,10 @@ func dayShift(t testing.TB) *site {
 	mixing.Status.Blockers = []physical.UnitBlocker{{
 		Reason: physical.ReasonModuleFault, Object: "pump", Overridable: true, Message: "pump is Fault (Timeout)",
 	}}
+	mixing.Status.Advice = &physical.UnitAdvice{
+		Steps:    []physical.AdviceStep{{Action: physical.AdviceRepair, Object: "pump", Message: "Repair pump or its connection."}},
+		Fallback: &physical.AdviceStep{Action: physical.AdviceOutOfService, Object: "pump", Message: "Take it out of service."},
+	}
 	held := unit("filling", physical.UnitHeld, 25*time.Minute)
 	held.Status.Hold = &physical.UnitHold{
 		Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},

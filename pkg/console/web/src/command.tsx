@@ -6,9 +6,6 @@ import type { AllowedCommand, Blocker, Parameter, UnitHead } from './model'
 import { Act, Field, Mark, Sentence } from './parts'
 import { openIfStillHere, to } from './route'
 
-// labelOf returns the name of a command on its button and in the address of its review.
-export const labelOf = (command: AllowedCommand) => (command.manual ? 'MANUAL' : command.name)
-
 const manualMinutes: Parameter = { name: 'Length of the manual run', unit: 'min', value: 15, default: 15, low: 1, high: 480 }
 
 // numberOf returns the number that the user has typed. It throws an error that names the field.
@@ -26,12 +23,12 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
   const typed = useSignal<Map<string, string>>(new Map())
   const title = useRef<HTMLHeadingElement>(null)
   useEffect(() => title.current?.focus(), [])
-  const label = labelOf(command)
-  const blockers = command.starts ? (unit.blockers ?? []) : []
-  // The blockers are those of the automatic command. The server decides which of them refuse a manual run.
-  const refused = blockers.length > 0 && !command.manual
+  const { label, blocked: refused } = command
+  const manualRun = command.manual && command.to === 'Running'
+  // The blockers are those of the automatic command. A manual one is listed only if none of the final ones concerns it.
+  const blockers = unit.blockers?.filter(found => found.overridable || !command.manual) ?? []
   const parameters = command.to === 'Running' ? (unit.parameters ?? []) : []
-  const fields = command.manual ? [manualMinutes, ...parameters] : parameters
+  const fields = manualRun ? [manualMinutes, ...parameters] : parameters
   const textOf = (field: Parameter) => typed.value.get(field.name) ?? String(command.name === 'START' ? field.default : field.value)
   const close = openIfStillHere(to(site, 'unit', unit.name))
   const send = async (override: boolean) => {
@@ -45,13 +42,13 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
       override,
       batch: batch.value,
       parameters: Object.fromEntries(set.map(([parameter, number]) => [parameter.name, number])),
-      manualMinutes: command.manual ? Math.floor(numberOf(manualMinutes, textOf(manualMinutes))) : undefined,
+      manual: command.manual,
+      manualMinutes: manualRun ? Math.floor(numberOf(manualMinutes, textOf(manualMinutes))) : undefined,
     })
     close()
   }
   const unsafe = command.name === 'RESET' && unit.safeState?.open
-  const canOverride = (found: Blocker) => found.overridable
-  const overridable = unit.override && (refused ? blockers.every(canOverride) : blockers.some(canOverride))
+  const overridable = unit.override && command.overridable
   return (
     <section
       class="panel review"
@@ -61,16 +58,16 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
       }}
     >
       <h2 id="review" ref={title} tabIndex={-1}>
-        {command.manual ? `Begin a manual run of ${unit.name}?` : `${label} ${unit.name}?`}
+        {manualRun ? `Begin a manual run of ${unit.name}?` : `${label} ${unit.name}?`}
       </h2>
       <p>
-        {unit.state} → <b>{command.to}</b>.
-        {command.manual && ' No sequence runs: you switch the Outputs and Commands. At the end of the time, the Unit is held.'}
+        {unit.state} → <b>{command.to}</b>.{command.manual && !manualRun && ' The reset sequence does not run, so nothing moves.'}
+        {manualRun && ' No sequence runs: you switch the Outputs and Commands. At the end of the time, the Unit is held.'}
         {(command.name === 'STOP' || command.name === 'ABORT') &&
           ' The Unit sends its hold values and stop commands. Before the next START the Unit needs a RESET.'}
       </p>
       {command.warning && <p class="warning">{command.warning}</p>}
-      {command.manual &&
+      {manualRun &&
         unit.interlocks
           ?.filter(({ state, allows, bypassed }) => state === 'tripped' && allows && !bypassed)
           .map(({ name, allows }) => (
@@ -83,9 +80,9 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
       {command.starts && unit.unlocked && <p class="warning">The Unit is unlocked for {unit.unlocked.join(', ')}.</p>}
       {unsafe && <p class="warning">RESET ends the supervision of the safe state, but {unit.safeState?.message}.</p>}
       {command.starts &&
-        (blockers.length ? (
+        (refused ? (
           <>
-            <h3>{refused ? `${label} is refused until these problems are solved` : 'These problems may also refuse a manual run'}</h3>
+            <h3>{label} is refused until these problems are solved</h3>
             <ul class="entries">
               {blockers.map(found => (
                 <Problem key={`${found.subject}${found.what}`} of={found} />

@@ -25,6 +25,7 @@ export interface Action {
     override?: boolean
     batch?: string
     parameters?: { [key: string]: number /* float64 */ }
+    manual?: boolean
     manualMinutes?: number /* int16 */
   }
   recover?: {
@@ -80,6 +81,20 @@ export interface Action {
     module: string
     channels: string[]
   }
+}
+
+//////////
+// source: advice.go
+
+export interface Advice {
+  steps: AdvisedStep[]
+  fallback?: AdvisedStep
+}
+export interface AdvisedStep {
+  text: string
+  command?: string
+  bypass?: string
+  device?: string
 }
 
 //////////
@@ -624,6 +639,7 @@ export interface UnitHead extends UnitRow, SomeAlarms, Overrides {
   parameters?: Parameter[]
   commanded?: { [key: string]: string }
   failedStop?: string
+  advice?: Advice
   sequence?: Sequence
   interlocks?: Interlock[]
   completion?: Condition
@@ -641,6 +657,9 @@ export interface UnitHead extends UnitRow, SomeAlarms, Overrides {
 }
 export interface AllowedCommand {
   name: string
+  label: string
+  blocked?: boolean
+  overridable?: boolean
   to: string
   starts?: boolean
   manual?: boolean

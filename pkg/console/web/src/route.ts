@@ -27,7 +27,7 @@ export const to = (site: string, view: string, item = '', command = '') =>
   `#/${[site, view, item]
     .filter(part => part)
     .map(encodeURIComponent)
-    .join('/')}${command ? `?do=${command}` : ''}`
+    .join('/')}${command ? `?do=${encodeURIComponent(command)}` : ''}`
 
 // toJournal returns the address of the records that a filter selects.
 export function toJournal(site: string, filter: Filter) {

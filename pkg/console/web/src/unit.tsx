@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
+import { NextSteps, withoutAdvice } from './advice'
 import { AlarmsInBrief, known, urgencyOf } from './alarms'
-import { labelOf, Review } from './command'
+import { Review } from './command'
 import { frame, head, now, order, outage, row, sendCommand } from './connection'
 import { Control, manualRemark, mayWrite } from './controls'
 import { Recent, Timeline } from './history'
@@ -25,7 +26,7 @@ export function Unit() {
         There is no Unit {name} in {site}.
       </p>
     )
-  const chosen = unit.commands?.find(command => labelOf(command) === route.value.command)
+  const chosen = unit.commands?.find(command => command.label === route.value.command)
   return (
     <>
       <header class={`panel title ${unit.notSafe ? 'unsafe' : unit.manualUntil ? 'by-hand' : ''}`}>
@@ -48,15 +49,15 @@ export function Unit() {
         </div>
         <div class="commands">
           {unit.commands
-            ?.filter(command => command.name !== 'CLEAR')
+            ?.filter(command => !['CLEAR', 'MANUAL RESET'].includes(command.label) && !command.blocked)
             .map(command => (
-              <span key={labelOf(command)} class={labelOf(command)}>
+              <span key={command.label} class={command.label}>
                 <Send unit={unit} command={command} site={site} />
               </span>
             ))}
         </div>
       </header>
-      {chosen && <Review key={labelOf(chosen)} unit={unit} command={chosen} site={site} />}
+      {chosen && <Review key={chosen.label} unit={unit} command={chosen} site={site} />}
       <Desk key={unit.name} unit={unit} site={site} />
     </>
   )
@@ -111,14 +112,13 @@ const Key = ({ name, unit }: { name: string; unit: UnitHead }) => (
 
 // Now has all that comes and goes, the most urgent first. It is as high as its text.
 function Now({ unit, site }: { unit: UnitHead; site: string }) {
-  const clear = unit.commands?.find(command => command.name === 'CLEAR')
   const safe = unit.safeState
   return (
     <section class={`panel now ${urgencyOf(unit)}`} aria-label="What needs attention">
-      <AlarmsInBrief of={unit} label={`Alarms of ${unit.name}`} unit={unit.name} />
+      <AlarmsInBrief of={withoutAdvice(unit)} label={`Alarms of ${unit.name}`} unit={unit.name} />
       {unit.failedStop && (
         <p class="warning">
-          <b>The stop needs attention.</b> {unit.failedStop} {clear && <Send unit={unit} command={clear} site={site} />}
+          <b>The stop needs attention.</b> {unit.failedStop}
         </p>
       )}
       {!unit.priority && unit.what && (
@@ -127,6 +127,7 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
           <Sentence subject={unit.subject} what={unit.what} />
         </p>
       )}
+      <NextSteps unit={unit} site={site} />
       {!unit.alarms?.length && <p class="dim">{known(frame.value!) ? 'The Unit has no alarm.' : 'Its alarms are not known.'}</p>}
       {safe?.label && !unit.alarms?.[0]?.notSafe && (
         <div class={safe.open ? 'warning' : ''}>
@@ -159,11 +160,8 @@ function Send({ unit, command, site }: { unit: UnitHead; command: AllowedCommand
       </Act>
     )
   return (
-    <a
-      class={unit.notSafe && unit.command === labelOf(command) ? 'button main' : 'button'}
-      href={to(site, 'unit', unit.name, labelOf(command))}
-    >
-      {labelOf(command)}
+    <a class={unit.notSafe && unit.command === command.label ? 'button main' : 'button'} href={to(site, 'unit', unit.name, command.label)}>
+      {command.label}
     </a>
   )
 }

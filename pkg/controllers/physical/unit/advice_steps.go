@@ -15,7 +15,9 @@ import (
 // namedTags is the number of tags that the message of a step names.
 const namedTags = 4
 
-func adviceOf(steps ...v1alpha1.AdviceStep) *v1alpha1.UnitAdvice { return &v1alpha1.UnitAdvice{Steps: steps} }
+func adviceOf(steps ...v1alpha1.AdviceStep) *v1alpha1.UnitAdvice {
+	return &v1alpha1.UnitAdvice{Steps: steps}
+}
 
 func checkStep(object, message string) v1alpha1.AdviceStep {
 	return v1alpha1.AdviceStep{Action: v1alpha1.AdviceCheck, Object: object, Message: message}

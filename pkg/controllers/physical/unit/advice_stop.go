@@ -34,7 +34,7 @@ func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
 		return adviceOf(commandStep(v1alpha1.CommandStop, ""))
 	case !a.blockedBy(v1alpha1.ReasonOutputDiffers):
 		return nil
-	case a.needsResetSequence():
+	case a.needsResetSequence(), !effective.HasSteps(a.unit, isa88.Resetting):
 		return a.newRun(a.resetStep())
 	default:
 		return a.newRun(manualStep(v1alpha1.CommandReset))

@@ -84,9 +84,13 @@ func listSteps(steps ...v1alpha1.AdviceStep) string {
 	return cmp.Or(strings.Join(all, ", "), "none")
 }
 
-func (s *scene) advice() v1alpha1.UnitAdvice { return ptr.Deref(s.unit.Status.Advice, v1alpha1.UnitAdvice{}) }
+func (s *scene) advice() v1alpha1.UnitAdvice {
+	return ptr.Deref(s.unit.Status.Advice, v1alpha1.UnitAdvice{})
+}
 
-func (s *scene) fallback() v1alpha1.AdviceStep { return ptr.Deref(s.advice().Fallback, v1alpha1.AdviceStep{}) }
+func (s *scene) fallback() v1alpha1.AdviceStep {
+	return ptr.Deref(s.advice().Fallback, v1alpha1.AdviceStep{})
+}
 
 func adviceExpectations() []phrase[expectationFunc] {
 	return []phrase[expectationFunc]{

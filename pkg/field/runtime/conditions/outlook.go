@@ -13,13 +13,12 @@ import (
 
 // Outlook returns what the last readings show about the next command. It is empty during an automatic run.
 func (m *Monitor) Outlook() runtimeapi.Outlook {
-	alreadyComplete := m.StartProblem() != ""
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if isa88.Holdable(m.run.State) && m.run.Manual == nil {
 		return runtimeapi.Outlook{}
 	}
-	outlook := runtimeapi.Outlook{BlindTags: m.blindTags(), AlreadyComplete: alreadyComplete}
+	outlook := runtimeapi.Outlook{BlindTags: m.blindTags()}
 	for _, i := range m.interlocks {
 		switch {
 		case i.unusable():

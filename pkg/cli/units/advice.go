@@ -1,0 +1,108 @@
+package units
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// AdviceDetails returns the advice of the server, with the command lines for its next step and for its fallback.
+func AdviceDetails(unit *v1alpha1.Unit) []Detail {
+	advice := unit.Status.Advice
+	if advice == nil {
+		return nil
+	}
+	var all []Detail
+	add := func(name, text string, step v1alpha1.AdviceStep) {
+		all = append(all, newDetail(name, text, terminal.Plain))
+		if line := commandLine(unit, step); line != "" {
+			all = append(all, newDetail("Command", line, terminal.Plain))
+		}
+	}
+	add("Next", effective.AdvisedSteps(unit), advice.Next())
+	if fallback := advice.Fallback; fallback != nil {
+		add("Last resort", fallback.Message, *fallback)
+	}
+	return all
+}
+
+// commandLine returns the command of the plugin for a step, or "" for work at the equipment.
+func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
+	const forAWhile = "--for 1h --reason TEXT"
+	var words []string
+	switch step.Action {
+	case v1alpha1.AdviceCommand:
+		words = []string{strings.ToLower(string(step.Command)), unit.Name}
+	case v1alpha1.AdviceOperate:
+		words = []string{"write", unit.Name, cmp.Or(step.Tags...) + "=VALUE"}
+	case v1alpha1.AdviceWrite:
+		words = []string{"write", unit.Name, step.Object + "=VALUE"}
+	case v1alpha1.AdviceBypass:
+		words = []string{"bypass", unit.Name, step.Object, forAWhile}
+	case v1alpha1.AdviceOutOfService:
+		words = []string{"device out-of-service", step.Object, forAWhile}
+	case v1alpha1.AdviceReturnToService:
+		words = []string{"device out-of-service", step.Object, "--end"}
+	default:
+		return ""
+	}
+	if step.Manual {
+		words = append(words, "--manual")
+	}
+	if step.Override {
+		words = append(words, "--override --reason TEXT")
+	}
+	return client.PluginCommand(unit.Namespace, words...)
+}
+
+// nextSteps returns the advice of the server for an error, or else where to find it. The Unit may be nil.
+func (c *unitCommand) nextSteps(unit *v1alpha1.Unit) string {
+	if unit == nil || unit.Status.Advice == nil {
+		return "For the next step: " + client.PluginCommand(c.Namespace, "status", c.unit)
+	}
+	var lines []string
+	for _, detail := range AdviceDetails(unit) {
+		lines = append(lines, detail.Name+": "+detail.Text)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// awaitAdvice waits a moment for the end of Holding, because the advice follows the stop. The Unit may be nil.
+func (c *unitCommand) awaitAdvice(ctx context.Context, unit *v1alpha1.Unit) *v1alpha1.Unit {
+	const limit = 5 * time.Second
+	for started := c.Clock.Now(); unit != nil && c.Clock.Since(started) < limit; {
+		stops := unit.Status.State == v1alpha1.UnitHolding && unit.Status.Advice == nil
+		if !stops || c.Pause(ctx, c.readEvery) != nil {
+			break
+		}
+		read, err := client.GetUnit(ctx, c.Target, c.unit)
+		unit = ifRead(read, err)
+	}
+	return unit
+}
+
+// withCommandLines replaces the advice in a refusal by one with command lines, if the user may read the Unit.
+func (c *unitCommand) withCommandLines(ctx context.Context, err error) error {
+	refusal, ok := errors.AsType[*client.Error](err)
+	if !ok || !apierrors.IsConflict(refusal.Cause) {
+		return err
+	}
+	problem, _, advised := strings.Cut(refusal.Problem, "; "+effective.AdvicePrefix)
+	if !advised {
+		return err
+	}
+	if unit, unread := client.GetUnit(ctx, c.Target, c.unit); unread == nil {
+		refusal.Problem = problem
+		refusal.Advice = c.nextSteps(unit)
+	}
+	return err
+}

@@ -1,0 +1,82 @@
+package console
+
+import (
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Advice is what the server advises for a Unit.
+type Advice struct {
+	Steps    []AdvisedStep `json:"steps"`
+	Fallback *AdvisedStep  `json:"fallback,omitempty"`
+}
+
+// AdvisedStep is a sentence. A step that is possible now also has one of the other fields, if the console can help with it.
+type AdvisedStep struct {
+	Text string `json:"text"`
+	// Command is the label of a command that the user may send.
+	Command string `json:"command,omitempty"`
+	// Bypass is the subject of a bypass, and Device an IOModule whose page has the step.
+	Bypass string `json:"bypass,omitempty"`
+	Device string `json:"device,omitempty"`
+}
+
+// adviceOf returns nil for a Unit that only waits for START.
+func adviceOf(s *snapshot, unit *physical.Unit) *Advice {
+	advice := unit.Status.Advice
+	if advice == nil {
+		return nil
+	}
+	if len(advice.Steps) == 1 && advice.Next().Command == physical.CommandStart {
+		return nil
+	}
+	shown := &Advice{Steps: []AdvisedStep{}}
+	possible := true
+	for _, step := range advice.Steps {
+		if possible {
+			shown.Steps = append(shown.Steps, possibleStep(s, unit, step))
+		} else {
+			shown.Steps = append(shown.Steps, AdvisedStep{Text: step.Message})
+		}
+		possible = possible && step.Action == physical.AdviceCheck
+	}
+	if advice.Fallback != nil {
+		shown.Fallback = new(possibleStep(s, unit, *advice.Fallback))
+	}
+	return shown
+}
+
+func possibleStep(s *snapshot, unit *physical.Unit, step physical.AdviceStep) AdvisedStep {
+	shown := AdvisedStep{Text: step.Message}
+	switch step.Action {
+	case physical.AdviceCommand:
+		// The page lists the commands that need override by themselves.
+		if !step.Override && maySend(s, unit, step.Command, step.Manual) {
+			shown.Command = commandLabel(step.Command, step.Manual)
+		}
+	case physical.AdviceBypass:
+		shown.Bypass = step.Object
+	case physical.AdviceOutOfService, physical.AdviceReturnToService:
+		shown.Device = step.Object
+	default:
+	}
+	return shown
+}
+
+func maySend(s *snapshot, unit *physical.Unit, command physical.UnitCommandName, manual bool) bool {
+	if manual && !s.permissions.allow(rightManual, unit.Name) {
+		return false
+	}
+	return s.permissions.allowCommand(string(command), unit.Name)
+}
+
+// commandLabel returns the name of a command on its button, and in the address of its review.
+func commandLabel(command physical.UnitCommandName, manual bool) string {
+	switch {
+	case !manual:
+		return string(command)
+	case command == physical.CommandReset:
+		return "MANUAL RESET"
+	default:
+		return "MANUAL"
+	}
+}

@@ -1,0 +1,34 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+)
+
+// Req: E-13
+func TestPageOffersOnlyThePossibleStep(t *testing.T) {
+	overfilled := func(u *physical.Unit) {
+		plugintest.HeldByInterlock("overfill")(u)
+		plugintest.NeedsDraining(u)
+		u.Status.Advice.Steps = append(u.Status.Advice.Steps, plugintest.AdviceTo(physical.CommandRestart).Next())
+	}
+	buttons := func(page UnitHead) []string {
+		return names(page.Advice.Steps, func(s AdvisedStep) string { return s.Command })
+	}
+
+	page := pageOf([]right{rightCommand, rightStart, rightManual}, overfilled)
+	assert.Equal(t, "MANUAL", page.Command)
+	assert.Equal(t, []string{"", "MANUAL", "", ""}, buttons(page))
+	assert.Equal(t, "overfill", page.Advice.Fallback.Bypass)
+	for _, command := range page.Commands {
+		assert.Equal(t, command.Label == "RESTART", command.Blocked, command.Label)
+	}
+
+	page = pageOf([]right{rightCommand, rightStart}, overfilled)
+	assert.Empty(t, page.Command)
+	assert.NotContains(t, buttons(page), "MANUAL")
+}

@@ -87,8 +87,7 @@ func device(name, address string, state physical.ModuleState, reason string, edi
 
 func mixer(name string, edits ...func(*physical.Unit)) *physical.Unit {
 	unit := plugintest.Mixer(append([]func(*physical.Unit){func(u *physical.Unit) { u.Name = name }}, edits...)...)
-	hasProblem := unit.Status.Advice != nil || len(unit.Status.Blockers) > 0
-	if !hasProblem && !unit.Status.MonitorOnly {
+	if unit.Status.Advice == nil && len(unit.Status.Blockers) == 0 {
 		plugintest.Unblocked(unit)
 	}
 	return unit

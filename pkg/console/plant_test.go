@@ -178,6 +178,7 @@ func TestMonitoringUnitOffersNoCommand(t *testing.T) {
 	unit := mixer("hall", plugintest.InState(physical.UnitIdle),
 		plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "AsExpected", ""))
 	unit.Status.MonitorOnly = true
+	unit.Status.Advice = nil
 	s := plantOf(unit)
 	head := unitHeadOf(s, alarmsOf(s), "hall", now)
 	assert.Equal(t, Standing{Name: "hall", State: "Monitoring"}, head.Standing)

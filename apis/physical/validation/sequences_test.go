@@ -178,6 +178,8 @@ func TestInterlocksAndCountersAreChecked(t *testing.T) {
 		{interlock(physical.Interlock{Allows: []string{"a/drain"}}), ""},
 		{interlock(physical.Interlock{Allows: []string{""}}), "spec.interlocks[0].allows[0]: Invalid"},
 		{interlock(physical.Interlock{Armed: physical.ArmedRunning, Manual: physical.ManualIgnore}), ""},
+		{interlock(physical.Interlock{Armed: physical.ArmedRunning, NeedsReset: true}), "spec.interlocks[0].needsReset: Forbidden"},
+		{interlock(physical.Interlock{Instruction: " "}), "spec.interlocks[0].instruction: Invalid"},
 		{interlock(physical.Interlock{Armed: physical.ArmedAlways, Manual: physical.ManualIgnore}), "spec.interlocks[0].manual: Invalid"},
 		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), ""},
 		{trips(physical.TagCondition{Tag: "a/b", AboveTag: "c"}), "spec.interlocks[0].aboveTag: Invalid"},

@@ -217,4 +217,6 @@ func TestTrippedInterlocksLimitManualWrites(t *testing.T) {
 		manual.Tolerated = append(manual.Tolerated, "full", "hot")
 		assert.Equal(t, tc.allowed, checkAllowed(unit, []declaredWrite{tc.write}, now) == nil, tc.write)
 	}
+	unit.Status.Advice = &physical.UnitAdvice{Fallback: &physical.AdviceStep{Message: "Bypass hot."}}
+	assert.ErrorContains(t, checkAllowed(unit, []declaredWrite{write("vent", "1", "")}, now), "is tripped. Bypass hot.")
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -98,24 +100,31 @@ func (a advisor) needsResetSequence() bool {
 	return a.outlook().AlreadyComplete || a.interlockToReset(a.outlook().TrueInterlocks) != nil
 }
 
-// resetEquipment applies to a tripped drive or a full counter, with which START or RESTART would fail.
-func (a advisor) resetEquipment() *v1alpha1.UnitAdvice {
-	const clearCompletion = "Clear the condition of completeWhen at its device."
-	interlock := a.interlockToReset(a.outlook().TrueInterlocks)
-	unread := a.interlockToReset(a.outlook().UnreadInterlocks)
-	switch {
-	case a.command == v1alpha1.CommandReset:
+// resetTrip applies to an interlock with needsReset, with which START or RESTART would fail.
+func (a advisor) resetTrip() *v1alpha1.UnitAdvice {
+	if a.command == v1alpha1.CommandReset {
 		return nil
-	case interlock != nil:
+	}
+	if interlock := a.interlockToReset(a.outlook().TrueInterlocks); interlock != nil {
 		advice := a.newRun(a.resetStep(), checkStep(interlock.Name, instructionOf(interlock)))
 		advice.Fallback = bypassStep(interlock.Name)
 		return advice
-	case unread != nil && a.blindTag(&unread.TagCondition) == "":
+	}
+	if unread := a.interlockToReset(a.outlook().UnreadInterlocks); unread != nil && len(a.blocked) == 0 {
 		return adviseWait("Wait for the next reading of " + unread.Tag + ".")
+	}
+	return nil
+}
+
+// clearCompletion applies if completeWhen refuses START, for example because its counter is full.
+func (a advisor) clearCompletion() *v1alpha1.UnitAdvice {
+	switch blind := a.blindTagOfSteps(v1alpha1.SequenceReset); {
 	case !a.blockedBy(v1alpha1.ReasonAlreadyComplete):
 		return nil
-	case !effective.HasSteps(a.unit, isa88.Resetting), a.blindTagOfSteps(v1alpha1.SequenceReset) != "":
-		return adviseRepair(v1alpha1.ObjectCompleteWhen, clearCompletion, a.withoutSteps())
+	case blind != "":
+		return adviseOnSensor(blind, a.withoutSteps())
+	case !effective.HasSteps(a.unit, isa88.Resetting):
+		return adviseRepair(v1alpha1.ObjectCompleteWhen, "Clear the condition of completeWhen at its device.", a.withoutSteps())
 	}
 	advice := a.newRun(a.resetStep(), checkStep(v1alpha1.ObjectCompleteWhen, "Make sure that the reset sequence can clear completeWhen."))
 	advice.Fallback = a.withoutSteps()
@@ -188,16 +197,17 @@ func (a advisor) hiddenInterlock() *v1alpha1.Interlock {
 
 // checkOfCause returns what to do about the cause of a hold that leaves no blocker.
 func (a advisor) checkOfCause() v1alpha1.AdviceStep {
+	count := ptr.Deref(a.status.Run, v1alpha1.UnitRun{}).Count
 	switch cause := a.ownCause(); {
+	case count != nil && count.Uncertain:
+		return checkStep(count.Tag, "Measure the batch, because "+count.Tag+" may have missed a part of it.")
 	case cause.Cause == v1alpha1.HoldCauseOutput:
 		return checkStep(cause.Object, "Find out what has changed "+cause.Object+".")
-	case cause.Cause != v1alpha1.HoldCauseInterlock:
-	case cause.Object == v1alpha1.ObjectCompleteWhen:
-		return checkStep(cause.Object, "Check the counter and the amount of the batch.")
-	case a.inEffect(cause.Object):
+	case cause.Cause == v1alpha1.HoldCauseInterlock && a.inEffect(cause.Object):
 		return checkStep(cause.Object, instructionOf(a.interlock(cause.Object)))
+	default:
+		return checkStep("", "Check the equipment.")
 	}
-	return checkStep("", "Check the equipment.")
 }
 
 func instructionOf(interlock *v1alpha1.Interlock) string {

@@ -18,7 +18,7 @@ func (m *Monitor) Outlook() runtimeapi.Outlook {
 	if isa88.Holdable(m.run.State) && m.run.Manual == nil {
 		return runtimeapi.Outlook{}
 	}
-	outlook := runtimeapi.Outlook{BlindTags: m.blindTags()}
+	outlook := runtimeapi.Outlook{BlindTags: m.blindTags(), AlreadyComplete: m.startProblem() != ""}
 	for _, i := range m.interlocks {
 		switch {
 		case i.unusable():

@@ -217,7 +217,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 		current := unitOf(u)
 		current.effects = guardedEffects(u, e, effects[u.Name])
 		if len(current.effects) == 0 {
-			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && current.state != v1alpha1.UnitIdle {
+			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && !effective.SendsNoStop(u) {
 				e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
 			}
 			continue

@@ -21,11 +21,18 @@ func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes
 		required.Name = a.GetName()
 		required.To = fmt.Sprintf("unlock Unit %q", a.GetName())
 		if spec.Type == physical.OverrideBypass {
-			required.To = fmt.Sprintf("bypass interlock %s of Unit %q", spec.Subject, a.GetName())
+			required.To = fmt.Sprintf("bypass %s of Unit %q", spec.Subject, a.GetName())
 		}
 		return requirePermission(ctx, g.authorizer, a, required)
 	}
-	// A device needs the verb on each Unit that uses it. If none does, it needs the verb on all Units, because any may use it later.
+	if err := g.requireForDevice(ctx, a, required); err != nil {
+		return err
+	}
+	return g.validateLeavingService(ctx, a)
+}
+
+// requireForDevice requires the verb on each Unit that uses a device. If none does, it requires it on all Units: any may use it later.
+func (g *UnitGuard) requireForDevice(ctx context.Context, a admission.Attributes, required permission) error {
 	required.To = fmt.Sprintf("take IOModule %q out of service", a.GetName())
 	refusal := requirePermission(ctx, g.authorizer, a, required)
 	if !apierrors.IsForbidden(refusal) {

@@ -58,6 +58,49 @@ func TestOnlyBeginningAnOverrideNeedsTheVerb(t *testing.T) {
 	}
 }
 
+// Req: E-13
+func TestStartedEquipmentCannotLeaveService(t *testing.T) {
+	press := physical.IOModuleReference{Name: "press"}
+	controlModule := &physical.ControlModule{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "m"},
+		Spec: physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: "mixer"}, Tags: []physical.Tag{
+			{Name: "run", IOModuleRef: press, HoldValue: new("0")},
+			{Name: "command", IOModuleRef: press, Role: physical.TagRoleCommand},
+			{Name: "speed", IOModuleRef: press, Role: physical.TagRoleSetpoint},
+			{Name: "other", IOModuleRef: physical.IOModuleReference{Name: "pump"}, HoldValue: new("0")},
+		}},
+	}
+	for name, c := range map[string]struct {
+		state      physical.UnitState
+		device     physical.ModuleState
+		tag, value string
+		want       int32
+	}{
+		"Output on":      {physical.UnitRunning, physical.ModuleOnline, "m/run", "1", http.StatusConflict},
+		"without probe":  {physical.UnitRunning, physical.ModuleUnknown, "m/run", "1", http.StatusConflict},
+		"Command":        {physical.UnitRunning, physical.ModuleOnline, "m/command", "2", http.StatusConflict},
+		"step to come":   {physical.UnitStarting, physical.ModuleOnline, "m/speed", "5", http.StatusConflict},
+		"failed device":  {physical.UnitRunning, physical.ModuleFault, "m/run", "1", http.StatusOK},
+		"Output off":     {physical.UnitRunning, physical.ModuleOnline, "m/run", "0", http.StatusOK},
+		"Setpoint":       {physical.UnitRunning, physical.ModuleOnline, "m/speed", "5", http.StatusOK},
+		"another device": {physical.UnitRunning, physical.ModuleOnline, "m/other", "1", http.StatusOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			unit := storedUnit(c.state)
+			unit.Name = "mixer"
+			unit.Spec.Sequences = &physical.Sequences{Start: []physical.Step{{Write: &physical.WriteStep{Tag: "m/run", Value: "1"}}}}
+			unit.Status.Writes = []physical.TagWriteRecord{{Tag: c.tag, Value: c.value, Outcome: physical.WriteDone}}
+			module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "press"}}
+			module.Status.State = c.device
+			guard := (&unitPlant{objects: []runtime.Object{unit, module, controlModule}, reviewer: reviewer{may: []string{""}}}).plugin(t)
+			request := &physical.OverrideRequest{Spec: physical.OverrideRequestSpec{Type: physical.OverrideOutOfService}}
+			err := guard.Validate(t.Context(), admission.NewAttributesRecord(request, nil, schema.GroupVersionKind{}, namespace, "press",
+				physical.SchemeGroupVersion.WithResource("iomodules"), "override", admission.Create, nil, false, &user.DefaultInfo{}), nil)
+			assert.Equal(t, c.want, code(err), err)
+		})
+	}
+}
+
 // Req
 func TestUnlockFromSnapshotDoesNotCount(t *testing.T) {
 	for processed, want := range map[string]int32{"": http.StatusForbidden, "first": http.StatusForbidden, "second": http.StatusOK} {

@@ -19,17 +19,22 @@ type unit struct {
 	name    string
 	state   v1alpha1.UnitState
 	notSafe bool
+	// owedStops are the devices that are owed a stop.
+	owedStops []string
 	effects []string
 }
 
 func unitOf(u *v1alpha1.Unit) unit {
-	return unit{name: u.Name, state: u.Status.State, notSafe: effective.NotSafe(u)}
+	return unit{name: u.Name, state: u.Status.State, notSafe: effective.NotSafe(u), owedStops: u.Status.OwedStops()}
 }
 
 // String returns the Unit and its state.
 func (u unit) String() string {
 	if u.notSafe {
 		return fmt.Sprintf("Unit %q is %s and not safe", u.name, u.state)
+	}
+	if len(u.owedStops) > 0 {
+		return fmt.Sprintf("Unit %q is %s and owes a stop to %s", u.name, u.state, shortlist.JoinWith(u.owedStops, 3, ", "))
 	}
 	return fmt.Sprintf("Unit %q is %s", u.name, u.state)
 }
@@ -113,7 +118,7 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 		return append([]string{"the deletion of an owner aborts the Unit in every state"}, effects.Owners...)
 	}
 	removedAfterAbort := u.DeletionTimestamp != nil && e.after == nil
-	if u.Status.State == v1alpha1.UnitIdle || removedAfterAbort {
+	if effective.SendsNoStop(u) || removedAfterAbort {
 		return nil
 	}
 	if len(effects.AtRest) > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -33,6 +34,8 @@ func Override(ctx context.Context, t Target, name string, spec physical.Override
 			fmt.Sprintf("there is no %s in namespace %s", name, t.Namespace),
 			"List them with: kubectl get "+resource+" -A",
 		)
+	case apierrors.IsConflict(err):
+		return nil, &Error{Problem: Clean(err.Error()), Advice: "Nothing changed.", Cause: err}
 	case apierrors.IsInvalid(err):
 		problem := "the server refuses: " + Refusal(err, func(field string) string { return field })
 		return nil, &Error{Problem: problem, Advice: "Nothing changed. Correct the request and run the command again.", Cause: err}
@@ -45,6 +48,20 @@ func Override(ctx context.Context, t Target, name string, spec physical.Override
 // ActiveOverrides returns the timed overrides that are in effect.
 func ActiveOverrides(all []physical.TimedOverride, now time.Time) []physical.TimedOverride {
 	return slices.DeleteFunc(slices.Clone(all), func(o physical.TimedOverride) bool { return !o.ActiveAt(now) })
+}
+
+// DescribeOwedStops returns a sentence for each device that is owed a stop.
+func DescribeOwedStops(unit *physical.Unit) []string {
+	var all []string
+	for _, device := range unit.Status.OutOfService {
+		switch device.OwedStop {
+		case physical.OwedStopPending:
+			all = append(all, device.Name+" may still run. It gets its stop when it answers")
+		case physical.OwedStopOverdue:
+			all = append(all, device.Name+" answers, but does not take its stop")
+		}
+	}
+	return all
 }
 
 // UnlockedFor returns the users for whom a Unit is unlocked.
@@ -64,6 +81,9 @@ func OverrideEffect(name string, kind physical.OverrideType, subject string, end
 	switch kind {
 	case physical.OverrideBypass:
 		what = join(" of Unit ", "Interlock "+subject, name)
+		if isTag := strings.Contains(subject, "/"); isTag {
+			what = join(" of Unit ", "Tag "+subject+" in safeWhen", name)
+		}
 		during = "is bypassed"
 		after = "is in effect again"
 	case physical.OverrideUnlock:

@@ -54,14 +54,11 @@ func SafeState(unit *physical.Unit) *metav1.Condition {
 // Unsafe returns the condition SafeState if a user must act: it is False, or no runtime can confirm it.
 func Unsafe(unit *physical.Unit) *metav1.Condition {
 	safe := SafeState(unit)
-	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == physical.ReasonPending || NotSupervised(safe) {
+	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == physical.ReasonPending || effective.NotSupervised(safe) {
 		return nil
 	}
 	return safe
 }
-
-// NotSupervised reports whether the condition SafeState is Unknown because the runtime does not supervise the equipment.
-func NotSupervised(safe *metav1.Condition) bool { return safe.Reason == physical.ReasonNotSupervised }
 
 // SafeStateLabel returns the condition SafeState in a few words, or "" if the Unit does not hold. Only safeWhen can show "safe".
 func SafeStateLabel(unit *physical.Unit) string {
@@ -70,7 +67,9 @@ func SafeStateLabel(unit *physical.Unit) string {
 		return ""
 	case safe.Status == metav1.ConditionFalse:
 		return "NOT SAFE"
-	case NotSupervised(safe):
+	case safe.Reason == physical.ReasonBypassed:
+		return "bypassed"
+	case effective.NotSupervised(safe):
 		return "not supervised"
 	case safe.Status != metav1.ConditionTrue:
 		return "not confirmed"

@@ -50,10 +50,12 @@ type UnitRow struct {
 	Todo    string `json:"todo,omitempty"`
 	// OtherAlarms counts the other active alarms.
 	OtherAlarms int `json:"otherAlarms,omitempty"`
-	// Step is a sentence about the step that runs. Bypassed has the names of bypassed interlocks, and Unlocked the users who may edit.
+	// Step is a sentence about the step that runs. Bypassed has the bypassed interlocks and tags, and Unlocked the users who may edit.
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
 	Unlocked []string `json:"unlocked,omitempty"`
+	// OwedStops has a sentence for each device that is owed a stop.
+	OwedStops []string `json:"owedStops,omitempty"`
 	// Tolerated has the names of the tripped interlocks that do not hold a manual run.
 	Tolerated []string `json:"tolerated,omitempty"`
 	// RunParameters is a text such as "size = 40 l".
@@ -75,14 +77,12 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		Command:     offeredCommand(s, unit),
 		Recoverable: recoverableOf(s, unit),
 		Description: unit.Spec.Description, RunParameters: client.DescribeParameters(unit), Unlocked: client.UnlockedFor(unit, now),
+		Bypassed: unit.BypassedAt(now), OwedStops: client.DescribeOwedStops(unit),
 	}
 	if client.RunningSequence(unit) != nil {
 		row.Step = currentStep(s.labeled(unit))
 	}
 	for _, interlock := range client.Interlocks(unit, now) {
-		if interlock.Bypass != nil {
-			row.Bypassed = append(row.Bypassed, interlock.Name)
-		}
 		if interlock.Tolerated {
 			row.Tolerated = append(row.Tolerated, interlock.Name)
 		}

@@ -45,7 +45,7 @@ func describeSafeState(unit *physical.Unit) string {
 	switch safe := client.SafeState(unit); {
 	case safe.Status == metav1.ConditionFalse:
 		return sentence(client.SafeStateLabel(unit) + ": " + safe.Message)
-	case safe.Status == metav1.ConditionUnknown && safe.Reason != physical.ReasonNotSupervised:
+	case safe.Status == metav1.ConditionUnknown && !effective.NotSupervised(safe):
 		return sentence("safe state not confirmed: " + safe.Message)
 	default:
 		return sentence(safe.Message)

@@ -110,7 +110,7 @@ func TestOnlyTheSubresourceChangesTimedOverrides(t *testing.T) {
 			have = append(have, fmt.Sprintf("%s %s, %s", r.Action, r.Subject, cmp.Or(r.Message, r.Actor)))
 		}
 		for _, want := range []string{
-			"Began Bypass high, " + authorName, "Ended Bypass high, the interlock was changed",
+			"Began Bypass high, " + authorName, "Ended Bypass high, the condition was changed",
 			"Began OutOfService, " + authorName, "Ended OutOfService, " + operatorName,
 			"Ended Unlock user-3, " + operatorName, "Ended Unlock " + authorName + ", expired",
 		} {

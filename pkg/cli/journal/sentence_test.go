@@ -64,7 +64,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Edit", Action: "Updated", Object: of("ControlModule", "tank"), Changes: changed("alarm.high", "60", "")},
 		{Type: "Edit", Action: "Deleted", Unit: "mixer", Object: of("Unit", "mixer")},
 		{Type: "Override", Action: "Began", Subject: "Bypass overfill", Until: until, Unit: "mixer", Object: of("Unit", "mixer")},
-		{Type: "Override", Action: "Ended", Subject: "Bypass overfill", Message: "the interlock was changed"},
+		{Type: "Override", Action: "Ended", Subject: "Bypass overfill", Message: "the condition was changed"},
 		{Type: "Override", Action: "Began", Subject: "Unlock Ada King", Until: until, Reason: "change 1042"},
 		{Type: "Override", Action: "Ended", Subject: "Unlock Ada King", Message: "expired"},
 		{Type: "Override", Action: "Began", Subject: "OutOfService", Unit: "mixer", Object: of("IOModule", "plc")},

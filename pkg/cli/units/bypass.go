@@ -14,11 +14,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
-const bypassLong = `Take one interlock of a Unit out of effect for a limited time. Until then it does not hold the Unit and refuses no
-command. The bypass also ends if the interlock is changed. If the interlock is tripped at the end, it holds a running Unit at once.`
+const bypassLong = `Let a Unit ignore a broken sensor for a limited time. Name an interlock, or a tag of safeWhen. The bypass also ends if
+that condition is changed.
+
+A bypassed interlock does not hold the Unit and refuses no command. If it is tripped at the end, it holds a running Unit at once.
+
+With a bypassed tag, the Unit still stops its equipment, but cannot confirm the safe state. Check each stop locally.`
 
 const bypassExample = `  # Bypass an interlock for two hours
   kubectl fieldplane bypass mixing overfill --for 2h --reason 'the level sensor is replaced; Kim watches the tank'
+
+  # Bypass a tag of safeWhen
+  kubectl fieldplane bypass mixing dosing/flow --for 2h --reason 'shows 2 l/min at rest'
 
   # End the bypass
   kubectl fieldplane bypass mixing overfill --end`
@@ -29,14 +36,14 @@ type bypassCommand struct{ overrides.Command }
 func newBypassCommand(env connection.Environment) *cobra.Command {
 	c := &bypassCommand{overrides.Command{Environment: env, Type: v1alpha1.OverrideBypass}}
 	return c.Bind(&cobra.Command{
-		Use:               "bypass UNIT INTERLOCK",
-		Short:             "Bypass an interlock for a limited time",
+		Use:               "bypass UNIT (INTERLOCK | TAG)",
+		Short:             "Bypass a broken sensor for a limited time",
 		Long:              bypassLong,
 		Example:           bypassExample,
 		ValidArgsFunction: c.complete,
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) != 2 {
-				return client.NewError("bypass takes a Unit and one interlock", "Write: kubectl fieldplane "+cmd.Use)
+				return client.NewError("bypass takes a Unit and one interlock or tag", "Write: kubectl fieldplane "+cmd.Use)
 			}
 			c.Subject = args[1]
 			c.Name, err = ParseUnit(cmd.Use, args)
@@ -50,26 +57,26 @@ func (c *bypassCommand) run(ctx context.Context) error {
 	if err != nil {
 		return client.ReadRequest("read the Unit", c.Namespace, c.Name).Explain(err)
 	}
-	interlocks := client.Interlocks(unit, c.Clock.Now())
-	i := slices.IndexFunc(interlocks, func(interlock client.Interlock) bool { return interlock.Name == c.Subject })
 	// With --end, the server would accept a mistyped name.
-	if i < 0 {
-		return client.NewError(fmt.Sprintf("Unit %s has no interlock %q", c.Name, c.Subject),
-			"List its interlocks with: "+client.PluginCommand(c.Namespace, "status", c.Name))
+	if !slices.Contains(unit.BypassSubjects(), c.Subject) {
+		return client.NewError(fmt.Sprintf("Unit %s has no interlock or tag of safeWhen %q", c.Name, c.Subject),
+			"List its conditions with: "+client.PluginCommand(c.Namespace, "status", c.Name))
 	}
 	if err := c.Send(ctx); err != nil {
 		return err
 	}
-	if trip := interlocks[i].Trip; trip != nil {
-		c.Warn("the interlock is tripped: %s", trip.Message)
+	for _, interlock := range client.Interlocks(unit, c.Clock.Now()) {
+		if interlock.Name == c.Subject && interlock.Trip != nil {
+			c.Warn("the interlock is tripped: %s", interlock.Trip.Message)
+		}
 	}
 	return nil
 }
 
-// complete completes Units with interlocks, and then their names.
+// complete completes Units, and then their interlocks and tags of safeWhen.
 func (c *bypassCommand) complete(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) == 0 {
-		return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool { return len(unit.Spec.Interlocks) > 0 })
+		return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool { return len(unit.BypassSubjects()) > 0 })
 	}
 	name, err := ParseUnit("", args)
 	if err != nil || len(args) > 1 {
@@ -80,10 +87,17 @@ func (c *bypassCommand) complete(cmd *cobra.Command, args []string, toComplete s
 		if err != nil {
 			return nil, err
 		}
-		for _, interlock := range client.Interlocks(unit, c.Clock.Now()) {
-			if strings.HasPrefix(interlock.Name, toComplete) && (!c.Ends() || interlock.Bypass != nil) {
-				out = append(out, cobra.CompletionWithDesc(interlock.Name, client.Clean(interlock.Describe())))
+		offer := func(subject, description string) {
+			applies := !c.Ends() || unit.BypassAt(subject, c.Clock.Now()) != nil
+			if applies && strings.HasPrefix(subject, toComplete) {
+				out = append(out, cobra.CompletionWithDesc(subject, client.Clean(description)))
 			}
+		}
+		for _, interlock := range unit.Spec.Interlocks {
+			offer(interlock.Name, interlock.Describe())
+		}
+		for _, tag := range unit.SafeWhenTags() {
+			offer(tag, "tag of safeWhen")
 		}
 		return out, nil
 	}), cobra.ShellCompDirectiveNoFileComp

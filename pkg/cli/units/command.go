@@ -108,9 +108,14 @@ verbs create and start on units/command.
 The server refuses RESET until the equipment shows its safe state. --override resets the Unit anyway. It needs a reason and the verb
 override on units/command.
 
-A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.`,
+A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.
+--manual leads to Idle without the sequence, for example if a step waits for a broken sensor. Do its work in a manual run first. It needs
+the verb manual on units/command.`,
 			example: `  # Reset a Unit
   kubectl fieldplane reset mixing
+
+  # Reset it without the reset sequence
+  kubectl fieldplane reset mixing --manual
 
   # Reset it although the equipment does not show its safe state
   kubectl fieldplane reset mixing --override --reason 'the drive is switched off and locked'`},
@@ -254,6 +259,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 		cmd.Flags().BoolVar(&c.override, "override", false, "Ignore blockers such as an IOModule that is not Online. Needs --reason")
 	}
 	if c.command == v1alpha1.CommandReset {
+		cmd.Flags().BoolVar(&c.manual, "manual", false, "Go to Idle without the reset sequence")
 		cmd.Flags().BoolVar(&c.override, "override", false, "Reset although the equipment does not show its safe state. Needs --reason")
 	}
 	if c.command == v1alpha1.CommandClear {
@@ -320,7 +326,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(c.messages, "%s: %s\n", c.unit, c.result(response))
-	if c.manual && !client.IsAccepted(response) {
+	if c.beginsManualRun() && !client.IsAccepted(response) {
 		c.printManualRun(ctx)
 	}
 	return c.printOutput(response, c.unit)
@@ -381,7 +387,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 			BatchID: c.batchID, Parameters: c.parameters, Manual: c.manual,
 		},
 	}
-	if c.manual {
+	if c.beginsManualRun() {
 		command.Spec.ManualFor = &metav1.Duration{Duration: c.manualFor}
 	}
 	lastProblem := ""

@@ -49,6 +49,9 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		}
 		add("Safe state", describeSafeState(unit), tone)
 	}
+	for _, text := range client.DescribeOwedStops(unit) {
+		add("Owed stop", text, terminal.Warning)
+	}
 	switch text := client.DescribeFailedStop(unit); {
 	case unit.Status.FailedStop.Latched():
 		add("Failed stop", text, terminal.Alarm)

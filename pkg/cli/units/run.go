@@ -37,6 +37,8 @@ func (c *unitCommand) addRunFlags(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("set", c.completeParameters)
 }
 
+func (c *unitCommand) beginsManualRun() bool { return c.manual && c.starts }
+
 // parse checks the form of the flags. The server checks names and ranges.
 func (o *runOptions) parse(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("for") && !o.manual {

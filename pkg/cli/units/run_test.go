@@ -94,3 +94,13 @@ func TestDetailsShowWholeConditions(t *testing.T) {
 		assert.Contains(t, shown, want)
 	}
 }
+
+// Req: E-13
+func TestManualResetBeginsNoManualRun(t *testing.T) {
+	s := newSession(plugintest.Mixer(plugintest.WithLogic))
+	s.AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandDone, v1alpha1.UnitIdle), nil, nil)
+	s.Run(t, "reset", "mixer", "--manual").WantOK(t)
+	require.Len(t, s.Commands(), 1)
+	assert.True(t, s.Commands()[0].Manual)
+	assert.Nil(t, s.Commands()[0].ManualFor)
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // StopLocally is the advice after every HOLD, STOP or ABORT whose result is unknown.
@@ -58,7 +59,7 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) err
 			if safe == nil {
 				return c.unconfirmed(fmt.Errorf("the Unit is %s now", unit.Status.State))
 			}
-			if safe.Status != metav1.ConditionUnknown || client.NotSupervised(safe) {
+			if safe.Status != metav1.ConditionUnknown || effective.NotSupervised(safe) {
 				c.progress.End()
 				return c.checkSafeState(unit, safe)
 			}

@@ -152,6 +152,14 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 		}
 		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil
 	}
+	for _, tag := range effective.BypassedSensors(unit, now) {
+		notes = append(notes, tag+" bypassed")
+		urgent = true
+	}
+	for _, device := range unit.Status.OwedStops() {
+		notes = append(notes, "stop owed to "+device)
+		urgent = true
+	}
 	if len(client.UnlockedFor(unit, now)) > 0 {
 		notes = append(notes, "unlocked")
 	}

@@ -104,6 +104,13 @@ func unitCases() []ruleCase {
 	bypassed := func(u *v1alpha1.Unit) {
 		u.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: "full", Until: *ago(-time.Hour)}}
 	}
+	sensorBypassed := func(u *v1alpha1.Unit) {
+		u.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "m/flow"}}
+		u.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: "m/flow", Until: *ago(-time.Hour)}}
+	}
+	owes := func(stop v1alpha1.OwedStopState) change {
+		return func(u *v1alpha1.Unit) { u.Status.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "plc", OwedStop: stop}} }
+	}
 	failed := func(name v1alpha1.SequenceName) change {
 		return func(u *v1alpha1.Unit) {
 			u.Status.Sequence = &v1alpha1.SequenceStatus{Name: name, Phase: v1alpha1.SequenceFailed}
@@ -140,6 +147,9 @@ func unitCases() []ruleCase {
 		{"undecided interlock", observe(undecided, tolerated), "x.held?"},
 		{"bypassed", unit(tripped, bypassed), "x.full.interlock-bypassed Medium"},
 		{"bypassed at rest", unit(bypassed, in("")), "x.full.interlock-bypassed Low"},
+		{"sensor bypassed", unit(sensorBypassed, with("SafeState", "Unknown", "Bypassed", time.Hour)), "x.safe-when-bypassed Medium"},
+		{"stop owed", unit(in("Idle"), owes(v1alpha1.OwedStopPending)), ""},
+		{"owed stop ignored", unit(in("Idle"), owes(v1alpha1.OwedStopOverdue)), "x.not-safe High"},
 		{"not safe at rest", unit(in("Stopped"), with("SafeState", "False", "NotReached", 0)), "x.not-safe High"},
 		{"hold values unreachable", unit(with("SafeState", "False", "HoldValuesUnreachable", 0)), "x.not-safe High"},
 		{"plan is loading", unit(with("SafeState", "False", "HoldPlanOutdated", 0)), "x.not-safe High†"},

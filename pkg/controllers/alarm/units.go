@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const checkSteps = "The equipment may have missed steps. Check it."
@@ -51,7 +52,11 @@ func inRun(unit *v1alpha1.Unit) bool {
 // addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. Nothing suppresses it.
 func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
-	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == v1alpha1.ReasonNotSupervised {
+	if safe == nil || effective.NotSupervised(safe) {
+		s.addOverdueStop(unit)
+		return
+	}
+	if safe.Status == metav1.ConditionTrue {
 		return
 	}
 	source := ofUnit(unit, v1alpha1.ReasonNotSafe)
@@ -94,6 +99,20 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	}
 }
 
+// addOverdueStop adds the alarm for a device that answers, but does not take the stop that it is owed.
+func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
+	for _, device := range unit.Status.OutOfService {
+		if device.OwedStop == v1alpha1.OwedStopOverdue {
+			s.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
+				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
+				details:     "The device " + device.Name + " answers, but does not take the stop that it has missed.",
+				instruction: "Make the equipment safe locally. Then put the device back into service, and send STOP.",
+			})
+			return
+		}
+	}
+}
+
 // failedSequence returns a sequence that has not brought the Unit to rest, or nil. Other sequences hold the Unit when they fail.
 func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceFailed && s.Name.EndsWithHoldValues() {
@@ -128,6 +147,18 @@ func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, bypass.Until.UTC().Format(time.RFC3339), bypass.Reason),
 			})
 		}
+	}
+	var sensors []string
+	for _, tag := range effective.BypassedSensors(unit, s.now) {
+		until := unit.BypassAt(tag, s.now).Until
+		s.recheckIn(until.Sub(s.now))
+		sensors = append(sensors, tag+" is bypassed until "+until.UTC().Format(time.RFC3339))
+	}
+	if len(sensors) > 0 {
+		s.raise(ofUnit(unit, isa18.ReasonSafeWhenBypassed), finding{
+			priority: priority, instruction: "Check each stop locally, and end the bypass when the sensor works.",
+			summary: summarize(title(unit), "A sensor of NAME is bypassed"), details: shortlist.Join(sensors, 3),
+		})
 	}
 }
 

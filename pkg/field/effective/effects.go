@@ -63,7 +63,7 @@ type Effects struct {
 
 // Rewrites returns the tags for which the runtime would write another value, or to another place, without a command. In Idle it has none.
 func (e *Effects) Rewrites(unit *v1alpha1.Unit) []string {
-	if unit.Status.State == v1alpha1.UnitIdle {
+	if SendsNoStop(unit) {
 		return nil
 	}
 	tags := sets.New(e.rewritten...)

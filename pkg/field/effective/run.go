@@ -20,12 +20,16 @@ const (
 	maxKeptValueBytes = 32 << 10
 )
 
-// NextState returns the state that a command leads to, and false if the state does not allow it. A manual run has no sequence.
+// NextState returns the state that a command leads to, and false if the state does not allow it. A manual command has no sequence.
 func NextState(state isa88.State, command *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
 	if command.ManualFor != nil {
 		return isa88.Running, isa88.AllowsManual(state, isa88.Command(command.Command))
 	}
-	return isa88.Next(state, isa88.Command(command.Command))
+	next, allowed := isa88.Next(state, isa88.Command(command.Command))
+	if command.Manual && next == isa88.Resetting {
+		return isa88.Idle, allowed
+	}
+	return next, allowed
 }
 
 // AllowedCommands returns the commands that a Unit accepts in a state, without manual and override. The Unit may be nil.

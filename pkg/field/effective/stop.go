@@ -40,7 +40,25 @@ func Clearable(unit *v1alpha1.Unit) bool {
 // AwaitsSafeWhen reports whether a Unit has safeWhen and is not known to be safe. Devices that are not supervised do not count.
 func AwaitsSafeWhen(unit *v1alpha1.Unit) bool {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
-	return len(unit.Spec.SafeWhen) > 0 && safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != v1alpha1.ReasonNotSupervised
+	if len(unit.Spec.SafeWhen) == 0 || safe == nil {
+		return false
+	}
+	return safe.Status != metav1.ConditionTrue && !NotSupervised(safe)
+}
+
+// NotSupervised reports whether the condition SafeState stays Unknown because the runtime does not supervise some of the equipment.
+func NotSupervised(safe *metav1.Condition) bool {
+	return safe.Reason == v1alpha1.ReasonNotSupervised || safe.Reason == v1alpha1.ReasonBypassed
+}
+
+// BypassedSensors returns the tags of safeWhen that are bypassed at a time.
+func BypassedSensors(unit *v1alpha1.Unit, now time.Time) []string {
+	return slices.DeleteFunc(unit.SafeWhenTags(), func(tag string) bool { return unit.BypassAt(tag, now) == nil })
+}
+
+// SendsNoStop reports whether a Unit is Idle, and owes no device a stop. Only then does its runtime not use the hold plan.
+func SendsNoStop(unit *v1alpha1.Unit) bool {
+	return unit.Status.State == v1alpha1.UnitIdle && len(unit.Status.OwedStops()) == 0
 }
 
 // CheckStop checks that the stop sequences start nothing, that they stop what Commands start, and that safeWhen shows the effect.

@@ -202,8 +202,8 @@ func TestFailingHoldRefreshRaisesAlarm(t *testing.T) {
 func TestRefreshLeavesServicedDeviceToPeople(t *testing.T) {
 	for declaration, want := range map[string]string{comparedLimit: "0 0 0", writeOnlyLimit: "0"} {
 		withInverter(t, declaration, "", func(t *testing.T, i inverter) {
-			i.apply(outOfService(string(i.Config().File), time.Hour))
 			i.next(isa88.Held)
+			i.apply(outOfService(string(i.Config().File), time.Hour))
 			assert.Equal(t, want, i.limitsIn(10*time.Second))
 			i.plc.set("limit", uint16(70))
 			assert.Empty(t, i.limitsIn(time.Minute))

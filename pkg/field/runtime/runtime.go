@@ -113,12 +113,13 @@ func New(o Options) *Runtime {
 	r.publisher = r.newPublisher()
 	r.alarms = alarms.New(alarms.Options{
 		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections, Failed: r.devices.Failed,
-		Standing:   func() outputs.Standing { return r.outputs.Standing() },
-		Holding:    func() []string { return r.outputs.HoldingDevices() },
-		Silence:    func() time.Duration { return r.outputs.SinceDesiredState() },
-		IsActive:   func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
-		LostValues: func() []runtimeapi.Alarm { return r.outputs.LostValues() },
-		Record:     r.events.Add, Publish: r.publisher.RecordAlarms, Log: o.Log,
+		Standing:    func() outputs.Standing { return r.outputs.Standing() },
+		Holding:     func() []string { return r.outputs.HoldingDevices() },
+		Silence:     func() time.Duration { return r.outputs.SinceDesiredState() },
+		IsActive:    func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
+		LostValues:  func() []runtimeapi.Alarm { return r.outputs.LostValues() },
+		StopSensors: func() []runtimeapi.TagKey { return r.outputs.StopSensors() },
+		Record:      r.events.Add, Publish: r.publisher.RecordAlarms, Log: o.Log,
 	})
 	r.trends = trends.New(r.store, o.Clock)
 	r.outputs = outputs.New(outputs.Options{

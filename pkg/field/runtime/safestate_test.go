@@ -381,34 +381,6 @@ func TestStopFromIdleSendsOwnCommands(t *testing.T) {
 	}
 }
 
-// Req: E-05, S-12
-func TestDeviceOutOfServiceGetsOneAttempt(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.commandMachine(stopsWith(write("command", "4")))
-		inService := string(s.Config().File)
-		s.apply(outOfService(inService, time.Hour))
-		s.next(isa88.Holding)
-		require.Equal(t, safeAfter(1), s.observeFor(2*time.Second, plc))
-		obey(plc, false)
-		plc.set("state", executes)
-		unsupervised := observed{safeState: "Unknown", fed: true}
-		assert.Equal(t, unsupervised, s.observeFor(time.Minute, plc), "people work on it")
-		assert.Equal(t, runtimeapi.EquipmentUnsupervised, s.ReportedState().Equipment.State)
-
-		s.replacePod()
-		s.next(isa88.Held)
-		after(time.Minute)
-		assert.NotRegexp(t, "command|pump|valve", plc.writes(), "a new runtime")
-		s.next(isa88.Held, repeatedCommand)
-		unsupervised.commands = 1
-		assert.Equal(t, unsupervised, s.observeFor(time.Minute, plc))
-
-		obey(plc, true)
-		s.apply(inService)
-		assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc), "back in service, and still running")
-	})
-}
-
 // Req: E-05, S-11
 func TestStopOfPreviousRuntimeIsNoticed(t *testing.T) {
 	failover := inPhase(runtimeapi.PhaseFailover)

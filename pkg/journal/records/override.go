@@ -26,7 +26,7 @@ func (c Change) overrides(old, updated []physical.TimedOverride) []*record {
 		case c.New == nil:
 			r.Message = "the object was deleted"
 		case c.specChanged():
-			r.Message = "the interlock was changed"
+			r.Message = "the condition was changed"
 		case c.Actor == "":
 			// The server has no other reason to end one early.
 			r.Message = "the store was restored"

@@ -226,6 +226,7 @@ func TestRecordsOfParametersAndManualRuns(t *testing.T) {
 	l.step("", func(u unit) {
 		execute(physical.UnitRunning)(u)
 		u.Status.LastCommand.ManualFor = &metav1.Duration{Duration: time.Minute}
+		u.Status.LastCommand.Manual = true
 		u.Status.Conditions = nil
 		u.Status.Run = &physical.UnitRun{ID: "M1", Manual: &physical.ManualRun{Until: *after(time.Minute)}}
 	},
@@ -404,7 +405,7 @@ func TestRecordsOfTimedOverrides(t *testing.T) {
 	with(bypass).step("eve", func(u *physical.Unit) {
 		u.Spec.Interlocks[0].Armed = physical.ArmedRunning
 		u.Status.TimedOverrides = nil
-	}, "Edit Updated spec.interlocks[door].armed:→Running by=eve", ended+"by=eve msg=the interlock was changed")
+	}, "Edit Updated spec.interlocks[door].armed:→Running by=eve", ended+"by=eve msg=the condition was changed")
 }
 
 // Req: R-07

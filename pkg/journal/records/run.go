@@ -64,7 +64,7 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 		add("complete when", spec.CompleteWhen.Describe())
 	}
 	for _, condition := range spec.SafeWhen {
-		add("safe when", condition.Describe())
+		add("safe when", condition.Describe()+describeBypass(unit.BypassAt(condition.Tag, c.Time)))
 	}
 	if spec.SafeWithin != nil {
 		add("safe within", spec.SafeWithin.Duration.String())
@@ -108,10 +108,15 @@ func describeInterlock(interlock *physical.Interlock, bypass *physical.TimedOver
 	if interlock.Manual == physical.ManualIgnore {
 		text += "; ignored in a manual run"
 	}
-	if bypass != nil {
-		text += "; BYPASSED " + describeOverride(bypass)
+	return text + describeBypass(bypass)
+}
+
+// describeBypass returns the end of the sentence about a condition. The bypass may be nil.
+func describeBypass(bypass *physical.TimedOverride) string {
+	if bypass == nil {
+		return ""
 	}
-	return text
+	return "; BYPASSED " + describeOverride(bypass)
 }
 
 func describeOverride(o *physical.TimedOverride) string {

@@ -134,7 +134,7 @@ func Command(command *physical.UnitCommandRecord) *physical.JournalRecord {
 		// An invalid request can have any number.
 		Changes: parameterChanges(command.Parameters[:min(len(command.Parameters), maxChanges)]),
 	}
-	if command.ManualFor != nil {
+	if command.Manual {
 		r.Subject = physical.ReasonManual
 	}
 	for _, warning := range command.Warnings {

@@ -88,7 +88,7 @@ func (o *Override) validate(spec *physical.OverrideRequestSpec) field.ErrorList 
 	case !slices.Contains(o.types, spec.Type):
 		errs = append(errs, field.NotSupported(field.NewPath("spec", "type"), spec.Type, o.types))
 	case spec.Type == physical.OverrideBypass && spec.Subject == "":
-		errs = append(errs, field.Required(subject, "set it to the name of the interlock"))
+		errs = append(errs, field.Required(subject, "set it to an interlock, or to a tag of safeWhen"))
 	case spec.Type == physical.OverrideOutOfService && spec.Subject != "":
 		errs = append(errs, field.Forbidden(subject, "must be absent for OutOfService"))
 	}
@@ -125,22 +125,19 @@ func beginOverride(
 // checkSubject checks a Unit that has got an override.
 func checkSubject(unit *physical.Unit, spec *physical.OverrideRequestSpec) *field.Error {
 	path := field.NewPath("spec", "subject")
-	var interlocks []string
-	for _, interlock := range unit.Spec.Interlocks {
-		interlocks = append(interlocks, interlock.Name)
-	}
+	subjects := unit.BypassSubjects()
 	unlocks := slices.DeleteFunc(slices.Clone(unit.Status.TimedOverrides), func(o physical.TimedOverride) bool {
 		return o.Type != physical.OverrideUnlock
 	})
 	switch {
 	case len(unlocks) > maxUnlocks:
 		return field.Forbidden(path, fmt.Sprintf("the Unit is already unlocked for %d users: end an unlock first", maxUnlocks))
-	case spec.Type != physical.OverrideBypass, slices.Contains(interlocks, spec.Subject):
+	case spec.Type != physical.OverrideBypass, slices.Contains(subjects, spec.Subject):
 		return nil
-	case len(interlocks) == 0:
-		return field.Invalid(path, spec.Subject, "the Unit has no interlocks")
+	case len(subjects) == 0:
+		return field.Invalid(path, spec.Subject, "the Unit has no interlocks and no safeWhen")
 	}
-	return field.NotSupported(path, spec.Subject, interlocks)
+	return field.NotSupported(path, spec.Subject, subjects)
 }
 
 // endOverrides removes the overrides that a request ends, and returns them.
@@ -162,12 +159,17 @@ func endOverrides(stored runtime.Object, spec *physical.OverrideRequestSpec, now
 	return ended, nil
 }
 
-// endChangedBypasses ends the bypass of each interlock that an edit changes or removes. The bypass was meant for the previous one.
+// endChangedBypasses ends each bypass whose conditions an edit changes or removes. It was meant for the previous ones.
 func endChangedBypasses(_ context.Context, unit, stored *physical.Unit) {
 	unit.Status.TimedOverrides = slices.DeleteFunc(unit.Status.TimedOverrides, func(o physical.TimedOverride) bool {
 		same := equality.Semantic.DeepEqual(interlockOf(unit, o.Subject), interlockOf(stored, o.Subject))
+		same = same && equality.Semantic.DeepEqual(safeWhenOf(unit, o.Subject), safeWhenOf(stored, o.Subject))
 		return o.Type == physical.OverrideBypass && !same
 	})
+}
+
+func safeWhenOf(unit *physical.Unit, tag string) []physical.TagCondition {
+	return slices.DeleteFunc(slices.Clone(unit.Spec.SafeWhen), func(c physical.TagCondition) bool { return c.Tag != tag })
 }
 
 func interlockOf(unit *physical.Unit, name string) *physical.Interlock {

@@ -199,3 +199,20 @@ func TestEachChangeOfInterlockEndsItsBypass(t *testing.T) {
 	strategy.PrepareForCreate(t.Context(), created)
 	assert.Empty(t, created.Status.TimedOverrides)
 }
+
+// Req: E-13
+func TestEditOfSafeWhenEndsOnlyItsBypass(t *testing.T) {
+	stored := &physical.Unit{Spec: physical.UnitSpec{SafeWhen: []physical.TagCondition{{Tag: "m/flow"}, {Tag: "m/speed"}}}}
+	bypass := func(tag string) error {
+		spec := &physical.OverrideRequestSpec{Type: physical.OverrideBypass, Subject: tag, Duration: &metav1.Duration{Duration: time.Hour}}
+		_, err := beginOverride(stored, spec, "ada", time.Now())
+		return err
+	}
+	require.NoError(t, bypass("m/flow"))
+	require.NoError(t, bypass("m/speed"))
+	edited := stored.DeepCopy()
+	edited.Spec.SafeWhen[0].Below = new(3.0)
+	endChangedBypasses(t.Context(), edited, stored)
+	assert.Equal(t, []string{"m/speed"}, edited.BypassedAt(time.Now()))
+	assert.Error(t, bypass("m/level"))
+}

@@ -291,9 +291,9 @@ func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, stat
 func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitCommandRecord {
 	command := &physical.UnitCommandRecord{
 		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override, BatchID: spec.BatchID,
-		Parameters: spec.Parameters, Outcome: physical.CommandAccepted,
+		Parameters: spec.Parameters, Manual: spec.Manual, Outcome: physical.CommandAccepted,
 	}
-	if spec.Manual {
+	if spec.Manual && spec.Command != physical.CommandReset {
 		command.ManualFor = cmp.Or(spec.ManualFor, &metav1.Duration{Duration: physical.DefaultManualFor})
 	}
 	return command
@@ -303,7 +303,8 @@ func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitComman
 func remembered(command *physical.UnitCommandRecord) physical.UnitCommandRecord {
 	kept := physical.UnitCommandRecord{
 		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, BatchID: command.BatchID,
-		Parameters: command.Parameters, ManualFor: command.ManualFor, RequestedAt: command.RequestedAt, Outcome: command.Outcome,
+		Parameters: command.Parameters, Manual: command.Manual, ManualFor: command.ManualFor,
+		RequestedAt: command.RequestedAt, Outcome: command.Outcome,
 	}
 	if command.Outcome != physical.CommandDone {
 		kept.Message = command.Message
@@ -327,7 +328,7 @@ func checkRepeated(unit *physical.Unit, known, sent *physical.UnitCommandRecord)
 		other = fmt.Sprintf("a START with the batchID %q", known.BatchID)
 	case !sets.New(known.Parameters...).Equal(sets.New(sent.Parameters...)):
 		other = fmt.Sprintf("a %s with other parameters", known.Command)
-	case !ptr.Equal(known.ManualFor, sent.ManualFor):
+	case known.Manual != sent.Manual, !ptr.Equal(known.ManualFor, sent.ManualFor):
 		other = fmt.Sprintf("a %s with another manual or manualFor", known.Command)
 	default:
 		return nil

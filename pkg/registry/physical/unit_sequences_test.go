@@ -220,3 +220,19 @@ func TestTrippedInterlocksLimitManualWrites(t *testing.T) {
 	unit.Status.Advice = &physical.UnitAdvice{Fallback: &physical.AdviceStep{Message: "Bypass hot."}}
 	assert.ErrorContains(t, checkAllowed(unit, []declaredWrite{write("vent", "1", "")}, now), "is tripped. Bypass hot.")
 }
+
+// Req: E-13
+func TestWriteToDeviceOutOfServiceIsRefused(t *testing.T) {
+	r := &runtimes{}
+	tags, _ := serve(in(physical.UnitRunning), r)
+	drive := tags.plant.ControlModules.(getter)["drive"].(*physical.ControlModule)
+	for i := range drive.Spec.Tags {
+		drive.Spec.Tags[i].IOModuleRef.Name = "press"
+	}
+	tags.plant.IOModules.(getter)["press"].(*physical.IOModule).Status.TimedOverrides = []physical.TimedOverride{
+		{Type: physical.OverrideOutOfService, Until: metav1.NewTime(tags.clock.Now().Add(time.Hour))},
+	}
+	assert.ErrorContains(t, writeOnes(tags, "speed"), "out of service")
+	assert.ErrorContains(t, writeOnes(tags, "size"), "out of service")
+	assert.Empty(t, r.sent)
+}

@@ -90,7 +90,7 @@ func (t *Tags) check(
 func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *physical.UnitTags) ([]declaredWrite, error) {
 	var writes []declaredWrite
 	modules := map[string]*physical.ControlModule{}
-	channels := map[string]effective.Channels{}
+	devices := map[string]writtenDevice{}
 	var errs field.ErrorList
 	for i, write := range request.Writes {
 		path := field.NewPath("writes").Index(i)
@@ -139,12 +139,15 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			return nil, refuseCommand(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
 				write.Tag, taken.Type, taken.Message)
 		}
-		declared, err := t.channelsOf(ctx, tag.IOModuleRef.Name, channels)
+		device, err := t.deviceOf(ctx, tag.IOModuleRef.Name, devices)
 		if err != nil {
 			return nil, err
 		}
+		if device.outOfService {
+			return nil, refuseCommand(unit, "%s cannot be written while IOModule %s is out of service", write.Tag, tag.IOModuleRef.Name)
+		}
 		writes = append(writes, declaredWrite{TagWrite: write, role: tag.Role, holdValue: tag.HoldValue})
-		errs = append(errs, declared.CheckValue(tag, write.Value, path.Child("value"))...)
+		errs = append(errs, device.channels.CheckValue(tag, write.Value, path.Child("value"))...)
 	}
 	if len(errs) > 0 {
 		return nil, apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
@@ -152,24 +155,33 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 	return writes, nil
 }
 
-// channelsOf returns the channels of an IOModule. If there is no IOModule, the runtime refuses the write.
-func (t *Tags) channelsOf(ctx context.Context, name string, known map[string]effective.Channels) (effective.Channels, error) {
-	if channels, ok := known[name]; ok {
-		return channels, nil
+// writtenDevice is what a write needs to know about its IOModule.
+type writtenDevice struct {
+	channels     effective.Channels
+	outOfService bool
+}
+
+// deviceOf reads an IOModule, unless it is known. If there is no IOModule, the runtime refuses the write.
+func (t *Tags) deviceOf(ctx context.Context, name string, known map[string]writtenDevice) (writtenDevice, error) {
+	if device, ok := known[name]; ok {
+		return device, nil
 	}
 	obj, err := t.plant.IOModules.Get(ctx, name, &metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
-		known[name] = effective.Channels{}
+		known[name] = writtenDevice{}
 	case err != nil:
-		return effective.Channels{}, err
+		return writtenDevice{}, err
 	default:
-		spec := &obj.(*physical.IOModule).Spec
-		profile, err := t.profile(ctx, effective.ProfileName(spec))
+		module := obj.(*physical.IOModule)
+		profile, err := t.profile(ctx, effective.ProfileName(&module.Spec))
 		if err != nil {
-			return effective.Channels{}, err
+			return writtenDevice{}, err
 		}
-		known[name] = effective.ChannelsOf(effective.SpecWithProfile(spec, profile))
+		known[name] = writtenDevice{
+			channels:     effective.ChannelsOf(effective.SpecWithProfile(&module.Spec, profile)),
+			outOfService: module.OutOfServiceAt(t.clock.Now()) != nil,
+		}
 	}
 	return known[name], nil
 }

@@ -32,9 +32,9 @@ func (m *moment) dueOutputs(u *unit) []*tag {
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
 		skipped := u.reason() == v1alpha1.ReasonHoldValuesSkipped && (m.contested(u, t) || !u.promised.plain)
-		// A device that is out of service gets only one attempt.
-		missed := m.mayBeOutOfService(t.module) && !m.calm(t.device, u.holdBegan)
-		return skipped || missed || !m.writable(u, t) || !u.inForce(t)
+		// A device gets no stop that begins while it is out of service.
+		released := m.mayBeOutOfService(t.module) && t.module.outOfService.possible(pad(instant(u.holdBegan), configTime))
+		return skipped || released || !m.writable(u, t) || !u.inForce(t)
 	})
 }
 

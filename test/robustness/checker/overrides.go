@@ -135,6 +135,17 @@ func (m *moment) mayBeOutOfService(required *module) bool {
 	return required.outOfService.possible(instant(m.now))
 }
 
+// mayGetOwedStop reports whether a device can get a stop at a time because it has missed one, and has then left service.
+func (m *moment) mayGetOwedStop(u *unit, required *module, at time.Time) bool {
+	past := history.Span{From: m.From, To: at}
+	if !required.outOfService.possible(past) || !u.wasInPhase(past, holding) {
+		return false
+	}
+	repetitions := m.before(at, aftermath+maxRewrites*u.safeWithin())
+	faulted := happened(m.Faults, repetitions, func(f history.Fault) bool { return m.sameLine(f.Device, required.device) })
+	return faulted || m.anyDisturbed(repetitions)
+}
+
 // serviceChanged reports whether a device has left or entered service during a span.
 func (m *moment) serviceChanged(span history.Span) bool {
 	return slices.ContainsFunc(m.overrides, func(o *override) bool {

@@ -145,6 +145,9 @@ func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
 	if t.spec.HoldValue == nil || entry.Requested != t.hold {
 		return false
 	}
+	if m.mayGetOwedStop(u, t.module, entry.At) {
+		return true
+	}
 	// A runtime without contact holds by itself, and the API shows that later.
 	withoutContact := m.disturbed(m.before(entry.At, aftermath), history.Server, history.Runtime)
 	return withoutContact || u.wasInPhase(m.before(entry.At, t.module.requestTime()), holding)

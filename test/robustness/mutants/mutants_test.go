@@ -67,7 +67,7 @@ func mutants() []mutant {
 	}, {
 		name:    "a stop command is sent only once",
 		file:    "pkg/field/runtime/outputs/delivery.go",
-		correct: `case s.outOfService, s.safe && !d.needed:`,
+		correct: `case s.safe && !d.needed:`,
 		faulty:  `case true:`,
 		rule:    `Complete/stopped`,
 	}, {

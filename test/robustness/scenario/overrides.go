@@ -157,8 +157,8 @@ func (g *generator) runOverridden(kind v1alpha1.OverrideType, how ending, lost l
 	g.add(Reapply{}, 0)
 	g.startAll()
 	g.now += clearTime
-	g.write(unit)
 	if kind == v1alpha1.OverrideBypass {
+		g.write(unit)
 		level := unit.logicTag(levelTag)
 		g.addOverride(bypass(unit), how, begin, end)
 		g.addAt(trouble, Signal{Device: level.Device, Point: level.Point, Value: signal(unit.Interlocks[0].TagCondition)}, 2*long)

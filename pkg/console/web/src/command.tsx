@@ -76,7 +76,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
             </p>
           ))}
       {command.steps && <Planned command={command.name} steps={command.steps} />}
-      {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
+      {command.starts && unit.bypassed && <p class="warning">Bypassed: {unit.bypassed.join(', ')}.</p>}
       {command.starts && unit.unlocked && <p class="warning">The Unit is unlocked for {unit.unlocked.join(', ')}.</p>}
       {unsafe && <p class="warning">RESET ends the supervision of the safe state, but {unit.safeState?.message}.</p>}
       {command.starts &&

@@ -126,6 +126,14 @@ const Safety = ({ of, unit }: { of: SafeState; unit: UnitHead }) => (
     <ul class="conditions">
       {of.when?.map((part, i) => (
         <li key={i}>
+          {(unit.mayBeginOverride || unit.bypassed?.includes(part.tag)) && (
+            <span class="line">
+              <b>{part.tag}</b>
+              {unit.bypassed?.includes(part.tag) && <span class="flag">bypassed</span>}
+              <span class="space" />
+              {unit.mayBeginOverride && <OverrideButton name={unit.name} type="Bypass" subject={part.tag} step="begin" />}
+            </span>
+          )}
           <About tag={part.tag} text={`${i === 0 ? 'Safe when' : 'and'} ${part.condition}`} />
           <Live name={part.tag} unit={unit} />
         </li>

@@ -21,10 +21,16 @@ const types = {
     minutes: 240,
     begin: {
       verb: 'Take out of service',
-      warning: 'Its failure then holds no Unit, but interlocks still trip. This is not a lockout: secure the device before work.',
+      warning: 'Units then start nothing there, and its failure holds no Unit. Interlocks still trip. This is not a lockout: secure the device before work.',
     },
     end: { verb: 'Put back into service', warning: 'If the device has failed, it holds running Units at once.' },
   },
+}
+
+// tagWarnings replace those of an interlock if a bypass names a tag of safeWhen.
+const tagWarnings = {
+  begin: 'The Unit still stops its equipment, but cannot confirm the safe state. Check each stop locally.',
+  end: 'If the tag does not show the safe state, a stopped Unit is not safe.',
 }
 
 // Request names a Unit or an IOModule, and the override to begin or to end.
@@ -42,6 +48,7 @@ export function OverrideButton(request: Request) {
 
 function OverrideForm({ name, type, subject, step }: Request) {
   const { verb, warning } = types[type][step]
+  const bypassesTag = type === 'Bypass' && subject?.includes('/')
   const reason = useSignal('')
   const editor = useSignal('')
   const minutes = useSignal(step === 'end' ? 0 : types[type].minutes)
@@ -56,7 +63,7 @@ function OverrideForm({ name, type, subject, step }: Request) {
   }
   return (
     <Form verb={verb} what={name} title={titles[type][step]} run={send}>
-      <p class="warning">{warning}</p>
+      <p class="warning">{bypassesTag ? tagWarnings[step] : warning}</p>
       {step === 'begin' && (
         <>
           <Field of={reason} label="Reason" />

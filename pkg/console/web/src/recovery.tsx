@@ -53,7 +53,7 @@ function Recovery({ units }: { units: UnitRow[] }) {
 const Entry = ({ unit: { name, recoverable, bypassed }, result }: { unit: UnitRow; result?: Result }) => (
   <li>
     <b>{name}</b> <span class="dim">{recoverable!.causes}</span>
-    {bypassed && <div>Bypassed interlocks: {bypassed.join(', ')}.</div>}
+    {bypassed && <div>Bypassed: {bypassed.join(', ')}.</div>}
     {!result && recoverable!.blocker && <div>Not ready – {recoverable!.blocker}</div>}
     {result && <div>{result.failed ? <b>{result.text}</b> : result.text}</div>}
   </li>

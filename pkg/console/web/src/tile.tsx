@@ -73,6 +73,7 @@ function Flags({ unit }: { unit: UnitRow }) {
     unit.mark && markWords[unit.mark],
     unit.otherAlarms && counted(unit.otherAlarms, 'more alarm'),
     unit.bypassed && (unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`),
+    unit.owedStops && 'stop owed',
     unit.unlocked && 'unlocked',
     unit.returned && counted(unit.returned, 'ended alarm'),
   ]

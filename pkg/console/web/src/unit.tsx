@@ -146,6 +146,11 @@ function Now({ unit, site }: { unit: UnitHead; site: string }) {
         </div>
       ))}
       <ActiveOverrides of={unit} />
+      {unit.owedStops?.map(text => (
+        <p class="override" key={text}>
+          <b>Owed stop:</b> {text}.
+        </p>
+      ))}
       {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
     </section>
   )

@@ -139,6 +139,7 @@ func sameTask(a, b runtimeapi.DesiredState) bool {
 	a.Written = b.Written
 	a.Check = b.Check
 	a.Bypasses = b.Bypasses
+	a.OutOfService = b.OutOfService
 	return reflect.DeepEqual(a, b)
 }
 

@@ -39,8 +39,8 @@ func (d *draft) blockers(c *v1alpha1.UnitCommandRecord, measured []v1alpha1.Unit
 	case c.Command != v1alpha1.CommandRestart && isa88.Holds(d.state()) && !d.status.FailedStop.Latched():
 		all = append(all, d.safeStateBlockers()...)
 	}
-	if setsInMotion(d.unit, c.Command) {
-		all = slices.Concat(all, d.unitBlockers(), d.outages, d.moduleBlockers(), d.runtimeBlockers(), d.invalid, measured)
+	if setsInMotion(d.unit, c) {
+		all = slices.Concat(all, d.unitBlockers(), d.outages, d.serviceBlockers(c), d.moduleBlockers(), d.runtimeBlockers(), d.invalid, measured)
 	}
 	var final, overridable []v1alpha1.UnitBlocker
 	for _, blocker := range all {

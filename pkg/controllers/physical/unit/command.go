@@ -29,7 +29,7 @@ func (d *draft) pending() *v1alpha1.UnitCommandRecord {
 // executeAlways executes a pending command that does not depend on the devices. Of these, only CLEAR expires.
 func (d *draft) executeAlways() {
 	c := d.pending()
-	if c == nil || setsInMotion(d.unit, c.Command) {
+	if c == nil || setsInMotion(d.unit, c) {
 		return // executeIfReady executes these, after the check for faults
 	}
 	before := d.state()
@@ -70,7 +70,7 @@ func (d *draft) executeAlways() {
 // executeIfReady executes a pending command that moves equipment, unless this decision already changed the state.
 func (d *draft) executeIfReady() {
 	c := d.pending()
-	if c == nil || !setsInMotion(d.unit, c.Command) {
+	if c == nil || !setsInMotion(d.unit, c) {
 		return
 	}
 	if d.stateChanged {
@@ -100,7 +100,8 @@ func (d *draft) executeIfReady() {
 		d.readLive = true
 		return
 	}
-	overridden, ok := d.checkBlockers(c, d.awaitsRuntime(next) || d.awaitsPermissive())
+	runtimeBusy := d.awaitsRuntime(next) || d.awaitsPermissive()
+	overridden, ok := d.checkBlockers(c, runtimeBusy || d.awaitsService())
 	if !ok {
 		return
 	}
@@ -227,7 +228,7 @@ func (d *draft) expired(c *v1alpha1.UnitCommandRecord) bool {
 // describeCommand returns a text such as "HOLD by alice: leak".
 func describeCommand(name string, c *v1alpha1.UnitCommandRecord) string {
 	text := name
-	if c.ManualFor != nil {
+	if c.Manual {
 		text = "manual " + name
 	}
 	if c.Actor != "" {

@@ -59,6 +59,7 @@ func decide(f facts) decision {
 	d.setWrites()
 	d.setCount()
 	d.setFailedStop()
+	d.setOutOfService()
 	d.dropTolerated()
 	d.executeAlways()
 	d.checkCompletion()

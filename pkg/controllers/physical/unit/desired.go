@@ -24,7 +24,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		UID: string(unit.UID), Revision: runtimeclient.RevisionOf(unit), State: stateOf(unit),
 		ActiveRuntime: string(unit.Status.RuntimePodUID), Phase: r.plan.Phase(stateOf(unit)),
 		Run: unit.Status.Run, FailedStop: unit.Status.FailedStop, Written: writtenOf(unit),
-		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
+		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit), OutOfService: unit.Status.OutOfService,
 		RunFinished: meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRunFinished),
 	}
 	desired.WrittenIncomplete = effective.WritesIncomplete(unit.Status.Writes)

@@ -197,7 +197,7 @@ func (p *plant) check(from, to *v1alpha1.Unit) {
 	c := from.Status.LastCommand
 	require.NotNil(p.t, c, "%s, %s", was, is)
 	assert.Equal(p.t, v1alpha1.CommandAccepted, c.Outcome)
-	assert.True(p.t, setsInMotion(&v1alpha1.Unit{}, c.Command))
+	assert.True(p.t, setsInMotion(&v1alpha1.Unit{}, c))
 }
 
 // put stores an object under a new resourceVersion; the caller has the lock.

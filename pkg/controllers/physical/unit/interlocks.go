@@ -174,10 +174,8 @@ func (d *draft) expireOverrides() {
 // bypassesOf returns the end of each bypass. The server ends them too, because the runtime's clock may be slow.
 func bypassesOf(unit *v1alpha1.Unit, now time.Time) map[string]time.Time {
 	ends := map[string]time.Time{}
-	for _, i := range unit.Spec.Interlocks {
-		if bypass := unit.BypassAt(i.Name, now); bypass != nil {
-			ends[i.Name] = bypass.Until.UTC()
-		}
+	for _, subject := range unit.BypassedAt(now) {
+		ends[subject] = unit.BypassAt(subject, now).Until.UTC()
 	}
 	if len(ends) == 0 {
 		return nil

@@ -649,7 +649,7 @@ func (m *model) otherSteps(w world, add func(world)) {
 			continue
 		}
 		for _, override := range []bool{false, true} {
-			if override && !setsInMotion(&v1alpha1.Unit{}, v1alpha1.UnitCommandName(modelCommands[c])) {
+			if override && !setsInMotion(&v1alpha1.Unit{}, command(v1alpha1.UnitCommandName(modelCommands[c]))) {
 				continue
 			}
 			n := w
@@ -838,7 +838,7 @@ func (m *model) begins(left uint8, add func(world)) {
 			u := w.unit
 			u.command = uint8(c + 1)
 			units = append(units, u)
-			if setsInMotion(&v1alpha1.Unit{}, v1alpha1.UnitCommandName(command)) {
+			if setsInMotion(&v1alpha1.Unit{}, &v1alpha1.UnitCommandRecord{Command: v1alpha1.UnitCommandName(command)}) {
 				u.override = true
 				units = append(units, u)
 				u.old = true

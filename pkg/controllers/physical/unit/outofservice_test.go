@@ -72,6 +72,69 @@ func TestUnitStartsWithoutDeviceOutOfService(t *testing.T) {
 	}
 }
 
+// Req: E-13
+func TestStepsAtDeviceOutOfServiceBlockCommand(t *testing.T) {
+	writes := func(value string) []v1alpha1.Step {
+		return []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "press/run", Value: value}}}
+	}
+	for name, c := range map[string]struct {
+		state     isa88.State
+		sequences v1alpha1.Sequences
+		blocks    bool
+	}{
+		"start":               {isa88.Idle, v1alpha1.Sequences{Start: writes("true")}, true},
+		"restart":             {isa88.Held, v1alpha1.Sequences{Restart: writes("false")}, true},
+		"reset":               {isa88.Stopped, v1alpha1.Sequences{ResetSteps: writes("true")}, true},
+		"complete starts":     {isa88.Idle, v1alpha1.Sequences{Complete: writes("true")}, true},
+		"complete only stops": {isa88.Idle, v1alpha1.Sequences{Complete: writes("false")}, false},
+		"other sequences":     {isa88.Idle, v1alpha1.Sequences{Stop: writes("false"), ResetSteps: writes("true")}, false},
+	} {
+		press := moduleIn("press", v1alpha1.ModuleOnline)
+		press.outOfServiceUntil = begin().Add(time.Minute).Unix()
+		f := factsOf(unitIn(c.state), press)
+		f.unit.Spec.Sequences = &c.sequences
+		f.tagOf = func(string) v1alpha1.Tag {
+			return v1alpha1.Tag{IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}, HoldValue: new("false")}
+		}
+		f.unit.Status.LastCommand = command(nextCommand(c.state))
+		f.unit.Status.LastCommand.Override = true
+		assert.Equal(t, c.blocks, decide(f).status.LastCommand.Outcome == v1alpha1.CommandRefused, name)
+		f.unit.Status.LastCommand.Manual = true
+		assert.NotEqual(t, v1alpha1.CommandRefused, decide(f).status.LastCommand.Outcome, "%s, manual", name)
+	}
+}
+
+// Req: E-13
+func TestOwedStopIsStoredUntilRuntimeDeliversIt(t *testing.T) {
+	owed := []v1alpha1.DeviceOutOfService{{Name: "press", OwedStop: v1alpha1.OwedStopPending}}
+	press := moduleIn("press", v1alpha1.ModuleFault)
+	press.outOfServiceUntil = begin().Add(time.Minute).Unix()
+	f := factsOf(unitIn(isa88.Stopped), press)
+	f.runtime.inContact = false
+	f.unit.Status.LastCommand = command(v1alpha1.CommandReset)
+	f.unit.Status.LastCommand.Manual = true
+	f.unit.Status.LastCommand.Override = true
+	f = storedFacts(f, decide(f))
+	require.Equal(t, v1alpha1.UnitIdle, f.unit.Status.State)
+	assert.Equal(t, owed, desiredStateOf(f.unit, f.runtime).OutOfService, "no runtime has seen the stop")
+
+	f.now = *at(time.Hour)
+	assert.Equal(t, owed, decide(f).status.OutOfService, "back in service")
+	f.runtime.inContact = true
+	f.runtime.reported.IsActiveRuntime = false
+	assert.Equal(t, owed, decide(f).status.OutOfService, "a new runtime has not taken over yet")
+	f.runtime.reported.IsActiveRuntime = true
+	assert.Empty(t, decide(f).status.OutOfService)
+}
+
+// Req: E-13
+func TestStartWaitsUntilRuntimeKnowsOfService(t *testing.T) {
+	f := factsOf(unitIn(isa88.Idle), moduleIn("press", v1alpha1.ModuleOnline))
+	f.unit.Status.LastCommand = command(v1alpha1.CommandStart)
+	f.runtime.reported.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "press"}}
+	assert.Equal(t, v1alpha1.CommandAccepted, decide(f).status.LastCommand.Outcome)
+}
+
 // Req: A-13
 func TestOnlyExpiredOverridesAreRemoved(t *testing.T) {
 	f := factsOf(unitIn(isa88.Idle))

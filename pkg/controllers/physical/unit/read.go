@@ -91,7 +91,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	f.live = true
 	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
 	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
-	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last.Command) {
+	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last) {
 		f.writtenElsewhere = c.Index.WrittenElsewhere(key)
 		if f.outages, err = c.Outages.LiveBlockers(ctx, key); err != nil {
 			return facts{}, fmt.Errorf("start of Unit %s: %w", key, err)

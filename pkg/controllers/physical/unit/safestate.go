@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -48,6 +49,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	equipment.Message = notice.Printable(equipment.Message, notice.Max)
 	// Wait until each output was tried, so that the first result names all failures.
 	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
+	bypassed := effective.BypassedSensors(d.unit, d.now.Time)
 	switch observed := reported.SafeState(); {
 	case d.status.FailedStop.Latched():
 		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed,
@@ -67,6 +69,9 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		_, problem := d.planProblem()
 		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
 			"the runtime holds with a previous configuration: " + cmp.Or(problem, "it is loading the new one")
+	case len(bypassed) > 0 && reported.AtGoal():
+		return metav1.ConditionUnknown, v1alpha1.ReasonBypassed, "the safe state cannot be confirmed: " +
+			cmp.Or(equipment.Message, joinSome(bypassed)+" is bypassed")
 	case observed != metav1.ConditionTrue:
 		unknown := texts[v1alpha1.ReasonNotSupervised]
 		if equipment.Message != "" {

@@ -79,6 +79,11 @@ func logicEvents() []phrase[eventFunc] {
 				{Type: v1alpha1.OverrideBypass, Subject: s.unit.Spec.Interlocks[0].Name, Until: *at(s.now + duration(args[0]))},
 			}
 		}},
+		{"safeWhen bypassed for TIME", func(s *scene, args []string) {
+			s.unit.Status.TimedOverrides = []v1alpha1.TimedOverride{
+				{Type: v1alpha1.OverrideBypass, Subject: s.unit.Spec.SafeWhen[0].Tag, Until: *at(s.now + duration(args[0]))},
+			}
+		}},
 		{"tag of the interlock missing", func(s *scene, _ []string) {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicInvalid, Message: "tank/level does not exist"}}
 		}},

@@ -91,7 +91,11 @@ func runEvents() []phrase[eventFunc] {
 			s.permissive = &runtimeapi.Permissive{Tolerated: strings.Split(args[0], ", ")}
 		}},
 		{"manual COMMAND", func(s *scene, args []string) {
-			s.send(args[0]).ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
+			command := s.send(args[0])
+			command.Manual = true
+			if beginsRun(command.Command) {
+				command.ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
+			}
 		}},
 		{"COMMAND with size TEXT", func(s *scene, args []string) {
 			size, _ := strconv.ParseFloat(args[1], 64)

@@ -16,8 +16,11 @@ import (
 )
 
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
-func setsInMotion(unit *v1alpha1.Unit, c v1alpha1.UnitCommandName) bool {
-	return beginsRun(c) || (c == v1alpha1.CommandReset && effective.HasSteps(unit, isa88.Resetting))
+func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
+	if c.Command == v1alpha1.CommandReset {
+		return !c.Manual && effective.HasSteps(unit, isa88.Resetting)
+	}
+	return beginsRun(c.Command)
 }
 
 // holdable reports whether a fault holds the Unit now. In Completing and Resetting it only ends a sequence.

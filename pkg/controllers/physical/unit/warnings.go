@@ -15,12 +15,7 @@ const maxWarningList = 80
 
 // warnings returns the warnings of a START or RESTART that is about to be executed.
 func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
-	var alarms, bypassed []string
-	for _, i := range d.unit.Spec.Interlocks {
-		if !d.inEffect(i.Name) {
-			bypassed = append(bypassed, i.Name)
-		}
-	}
+	var alarms []string
 	reported := d.runtime.reported.Alarms
 	// The list begins with the active alarms that are no consequence.
 	if end := slices.IndexFunc(reported, func(a runtimeapi.Alarm) bool { return !a.Active() || a.IsConsequence() }); end >= 0 {
@@ -42,7 +37,7 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 		})
 	}
 	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, len(reported)-len(alarms))
-	add(v1alpha1.ReasonBypassed, "bypassed interlocks", bypassed, 0)
+	add(v1alpha1.ReasonBypassed, "bypassed", d.unit.BypassedAt(d.now.Time), 0)
 	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",
 		qualifiedNames(d.writtenElsewhere), 0)
 	return all

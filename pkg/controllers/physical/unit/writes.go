@@ -27,6 +27,9 @@ func (d *draft) setWrites() {
 		case v1alpha1.TagRoleOutput:
 			// The hold value follows even a write that is still in progress.
 			return outputsHaveNoValue
+		case v1alpha1.TagRoleCommand:
+			// Its device must not leave service during this run.
+			return outputsHaveNoValue && write.Outcome != v1alpha1.WritePending
 		default:
 			return write.Outcome != v1alpha1.WritePending
 		}

@@ -66,7 +66,7 @@ func triedOutputs(unit *v1alpha1.Unit) bool {
 		// This result does not wait for the outputs.
 		return !isa88.Transient(isa88.State(unit.Status.State))
 	default:
-		return result.Status != metav1.ConditionUnknown || result.Reason == v1alpha1.ReasonNotSupervised
+		return result.Status != metav1.ConditionUnknown || effective.NotSupervised(result)
 	}
 }
 

@@ -146,7 +146,7 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 	for id, e := range inherited {
 		l.entries[id] = e
 		l.record(e)
-		if t := l.byTag[e.TagKey]; l.armed(t) && e.Reason != v1alpha1.ReasonValueLost {
+		if t := l.byTag[e.TagKey]; t != nil && e.Reason != v1alpha1.ReasonValueLost {
 			t.resume(e.Alarm, l.standbyAt.IsZero())
 		}
 	}

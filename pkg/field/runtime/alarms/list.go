@@ -43,6 +43,8 @@ type Options struct {
 	Silence func() time.Duration
 	// LostValues returns the active alarms of outputs, without occurrence and summary.
 	LostValues func() []runtimeapi.Alarm
+	// StopSensors returns the tags that raise BadMeasurement now, even without an armed alarm.
+	StopSensors func() []runtimeapi.TagKey
 	// Record adds an event for the journal, and reports whether it was accepted.
 	Record func(runtimeapi.Event) bool
 	// Publish gets the alarms that operators see, after each change of them.
@@ -101,11 +103,22 @@ func (l *List) Apply(c *config.Config) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	byTag := map[runtimeapi.TagKey]*tagAlarms{}
+	add := func(t *config.Tag, declared bool) {
+		alarms := cmp.Or(l.byTag[t.TagKey], &tagAlarms{})
+		alarms.apply(t, l.options.Store.Current(t.TagKey).Value, l.options.Clock.Now())
+		alarms.declared = declared
+		byTag[t.TagKey] = alarms
+	}
 	for _, t := range c.Tags {
 		if t.Alarm != nil {
-			alarms := cmp.Or(l.byTag[t.TagKey], &tagAlarms{})
-			alarms.apply(t, l.options.Store.Current(t.TagKey).Value, l.options.Clock.Now())
-			byTag[t.TagKey] = alarms
+			add(t, true)
+		}
+	}
+	for _, condition := range c.Logic.SafeWhen {
+		if t := c.Tag(runtimeapi.ParseTagKey(condition.Tag)); t != nil && t.Alarm == nil {
+			sensor := *t
+			sensor.Alarm = &v1alpha1.TagAlarm{Priority: v1alpha1.AlarmMedium}
+			add(&sensor, false)
 		}
 	}
 	l.byTag = byTag
@@ -114,7 +127,10 @@ func (l *List) Apply(c *config.Config) {
 
 // armed reports whether the limits of a tag apply now. t may be nil.
 func (l *List) armed(t *tagAlarms) bool {
-	return t != nil && (l.running.Load() || t.tag.Alarm.When != v1alpha1.AlarmWhileRunning)
+	if t == nil || !t.declared {
+		return false
+	}
+	return l.running.Load() || t.tag.Alarm.When != v1alpha1.AlarmWhileRunning
 }
 
 // eachArmed calls record for each reading that has a value and armed limits.
@@ -202,6 +218,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 	for _, m := range l.options.Connections() {
 		unreadable[m.Name] = m.Problem == runtimeapi.DeviceWithoutValues || m.Problem.Holds()
 	}
+	sensors := l.options.StopSensors()
 	all := l.options.LostValues()
 	for i, a := range all {
 		all[i].Summary = sentence([]string{a.Path(), a.Name}, "has lost its value")
@@ -213,15 +230,22 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 	defer l.mu.Unlock()
 	for key, t := range l.byTag {
 		current := l.options.Store.Current(key)
-		switch device := t.tag.IOModule; {
-		case !l.armed(t):
-			t.reset(now)
+		device := t.tag.IOModule
+		deviceFailed := current.Silent || unreadable[device]
+		// A failed device has its own alarm.
+		showsStop := slices.Contains(sensors, key) && !deviceFailed
+		if !l.armed(t) {
+			t.resetLimits(now)
+		}
+		switch {
+		case !l.armed(t) && !showsStop:
+			t.bad.reset(now)
 		case current.Waiting:
 		case !current.Status.Bad() && current.Doubt == "":
 			t.recordReturn(now)
 		case l.outOfService(device, now):
 			t.bad.reset(now)
-		case current.Silent || unreadable[device]:
+		case deviceFailed:
 			t.recordBad(device+" does not deliver it", device, now)
 		default:
 			t.recordBad(current.Status.String(), "", now)

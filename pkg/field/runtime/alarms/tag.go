@@ -104,6 +104,8 @@ func (a *limitAlarm) reset(at time.Time) {
 // tagAlarms are the alarms of a tag: one for each limit, and one for a bad measurement.
 type tagAlarms struct {
 	tag *config.Tag
+	// declared is false for a tag of safeWhen that has no alarm in its spec.
+	declared bool
 	// limits has each outer limit before the inner one.
 	limits []*limitAlarm
 	bad    alarm
@@ -218,8 +220,7 @@ func (t *tagAlarms) resume(previous runtimeapi.Alarm, restarted bool) {
 	}
 }
 
-func (t *tagAlarms) reset(at time.Time) {
-	t.bad.reset(at)
+func (t *tagAlarms) resetLimits(at time.Time) {
 	for _, a := range t.limits {
 		a.reset(at)
 	}

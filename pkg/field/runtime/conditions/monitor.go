@@ -92,8 +92,8 @@ type Monitor struct {
 	safeWhen   []*watch
 	// completed is Verdict.Completion.
 	completed string
-	// step is nil until a step waits, and after its condition is met.
-	step *Step
+	// steps are those that wait: one of the Unit's sequence, and one for each owed stop.
+	steps []*Step
 	// qualityDue is when a tag without a good value trips its interlock, or zero.
 	qualityDue time.Time
 	// reading has the devices with an extra reading on its way.
@@ -241,13 +241,7 @@ func (m *Monitor) record(readings []values.Reading) {
 	for _, w := range m.safeWhen {
 		w.confirms(readings)
 	}
-	if m.step != nil && m.step.watch.confirms(readings) {
-		if m.counter != nil {
-			m.counter.recordStep(m.step.watch.condition)
-		}
-		close(m.step.met)
-		m.step = nil
-	}
+	m.recordSteps(readings)
 	for _, i := range m.holding() {
 		i.endBlindTimes(readings)
 	}
@@ -276,7 +270,8 @@ func (m *Monitor) Judge(run Run) Verdict {
 	}
 	verdict.Settled = len(verdict.Undecided) == 0
 	if c := m.completion; c != nil {
-		m.update(c, isa88.Holdable(run.State), now)
+		// In a manual run, the operator decides when to stop.
+		m.update(c, isa88.Holdable(run.State) && run.Manual == nil, now)
 		verdict.Completion = m.completed
 		verdict.Settled = verdict.Settled && c.decided(now)
 	}

@@ -13,7 +13,7 @@ type Start struct {
 	runtimeapi.Check
 	// Since is the time from which readings count.
 	Since    time.Time
-	Bypassed func(interlock string) bool
+	Bypassed func(subject string) bool
 }
 
 // checks reports whether the permissive includes an interlock.
@@ -31,7 +31,7 @@ func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
 			tags = append(tags, i.keys()...)
 		}
 	}
-	for _, w := range m.safeWhenInService() {
+	for _, w := range m.safeWhenInEffect(start) {
 		tags = append(tags, w.keys()...)
 	}
 	return tags
@@ -64,7 +64,7 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	}
 	if c := m.completion; c != nil {
 		switch unmeasured := m.unmeasured(&c.watch, start.Since); {
-		case unmeasured != "":
+		case unmeasured != "" && !start.Manual:
 			block("", c.name, unmeasured)
 		case tolerates(c):
 			result.Tolerated = append(result.Tolerated, c.name)
@@ -75,7 +75,7 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 			result.Blockers = append(result.Blockers, m.startBlockers()...)
 		}
 	}
-	for _, w := range m.safeWhenInService() {
+	for _, w := range m.safeWhenInEffect(start) {
 		if unmeasured := m.unmeasured(w, start.Since); unmeasured != "" {
 			block("", "safeWhen", unmeasured)
 		}
@@ -83,11 +83,12 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	return result
 }
 
-// safeWhenInService returns the conditions of safeWhen whose devices are not out of service.
-func (m *Monitor) safeWhenInService() []*watch {
+// safeWhenInEffect returns the conditions of safeWhen that are neither bypassed nor at a device that is out of service.
+func (m *Monitor) safeWhenInEffect(start Start) []*watch {
 	return slices.DeleteFunc(slices.Clone(m.safeWhen), func(w *watch) bool {
 		_, d := m.source(w.inputs[0].key)
-		return d != nil && d.OutOfService()
+		outOfService := d != nil && d.OutOfService()
+		return outOfService || start.Bypassed(w.condition.Tag)
 	})
 }
 

@@ -2,10 +2,12 @@ package conditions
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -16,12 +18,29 @@ type Step struct {
 	met     chan struct{}
 }
 
-// BeginStep follows a condition from now on, instead of that of the previous step.
+// BeginStep follows a condition from now on, until End.
 func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.step = &Step{monitor: m, watch: newPolledWatch(condition, m.clock.Now()), met: make(chan struct{})}
-	return m.step
+	step := &Step{monitor: m, watch: newPolledWatch(condition, m.clock.Now()), met: make(chan struct{})}
+	m.steps = append(m.steps, step)
+	return step
+}
+
+// recordSteps ends the steps whose conditions the readings meet.
+func (m *Monitor) recordSteps(readings []values.Reading) {
+	var waiting []*Step
+	for _, step := range m.steps {
+		if !step.watch.confirms(readings) {
+			waiting = append(waiting, step)
+			continue
+		}
+		if m.counter != nil {
+			m.counter.recordStep(step.watch.condition)
+		}
+		close(step.met)
+	}
+	m.steps = waiting
 }
 
 // Met returns a channel that is closed when the condition is true.
@@ -75,7 +94,5 @@ func (s *Step) Observed() string {
 func (s *Step) End() {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	if s.monitor.step == s {
-		s.monitor.step = nil
-	}
+	s.monitor.steps = slices.DeleteFunc(s.monitor.steps, func(other *Step) bool { return other == s })
 }

@@ -69,10 +69,8 @@ type circumstances struct {
 	grace     grace
 	skipped   map[runtimeapi.TagKey]bool
 
-	link         link
-	outOfService bool
-	// attempted is true once the hold values were tried in this round.
-	attempted bool
+	link    link
+	service serviceState
 	// commandedAt is the end of the last write of a Command.
 	commandedAt time.Time
 }
@@ -118,6 +116,9 @@ func (m *mode) phase() phase {
 
 // goals returns the part of the circumstances that decides which hold values are enforced. The caller holds the lock.
 func (w *writer) goals() circumstances {
+	if w.service.state == stopOwed {
+		return circumstances{phase: phaseHoldValues}
+	}
 	return circumstances{phase: w.current.phase(), runOn: w.current.runOn}
 }
 
@@ -132,8 +133,7 @@ func (w *writer) circumstances() circumstances {
 	c.grace = w.grace(c.now, c.maxAge)
 	c.skipped = m.skipped
 	c.link = w.link()
-	c.outOfService = w.outOfService()
-	c.attempted = w.hold.attempted
+	c.service = w.service.state
 	c.commandedAt = w.commandedAt
 	return c
 }

@@ -149,16 +149,26 @@ func (h history) state(readback observation, lapsed bool, c holdInputs) (state, 
 	}
 }
 
-// withoutSupervision changes a comparison for a device that is out of service. It gets one attempt, and a difference is no fault.
-func withoutSupervision(c comparison, h history, attempted bool) comparison {
-	c.write = h.response == notSent && !attempted
+// withoutSupervision changes a comparison for a device that is out of service. The Unit does not wait for it, and a difference is no fault.
+func withoutSupervision(c comparison) comparison {
 	c.lapsed = false
-	awaitsResult := c.state == pending && (c.write || h.response == accepted)
-	if c.state != confirmed && c.state != sent && !awaitsResult {
+	if !c.state.hasHoldValue() {
 		c.state = unreachable
 		c.outputProblem = outputProblem{runtimeapi.ReasonOutOfService, "the device is out of service"}
 	}
 	return c
+}
+
+// withoutWrites changes a comparison for a device that is released. Only a reading shows its hold value.
+func withoutWrites(c comparison, l link) comparison {
+	c.write = false
+	switch {
+	case c.state == pending && l == linkUp:
+		return c
+	case c.state == sent:
+		c.state = unreachable
+	}
+	return withoutSupervision(c)
 }
 
 func (h history) writeDue(readback observation, c holdInputs) bool {

@@ -29,7 +29,7 @@ type situation struct {
 	safe, unsafe bool
 	timeToStop   time.Duration
 	// lost is true if the reader has lost the device. The reader also notices when the device is back.
-	lost, outOfService bool
+	lost bool
 }
 
 // due reports whether to send the commands now. It decides everything about their repetition.
@@ -38,13 +38,13 @@ func (d *delivery) due(s situation) bool {
 	switch {
 	case d.owed:
 		return true
-	case s.outOfService, s.safe && !d.needed:
+	case s.safe && !d.needed:
 		return false
 	case d.silences > 0 && s.lost:
 		return waited >= lostRetry
 	case d.silences > 0:
 		return waited >= min(time.Duration(d.silences-1)*retryDelay, maxRetryDelay)
-	case d.answers > maxRewrites:
+	case d.exhausted():
 		return false
 	case d.refused():
 		return waited >= rewriteDelay(d.answers)
@@ -55,11 +55,17 @@ func (d *delivery) due(s situation) bool {
 	}
 }
 
+// exhausted reports whether the device has answered the last repetition.
+func (d *delivery) exhausted() bool { return d.answers > maxRewrites }
+
 func (d *delivery) refused() bool { return d.failure != outputProblem{} && d.silences == 0 }
 
 // undeliverable reports whether the device refuses the commands, or keeps silent. lost is as in situation.
 func (d *delivery) undeliverable(lost bool) bool {
-	return d.refused() || d.silences >= failureThreshold || (lost && d.silences > 0)
+	if lost && d.silences > 0 {
+		return true
+	}
+	return d.refused() || d.silences >= failureThreshold
 }
 
 // record records the end of an attempt. result is that of the last command, or the one that failed.

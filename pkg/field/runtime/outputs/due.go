@@ -26,7 +26,7 @@ const (
 // goalOfTag returns the one goal that a tag has now.
 func goalOfTag(p *point, c circumstances) goal {
 	switch {
-	case c.enforces(p) && !c.outOfService:
+	case c.enforces(p) && c.service != released:
 		return reachHoldValue
 	case p.level == nil || c.authority == standby:
 		return noGoal
@@ -34,7 +34,7 @@ func goalOfTag(p *point, c circumstances) goal {
 		return keepLevel
 	case c.phase == phaseIdle:
 		return noGoal
-	case c.outOfService && p.unwritten():
+	case c.service == released && p.unwritten():
 		return noGoal
 	case c.phase == phaseRun:
 		return keepLevel
@@ -119,7 +119,7 @@ func endOfPulse(p *point, c circumstances) task {
 	switch {
 	case p.pulse.owed && !interrupted:
 		return task{action: endPulse, point: p, at: p.pulse.endAt}
-	case p.pulse.due(situation{now: c.now, lost: c.link == linkDown, outOfService: c.outOfService}):
+	case p.pulse.due(situation{now: c.now, lost: c.link == linkDown}):
 		return task{action: endPulse, point: p, at: c.now}
 	default:
 		return task{}
@@ -135,9 +135,9 @@ func mayRefresh(p *point, c circumstances) bool {
 		return false
 	case !p.compared() && p.level.uncertain:
 		return false
-	case !p.compared() && c.enforces(p):
-		// The device is out of service, and people may have changed the value.
-		return false
+	case c.service != inService:
+		// People may have changed a value that is not read.
+		return p.compared() && p.atHoldValue()
 	default:
 		return c.authority == leased || p.atHoldValue()
 	}
@@ -224,8 +224,10 @@ func compareOutput(p *point, c circumstances) comparison {
 		}
 	case p.tag.Problem != "":
 		return comparison{state: unreachable, outputProblem: outputProblem{reasonNotWritable, p.tag.Problem}}
-	case c.outOfService:
-		return withoutSupervision(result, p.hold.history, c.attempted)
+	case c.service == stopOwed:
+		return withoutSupervision(result)
+	case c.service == released:
+		return withoutWrites(result, c.link)
 	default:
 		return result
 	}

@@ -36,7 +36,7 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		{"no lease", func(c *circumstances) { c.authority = fenced }},
 		{"stop sequence", func(c *circumstances) { c.phase = phaseStopSteps }},
 		{"held", func(c *circumstances) { c.phase = phaseHoldValues }},
-		{"held, out of service", func(c *circumstances) { c.phase, c.outOfService = phaseHoldValues, true }},
+		{"held, out of service", func(c *circumstances) { c.phase, c.service = phaseHoldValues, released }},
 		{"held, values missing", func(c *circumstances) { c.phase, c.stop = phaseHoldValues, stopOverdue }},
 		{"held, stop failed", func(c *circumstances) { c.phase, c.stop = phaseHoldValues, stopFailed }},
 		{"device lost", func(c *circumstances) { c.link = linkDown }},

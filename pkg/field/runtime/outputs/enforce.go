@@ -48,7 +48,6 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 	if ctx.Err() != nil || w.hold.round != a.round {
 		return
 	}
-	w.hold.attempted = true
 	if errs[a.route] != nil {
 		w.hold.paths.recordFailure(w.device, started, w.now(), errs)
 		return

@@ -107,19 +107,20 @@ func (o *Outputs) advanceStop(in stopInputs) {
 	o.options.Conditions.Changes.Notify()
 }
 
-// scopeGrew reports whether an edit, or a device that is back in service, has added something that no confirmation covers.
-func (o *Outputs) scopeGrew() bool {
+// scopeGrew reports whether an edit, or the end of a timed override, has added something that no confirmation covers.
+func (o *Outputs) scopeGrew(bypassed []string) bool {
 	m := &o.current
 	s := &o.stop
-	edited := s.holdPlan != "" && s.holdPlan != m.config.HoldPlan
-	returned := slices.ContainsFunc(s.outOfService, func(module string) bool { return !m.outOfService(module) })
-	s.holdPlan = m.config.HoldPlan
-	s.outOfService = nil
+	excused := slices.Clone(bypassed)
 	for module := range m.devices {
 		if m.outOfService(module) {
-			s.outOfService = append(s.outOfService, module)
+			excused = append(excused, module)
 		}
 	}
+	edited := s.holdPlan != "" && s.holdPlan != m.config.HoldPlan
+	returned := slices.ContainsFunc(s.excused, func(name string) bool { return !slices.Contains(excused, name) })
+	s.holdPlan = m.config.HoldPlan
+	s.excused = excused
 	return edited || returned
 }
 
@@ -127,18 +128,17 @@ func (o *Outputs) scopeGrew() bool {
 func (o *Outputs) followPauses(now time.Time) (paused bool) {
 	m := &o.current
 	stops := m.goal.EndsWithHoldValues() && m.operates()
-	isWatchdog := func(p *point) bool { return p.tag.Role == v1alpha1.TagRoleWatchdog }
 	for _, w := range m.sortedWriters {
 		since := cmp.Or(w.pausedSince, now)
 		w.pausedSince = time.Time{}
-		if !stops || !slices.ContainsFunc(w.points, isWatchdog) {
+		if !stops || !w.hasWatchdog() {
 			continue
 		}
 		long := now.Sub(since) >= minPause
 		switch c := w.circumstances(); {
 		case c.link == linkDown && c.stop == stopConfirmed:
 			// The first values of a device that is switched on again must not latch.
-		case c.link == linkDown:
+		case c.link == linkDown, c.service == stopOwed:
 			w.pausedSince = since
 		case !feeds(w.points, c):
 			w.pausedSince = since

@@ -36,7 +36,7 @@ func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bo
 	}
 }
 
-// followFeedback reads the tags of safeWhen on any path while the Unit holds, until ctx ends.
+// followFeedback reads the tags of safeWhen on any path while the Unit holds or sends an owed stop, until ctx ends.
 // Each device has its own goroutine, so that a silent one delays no other.
 func (o *Outputs) followFeedback(ctx context.Context) {
 	var running sync.WaitGroup
@@ -56,7 +56,7 @@ func (o *Outputs) followFeedback(ctx context.Context) {
 			})
 		}
 		wait := idleWait
-		if m.holds() {
+		if m.holds() || o.owesStop() {
 			wait = tick
 		}
 		notify.Wait(ctx, o.options.Clock, wait, changed)
@@ -68,14 +68,20 @@ func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m := new(o.current)
-	if o.stop.round == nil || !m.isActive() {
+	var readAfter time.Time
+	switch {
+	case !m.isActive():
+		return m, nil
+	case o.stop.round != nil:
+		readAfter = o.stop.round.readAfter()
+	case !m.owedStopsAnswer():
 		return m, nil
 	}
 	now := o.now()
 	maps.DeleteFunc(last, func(d *values.Device, _ feedbackRead) bool { return m.devices[d.Module().Name] != d })
 	var keys []runtimeapi.TagKey
 	for _, f := range o.options.Conditions.Feedback() {
-		if f.Device != nil && last[f.Device].due(f.Device, f.ReadAt, o.stop.round.readAfter(), now) {
+		if f.Device != nil && last[f.Device].due(f.Device, f.ReadAt, readAfter, now) {
 			keys = append(keys, f.Tag)
 		}
 	}

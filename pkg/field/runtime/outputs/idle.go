@@ -28,9 +28,8 @@ func (o *Outputs) idleActivity() string {
 			return describeMissingHoldValue(p.tag)
 		}
 	}
-	for _, f := range o.options.Conditions.Feedback() {
-		excused := m.outOfService(moduleOf(f)) || m.desired.Bypassed(f.Tag.Path(), o.now())
-		if f.False && !excused {
+	for _, f := range m.checkSafeWhen(o.options.Conditions.Feedback(), o.now()).supervised {
+		if f.False {
 			return f.Message
 		}
 	}

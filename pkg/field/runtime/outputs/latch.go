@@ -21,7 +21,7 @@ type findings struct {
 	verdict conditions.Verdict
 	// failed are the required devices that have failed.
 	failed []string
-	// lost has a cause for each lost Output.
+	// lost has a cause for each lost Output, and for each device that has left service while its equipment runs.
 	lost []runtimeapi.HoldCause
 	// stoppedByOther is true if a previous runtime seems to have sent its stop commands. stopFailed is true while that is latched.
 	stoppedByOther, stopFailed bool
@@ -61,8 +61,8 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	var latch *runtimeapi.Latch
 	// Only the active runtime has outputs to hold.
 	if m.isActive() {
-		found.stoppedByOther = o.stop.suspicion.observe(m, o.options.Conditions.Feedback())
-		found.lost = o.lostOutputs(m)
+		found.stoppedByOther = o.stop.suspicion.observe(m, m.checkSafeWhen(o.options.Conditions.Feedback(), now).trusted)
+		found.lost = append(o.lostOutputs(m), m.abandonedEquipment()...)
 		latch = m.causeOfLatch(found, now)
 		m.addHiddenCauses(latch, found, now)
 	}

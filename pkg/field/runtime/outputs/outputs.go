@@ -82,6 +82,8 @@ type Outputs struct {
 	modes notify.Broadcaster
 	// commandsDue wakes the goroutine that repeats stop commands.
 	commandsDue chan struct{}
+	// owedStops notifies when the commands of an owed stop are due.
+	owedStops notify.Broadcaster
 	// waits ends when a program that must end has no more time for the waits of a sequence.
 	waits    context.Context
 	endWaits context.CancelFunc
@@ -142,7 +144,7 @@ func (o *Outputs) Apply(set *values.Set) {
 	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
 	for _, name := range slices.Sorted(maps.Keys(written)) {
 		if next.writers[name] = previous[name]; previous[name] == nil {
-			next.writers[name] = &writer{Outputs: o, woken: make(chan struct{}, 1)}
+			next.writers[name] = &writer{Outputs: o, module: name, woken: make(chan struct{}, 1)}
 		}
 		next.sortedWriters = append(next.sortedWriters, next.writers[name])
 	}
@@ -170,6 +172,7 @@ func (o *Outputs) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { o.runSequences(ctx) })
+	running.Go(func() { o.sendOwedStops(ctx) })
 	running.Go(func() { o.followFeedback(ctx) })
 	running.Go(func() { o.answerChecks(ctx) })
 	running.Go(func() { o.recordResults(ctx) })
@@ -272,8 +275,4 @@ func (p *plan) command(step v1alpha1.Step) *config.Tag {
 		return t
 	}
 	return nil
-}
-
-func (p *plan) outOfService(module string) bool {
-	return p.devices[module] != nil && p.devices[module].OutOfService()
 }

@@ -38,6 +38,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.Progress.StopTimeLeft = max(o.stopDeadline().Sub(o.now()), 0)
 	reported.Outlook = o.options.Conditions.Outlook()
 	reported.Stop = o.stop.report
+	reported.OutOfService = m.reportService()
 	reported.ProvenStop = o.stop.proven
 	if m.execution != nil {
 		reported.Sequence = &m.execution.SequenceStatus

@@ -33,13 +33,18 @@ type round struct {
 	// safeSince is zero unless the equipment is safe. notSafe is true from when it should be safe until it is.
 	safeSince time.Time
 	notSafe   bool
+	// lacksSensor is that of the last safeWhenCheck. The stop commands then get all their repetitions.
+	lacksSensor bool
 }
 
-// commandedModules returns the devices that get the stop commands of a goal, except those with a Command that belongs to another Unit.
+// commandedModules returns the devices in service that get the stop commands of a goal, except those that another Unit commands.
 func (m *mode) commandedModules(goal v1alpha1.SequenceName) map[string]bool {
 	modules := map[string]bool{}
 	for _, step := range m.config.Logic.Sequences.StopSteps(goal) {
-		if t := m.plan.command(step); t != nil && !m.skipsCommands(t.IOModule) {
+		switch t := m.plan.command(step); {
+		case t == nil:
+		case m.skipsCommands(t.IOModule), m.outOfService(t.IOModule):
+		default:
 			modules[t.IOModule] = true
 		}
 	}
@@ -49,7 +54,9 @@ func (m *mode) commandedModules(goal v1alpha1.SequenceName) map[string]bool {
 // skipsCommands reports whether a Command of a device belongs to another Unit.
 func (m *mode) skipsCommands(module string) bool {
 	for key := range m.skipped {
-		if t := m.config.Tag(key); t != nil && t.IOModule == module && t.Role == v1alpha1.TagRoleCommand {
+		t := m.config.Tag(key)
+		isCommand := t != nil && t.Role == v1alpha1.TagRoleCommand
+		if isCommand && t.IOModule == module {
 			return true
 		}
 	}
@@ -75,14 +82,11 @@ func newRound(m *mode, now time.Time) *round {
 	// A wait that has ended at once may have seen the state from before the command.
 	recent := func(w *writer) bool { return now.Sub(w.commandedAt) < settleTime }
 	r.responded = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
+	completing := !m.stopping() && !m.inherited()
 	switch {
 	case m.arrivedLate():
 		r.late = true
-		for module, d := range r.deliveries {
-			// A new runtime must not surprise people who work on a device.
-			d.owed = !m.outOfService(module)
-		}
-	case !m.stopping() && !m.inherited() && e.Phase != v1alpha1.SequenceFailed:
+	case completing && e.Phase != v1alpha1.SequenceFailed:
 		// The complete sequence has run to its end. Only a false safeWhen makes the stop commands due.
 		for _, d := range r.deliveries {
 			*d = delivery{recovered: now}
@@ -154,6 +158,23 @@ func (r *round) follow(m *mode, now time.Time) {
 	}
 }
 
+// remove takes a device out of the round.
+func (r *round) remove(module string, now time.Time) {
+	delete(r.deliveries, module)
+	if !r.owes() && !r.repeating {
+		r.since = cmp.Or(r.since, now)
+	}
+}
+
+// hasStopped reports whether a device has no stop commands, or they have had their effect.
+func (r *round) hasStopped(module string) bool {
+	d := r.deliveries[module]
+	if d == nil {
+		return true
+	}
+	return !d.needed && !r.safeSince.IsZero()
+}
+
 // owe makes the stop commands of a device due again, if it has had them.
 func (r *round) owe(module string) {
 	if d := r.deliveries[module]; d != nil {
@@ -163,7 +184,10 @@ func (r *round) owe(module string) {
 
 // unanswered reports whether a device has not yet responded to the stop commands that it needs. r may be nil.
 func (r *round) unanswered(module string) bool {
-	return r != nil && r.deliveries[module] != nil && r.deliveries[module].needed && r.deliveries[module].silences > 0
+	if r == nil || r.deliveries[module] == nil {
+		return false
+	}
+	return r.deliveries[module].needed && r.deliveries[module].silences > 0
 }
 
 // owes reports whether the first attempt for a device has not ended.
@@ -171,10 +195,10 @@ func (r *round) owes() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(r.deliveries)), func(d *delivery) bool { return d.owed })
 }
 
-// delivered reports whether each device in service has accepted or refused the stop commands that it needs.
-func (r *round) delivered(p *plan) bool {
-	for module, d := range r.deliveries {
-		if missing := d.needed && !d.refused(); missing && !p.outOfService(module) {
+// delivered reports whether each device has accepted or refused the stop commands that it needs.
+func (r *round) delivered() bool {
+	for _, d := range r.deliveries {
+		if d.needed && !d.refused() {
 			return false
 		}
 	}
@@ -182,9 +206,9 @@ func (r *round) delivered(p *plan) bool {
 }
 
 // retries reports whether safe equipment is about to get the stop commands that it has missed. It may still react to them.
-func (r *round) retries(p *plan) bool {
+func (r *round) retries() bool {
 	for module, d := range r.deliveries {
-		if missed := r.unanswered(module) && !d.triedAt.After(r.safeSince); missed && !p.outOfService(module) {
+		if r.unanswered(module) && !d.triedAt.After(r.safeSince) {
 			return true
 		}
 	}
@@ -230,7 +254,8 @@ func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstS
 		firstStep = r.firstStep
 	}
 	r.firstStep = 0
-	if !r.stopped && (r.late || !r.over(now, timeToStop)) {
+	hasTime := r.late || !r.over(now, timeToStop)
+	if !r.stopped && hasTime {
 		// The equipment may pass through states that are not safe, such as Stopping.
 		r.since = time.Time{}
 	}
@@ -266,7 +291,9 @@ func (r *round) record(module string, result writeResult, now time.Time) {
 		r.wroteAt = now
 		r.responded = r.notSafe && !d.needed
 	}
-	if result.response == accepted {
+	// A repetition that is only a precaution does not put the safe state in doubt.
+	precaution := r.lacksSensor && d.answers > 0
+	if result.response == accepted && !precaution {
 		r.safeSince = time.Time{}
 	}
 	d.record(now, result)

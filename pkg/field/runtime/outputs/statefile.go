@@ -35,7 +35,10 @@ type State struct {
 
 // sameTask reports whether both states ask for the same writes. States without a desired state never are the same.
 func (s State) sameTask(other State) bool {
-	if s.Desired == nil || other.Desired == nil || s.Latch != other.Latch || s.FailedStop != other.FailedStop {
+	if s.Desired == nil || other.Desired == nil {
+		return false
+	}
+	if s.Latch != other.Latch || s.FailedStop != other.FailedStop {
 		return false
 	}
 	desired := *s.Desired
@@ -84,11 +87,23 @@ func (f *StateFile) Load() (State, error) {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return State{}, fmt.Errorf("%s: %w", f.path, err)
 	}
-	badLatch := s.Latch != nil && (s.Latch.ID == "" || (s.Latch.Holds() && len(s.Latch.Causes) == 0))
-	if s != (State{}) && (s.Desired == nil || !known(s.Desired.State) || badLatch) {
+	if s != (State{}) && !s.valid() {
 		return State{}, fmt.Errorf("%s: the desired state is missing or unknown", f.path)
 	}
 	return s, nil
+}
+
+func (s State) valid() bool {
+	switch {
+	case s.Desired == nil || !known(s.Desired.State):
+		return false
+	case s.Latch == nil:
+		return true
+	case s.Latch.Holds() && len(s.Latch.Causes) == 0:
+		return false
+	default:
+		return s.Latch.ID != ""
+	}
 }
 
 func known(state isa88.State) bool { return slices.Contains(isa88.States(), state) }

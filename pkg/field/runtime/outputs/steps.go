@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -106,8 +107,7 @@ func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
 	return strings.Join(problems, "; ")
 }
 
-// repeat runs the stop sequence for the devices whose commands are due, and reports whether any were. It skips hold values, and goes on
-// after a timeout. After a failed command, its device gets no later one: that may depend on it, as a strobe depends on its code.
+// repeat runs the stop sequence for the devices whose commands are due, and reports whether any were.
 func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 	var r *round
 	var due map[string]bool
@@ -130,9 +130,29 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 			first = 0
 		}
 	}
-	waits, cancel := o.limitWaits(ctx, m, firstRun)
+	o.sendStopCommands(ctx, m, stopAttempt{steps: steps[min(first, len(steps)):], modules: due, firstRun: firstRun, record: r.record})
+	o.locked(func() { r.endRepetition(steps, o.now()) })
+	return true
+}
+
+// stopAttempt is one run of a stop sequence for some devices.
+type stopAttempt struct {
+	steps   []v1alpha1.Step
+	modules map[string]bool
+	// firstRun is true if the equipment has not had its run-on yet.
+	firstRun bool
+	// record gets the result of each device, with the lock held.
+	record func(module string, result writeResult, now time.Time)
+}
+
+// sendStopCommands makes an attempt. It skips hold values, and goes on after a timeout. After a failed command, its device gets no later
+// one: that may depend on it, as a strobe depends on its code.
+func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, a stopAttempt) {
+	waits, cancel := o.limitWaits(ctx, m, a.firstRun)
 	defer cancel()
-	for i := first; i < len(steps); i++ {
+	steps := a.steps
+	due := maps.Clone(a.modules)
+	for i := range steps {
 		if len(due) == 0 || ctx.Err() != nil {
 			break
 		}
@@ -148,12 +168,10 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event)
 		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.outcome())
 		if result.response != accepted || m.lastCommand(steps, t.IOModule) == i {
-			o.locked(func() { r.record(t.IOModule, result, o.now()) })
+			o.locked(func() { a.record(t.IOModule, result, o.now()) })
 			delete(due, t.IOModule)
 		}
 	}
-	o.locked(func() { r.endRepetition(steps, o.now()) })
-	return true
 }
 
 // limitWaits returns the context for the waits between stop commands. Equipment that has had its run-on must not get another one.
@@ -229,6 +247,10 @@ func (o *Outputs) writeStep(
 	m := o.mode()
 	r := &request{kind: kindStep, value: step.Write.Value, epoch: e, forHold: sequence.EndsWithHoldValues(), needsLease: true}
 	result := o.sendStep(ctx, m, sequence, step.Write, r)
+	if errors.Is(result.err, errOutOfService) && !r.needsLease {
+		// The other devices still stop in the declared order.
+		return writeResult{response: accepted}
+	}
 	event.At = r.sentAt
 	if result.response != notSent || event.Type == v1alpha1.RecordStep {
 		o.recordStep(ctx, event, step, result.uncertain(), result.stepError())

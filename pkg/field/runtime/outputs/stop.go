@@ -29,9 +29,9 @@ type stop struct {
 	state  stopState
 	inputs stopInputs
 	report runtimeapi.Stop
-	// holdPlan and outOfService are those of the last inputs.
-	holdPlan     string
-	outOfService []string
+	// holdPlan is that of the last inputs. excused has the devices that were out of service then, and the tags that were bypassed.
+	holdPlan string
+	excused  []string
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
 	previousDeadline time.Time
 	// failed describes the latch in the phase stopFailed, and is nil in all others.
@@ -40,30 +40,6 @@ type stop struct {
 	proven       string
 	provingSince time.Time
 	suspicion    suspicion
-}
-
-// summary is the state of several conditions of safeWhen.
-type summary struct {
-	// met is true if all are met. doubted is true if one is false or blind.
-	met, doubted bool
-	// contradiction is the newest one that a Good value shows to be false, or nil.
-	contradiction *conditions.Feedback
-	messages      []string
-}
-
-func summarize(feedback []conditions.Feedback) summary {
-	s := summary{met: true}
-	for i, f := range feedback {
-		if f.False && (s.contradiction == nil || f.ReadAt.After(s.contradiction.ReadAt)) {
-			s.contradiction = &feedback[i]
-		}
-		if !f.Met {
-			s.met = false
-			s.doubted = s.doubted || f.False || f.Blind
-			s.messages = append(s.messages, f.Message)
-		}
-	}
-	return s
 }
 
 // stopDeadline returns the end of the time to stop, or zero. The caller holds the lock.
@@ -87,32 +63,20 @@ func (o *Outputs) assessStop(now time.Time) {
 	s := &o.stop
 	before := *s
 	feedback := o.options.Conditions.Feedback()
-	// People may make the conditions of a device false on purpose if it is out of service or belongs to another Unit.
-	excused := func(f conditions.Feedback) bool { return m.outOfService(moduleOf(f)) || m.skipsCommands(moduleOf(f)) }
-	check := safeWhenCheck{all: feedback, supervised: slices.DeleteFunc(slices.Clone(feedback), excused)}
-	check.summary = summarize(check.supervised)
+	o.followService(m.checkSafeWhen(feedback, now), now)
+	check := stopCheck{safeWhenCheck: m.checkSafeWhen(feedback, now)}
 	check.pulses, check.failures = o.openPulses()
 	// The conditions are those of another config for a moment, and after the program has stopped.
-	knowsConfig := m.config.Hash != "" && len(feedback) == len(m.config.Logic.SafeWhen)
-	inCharge := m.isActive() && knowsConfig
+	canJudge := m.inCharge() && len(feedback) == len(m.config.Logic.SafeWhen)
 	s.due = nil
 	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
-	if s.round != nil && inCharge {
+	if s.round != nil && canJudge {
 		o.assessRound(check, now)
 	} else {
 		o.advanceStop(stopInputs{now: now})
 	}
-	switch {
-	case s.failed != nil:
-		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
-	case !m.goal.EndsWithHoldValues(), len(m.commandedModules(m.goal))+len(m.config.Logic.SafeWhen)+len(check.pulses) == 0:
-		s.equipment = nil
-	}
-	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
-	clearable := s.report.Paused || s.failed != nil
-	if i := slices.IndexFunc(check.supervised, func(f conditions.Feedback) bool { return f.False }); i >= 0 && clearable {
-		s.report.Contradiction = check.supervised[i].Message
-	}
+	o.recordStopsTaken()
+	o.reportStop(check, now)
 	changed := before.report != s.report || !ptr.Equal(before.equipment, s.equipment)
 	if proven := o.proveStop(now); proven || changed {
 		o.options.Changes.Notify()
@@ -122,11 +86,48 @@ func (o *Outputs) assessStop(now time.Time) {
 	}
 }
 
-// safeWhenCheck is the state of safeWhen, the stop commands and the pulses at one moment.
-type safeWhenCheck struct {
-	all, supervised []conditions.Feedback
-	// summary is that of the supervised conditions.
-	summary
+// reportStop completes what the reported state shows of the stop.
+func (o *Outputs) reportStop(check stopCheck, now time.Time) {
+	m := &o.current
+	s := &o.stop
+	switch {
+	case s.failed != nil:
+		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
+	case !m.goal.EndsWithHoldValues(), m.hasOnlyHoldValues(check):
+		s.equipment = nil
+	}
+	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
+	clearable := s.report.Paused || s.failed != nil
+	if i := slices.IndexFunc(check.supervised, func(f conditions.Feedback) bool { return f.False }); i >= 0 && clearable {
+		s.report.Contradiction = check.supervised[i].Message
+	}
+}
+
+// hasOnlyHoldValues reports whether the Outputs show all that is known about the safe state.
+func (m *mode) hasOnlyHoldValues(check stopCheck) bool {
+	if len(m.config.Logic.SafeWhen) > 0 || len(m.commandedModules(m.goal)) > 0 {
+		return false
+	}
+	return len(check.pulses) == 0 && len(m.unverified(check)) == 0
+}
+
+// unverified describes why the equipment cannot be called safe, whatever the readings show.
+func (m *mode) unverified(check stopCheck) []string {
+	var messages []string
+	for _, w := range m.sortedWriters {
+		if w.service.state == stopOwed {
+			messages = append(messages, w.module+" has not taken its stop yet")
+		}
+	}
+	for _, tag := range check.bypassed {
+		messages = append(messages, tag+" is bypassed")
+	}
+	return slices.Compact(messages)
+}
+
+// stopCheck is the state of safeWhen, the stop commands and the pulses at one moment.
+type stopCheck struct {
+	safeWhenCheck
 	// pulses have not ended yet. failures describes the pulses and stop commands that devices do not take.
 	pulses   []*pulse
 	failures []string
@@ -134,64 +135,68 @@ type safeWhenCheck struct {
 }
 
 // fails reports whether safeWhen is not true, or a device does not take a write.
-func (c safeWhenCheck) fails() bool { return !c.met || len(c.failures) > 0 }
+func (c stopCheck) fails() bool { return !c.met || len(c.failures) > 0 }
 
 // assessRound compares the present round with the readings, and decides which stop commands are due.
-func (o *Outputs) assessRound(check safeWhenCheck, now time.Time) {
+func (o *Outputs) assessRound(check stopCheck, now time.Time) {
 	m := &o.current
 	s := &o.stop
 	r := s.round
-	check.failures = slices.Concat(r.undelivered(m.plan, check.met, check.all), check.failures)
+	check.failures = slices.Concat(r.undelivered(m.plan, check.met, check.trusted), check.failures)
 	foundUnsafe := r.late && check.doubted
 	check.timeOver = r.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
 	r.recordCheck(check, now)
 	o.advanceStop(o.stopInputs(check, now))
 	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
 	if wasRead := check.doubted || check.met; wasRead || !r.late {
-		stale := check.contradiction != nil && check.contradiction.ReadAt.Before(r.readAfter())
-		unsafe := check.doubted && !stale
-		safe := check.met || s.state.phase == stopConfirmed
-		s.due = r.dueCommands(m.plan, situation{now: now, safe: safe, unsafe: unsafe || check.timeOver})
+		s.due = r.dueCommands(m.plan, s.situation(check, now))
 	}
 	s.equipment = o.describeEquipment(check)
 }
 
+// situation returns what safeWhen means for the repetition of stop commands.
+func (s *stop) situation(check stopCheck, now time.Time) situation {
+	stale := check.contradiction != nil && check.contradiction.ReadAt.Before(s.round.readAfter())
+	unsafe := check.doubted && !stale
+	safe := check.met || s.state.phase == stopConfirmed
+	return situation{now: now, safe: safe, unsafe: unsafe || check.timeOver}
+}
+
 // recordCheck follows whether the equipment is safe.
-func (r *round) recordCheck(check safeWhenCheck, now time.Time) {
+func (r *round) recordCheck(check stopCheck, now time.Time) {
+	r.lacksSensor = check.lacksSensor
 	r.responded = r.responded || check.doubted
 	expected := !r.safeSince.IsZero() || check.timeOver
 	sending := r.owes() || len(check.pulses) > 0
+	overdue := expected && !check.met
+	tooOld := func(f conditions.Feedback) bool { return predates(f, r.wroteAt, r.readAfter()) }
 	switch {
-	case len(check.failures) > 0, !check.met && expected:
+	case overdue, len(check.failures) > 0:
 		r.safeSince = time.Time{}
 		r.notSafe = true
-	case !check.met, sending, slices.ContainsFunc(check.supervised, r.predatesCommands):
+	case !check.met, sending:
+	case slices.ContainsFunc(check.supervised, tooOld):
 	case r.safeSince.IsZero():
 		r.safeSince = now
 		r.notSafe = false
 	}
 }
 
-// predatesCommands reports whether a condition that is met cannot show their effect. The memory of a stopped program keeps its values.
-func (r *round) predatesCommands(f conditions.Feedback) bool {
-	return f.ReadAt.Before(r.readAfter()) || f.Device.AliveAt().Before(r.wroteAt)
-}
-
 // stopInputs returns what safeWhen and the Outputs show during a round.
-func (o *Outputs) stopInputs(check safeWhenCheck, now time.Time) stopInputs {
+func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 	m := &o.current
 	r := o.stop.round
 	in := stopInputs{now: now, safeWithin: m.config.Logic.TimeToStop(), timeOver: o.isOverdue(now)}
 	untrusted := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return isUntrusted(f.Device) })
 	faulty := untrusted || slices.ContainsFunc(check.pulses, (*pulse).refused)
-	in.voided = o.scopeGrew() || faulty
+	in.voided = o.scopeGrew(check.bypassed) || faulty
 	switch f := check.contradiction; {
 	case f != nil:
 		in.motion = motionSeen
-		in.contradiction = contradiction{tag: f.Tag, message: f.Message, readAt: f.ReadAt, delivered: r.delivered(m.plan)}
+		in.contradiction = contradiction{tag: f.Tag, message: f.Message, readAt: f.ReadAt, delivered: r.delivered()}
 	case r.notSafe && check.fails():
 		in.motion = motionUnknown
-	case !r.safeSince.IsZero() && !r.retries(m.plan):
+	case !r.safeSince.IsZero() && !r.retries():
 		in.motion = motionEnded
 	}
 	in.addOutputs(o.surveyOutputs())
@@ -200,11 +205,13 @@ func (o *Outputs) stopInputs(check safeWhenCheck, now time.Time) stopInputs {
 	return in
 }
 
-func (o *Outputs) describeEquipment(check safeWhenCheck) *runtimeapi.Equipment {
+func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
 	r := o.stop.round
-	all := summarize(check.all)
+	all := summarize(check.trusted)
+	unverified := o.current.unverified(check)
 	hasTime := !check.timeOver && !r.late
 	mayStillStop := hasTime && len(o.current.skipped) == 0
+	awaited := mayStillStop && !all.met
 	switch {
 	case r.notSafe && o.stop.state.phase == stopConfirmed:
 		return equipment(runtimeapi.EquipmentUnobserved, append(check.messages, check.failures...))
@@ -212,11 +219,11 @@ func (o *Outputs) describeEquipment(check safeWhenCheck) *runtimeapi.Equipment {
 		return equipment(runtimeapi.EquipmentNotSafe, append(check.messages, check.failures...))
 	case r.notSafe:
 		return equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
-	case r.safeSince.IsZero(), !all.met && mayStillStop:
+	case r.safeSince.IsZero(), awaited:
 		return equipment(runtimeapi.EquipmentPending, all.messages)
-	case !all.met:
-		return equipment(runtimeapi.EquipmentUnsupervised, all.messages)
-	case len(check.all) == 0 && len(r.deliveries) > 0:
+	case !all.met, len(unverified) > 0:
+		return equipment(runtimeapi.EquipmentUnsupervised, append(unverified, all.messages...))
+	case len(check.trusted) == 0 && len(r.deliveries) > 0:
 		return equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})
 	default:
 		return equipment(runtimeapi.EquipmentSafe, nil)
@@ -252,13 +259,15 @@ func (r *round) undelivered(p *plan, met bool, feedback []conditions.Feedback) [
 	var failures []string
 	for _, module := range slices.Sorted(maps.Keys(r.deliveries)) {
 		d := r.deliveries[module]
-		if p.outOfService(module) || !d.undeliverable(isLost(p.devices[module])) {
+		if !d.undeliverable(isLost(p.devices[module])) {
 			continue
 		}
 		// Other devices do not show that this one has stopped.
 		observed := slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return moduleOf(f) == module })
+		proven := observed && !r.lacksSensor
+		unproven := d.needed && !proven
 		switch {
-		case !met, d.needed && !observed:
+		case !met, unproven:
 			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.failure.reason))
 		case d.refused():
 			// Some PLCs refuse to stop what has stopped.
@@ -275,24 +284,21 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 	for module, d := range r.deliveries {
 		device := p.devices[module]
 		d.recordRecovery(device)
-		if !r.safeSince.IsZero() {
+		if !r.safeSince.IsZero() && !r.lacksSensor {
 			d.recordSafe(s.now.Sub(r.safeSince))
 		}
-		s.lost = isLost(device)
-		s.outOfService = p.outOfService(module)
-		if d.due(s) {
+		own := s
+		own.lost = isLost(device)
+		if r.lacksSensor && !d.wasSafe {
+			// Nothing has shown the effect of the commands.
+			own.safe = false
+			own.unsafe = true
+		}
+		if d.due(own) {
 			due[module] = true
 		}
 	}
 	return due
-}
-
-// moduleOf returns the name of the IOModule of a condition's tag, or "".
-func moduleOf(f conditions.Feedback) string {
-	if f.Device == nil {
-		return ""
-	}
-	return f.Device.Module().Name
 }
 
 func equipment(state runtimeapi.EquipmentState, messages []string) *runtimeapi.Equipment {

@@ -31,7 +31,7 @@ func (o *Outputs) surveyOutputs() outputSurvey {
 	}
 	for _, w := range o.current.sortedWriters {
 		c := w.catchUp()
-		if c.outOfService || w.outputs == 0 {
+		if w.outOfService() || w.outputs == 0 {
 			continue
 		}
 		trusted := !isUntrusted(w.device)

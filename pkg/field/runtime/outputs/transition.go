@@ -83,6 +83,11 @@ func (o *Outputs) update(change func(*mode)) {
 	}
 	t.followEpoch(desired.Revision)
 	m.enforced = m.holds() || t.keepsHoldValues()
+	if t.becameActive() {
+		for _, w := range m.sortedWriters {
+			w.inheritService()
+		}
+	}
 	t.followRunOn()
 	o.followRound(t)
 	o.followCommands(&before, t.now)
@@ -126,35 +131,32 @@ func (o *Outputs) followRound(t transition) {
 	case !m.holds():
 		o.stop.round = nil
 		if t.holdValuesBegan() {
-			m.beginHold(false)
+			m.beginHold()
 		}
 	case previous == nil || t.epochEnded():
 		o.stop.round = newRound(m, t.now)
-		// A new runtime must not surprise people who work on a device that is out of service.
-		m.beginHold(m.arrivedLate())
+		m.beginHold()
 	case m.desired.Command != "" && m.desired.Command != previous.command:
 		o.stop.round = previous.repeated(m, o.stop.standsStill(), t.now)
-		m.beginHold(false)
+		m.beginHold()
 	case t.holdPlanChanged():
 		previous.follow(m, t.now)
 	}
 }
 
-func (p *plan) beginHold(attempted bool) {
+func (p *plan) beginHold() {
 	for _, w := range p.sortedWriters {
-		w.beginHold(attempted)
+		w.beginHold()
 	}
 }
 
 // inheritPulses makes the end of each pulse due, because a previous runtime may have begun it. The caller holds the lock.
 func (m *mode) inheritPulses(now time.Time) {
-	if m.desired.State == isa88.Idle {
-		return
-	}
 	for w, p := range m.points() {
 		switch {
 		case p.tag.Pulse == 0 || m.skipped[p.tag.TagKey]:
-		case m.arrivedLate() && w.outOfService():
+		case m.desired.State == isa88.Idle && w.service.state == inService:
+		case w.service.state == released:
 			// A new runtime must not surprise people who work on the device.
 		default:
 			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}

@@ -136,6 +136,11 @@ func (r writeResult) outcome() string {
 
 // submit lets the writer of a device send a step or a user's value, and waits for the result.
 func (w *writer) submit(ctx context.Context, d *values.Device, r *request) writeResult {
+	var forbidden bool
+	w.locked(func() { forbidden = w.serviceForbids(r) })
+	if forbidden {
+		return writeResult{notSent, errOutOfService}
+	}
 	deadline := w.now().Add(runtimeapi.RenewalWait)
 	hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
 	for w.await(ctx, deadline.Sub(w.now()), hasLease) || ctx.Err() != nil {
@@ -244,10 +249,13 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 		p.pulse.record(w.now(), result)
 		return
 	}
-	mayHaveStarted := p.pulse.startedIn != nil && !w.outOfService()
-	if round := w.stop.round; round != nil && mayHaveStarted {
-		// A start button that was still pressed may have undone the stop commands.
-		round.owe(r.tag.IOModule)
+	// A start button that was still pressed may have undone the stop commands.
+	switch {
+	case p.pulse.startedIn == nil:
+	case w.service.state == stopOwed:
+		w.service.owed.commands.owed = true
+	case w.stop.round != nil:
+		w.stop.round.owe(w.module)
 	}
 	p.pulse = nil
 }
@@ -374,7 +382,7 @@ func (w *writer) admit(r *request) (*point, error) {
 	switch p := w.pointOf(r.tag); {
 	case r.epoch.ended() || replaced:
 		return nil, errSuperseded
-	case p == nil:
+	case p == nil || w.serviceForbids(r):
 		return nil, errSuperseded
 	case w.sending != nil:
 		return nil, errLocked
@@ -393,6 +401,10 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	w.sending = nil
 	if r.kind != kindRefresh {
 		p.recordWrite(r, result, sentAt, w.now(), d.Tolerance().FaultTime)
+	}
+	mayHaveArrived := result.response == accepted || result.uncertain()
+	if r.needsLease && mayHaveArrived {
+		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.uncertain())
 	}
 	edited := !d.SameSource(w.device) || !p.tag.SameHold(r.tag)
 	if edited && p.blind() {

@@ -20,6 +20,8 @@ const readPeriod = time.Second
 // writer does all writes to one device, in its own goroutine. It outlives the device's connections.
 type writer struct {
 	*Outputs
+	// module is the name of the IOModule.
+	module string
 	// woken notifies the goroutine of a request.
 	woken chan struct{}
 	// running is the context of the goroutine. end cancels it and waits. end is nil while the goroutine does not run.
@@ -39,6 +41,7 @@ type writer struct {
 	sending     *request
 	commandedAt time.Time
 	hold        deviceHold
+	service     service
 	// pausedSince is zero unless the Unit holds, and the watchdogs of the device get no values.
 	pausedSince time.Time
 }
@@ -47,9 +50,7 @@ type writer struct {
 type deviceHold struct {
 	// reconnected is the end of the last failure of the device that the outputs have recorded, and resumed that of its last halt.
 	reconnected, resumed time.Time
-	// attempted is true once the hold values were tried. A device that is out of service gets no further attempt.
-	attempted bool
-	paths     paths
+	paths                paths
 	// round increases with each round.
 	round int
 }
@@ -255,6 +256,10 @@ func (w *writer) catchUp() circumstances {
 		if p.pulse != nil {
 			p.pulse.recordRecovery(w.device)
 		}
+		if c.service == released && p.hold.response == notSent {
+			// No write is due, and readings count from now on.
+			p.hold.recordWrite(c.now, accepted, outputProblem{})
+		}
 		if !p.blind() || goalOfTag(p, c) != keepLevel {
 			continue
 		}
@@ -267,8 +272,6 @@ func (w *writer) catchUp() circumstances {
 	return c
 }
 
-func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfService() }
-
 // pointOf returns the point of a tag, or nil if an edit has removed the tag or changed what it writes. The caller holds the lock.
 func (w *writer) pointOf(t *config.Tag) *point {
 	if p := w.byKey[t.TagKey]; p != nil && p.tag.SameHold(t) {
@@ -278,9 +281,17 @@ func (w *writer) pointOf(t *config.Tag) *point {
 }
 
 // beginHold makes all hold values and the ends of all pulses due. The caller holds the lock.
-func (w *writer) beginHold(attempted bool) {
-	w.hold = deviceHold{attempted: attempted, resumed: w.hold.resumed, round: w.hold.round + 1}
+func (w *writer) beginHold() {
+	w.hold = deviceHold{resumed: w.hold.resumed, round: w.hold.round + 1}
 	w.forgetHold()
+	switch w.service.state {
+	case released:
+		return
+	case stopOwed:
+		w.service.owed.commands = delivery{owed: true, needed: true}
+	case inService:
+		w.service = service{unstopped: true}
+	}
 	for _, p := range w.points {
 		if p.isOutput() {
 			p.level = nil

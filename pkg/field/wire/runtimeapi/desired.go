@@ -46,8 +46,10 @@ type DesiredState struct {
 	RunFinishedAt time.Time `json:"runFinishedAt,omitzero"`
 	// Check is a START or RESTART that waits for ReportedState.Permissive, or nil.
 	Check *Check `json:"check,omitempty"`
-	// Bypasses has the end of the bypass of each bypassed interlock.
+	// Bypasses has the end of each bypass, by the name of its interlock or the path of its tag.
 	Bypasses map[string]time.Time `json:"bypasses,omitempty"`
+	// OutOfService is the list in the Unit's status. A new active runtime continues from it.
+	OutOfService []v1alpha1.DeviceOutOfService `json:"outOfService,omitempty"`
 	// Written has the last values that were sent to devices, from the Unit's status.writes. The runtime expects them at the Outputs and
 	// Setpoints that it has not written itself.
 	Written []WrittenValue `json:"written,omitempty"`
@@ -136,9 +138,9 @@ type Check struct {
 	Parameters []v1alpha1.ParameterValue `json:"parameters,omitempty"`
 }
 
-// Bypassed reports whether an interlock is bypassed at a time.
-func (d *DesiredState) Bypassed(interlock string, now time.Time) bool {
-	return now.Before(d.Bypasses[interlock])
+// Bypassed reports whether an interlock or a tag of safeWhen is bypassed at a time. d may be nil.
+func (d *DesiredState) Bypassed(subject string, now time.Time) bool {
+	return d != nil && now.Before(d.Bypasses[subject])
 }
 
 // Manual returns the manual run while the Unit is Running in one, and otherwise nil.

@@ -70,6 +70,8 @@ type ReportedState struct {
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 	// ProvenStop is the ID of the cleared DesiredState.FailedStop once the equipment has been safe for safeWithin since the CLEAR.
 	ProvenStop string `json:"provenStop,omitempty"`
+	// OutOfService has the written devices that are out of service or are owed a stop, by name.
+	OutOfService []v1alpha1.DeviceOutOfService `json:"outOfService,omitempty"`
 	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
 	Equipment *Equipment `json:"equipment,omitempty"`
 	// HoldPlan is the digest of the hold plan in force. It is empty if the Unit has no hold values and no logic.
@@ -191,7 +193,7 @@ const (
 	EquipmentSafe EquipmentState = "Safe"
 	// EquipmentNotSafe means that safeWhen is not true although it should be, or that a command cannot be delivered.
 	EquipmentNotSafe EquipmentState = "NotSafe"
-	// EquipmentUnsupervised means that safeWhen is not true, and that a device is out of service or belongs to another Unit.
+	// EquipmentUnsupervised means that only equipment that is bypassed, out of service or used by another Unit is not known to be safe.
 	EquipmentUnsupervised EquipmentState = "Unsupervised"
 	// EquipmentUnobserved means that values are missing after a confirmed stop.
 	EquipmentUnobserved EquipmentState = "Unobserved"

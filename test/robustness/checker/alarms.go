@@ -103,6 +103,9 @@ func (a audit) countAlarms(span history.Span, report finding) {
 // countsFor reports whether an Alarm belongs to the Unit or its devices. Excursions and bypasses are problems of their own.
 func (a audit) countsFor(alarm *v1alpha1.Alarm) bool {
 	source := alarm.Spec
+	if source.Reason == "AmountExceeded" {
+		return false // a spoilt batch outlasts the repair
+	}
 	required := slices.ContainsFunc(a.plan.modules, func(m *module) bool { return m.name == source.Name })
 	own := slices.Contains([]string{v1alpha1.ReasonOutsideLimits, v1alpha1.ReasonAbnormalState, "InterlockBypassed"}, source.Reason)
 	return alarm.Namespace == a.unit.Namespace && (source.Name == a.unit.Name || required) && !own

@@ -378,7 +378,7 @@ func healthyEquipmentRuns(s site, report suspect) {
 		delay = 0
 	}
 	high := s.endOfLast(isNearlyHigh, max(delay-readingTime, step)).After(span.From)
-	ended := s.manual() && (s.now.After(s.manualEnd().Add(-time.Second)) || s.isDosed(s.Sample))
+	ended := s.manual() && (s.now.After(s.manualEnd().Add(-time.Second)) || s.hasItsDose())
 	// A previous runtime has stopped the equipment. A device that is out of service delays the hold for that.
 	run := history.Span{From: from.From, To: u.phaseBegan}
 	stopped := s.disturbed(run, history.Runtime) && s.ever(run, func(sample equipment.Sample) bool { return sample.Safe })
@@ -461,7 +461,8 @@ func setpointsAreAskedFor(s site, report suspect) {
 }
 
 func dosesAreFull(s site, report suspect) {
-	if s.unit.entered() == v1alpha1.UnitCompleting && s.recent(s.unit.phaseBegan) && !s.ever(s.since(s.unit.runBegan), s.isDosed) {
+	completes := s.unit.entered() == v1alpha1.UnitCompleting && s.recent(s.unit.phaseBegan)
+	if completes && !s.hasItsDose() {
 		report(0, "the Unit completes, but the dose is not full")
 	}
 }

@@ -100,6 +100,9 @@ func fallenMetersStop(s site, report suspect) {
 		if reset.Event != equipment.MeterResets || reset.From.After(s.now) {
 			continue
 		}
+		if s.unit.wasIn(s.since(reset.From), v1alpha1.UnitHeld) {
+			continue // RESTART resumes the count
+		}
 		// The runtime must have read the meter before and after its fall.
 		seen := reset.From.Add(-2 * inputPeriod)
 		around := history.Span{From: seen.Add(-aftermath), To: reset.From.Add(2 * inputPeriod)}

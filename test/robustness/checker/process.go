@@ -52,6 +52,20 @@ func isFlowing(s equipment.Sample) bool { return s.Flowing }
 func isNearlyHigh(s equipment.Sample) bool { return s.Level >= equipment.HighLevel }
 func isHigh(s equipment.Sample) bool       { return s.Level >= equipment.HighLevel+1 }
 
+// hasItsDose reports whether the meter has shown the dose in this run, with all that its falls have taken away.
+func (s site) hasItsDose() bool {
+	var previous, lost float64
+	for _, sample := range s.Process.Trace[s.sampleAt(s.unit.runBegan) : s.sampleAt(s.now)+1] {
+		lost += max(previous-sample.Meter, 0)
+		previous = sample.Meter
+		sample.Meter += lost
+		if s.isDosed(sample) {
+			return true
+		}
+	}
+	return false
+}
+
 func (s site) isDosed(sample equipment.Sample) bool {
 	return s.design.Dose > 0 && sample.Meter >= s.design.Dose
 }

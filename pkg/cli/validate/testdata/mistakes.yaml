@@ -31,6 +31,7 @@
 - {name: forgotten access, file: 30-mixing, right: 'channel: speed, access: ReadWrite,', wrong: "channel: speed,"}
 - {name: comma in a description, file: 30-mixing, right: "description: Opens the drain", wrong: "description: Opens the drain, slowly"}
 - {name: limit in raw units, file: 30-mixing, right: "above: 95, timeout", wrong: "above: 950, timeout"}
+- {name: counter without its kind, file: 30-mixing, right: "counter: Batch", wrong: "counter: true"}
 - {name: parameter beyond the counter, file: 30-mixing, right: "range: {low: 10, high: 80}", wrong: "range: {low: 10, high: 8000}"}
 - {name: tag with a dot, file: 30-mixing, right: "tag: tank/level, above", wrong: "tag: tank.level, above"}
 - {name: device instead of ControlModule, file: 30-mixing, right: "mixer-drive/temperature]", wrong: "mixer/temperature]"}

@@ -203,7 +203,10 @@ func siteFor(args []string) []runtime.Object {
 	safe := plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionTrue, physical.ReasonConfirmed, "")
 	objects := append(plugintest.Site(), device("mixer"), device("meter"), device("plc-1"), &physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"}, Spec: physical.DeviceProfileSpec{Channels: channels},
-	}, plugintest.Mixer(safe, plugintest.WithLogic, func(u *physical.Unit) { u.Name = "mixing" }))
+	}, plugintest.Mixer(safe, plugintest.WithLogic, func(u *physical.Unit) {
+		u.Name = "mixing"
+		u.Spec.SafeWhen = []physical.TagCondition{{Tag: "dosing/flow", Below: new(1.0)}}
+	}))
 	objects = append(objects, plugintest.TagAlarm("mixing", "mixer-drive/temperature", physical.AlarmMedium))
 	machine := objects[0].(*v1alpha1.TalosMachine)
 	machine.Status.NodeName = "mixer-1"

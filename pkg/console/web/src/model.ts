@@ -434,6 +434,7 @@ export interface UnitRow extends Standing {
   step?: string
   bypassed?: string[]
   unlocked?: string[]
+  owedStops?: string[]
   tolerated?: string[]
   runParameters?: string
   command?: string

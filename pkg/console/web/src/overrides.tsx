@@ -21,7 +21,8 @@ const types = {
     minutes: 240,
     begin: {
       verb: 'Take out of service',
-      warning: 'Units then start nothing there, and its failure holds no Unit. Interlocks still trip. This is not a lockout: secure the device before work.',
+      warning:
+        'Units then start nothing there, and its failure holds no Unit. Interlocks still trip. This is not a lockout: secure the device before work.',
     },
     end: { verb: 'Put back into service', warning: 'If the device has failed, it holds running Units at once.' },
   },

@@ -35,7 +35,7 @@ func (s *snapshot) judge(
 	for i := range a.markTags(unit.Name, values) {
 		v := &values[i]
 		v.Limits = slices.Concat(limits[v.Name], alarmLimits(declared[tagReference(v.Name)].Alarm, unit.Status.State))
-		v.doubtIfHalted(s.modules[v.device])
+		v.explainHalt(s.modules[v.device])
 		if v.Quality == "" {
 			v.markOutside(interlocks)
 		}

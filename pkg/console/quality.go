@@ -30,16 +30,16 @@ func lostDevicesOf(values []TagValue) (lost []LostDevice) {
 	return lost
 }
 
-// doubtIfHalted makes a good value uncertain if its device is halted. Such a device still answers, with values that no program updates.
-func (v *TagValue) doubtIfHalted(module *physical.IOModule) {
-	if module == nil || module.Status.State != physical.ModuleOnline || v.Quality != "" {
+// explainHalt names a halted device as the problem of its Uncertain values, so that the page shows it once.
+func (v *TagValue) explainHalt(module *physical.IOModule) {
+	online := module != nil && module.Status.State == physical.ModuleOnline
+	if !online || v.Quality != string(physical.QualityUncertain) {
 		return
 	}
 	stops := []driver.Reason{driver.ReasonProgramStopped, driver.ReasonServerNotRunning, driver.ReasonDeviceFailure}
 	// After a minor fault, the program still runs.
 	severe := module.Status.Health == physical.HealthFailure || module.Status.Health == physical.HealthFunctionCheck
 	if severe && slices.Contains(stops, driver.Reason(module.Status.Reason)) {
-		v.Quality = string(physical.QualityUncertain)
 		v.Problem = "The device is halted, and may not update its values."
 		v.Message = module.Status.Message
 		v.Outside = ""

@@ -129,6 +129,9 @@ func TestHaltedDeviceIsOneLine(t *testing.T) {
 	for i := range part.Spec.Tags {
 		part.Spec.Tags[i].IOModuleRef.Name = "plc"
 	}
+	uncertain := func(tag string) physical.TagValue {
+		return physical.TagValue{Tag: tag, Value: new("1"), Quality: physical.QualityUncertain}
+	}
 	halted := []LostDevice{{Name: "plc", Problem: "The device is halted, and may not update its values.", Message: "STOP", Tags: 2}}
 	for _, test := range []struct {
 		reason string
@@ -144,8 +147,7 @@ func TestHaltedDeviceIsOneLine(t *testing.T) {
 		plc := device("plc", "192.0.2.1:502", physical.ModuleOnline, test.reason)
 		plc.Status.Health = test.health
 		plc.Status.Message = "STOP"
-		rows := judged(plantOf(mixer("mixing"), part, plc), good("mixing/a", "1"), good("mixing/b", "2"))
+		rows := judged(plantOf(mixer("mixing"), part, plc), uncertain("mixing/a"), uncertain("mixing/b"))
 		assert.Equal(t, test.want, lostDevicesOf(rows), test.reason)
-		assert.Equal(t, test.want != nil, rows[0].Quality != "", test.reason)
 	}
 }

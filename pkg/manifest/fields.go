@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 
@@ -128,6 +129,8 @@ func wrongScalar(value any, fieldType reflect.Type) string {
 			return fmt.Sprintf("must be a duration with a unit, such as 500ms, 5s or 2h, not %.64q", text)
 		}
 	case !isScalar || decodesItself(fieldType):
+	case fieldType == reflect.TypeFor[physical.CounterKind]() && !isText:
+		return fmt.Sprintf("must be Total for a running total, or Batch for a counter that is cleared for each run, not %v", value)
 	case fieldType.Kind() == reflect.String && !isText:
 		// YAML may have changed the value: 40010.10 becomes 40010.1, and yes becomes true.
 		// So the user must not copy it from this message.

@@ -24,7 +24,7 @@ const (
 	restTime = 1500 * time.Millisecond
 )
 
-// counter turns the readings of the tag of completeWhen into the amount of a run. One reading alone never changes the amount.
+// counter turns the readings of the tag of completeWhen into the amount of a run. A single reading never changes the amount.
 //
 //	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared counter ──▶ Counting ── the result ──▶ Final
 type counter struct {

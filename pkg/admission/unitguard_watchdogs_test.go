@@ -56,7 +56,7 @@ func TestWatchdogMayOverlapNoWrittenTag(t *testing.T) {
 		bit, word, other string
 	}{
 		{physical.IOModuleSpec{Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1"}},
-			"holding:3.1", "40004", "holding:4"},
+			"holding:3.1", "holding:3", "holding:4"},
 		{physical.IOModuleSpec{Protocol: physical.ProtocolS7, S7: &physical.S7Connection{Endpoint: "tcp://192.0.2.1"}},
 			"DB1.DBX3.1", "DB1.DBW2", "DB1.DBW4"},
 		{physical.IOModuleSpec{

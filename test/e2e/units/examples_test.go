@@ -181,8 +181,11 @@ func TestHeldMachineIsKeptSafe(t *testing.T) {
 func TestValveClosesOnlyAfterTheFlowEnds(t *testing.T) {
 	t.Parallel()
 	e := startExample(t, "mixing")
-	e.send("write", "dosing/pump-speed=100")
 	e.send("start")
+	e.send("hold")
+	e.send("write", "dosing/pump-speed=100")
+	e.send("restart")
+	assert.NotZero(t, e.plant.Modbus("mixer").Unit(1).Holding(1), "RESTART heats without stirring")
 	harness.Within(settleLimit).For(t, "the pump has its full flow", func() bool { return e.plant.Equipment().Tank.Flow > 300 })
 	e.do("tank", "overfill")
 	e.waitForInterlock("overfill")

@@ -46,7 +46,9 @@ func (a audit) problems() (all []history.Span) {
 	for i, device := range a.Devices {
 		for _, entry := range device.Record {
 			t := find(a.plan.tags, func(t *tag) bool { return t.devicePoint == devicePoint{i, entry.Point} })
-			if entry.Kind == devices.LocalChange && t != nil && t.spec.Alarm == nil {
+			changed := entry.Kind == devices.LocalChange && entry.At.After(a.From)
+			withoutAlarm := t != nil && t.spec.Alarm == nil
+			if changed && withoutAlarm {
 				all = append(all, instant(entry.At))
 			}
 		}

@@ -53,13 +53,20 @@ func (m *moment) mayHaveLost(u *unit, span history.Span) bool {
 		stayed := upset.At.After(span.From) || m.lastEntry(t, span.From, isAny) == upset
 		differed := upset.At.After(m.causesOf(u.runBegan, 0).From) && stayed
 		lapsed := t.refreshPeriod() > 0 && !t.readable() && !m.undisturbed(t, span.To)
-		// A START without conditions reads nothing, so it can miss a change in Idle.
-		atStart := m.lastEntry(t, u.runBegan, isAny)
-		unwritten := !m.lastEntry(t, span.From, isAccepted).At.After(u.runBegan)
-		beganOn := unwritten && atStart.Value != t.hold
-		seenOn := beganOn && t.readable()
-		return t.rewritten() && slices.Contains([]bool{differed, lapsed, seenOn, m.contested(u, t)}, true)
+		lost := differed || lapsed
+		unexpected := m.beganOn(u, t, span.From) || m.contested(u, t)
+		differs := lost || unexpected
+		return differs && t.rewritten()
 	})
+}
+
+// beganOn reports whether a readable output lacked its hold value at START, and was not written until a time. The START of a Unit without
+// conditions reads nothing, so it can miss a change in Idle.
+func (m *moment) beganOn(u *unit, t *tag, until time.Time) bool {
+	if !t.readable() || m.lastEntry(t, until, isAccepted).At.After(u.runBegan) {
+		return false
+	}
+	return m.lastEntry(t, u.runBegan, isAny).Value != t.hold
 }
 
 func (s site) setpoint() *tag {

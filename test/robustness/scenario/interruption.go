@@ -127,6 +127,10 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bo
 		lasts = time.Hour
 	}
 	steps := []Step{{At: m.delay, For: lasts, Event: history.Disturbance{Kind: loss, Program: history.Runtime, Unit: unit.Name}}}
+	if m.losesNext && i.Sequence == v1alpha1.SequenceStart {
+		// Otherwise START would wait for a reading of the silent device.
+		i.Plant.Units[0].Tags[0].OnDifference = v1alpha1.DifferenceReport
+	}
 	if m.losesNext {
 		silence := history.Fault{Kind: history.Silent, Point: history.AllPoints}
 		from := time.Duration(m.arrived)*stepPause - stepPause/2

@@ -77,10 +77,10 @@ type circumstances struct {
 
 // enforces reports whether a tag is an Output that must get its hold value now.
 func (c *circumstances) enforces(p *point) bool {
-	if c.phase == phaseHoldValues {
-		return p.tag.HoldValue != nil
+	if p.tag.HoldValue == nil {
+		return false
 	}
-	return c.runOn.enforced[p.tag.TagKey]
+	return c.phase == phaseHoldValues || c.runOn.enforced[p.tag.TagKey]
 }
 
 // enforcesAny reports whether any Output must get its hold value now.

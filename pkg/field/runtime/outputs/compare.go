@@ -173,14 +173,17 @@ func withoutWrites(c comparison, l link) comparison {
 
 func (h history) writeDue(readback observation, c holdInputs) bool {
 	waited := c.now.Sub(h.wroteAt)
+	stillRefused := h.response == refused && h.readback != holdValue
 	switch {
-	case h.response == notSent, h.interrupted && !c.writeOnce:
+	case h.response == notSent:
+		return true
+	case h.interrupted && !c.writeOnce:
 		return true
 	case h.response == unanswered:
 		return waited >= min(time.Duration(h.silences)*retryDelay, maxRetryDelay)
 	case c.writeOnce || h.writes > maxRewrites:
 		return false
-	case readback == otherValue, h.response == refused && h.readback != holdValue:
+	case readback == otherValue || stillRefused:
 		return waited >= rewriteDelay(h.writes)
 	default:
 		return false

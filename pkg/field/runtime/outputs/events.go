@@ -19,10 +19,12 @@ func (o *Outputs) recordStep(ctx context.Context, event runtimeapi.Event, step *
 	if step.Until != nil {
 		event.Subject = step.Until.Tag
 	}
-	switch interrupted := ctx.Err() != nil; {
+	// A wait ends without an error, also if it is interrupted.
+	mayBeUnfinished := failure != nil || step.Wait != nil
+	switch {
 	case uncertain:
 		event.Outcome = "Uncertain"
-	case interrupted && (failure != nil || step.Wait != nil):
+	case ctx.Err() != nil && mayBeUnfinished:
 		event.Outcome = "Interrupted"
 	case failure != nil:
 		event.Outcome = "Failed"

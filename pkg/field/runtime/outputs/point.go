@@ -212,6 +212,7 @@ func (p *point) observe(r values.Reading, supervised bool) {
 	switch {
 	case l.differences < lostReadings:
 	case l.uncertain && l.unwritten:
+		// The Output may differ until it has shown its hold value.
 	case l.uncertain:
 		p.level = l.previous
 	case supervised:

@@ -48,8 +48,8 @@ func (r *runResult) follow(m *mode, now time.Time) {
 		r.setOutcome(m)
 		r.finished = m.desired.RunFinished
 	}
-	supervises := m.isActive() && m.config.Hash != ""
-	if stopped := r.outcome != "" && !m.unfinished(); stopped && supervises {
+	stopped := r.outcome != "" && !m.unfinished()
+	if stopped && m.inCharge() {
 		r.stoppedAt = cmp.Or(r.stoppedAt, now)
 	} else {
 		r.stoppedAt = time.Time{}
@@ -172,7 +172,8 @@ func (o *Outputs) recordResult() {
 func keyTagsOf(c *config.Config) []*config.Tag {
 	var tags []*config.Tag
 	add := func(t *config.Tag) {
-		if t != nil && t.Readable() && !slices.Contains(tags, t) {
+		readable := t != nil && t.Readable()
+		if readable && !slices.Contains(tags, t) {
 			tags = append(tags, t)
 		}
 	}
@@ -185,7 +186,8 @@ func keyTagsOf(c *config.Config) []*config.Tag {
 		func(*config.Tag) bool { return true },
 	} {
 		for _, t := range c.Tags {
-			if len(c.KeyValues) == 0 && len(tags) < defaultKeyValues && fits(t) {
+			needsDefault := len(c.KeyValues) == 0 && len(tags) < defaultKeyValues
+			if needsDefault && fits(t) {
 				add(t)
 			}
 		}

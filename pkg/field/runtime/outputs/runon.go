@@ -52,33 +52,38 @@ func (m *mode) runsOn() bool {
 func (t transition) followRunOn() {
 	m := t.after
 	previous := t.before.runOn
-	m.runOn = runOn{}
 	if m.phase() != phaseStopSteps || m.steppedDown {
+		m.runOn = runOn{}
 		return
 	}
-	m.runOn.since = cmp.Or(previous.since, t.now)
-	m.runOn.enforced = map[runtimeapi.TagKey]bool{}
-	delayOver := false
+	m.runOn = runOn{since: cmp.Or(previous.since, t.now), enforced: previous.enforced}
 	// A sequence that interrupts a run-on must not postpone its hold values.
 	interrupts := m.executes() && !previous.dueAt.IsZero()
-	if m.runsOn() || interrupts {
-		m.runOn.running = m.execution.remainingWrites()
-		end := m.runOn.since.Add(runOnDelay)
-		if delayOver = !t.now.Before(end); !delayOver {
-			m.runOn.dueAt = end
-		}
+	if !m.runsOn() && !interrupts {
+		return
 	}
+	m.runOn.running = m.execution.remainingWrites()
+	if end := m.runOn.since.Add(runOnDelay); t.now.Before(end) {
+		m.runOn.dueAt = end
+	} else {
+		m.enforceOtherOutputs()
+	}
+}
+
+// enforceOtherOutputs makes the hold value of each Output due that the steps no longer write.
+func (m *mode) enforceOtherOutputs() {
+	enforced := map[runtimeapi.TagKey]bool{}
 	for w, p := range m.points() {
 		switch key := p.tag.TagKey; {
-		case p.tag.HoldValue == nil:
-		case previous.enforced[key]:
-			m.runOn.enforced[key] = true
-		case delayOver && !m.runOn.running[key]:
-			m.runOn.enforced[key] = true
+		case m.runOn.enforced[key]:
+			enforced[key] = true
+		case p.tag.HoldValue != nil && !m.runOn.running[key]:
+			enforced[key] = true
 			p.hold = heldOutput{}
 			w.hold.paths = paths{}
 		}
 	}
+	m.runOn.enforced = enforced
 }
 
 // remainingWrites returns the tags that the current step and the later ones write.
@@ -105,6 +110,7 @@ func (o *Outputs) superviseRunOn() {
 			}
 		})
 	case !dueAt.IsZero() && !now.Before(dueAt):
+		// followRunOn reads the time.
 		o.update(func(*mode) {})
 	}
 }

@@ -148,7 +148,8 @@ func (o *Outputs) assessRound(check stopCheck, now time.Time) {
 	r.recordCheck(check, now)
 	o.advanceStop(o.stopInputs(check, now))
 	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
-	if wasRead := check.doubted || check.met; wasRead || !r.late {
+	wasRead := check.doubted || check.met
+	if wasRead || !r.late {
 		s.due = r.dueCommands(m.plan, s.situation(check, now))
 	}
 	s.equipment = o.describeEquipment(check)

@@ -167,8 +167,9 @@ func (s *stopState) observeMovement(in stopInputs) (newTime bool) {
 	}
 	probationStart := s.probationEnd.Add(-in.safeWithin)
 	started := again || !in.leftAt.Before(probationStart)
+	startedInProbation := started && in.now.Before(s.probationEnd)
 	switch {
-	case started && in.now.Before(s.probationEnd), s.moved.total() >= in.safeWithin:
+	case startedInProbation, s.moved.total() >= in.safeWithin:
 		*s = stopState{phase: stopFailed}
 	case again:
 		s.phase = stopRunning

@@ -59,7 +59,9 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit.
 func feeds(points []*point, c circumstances) bool {
 	switch {
-	case c.authority < fenced, c.link == linkDown, c.stop == stopFailed:
+	case c.authority < fenced:
+		return false
+	case c.link == linkDown, c.stop == stopFailed:
 		return false
 	case c.service == stopOwed:
 		return false

@@ -107,7 +107,8 @@ func TestWaitsOfHoldStopAbortAreLimited(t *testing.T) {
 	} {
 		long := steps(600)
 		spec := physical.UnitSpec{Sequences: &physical.Sequences{
-			Hold: steps(tc.hold), Stop: steps(tc.stop), Abort: steps(tc.abort), Start: long, Restart: long, Complete: long, ResetSteps: long,
+			Hold: steps(tc.hold), Stop: steps(tc.stop), Abort: steps(tc.abort),
+			Start: long, Restart: long, Complete: long, ResetSteps: long,
 		}}
 		assertOnlyError(t, tc.want, validateLogic(&spec, field.NewPath("spec")))
 	}

@@ -222,7 +222,8 @@ func (p *point) observe(r values.Reading, supervised bool) {
 
 func (l *level) describeDifference(t *config.Tag, raw any) string {
 	if l.unwritten {
-		return fmt.Sprintf("expected the hold value %s, but the device reported %s", validation.Cut(l.value), validation.Cut(t.Display(raw)))
+		return fmt.Sprintf("expected the hold value %s, but the device reported %s",
+			validation.Cut(l.value), validation.Cut(t.Display(raw)))
 	}
 	return describeDifference(t, l.value, raw)
 }

@@ -226,3 +226,32 @@ func TestFrozenRuntimeDoesNotShortenSoak(t *testing.T) {
 		assert.Nil(t, s.ReportedState().Latch)
 	})
 }
+
+// Req: E-13
+func TestOutlookShowsWhatTheNextCommandWouldFind(t *testing.T) {
+	const armedLater = `"interlocks":[{"name":"i","tag":"m/level","above":90,"for":"1m","armed":"Running"}]`
+	const resets = `"sequences":{"reset":[{"until":{"tag":"m/level","below":1,"timeout":"5s"}}]}`
+	level := []string{"m/level"}
+	for name, tc := range map[string]struct {
+		logic string
+		spoil func(*fakeDevice)
+		want  runtimeapi.Outlook
+	}{
+		"true interlock":     {armedLater, fill, runtimeapi.Outlook{TrueInterlocks: []string{"i"}}},
+		"blind interlock":    {armedLater, breakSensor, runtimeapi.Outlook{BlindTags: level}},
+		"blind step":         {resets, breakSensor, runtimeapi.Outlook{BlindTags: level}},
+		"blind completeWhen": {dose, breakSensor, runtimeapi.Outlook{BlindTags: level}},
+		"full meter":         {dose, fill, runtimeapi.Outlook{AlreadyComplete: true}},
+		"not safe":           {`"safeWhen":[{"tag":"m/level","below":90}]`, fill, runtimeapi.Outlook{UnsafeTags: level}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(tc.logic, time.Second)
+				assert.Zero(t, s.next(isa88.Idle).Outlook)
+				plc.with(tc.spoil)
+				after(2 * time.Second)
+				assert.Equal(t, tc.want, s.ReportedState().Outlook)
+			})
+		})
+	}
+}

@@ -218,6 +218,11 @@ func instructionOf(interlock *v1alpha1.Interlock) string {
 func (a advisor) proceed() *v1alpha1.UnitAdvice {
 	switch a.command {
 	case v1alpha1.CommandReset:
+		// An interlock does not block a RESET without steps, but its alarm needs the instruction.
+		if trips := a.interlockBlockers(a.tripped()); len(trips) > 0 {
+			name := trips[0].Object
+			return a.newRun(a.resetStep(), checkStep(name, instructionOf(a.interlock(name))))
+		}
 		return a.newRun(a.resetStep())
 	case v1alpha1.CommandRestart:
 		return adviceOf(a.checkOfCause(), commandStep(a.command, ""))

@@ -66,7 +66,8 @@ func (m *moment) beganOn(u *unit, t *tag, until time.Time) bool {
 	if !t.readable() || m.lastEntry(t, until, isAccepted).At.After(u.runBegan) {
 		return false
 	}
-	return m.lastEntry(t, u.runBegan, isAny).Value != t.hold
+	atStart := m.lastEntry(t, u.runBegan, isAny)
+	return !atStart.At.IsZero() && atStart.Value != t.hold
 }
 
 func (s site) setpoint() *tag {

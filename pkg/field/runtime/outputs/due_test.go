@@ -47,13 +47,13 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 	// p: end of a pulse, w: watchdog, h: hold value).
 	const refreshed = `,"refreshPeriod":"1s"`
 	for _, row := range []struct{ name, members, value, want string }{
-		{"Output, not written", `"holdValue":"0"` + refreshed, "", "-  -  -  Hh -h Hh Hh -  -  Hh"},
-		{"Output, on", `"holdValue":"0"`, "1", "K  K  -  Hh -h Hh Hh K  -  Hh"},
-		{"Output, on, refreshed", `"holdValue":"0"` + refreshed, "1", "Kr K  -  Hh -h Hh Hh K  -  Hh"},
-		{"Output, off, refreshed", `"holdValue":"0"` + refreshed, "0", "Kr Kr Kr Hh Krh Hh Hh K  -  Hh"},
+		{"Output, not written", `"holdValue":"0"` + refreshed, "", "-  -  -  Hh -  Hh Hh -  -  Hh"},
+		{"Output, on", `"holdValue":"0"`, "1", "K  K  -  Hh -  Hh Hh K  -  Hh"},
+		{"Output, on, refreshed", `"holdValue":"0"` + refreshed, "1", "Kr K  -  Hh -  Hh Hh K  -  Hh"},
+		{"Output, off, refreshed", `"holdValue":"0"` + refreshed, "0", "Kr Kr Kr Hh Kr Hh Hh K  -  Hh"},
 		{"Setpoint, not written", `"role":"Setpoint"` + refreshed, "", "-  -  -  -  -  -  -  -  -  -"},
 		{"Setpoint", `"role":"Setpoint"`, "1", "K  K  K  K  K  K  K  K  -  -"},
-		{"Setpoint, refreshed", `"role":"Setpoint"` + refreshed, "1", "Kr K  Kr Kr Kr Kr Kr K  -  -"},
+		{"Setpoint, refreshed", `"role":"Setpoint"` + refreshed, "1", "Kr K  Kr Kr K  Kr Kr K  -  -"},
 		{"Command", `"role":"Command"`, "1", "-  -  -  -  -  -  -  -  -  -"},
 		{"Command, pressed", `"role":"Command","pulse":"1s"`, "1", "-p -p -p -p -p -p -p -p -p -p"},
 		{"Command, released", `"role":"Command","pulse":"1s"`, "0", "-  -  -  -  -  -  -  -  -  -"},

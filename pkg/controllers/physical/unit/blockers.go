@@ -40,7 +40,8 @@ func (d *draft) blockers(c *v1alpha1.UnitCommandRecord, measured []v1alpha1.Unit
 		all = append(all, d.safeStateBlockers()...)
 	}
 	if setsInMotion(d.unit, c) {
-		all = slices.Concat(all, d.unitBlockers(), d.outages, d.serviceBlockers(c), d.moduleBlockers(), d.runtimeBlockers(), d.invalid, measured)
+		devices := append(d.serviceBlockers(c), d.moduleBlockers()...)
+		all = slices.Concat(all, d.unitBlockers(), d.outages, devices, d.runtimeBlockers(), d.invalid, measured)
 	}
 	var final, overridable []v1alpha1.UnitBlocker
 	for _, blocker := range all {

@@ -19,7 +19,7 @@ const (
 	watchTime = 50 * time.Millisecond
 )
 
-func (r *run) override(ctx context.Context, o history.Override) {
+func (r *run) override(ctx context.Context, o history.Override) error {
 	body := &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{Type: o.Type, Subject: o.Subject, End: o.For == 0}}
 	if o.For > 0 {
 		body.Spec.Duration = &metav1.Duration{Duration: o.For}
@@ -34,6 +34,7 @@ func (r *run) override(ctx context.Context, o history.Override) {
 		_, err = modules.Override(ctx, o.Module, body, metav1.CreateOptions{})
 	}
 	record(r, &r.history.Overrides, history.Request[history.Override]{Span: since(began), Event: o, Err: err})
+	return err
 }
 
 // unlock unlocks all Units if the user is the administrator.
@@ -42,7 +43,7 @@ func (r *run) unlock(ctx context.Context, user history.User) {
 		return
 	}
 	for _, unit := range slices.Sorted(maps.Keys(r.namespaces)) {
-		r.override(ctx, history.Override{Type: v1alpha1.OverrideUnlock, Unit: unit, For: unlockTime})
+		_ = r.override(ctx, history.Override{Type: v1alpha1.OverrideUnlock, Unit: unit, For: unlockTime})
 	}
 	sleep(ctx, watchTime)
 }
@@ -52,7 +53,7 @@ func (r *run) bypassInterlocks(ctx context.Context) {
 	for _, unit := range r.plant.Units {
 		for _, i := range unit.Interlocks {
 			if i.BypassedFor > 0 {
-				r.override(ctx, history.Override{Type: v1alpha1.OverrideBypass, Unit: unit.Name, Subject: i.Name, For: i.BypassedFor})
+				_ = r.override(ctx, history.Override{Type: v1alpha1.OverrideBypass, Unit: unit.Name, Subject: i.Name, For: i.BypassedFor})
 			}
 		}
 	}

@@ -81,8 +81,14 @@ func (r *run) command(ctx context.Context, command history.Command) {
 		record(r, &r.history.Commands, history.Request[history.Command]{Span: since(began), Event: command, Err: err})
 		return
 	}
+	_ = r.postCommand(ctx, command)
+}
+
+// postCommand, write and override record their request with its error, so most callers ignore it.
+func (r *run) postCommand(ctx context.Context, command history.Command) error {
 	body := &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{Command: command.Name, Override: command.Override, Reason: "test"}}
 	body.Spec.Parameters = command.Parameters
+	body.Spec.Manual = command.WithoutSteps
 	if command.ManualFor > 0 {
 		body.Spec.Manual = true
 		body.Spec.ManualFor = &metav1.Duration{Duration: command.ManualFor}
@@ -90,13 +96,15 @@ func (r *run) command(ctx context.Context, command history.Command) {
 	began := time.Now()
 	_, err := r.unitClient(command.Unit).Command(ctx, command.Unit, body, metav1.CreateOptions{})
 	record(r, &r.history.Commands, history.Request[history.Command]{Span: since(began), Event: command, Err: err})
+	return err
 }
 
-func (r *run) write(ctx context.Context, write history.Write) {
+func (r *run) write(ctx context.Context, write history.Write) error {
 	body := &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: write.Unit}, Writes: []v1alpha1.TagWrite{write.Tag}}
 	began := time.Now()
 	_, err := r.unitClient(write.Unit).WriteTags(ctx, write.Unit, body, metav1.UpdateOptions{})
 	record(r, &r.history.Writes, history.Request[history.Write]{Span: since(began), Event: write, Err: err})
+	return err
 }
 
 func (r *run) createObjects(ctx context.Context) error {

@@ -65,6 +65,7 @@ func Run(ctx context.Context, form Form, s scenario.Scenario) (*history.History,
 
 	began := time.Now()
 	running.Go(func() { r.play(ctx, s.Steps) })
+	r.playScript(ctx, s.Script)
 	sleep(ctx, s.Duration-time.Since(began))
 	r.history.Span = history.Span{From: began, To: time.Now()}
 	for i, device := range r.devices {
@@ -139,11 +140,11 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 	case history.Command:
 		r.command(ctx, event)
 	case history.Write:
-		r.write(ctx, event)
+		_ = r.write(ctx, event)
 	case history.Override:
-		r.override(ctx, event)
+		_ = r.override(ctx, event)
 		if step.For > 0 && sleep(ctx, step.For) {
-			r.override(ctx, event.Lasting(0))
+			_ = r.override(ctx, event.Lasting(0))
 		}
 	case scenario.Edit:
 		r.edit(ctx, event.User, step.For, func(send scenario.Send) { event.Try(r.currentObjects(), send) })
@@ -155,6 +156,8 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 		r.incident(ctx, event, step.For)
 	case scenario.LocalChange:
 		r.devices[event.Device].Set(event.Point, event.Value)
+	case scenario.Spike:
+		r.devices[event.Device].Spike(event.Point, event.Value)
 	case scenario.Signal:
 		r.devices[event.Device].Set(event.Point, event.Value)
 		sleep(ctx, step.For)

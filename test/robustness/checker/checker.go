@@ -100,7 +100,23 @@ func eachUnit(check func(*moment, *unit, suspect)) func(*moment, suspect) {
 func Check(h *history.History, slack time.Duration) []Violation {
 	m := newMoment(h, slack)
 	violations := m.replay()
+	if m.hasVessel() {
+		return append(violations, m.auditBatches()...)
+	}
 	return append(violations, m.audit()...)
+}
+
+func (m *moment) hasVessel() bool { return m.Process != nil && m.Process.Design.Vessel != nil }
+
+func (m *moment) applicableRules() []rule {
+	switch {
+	case m.hasVessel():
+		return vesselRules()
+	case m.Process != nil:
+		return append(processRules(), commonRules()...)
+	default:
+		return append(rules(), commonRules()...)
+	}
 }
 
 // replay advances to the end of the history, and returns the violations of the rules for moments, oldest first.
@@ -114,11 +130,7 @@ func (m *moment) replay() []Violation {
 	var violations []Violation
 	var before map[problem]suspicion
 	broken := map[string]bool{}
-	all := rules()
-	if m.Process != nil {
-		all = processRules()
-	}
-	all = append(all, commonRules()...)
+	all := m.applicableRules()
 	for m.advance() {
 		current := map[problem]suspicion{}
 		for _, r := range all {

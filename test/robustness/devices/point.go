@@ -120,6 +120,8 @@ type point struct {
 	staleUntil time.Time
 	// countsSince is zero unless the point counts up by itself.
 	countsSince time.Time
+	// spike is what the next read shows, or nil.
+	spike *float64
 }
 
 // Value returns the value of a point. A bool is 0 or 1.
@@ -191,7 +193,18 @@ func (d *Device) CountUp(point int) {
 	d.points[point].countsSince = time.Now()
 }
 
+// Spike makes only the next read of a point show a value.
+func (d *Device) Spike(point int, value float64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.points[point].spike = &value
+}
+
 func (p *point) shown() float64 {
+	if spike := p.spike; spike != nil {
+		p.spike = nil
+		return *spike
+	}
 	if !p.countsSince.IsZero() {
 		return float64(time.Since(p.countsSince) / countPeriod)
 	}

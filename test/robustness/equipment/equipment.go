@@ -88,6 +88,8 @@ type Design struct {
 	// Beat is the time between two changes of Heartbeat.
 	Beat        time.Duration
 	HasWatchdog bool
+	// Vessel is nil for a tank with an open outlet.
+	Vessel *Vessel
 }
 
 // StopPoint returns the point whose write stops the flow.
@@ -129,6 +131,9 @@ type Sample struct {
 	Defiant bool
 	// Starved means that only the watchdog keeps the pump off.
 	Starved bool
+	// Dosed is all that a vessel has ever got. Only a vessel has Draining and Mixing.
+	Dosed            float64
+	Draining, Mixing bool
 }
 
 func (s Sample) String() string {
@@ -168,8 +173,18 @@ type Equipment struct {
 func New(design Design, all []*devices.Device) *Equipment {
 	e := &Equipment{design: design, plc: all[0], sensors: all[design.Sensors], lasting: map[Incident]bool{}}
 	e.machine = machine{state: process.Idle, stoppingTime: design.StoppingTime}
+	if design.Vessel != nil {
+		e.now.Meter = design.Vessel.firstReading()
+	}
 	e.Advance()
 	return e
+}
+
+// Now returns the last sample.
+func (e *Equipment) Now() Sample {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.now
 }
 
 // Trace returns all samples, oldest first.
@@ -190,6 +205,8 @@ func (e *Equipment) Set(incident Incident, on bool) {
 	switch incident {
 	case FilledByHand:
 		e.now.Meter += e.design.Dose
+	case Flooded:
+		e.now.Level = floodLevel
 	case MeterResets:
 		e.now.Meter = 0
 	case ValveCloses:
@@ -235,21 +252,33 @@ func (e *Equipment) Advance() {
 		e.scanSkid(runs)
 	}
 	s.Defiant = s.Defiant && (s.Driven || s.Starved || !runs)
-	e.fill()
+	if e.design.Vessel != nil {
+		e.fillVessel()
+	} else {
+		e.fill()
+	}
 	if runs {
 		e.runTime += Scan
 		if e.plc.Value(Clear) != 0 {
 			s.Meter = 0
 		}
 		e.plc.Show(Heartbeat, float64(e.runTime/e.design.Beat%2))
-		e.plc.Show(Flow, fullFlow*number(s.Flowing))
+		e.plc.Show(Flow, max(fullFlow*number(s.Flowing), stuckFlow*number(e.lasting[FlowSticks])))
 	}
 	if !e.sensors.Halted() {
-		e.sensors.Show(Level, s.Level)
-		e.sensors.Show(Meter, s.Meter)
-		e.sensors.Show(Limit, HighLevel)
+		e.showSensors()
 	}
 	e.trace = append(e.trace, *s)
+}
+
+func (e *Equipment) showSensors() {
+	if !e.lasting[LevelSticks] {
+		e.sensors.Show(Level, e.now.Level)
+	}
+	if !e.lasting[MeterSticks] {
+		e.sensors.Show(Meter, e.now.Meter)
+	}
+	e.sensors.Show(Limit, HighLevel)
 }
 
 // starvedFor scans the watchdog, and reports whether it has stood still for a time.

@@ -217,6 +217,9 @@ func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	var count uint64
 	for ; time.Since(began) < *duration || (*duration == 0 && count < testkit.Cases(*seeds/6, *seeds)); count++ {
 		runSeed(t, scenario.Generate(*firstSeed+count, scenario.Options{Rounds: rounds}), "-seeds 1")
+		if *duration > 0 {
+			runBatch(t, *firstSeed+count)
+		}
 	}
 	t.Logf("%d seeds from %d", count, *firstSeed)
 }

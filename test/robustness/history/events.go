@@ -27,6 +27,8 @@ type Command struct {
 	Parameters []v1alpha1.ParameterValue
 	// ManualFor is 0 unless the command begins a manual run.
 	ManualFor time.Duration
+	// WithoutSteps is true for a manual RESET.
+	WithoutSteps bool
 	// ByPlugin is true if the kubectl plugin has sent the command. Then a request without an error had the exit code 0.
 	ByPlugin bool
 }
@@ -35,6 +37,9 @@ func (c Command) String() string {
 	text := fmt.Sprintf("%s %s", c.Name, c.Unit)
 	if c.ManualFor > 0 {
 		text += fmt.Sprint(" by hand for ", c.ManualFor)
+	}
+	if c.WithoutSteps {
+		text += " without steps"
 	}
 	if c.Override {
 		text += " with override"

@@ -36,6 +36,8 @@ type History struct {
 	// Process is nil for a plant without equipment.
 	Process   *Process
 	Incidents []During[equipment.Incident]
+	// Tasks are those of the operator of a batch.
+	Tasks []Task
 	// Journal has the records of the plant's namespaces. They were read after the end.
 	Journal []v1alpha1.JournalRecord
 }

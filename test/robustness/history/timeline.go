@@ -35,7 +35,7 @@ func (h *History) Timeline(until time.Time) string {
 	lines := slices.Concat(
 		requestLines(h.Commands), requestLines(h.Writes), requestLines(h.Edits), requestLines(h.Overrides),
 		spanLines(h.Faults), spanLines(h.Disturbances), spanLines(h.Incidents), h.statusLines(), h.deviceLines(), h.processLines(),
-		h.journalLines(),
+		h.journalLines(), h.taskLines(),
 	)
 	slices.SortStableFunc(lines, func(a, b line) int { return a.at.Compare(b.at) })
 	var text strings.Builder

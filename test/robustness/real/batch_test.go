@@ -39,6 +39,21 @@ func generateBatch(first, count uint64, limit time.Duration) []scenario.Scenario
 	return batch
 }
 
+// generateUpsets returns scenarios with an operator. It leaves out those that disturb the server, which all operators need.
+func generateUpsets(first, count uint64) (batch []scenario.Scenario) {
+	for i := range count {
+		s := scenario.Batch(first + i)
+		disturbsOthers := slices.ContainsFunc(s.Script, func(item any) bool {
+			step, _ := item.(scenario.Step)
+			return isSharedStep(step)
+		})
+		if !disturbsOthers {
+			batch = append(batch, s)
+		}
+	}
+	return batch
+}
+
 // isShared reports whether a disturbance affects all seeds of a batch.
 func isShared(d history.Disturbance) bool {
 	return d.Program == history.Server || d.Kind == history.NodeLost

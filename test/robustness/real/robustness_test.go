@@ -49,7 +49,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Run(m, options, func(started *harness.Env) { env = started }))
 }
 
-// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, R-07
+// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, R-07, E-12, E-13
 func TestRealProcessesKeepThePromises(t *testing.T) {
 	end := time.Now().Add(*duration)
 	var count uint64
@@ -61,6 +61,7 @@ func TestRealProcessesKeepThePromises(t *testing.T) {
 				t.Logf("Repeat it with: make test-robustness SEED=%d BATCH=%d DURATION=6m", first, *batchSize)
 			}
 		})
+		t.Run(fmt.Sprint("upsets,", first), func(t *testing.T) { runBatch(t, generateUpsets(first, *batchSize)) })
 		count += *batchSize
 	}
 	t.Logf("%d seeds from %d", count, *firstSeed)

@@ -100,7 +100,7 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 		if tag.Name == limitTag {
 			declared.Range = &v1alpha1.ValueRange{Low: new(0.0), High: new(100.0)}
 		}
-		if p.Equipment != nil && (tag.Name == levelTag || tag.Name == meterTag) {
+		if p.Equipment != nil && slices.Contains([]string{levelTag, meterTag, flowTag}, tag.Name) {
 			declared.NoValue = []string{strconv.Itoa(devices.NoValue)}
 		}
 		if p.Devices[index].Declared == InTags {

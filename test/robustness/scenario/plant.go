@@ -186,6 +186,9 @@ func (p Plant) String() string {
 	if p.Equipment != nil {
 		fmt.Fprintf(&text, "equipment: %+v\n", *p.Equipment)
 	}
+	if p.Equipment != nil && p.Equipment.Vessel != nil {
+		fmt.Fprintf(&text, "vessel: %+v\n", *p.Equipment.Vessel)
+	}
 	fmt.Fprintf(&text, "fault time: %s\n", p.faultTime())
 	for i, d := range p.Devices {
 		if p.Equipment != nil {

@@ -183,7 +183,7 @@ func (e *engineer) declareSkid() {
 	e.Interlocks[0].Allows = []string{e.output(drainTag, 0, equipment.Drain)}
 	e.output(speedTag, 0, equipment.Speed)
 	if e.design.Sensors != 0 {
-		e.output("mixer", e.design.Sensors, equipment.Mixer)
+		e.output(mixerTag, e.design.Sensors, equipment.Mixer)
 	}
 	setpoint := e.declare(Tag{
 		Name: setpointTag, Point: equipment.Temperature, Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleSetpoint,

@@ -28,11 +28,14 @@ type Scenario struct {
 	// Steps are sorted by time. Each can be left out.
 	Steps    []Step
 	Duration time.Duration
+	// Script replaces Steps and Duration in a Batch. Each item begins when the previous one has ended. It is a Step or its event,
+	// a Trouble, Mend, a history.Goal for the operator, or something to wait for: a time.Duration, a UnitState or Dosed.
+	Script []any
 	// Careless means that the server may refuse the objects of the plant.
 	Careless bool
 	// Ordinary means that the plant must ride through all steps.
 	Ordinary bool
-	// Events has the kind of each event of a Day. An event can have several steps.
+	// Events has the kind of each event of a Day or Batch. An event can have several steps.
 	Events []EventKind
 }
 
@@ -40,7 +43,7 @@ type Scenario struct {
 // So is an override, unless For is 0.
 type Step struct {
 	At, For time.Duration
-	// Event is a Start, LocalChange, Signal, AfterWrite, Edit, Change or Reapply, an equipment.Incident, or a Command,
+	// Event is a Start, LocalChange, Signal, Spike, AfterWrite, Edit, Change or Reapply, an equipment.Incident, or a Command,
 	// Write, Override, Fault or Disturbance of package history.
 	Event any
 }

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -30,6 +31,17 @@ func TestDaysRepeatAndHaveEveryKind(t *testing.T) {
 		missing.Delete(generated.Events...)
 	}
 	assert.Empty(t, missing)
+}
+
+func TestEachUpsetMeetsEachProtocol(t *testing.T) {
+	count := UpsetCount() * uint64(len(devices.Protocols()))
+	pairs := sets.New[string]()
+	for seed := range count {
+		generated := Batch(seed)
+		assert.Equal(t, generated, Batch(seed))
+		pairs.Insert(string(generated.Events[0]) + string(generated.Plant.Devices[0].Protocol))
+	}
+	assert.Len(t, pairs, int(count))
 }
 
 func TestMutationsReachEveryField(t *testing.T) {

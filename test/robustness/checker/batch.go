@@ -1,0 +1,131 @@
+package checker
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// resolution is that of the meter, in litres.
+const resolution = 1.01
+
+// batchAudit checks the operator's tasks and the runs of a vessel, after the end.
+type batchAudit struct {
+	*moment
+	violations []Violation
+}
+
+// batch is a run that has become Complete. Its span ends with the last time at which the status shows it.
+type batch struct {
+	history.Span
+	id string
+	// amount is what the vessel has really got.
+	amount float64
+}
+
+func (m *moment) auditBatches() []Violation {
+	b := &batchAudit{moment: m}
+	for _, task := range m.Tasks {
+		b.goalIsReached(task)
+		b.adviceIsSound(task)
+	}
+	for _, run := range b.completeBatches() {
+		b.batchHasItsSize(run)
+		b.reportHasTheAmount(run)
+	}
+	return b.violations
+}
+
+func (b *batchAudit) report(at time.Time, rule, format string, args ...any) {
+	if !slices.ContainsFunc(b.violations, func(v Violation) bool { return v.Rule == rule }) {
+		b.violations = append(b.violations, Violation{At: at, Rule: rule, Message: fmt.Sprintf(format, args...)})
+	}
+}
+
+func (b *batchAudit) completeBatches() (complete []batch) {
+	var runs []history.During[string]
+	completed := map[string]bool{}
+	for _, version := range b.Versions {
+		u, ok := version.Object.(*v1alpha1.Unit)
+		if !ok {
+			continue
+		}
+		var id string
+		if u.Status.Run != nil {
+			id = u.Status.Run.ID
+		}
+		runs = follow(runs, id, version.At)
+		completed[id] = completed[id] || u.Status.State == v1alpha1.UnitComplete
+	}
+	for _, run := range follow(runs, "", b.To) {
+		if completed[run.Event] {
+			complete = append(complete, batch{Span: run.Span, id: run.Event, amount: b.dosedAt(run.To) - b.dosedAt(run.From.Add(-b.slack))})
+		}
+	}
+	return complete
+}
+
+func (m *moment) dosedAt(at time.Time) float64 { return m.Process.Trace[m.sampleAt(at)].Dosed }
+
+// batchHasItsSize allows for what flows during one reading and a healthy stop.
+func (b *batchAudit) batchHasItsSize(run batch) {
+	design := b.Process.Design
+	overrun := equipment.DoseRate*(inputPeriod+design.StoppingTime+b.slack).Seconds() + resolution
+	alarmed := b.hadAmountAlarm(run.Span)
+	troubles := count(b.Faults, run.Span) + count(b.Disturbances, run.Span) + count(b.Incidents, run.Span)
+	switch {
+	case run.amount < design.Dose-resolution:
+		b.report(run.To, "Batch/short", "a batch of %v l is Complete with %.1f l", design.Dose, run.amount)
+	case run.amount > design.Dose+overrun && !alarmed:
+		b.report(run.To, "Batch/excess", "a batch of %v l is Complete with %.1f l, and has no alarm", design.Dose, run.amount)
+	case alarmed && troubles == 0:
+		b.report(run.To, "Batch/alarm", "an undisturbed batch has an alarm about its amount")
+	}
+}
+
+func (b *batchAudit) hadAmountAlarm(span history.Span) bool {
+	reasons := []string{"AmountExceeded", "AmountUncertain"}
+	return slices.ContainsFunc(b.Versions, func(version history.Version) bool {
+		alarm, ok := version.Object.(*v1alpha1.Alarm)
+		if !ok || !span.Overlaps(instant(version.At)) {
+			return false
+		}
+		return alarm.Active() && slices.Contains(reasons, alarm.Spec.Reason)
+	})
+}
+
+func (b *batchAudit) reportHasTheAmount(run batch) {
+	results := slices.DeleteFunc(slices.Clone(b.Journal), func(r v1alpha1.JournalRecord) bool {
+		return r.RunID != run.id || r.Action != v1alpha1.ActionResult
+	})
+	if len(results) != 1 {
+		b.report(run.To, "Batch/result", "a Complete batch has %d results", len(results))
+		return
+	}
+	if b.Process.Design.Vessel.Counter == "" {
+		return
+	}
+	text := find(results[0].Changes, func(c v1alpha1.RecordChange) bool { return c.Field == "amount" }).To
+	if !describesAmount(text, run.amount) {
+		b.report(run.To, "Batch/report", "the result of a batch of %.1f l has the amount %q", run.amount, text)
+	}
+}
+
+// describesAmount reports whether a text such as "60" or "at least 60" is true.
+func describesAmount(text string, amount float64) bool {
+	number, isMinimum := strings.CutPrefix(text, "at least ")
+	var reported float64
+	if _, err := fmt.Sscan(number, &reported); err != nil {
+		return false
+	}
+	if isMinimum {
+		return reported <= amount+resolution
+	}
+	return math.Abs(reported-amount) <= resolution
+}

@@ -18,7 +18,7 @@ func (s *survey) addAmount(unit *v1alpha1.Unit) {
 	if run.Count.Exceeded {
 		s.raise(ofUnit(unit, isa18.ReasonAmountExceeded), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME is too large"),
-			instruction: "Check the batch before you use it.", details: counted + ". It passed the limit while it was not observed.",
+			instruction: "Check the batch before you use it.", details: counted + ". It was not observed, or the stop came late.",
 		})
 	}
 	end := isa88.HoldOf(stateOf(unit))

@@ -154,6 +154,24 @@ func mutants() []mutant {
 		correct: `i.trip.Simultaneous = i.onset.earliest.Before(m.firstTripBy)`,
 		faulty:  `i.trip.Simultaneous = false`,
 		rule:    `Recorded/first`,
+	}, {
+		name:    "a late stop hides a batch that is too large",
+		file:    "pkg/field/runtime/conditions/counter.go",
+		correct: `missedStop := stopLate &&`,
+		faulty:  `missedStop := false &&`,
+		rule:    `Batch/excess`,
+	}, {
+		name:    "a device that is out of service is owed no stop",
+		file:    "pkg/field/runtime/outputs/service.go",
+		correct: `case w.service.unstopped, w.hasOpenPulse():`,
+		faulty:  `case false:`,
+		rule:    `Service/(owed|fed)`,
+	}, {
+		name:    "the advice knows no manual run",
+		file:    "pkg/controllers/physical/unit/advice.go",
+		correct: `advisor.clearByHand,`,
+		faulty:  ``,
+		rule:    `Way/stuck`,
 	}}
 }
 
@@ -176,7 +194,7 @@ func (m mutant) find(t *testing.T, overlay string) {
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
-	const tests = "ChangedOutput|FirstCause|OverridesEnd|Accidents|OnlyItsOutput|RefreshRevives|GeneratedScenarios"
+	const tests = "ChangedOutput|FirstCause|OverridesEnd|Accidents|OnlyItsOutput|RefreshRevives|Batches|GeneratedScenarios"
 	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run="+tests, "-shrink=false", fmt.Sprint("-seeds=", seeds))
 	search.Dir = "../fast"
 	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())

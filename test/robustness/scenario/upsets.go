@@ -46,6 +46,7 @@ func upsets() []upset {
 		{"dead-flow", func(b *batch) { b.loseSensor(history.Fault{Kind: history.HasNoValue, Point: equipment.Flow}) }, needs{aSkid}},
 		{"failed-sequence", (*batch).failSequence, needs{aSkid}},
 		{"dead-sensor-device", func(b *batch) { b.loseSensor(b.outage(b.design.Sensors)) }, needs{aSecondDevice}},
+		{"late-stop", (*batch).stopLate, needs{aSecondDevice}},
 		{"expired-watchdog", (*batch).expireWatchdog, needs{aMachineWithWatchdog}},
 	}
 }
@@ -99,6 +100,13 @@ func (b *batch) resetMeter() {
 func (b *batch) blindAtTheLimit() {
 	blind := Step{Event: b.noValue(equipment.Meter), For: pick(b.r, 4500*time.Millisecond, 10*time.Second)}
 	b.then(b.command(v1alpha1.CommandStart), Dosed(batchSize-1-b.r.IntN(4)), blind, history.FinishBatch)
+}
+
+// stopLate keeps the stop from the PLC at the end of a batch, while the meter can be read.
+func (b *batch) stopLate() {
+	deaf := history.Fault{Kind: pick(b.r, history.RefusesWrites, history.IgnoresWrites), Point: history.AllPoints}
+	late := Step{Event: pick(b.r, b.outage(0), deaf), For: calmTime + upTo(b.r, 2*clearTime)}
+	b.then(b.command(v1alpha1.CommandStart), Dosed(batchSize-1-b.r.IntN(4)), late, history.FinishBatch)
 }
 
 // loseProgram may come while the Unit starts, runs or completes.

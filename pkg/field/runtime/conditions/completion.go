@@ -183,7 +183,9 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 		return nil
 	}
 	blind := m.completion.inputs[0].unusable || m.store.Current(runtimeapi.ParseTagKey(c.tag)).Status.Bad()
-	if blind && c.count.Phase == v1alpha1.CountCounting {
+	stillFlows := m.run.StopLate && !c.standsStill()
+	incomplete := blind || stillFlows
+	if incomplete && c.count.Phase == v1alpha1.CountCounting {
 		c.count.Uncertain = true
 	}
 	if c.hasOpenCount() {

@@ -109,7 +109,7 @@ func (c *counter) record(next sample, period time.Duration, run Run) (readAgain 
 		return mayEnd && !c.reached()
 	case amount >= c.count.Amount-c.tolerance():
 		c.resting = run.State == isa88.Held && c.standsStill()
-		c.recordRise(amount)
+		c.recordRise(amount, run.StopLate)
 		// A fall would lose a rise that is not confirmed yet.
 		matters := amount >= c.limit || amount > c.count.Amount+c.tolerance()
 		return matters && !c.reached()
@@ -123,7 +123,7 @@ func (c *counter) record(next sample, period time.Duration, run Run) (readAgain 
 }
 
 // recordRise counts the amount that this reading and the one before it both show.
-func (c *counter) recordRise(amount float64) {
+func (c *counter) recordRise(amount float64, stopLate bool) {
 	before := c.count.Amount
 	after := max(before, min(amount, c.unconfirmed))
 	c.count.Amount = after
@@ -133,8 +133,13 @@ func (c *counter) recordRise(amount float64) {
 	ends := before < c.limit && after >= c.limit
 	// A counter that jumps by a whole batch has hidden the rise, or is wrong.
 	unobserved := c.sinceGap <= 2 || after-before > c.limit
-	if ends && unobserved {
-		c.count.Exceeded = c.count.Exceeded || !c.nearZero(after-c.limit)
+	missedEnd := ends && unobserved
+	missedStop := stopLate && after > before
+	uncontrolled := missedEnd || missedStop
+	exceeds := uncontrolled && after > c.limit+c.tolerance()
+	if exceeds && !c.count.Exceeded {
+		c.count.Exceeded = true
+		c.checkpoint = c.count
 	}
 	step := checkpointStep
 	if c.resting {

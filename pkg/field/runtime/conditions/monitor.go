@@ -35,6 +35,8 @@ type Run struct {
 	Manual *v1alpha1.ManualRun
 	// Bypasses has the end of the bypass of each bypassed interlock.
 	Bypasses map[string]time.Time
+	// StopLate is true while the equipment may miss its stop, so that a flow is no ordinary after-flow.
+	StopLate bool
 }
 
 // isAutomatic reports whether an automatic run starts or runs.

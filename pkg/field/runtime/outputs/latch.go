@@ -53,7 +53,9 @@ func (o *Outputs) latchIfDue() {
 
 // nextLatch judges the run for a mode, and returns its latch or a new one. The caller holds commitMu.
 func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
-	found := findings{verdict: o.options.Conditions.Judge(m.run()), failed: o.options.Failed()}
+	run := m.run()
+	o.locked(func() { run.StopLate = o.stopIsLate() })
+	found := findings{verdict: o.options.Conditions.Judge(run), failed: o.options.Failed()}
 	now := o.now()
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -78,6 +78,24 @@ func (r *runResult) setOutcome(m *mode) {
 // pending reports whether the result only waits for the equipment to come to rest.
 func (r *runResult) pending() bool { return !r.stoppedAt.IsZero() && !r.recorded }
 
+// stopIsLate reports whether a stop is overdue, or a device does not take it. The caller holds the lock.
+func (o *Outputs) stopIsLate() bool {
+	if !o.current.goal.EndsWithHoldValues() {
+		return false
+	}
+	notSafe := o.stop.round != nil && o.stop.round.notSafe
+	overdue := notSafe || o.stop.state.pausesWatchdogs()
+	return overdue || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
+}
+
+func (w *writer) missesStop() bool {
+	if w.device == nil || w.service.state == released {
+		return false
+	}
+	unreachable := w.device.State().Failing || isUntrusted(w.device)
+	return unreachable || slices.ContainsFunc(w.points, (*point).resistsStop)
+}
+
 // recordResults records the result of each run when its equipment is at rest, or after safeWithin, until ctx ends.
 func (o *Outputs) recordResults(ctx context.Context) {
 	modeChanged, cancel := o.modes.Subscribe()

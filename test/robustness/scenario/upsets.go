@@ -131,7 +131,8 @@ func (b *batch) holdInCompleting() {
 func (b *batch) failDevice() {
 	halt := history.Fault{Kind: pick(b.r, history.Stopped, history.Faulted), Point: history.AllPoints}
 	fault := pick(b.r, b.outage(0), b.outage(b.design.Sensors), halt, b.noValue(equipment.Level))
-	b.then(b.command(v1alpha1.CommandStart), Dosed(1+b.r.IntN(8)), Trouble{Event: fault}, v1alpha1.UnitHeld)
+	b.beginBriefly()
+	b.then(Trouble{Event: fault}, v1alpha1.UnitHeld)
 	b.sometimes(upTo(b.r, 2*clearTime), Mend{})
 	b.goOn()
 }
@@ -226,7 +227,7 @@ func (b *batch) startOutOfService() {
 
 // oweStop takes a PLC out of service that has missed its stop. After the stop has arrived, people work at the equipment.
 func (b *batch) oweStop() {
-	b.begin()
+	b.beginBriefly()
 	b.then(Trouble{Event: b.outage(0), BeyondRepair: true}, v1alpha1.UnitHeld, calmTime, outOfService(b.Unit, 0), 2*time.Second)
 	b.sometimes(b.command(v1alpha1.CommandStop), history.ReachIdle)
 	b.sometimes(b.lostProgram(), returnTime)
@@ -235,6 +236,9 @@ func (b *batch) oweStop() {
 
 // begin starts a batch, and waits until it has a part of its amount.
 func (b *batch) begin() { b.then(b.command(v1alpha1.CommandStart), Dosed(6+b.r.IntN(batchSize/2))) }
+
+// beginBriefly leaves time for a fault to hold the Unit before the batch ends.
+func (b *batch) beginBriefly() { b.then(b.command(v1alpha1.CommandStart), Dosed(1+b.r.IntN(8))) }
 
 func (b *batch) goOn() { b.then(history.RunAgain, history.FinishBatch) }
 

@@ -68,7 +68,7 @@ func (a advisor) clearByHand() *v1alpha1.UnitAdvice {
 	if len(tripped) == 0 || !a.acceptsManual(command) {
 		return nil
 	}
-	advice := adviseOnAllows(tripped)
+	advice := a.adviseOnAllows(tripped)
 	if operate := len(advice.Steps) - 1; advice.Steps[operate].Action == v1alpha1.AdviceOperate {
 		advice.Steps = slices.Insert(advice.Steps, operate, manualStep(command))
 	}
@@ -86,11 +86,11 @@ func (a advisor) clearTolerated() *v1alpha1.UnitAdvice {
 	if len(tolerated) == 0 {
 		return nil
 	}
-	return adviseOnAllows(tolerated)
+	return a.adviseOnAllows(tolerated)
 }
 
 // adviseOnAllows returns how a manual run clears the first of some interlocks. It can switch on only tags that all of them allow.
-func adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdvice {
+func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdvice {
 	first := tripped[0]
 	tags := slices.Clone(first.Allows)
 	for _, other := range tripped[1:] {
@@ -102,13 +102,17 @@ func adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdvice {
 			return adviseRepair(other.Name, message, bypass)
 		}
 	}
+	writable := slices.DeleteFunc(slices.Clone(tags), a.tagOutOfService)
+	if len(tags) > 0 && len(writable) == 0 {
+		return a.adviseOnReturn(a.tagOf(tags[0]).IOModuleRef.Name)
+	}
 	advice := &v1alpha1.UnitAdvice{Fallback: bypassStep(first.Name)}
 	if first.Instruction != "" {
 		advice.Steps = append(advice.Steps, checkStep(first.Name, first.Instruction))
 	}
 	advice.Steps = append(advice.Steps, v1alpha1.AdviceStep{
-		Action: v1alpha1.AdviceOperate, Object: first.Name, Tags: tags,
-		Message: "Switch on " + shortlist.JoinWith(tags, namedTags, " or ") + " until " + first.Name + " has cleared.",
+		Action: v1alpha1.AdviceOperate, Object: first.Name, Tags: writable,
+		Message: "Switch on " + shortlist.JoinWith(writable, namedTags, " or ") + " until " + first.Name + " has cleared.",
 	})
 	return advice
 }
@@ -169,13 +173,21 @@ func (a advisor) returnToService() *v1alpha1.UnitAdvice {
 	if blocker == nil {
 		return nil
 	}
-	device := blocker.Object
+	return a.adviseOnReturn(blocker.Object)
+}
+
+// adviseOnReturn returns how a device gets back into service.
+func (a advisor) adviseOnReturn(device string) *v1alpha1.UnitAdvice {
+	fallback := a.withoutSteps()
+	if a.manual() != nil {
+		fallback = onlyIf("that is not possible", commandStep(v1alpha1.CommandStop, ""))
+	}
 	if problem, _ := a.moduleNamed(device).problem(); problem != "" {
-		return adviseRepair(device, "Repair "+device+", which is out of service.", a.withoutSteps())
+		return adviseRepair(device, "Repair "+device+", which is out of service.", fallback)
 	}
 	advice := adviceOf(checkStep(device, "Make sure that the work at "+device+" has ended."),
 		v1alpha1.AdviceStep{Action: v1alpha1.AdviceReturnToService, Object: device, Message: "Then put it back into service."})
-	advice.Fallback = a.withoutSteps()
+	advice.Fallback = fallback
 	return advice
 }
 

@@ -89,7 +89,8 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 // lastResortOfStop returns the fallback for equipment that never shows its safe state, or nil.
 func (a advisor) lastResortOfStop() *v1alpha1.AdviceStep {
 	outstanding := a.runtime.reported.Outstanding
-	output := slices.IndexFunc(outstanding, runtimeapi.HoldWrite.Supervised)
+	// A hold value without a reason is still on its way, as after each repeated stop.
+	output := slices.IndexFunc(outstanding, func(w runtimeapi.HoldWrite) bool { return w.Supervised() && w.Reason != "" })
 	tag := a.supervisedTag(a.outlook().UnsafeTags)
 	switch {
 	case output < 0 && tag != "":

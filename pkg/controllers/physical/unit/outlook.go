@@ -65,11 +65,15 @@ func (d *draft) supervisedTag(list []string) string {
 		if !slices.Contains(list, tag) || d.unit.BypassAt(tag, d.now.Time) != nil {
 			continue
 		}
-		if !d.outOfService(d.moduleNamed(d.tagOf(tag).IOModuleRef.Name)) {
+		if !d.tagOutOfService(tag) {
 			return tag
 		}
 	}
 	return ""
+}
+
+func (d *draft) tagOutOfService(tag string) bool {
+	return d.outOfService(d.moduleNamed(d.tagOf(tag).IOModuleRef.Name))
 }
 
 // moduleNamed returns a required IOModule, or the zero value.

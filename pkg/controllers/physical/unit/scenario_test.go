@@ -458,6 +458,7 @@ func scenarioEvents() []phrase[eventFunc] {
 				ControlModule: args[0], Name: "alive", IOModule: args[0], Reason: "IllegalAddress",
 			}}
 		}},
+		{"DEVICE waits for its hold value", outstanding(runtimeapi.HoldWrite{})},
 		{"DEVICE refuses its hold value", outstanding(runtimeapi.HoldWrite{Reason: "IllegalAddress"})},
 		{"DEVICE does not get its hold value", outstanding(runtimeapi.HoldWrite{Unreachable: true, Reason: "Timeout"})},
 		{"DEVICE halted", func(s *scene, args []string) {

@@ -83,6 +83,9 @@ func (o *Outputs) stopIsLate() bool {
 	if !o.current.goal.EndsWithHoldValues() {
 		return false
 	}
+	if e := o.current.execution; e != nil && e.failedWrite != nil {
+		return true
+	}
 	notSafe := o.stop.round != nil && o.stop.round.notSafe
 	overdue := notSafe || o.stop.state.pausesWatchdogs()
 	return overdue || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
@@ -93,7 +96,8 @@ func (w *writer) missesStop() bool {
 		return false
 	}
 	unreachable := w.device.State().Failing || isUntrusted(w.device)
-	return unreachable || slices.ContainsFunc(w.points, (*point).resistsStop)
+	lacksStop := func(p *point) bool { return p.hold.silences > 0 || p.resistsStop() }
+	return unreachable || slices.ContainsFunc(w.points, lacksStop)
 }
 
 // recordResults records the result of each run when its equipment is at rest, or after safeWithin, until ctx ends.

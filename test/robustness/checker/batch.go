@@ -77,26 +77,31 @@ func (m *moment) dosedAt(at time.Time) float64 { return m.Process.Trace[m.sample
 func (b *batchAudit) batchHasItsSize(run batch) {
 	design := b.Process.Design
 	overrun := equipment.DoseRate*(inputPeriod+design.StoppingTime+b.slack).Seconds() + resolution
-	alarmed := b.hadAmountAlarm(run.Span)
+	exceeded := b.hadAlarm(run.Span, "AmountExceeded")
+	alarmed := exceeded || b.hadAlarm(run.Span, "AmountUncertain")
+	// Only a meter that has lost its count leaves an excess in doubt.
+	announced := exceeded
+	if happened(b.Incidents, run.Span, func(i equipment.Incident) bool { return i == equipment.MeterResets }) {
+		announced = alarmed
+	}
 	troubles := count(b.Faults, run.Span) + count(b.Disturbances, run.Span) + count(b.Incidents, run.Span)
 	switch {
 	case run.amount < design.Dose-resolution:
 		b.report(run.To, "Batch/short", "a batch of %v l is Complete with %.1f l", design.Dose, run.amount)
-	case run.amount > design.Dose+overrun && !alarmed:
+	case run.amount > design.Dose+overrun && !announced:
 		b.report(run.To, "Batch/excess", "a batch of %v l is Complete with %.1f l, and has no alarm", design.Dose, run.amount)
 	case alarmed && troubles == 0:
 		b.report(run.To, "Batch/alarm", "an undisturbed batch has an alarm about its amount")
 	}
 }
 
-func (b *batchAudit) hadAmountAlarm(span history.Span) bool {
-	reasons := []string{"AmountExceeded", "AmountUncertain"}
+func (b *batchAudit) hadAlarm(span history.Span, reason string) bool {
 	return slices.ContainsFunc(b.Versions, func(version history.Version) bool {
 		alarm, ok := version.Object.(*v1alpha1.Alarm)
 		if !ok || !span.Overlaps(instant(version.At)) {
 			return false
 		}
-		return alarm.Active() && slices.Contains(reasons, alarm.Spec.Reason)
+		return alarm.Active() && alarm.Spec.Reason == reason
 	})
 }
 

@@ -110,19 +110,22 @@ func TestVesselRulesFindOnlyBrokenPromises(t *testing.T) {
 		s := newVessel().with(func(spec *v1alpha1.UnitSpec) {
 			spec.Sequences = &v1alpha1.Sequences{Stop: []v1alpha1.Step{{Wait: seconds(20)}}}
 		})
-		return s.state(10, v1alpha1.UnitStopping, "").from(10, rests).from(1, func(s *equipment.Sample) { s.Mixing = s.At.Before(at(until)) })
+		s.state(10, v1alpha1.UnitStopping, "").from(10, rests)
+		return s.from(1, func(s *equipment.Sample) { s.Mixing = s.At.Before(at(until)) })
 	}
 	check("Quiet/run-on", runsOn(20), runsOn(30))
 	check("Complete/run-on", runsOn(40), runsOn(30))
 
+	flow := fmt.Sprint("m/", equipment.Flow)
 	bypassed := func(subject string) *script {
 		s := newVessel().with(func(spec *v1alpha1.UnitSpec) {
-			spec.SafeWhen = []v1alpha1.TagCondition{{Tag: fmt.Sprint("m/", equipment.Flow), Below: new(1.0)}}
+			spec.SafeWhen = []v1alpha1.TagCondition{{Tag: flow, Below: new(1.0)}}
 		}).stops(10)
 		s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.TimedOverrides = untilTheEnd(v1alpha1.OverrideBypass, subject)
 		return s
 	}
-	check("True/bypassed", bypassed(fmt.Sprint("m/", equipment.Flow)), bypassed("level"))
+	check("True/bypassed", bypassed(flow), bypassed("level"))
+	check("Complete/bypassed", bypassed(flow).from(10, runs), bypassed(flow))
 
 	owed := func() *script {
 		s := newVessel().fault(5, 40, history.Silent).state(12, v1alpha1.UnitHeld, no)

@@ -19,6 +19,7 @@ func vesselRules() []rule {
 		{"True/safe", atSite(safeMeansSafe)},
 		{"True/bypassed", atSite(bypassesConfirmNothing)},
 		{"Complete/stopped", atSite(heldEquipmentStops)},
+		{"Complete/bypassed", atSite(bypassesPreventNoStop)},
 		{"Complete/run-on", atSite(runOnsDelayNothingElse)},
 		{"Awake/drain", atSite(batchesNeedClosedDrains)},
 		{"Awake/idle", atSite(overflowsInIdleHaveAlarms)},
@@ -38,6 +39,17 @@ func bypassesConfirmNothing(s site, report suspect) {
 		if s.unit.BypassAt(condition.Tag, s.now) != nil && s.unit.reportsSuccess() {
 			report(promptTime, "the Unit says that it is safe, but %s is bypassed", condition.Tag)
 		}
+	}
+}
+
+// missedStopTime is the longest time from the return of a healthy PLC until it has the stop that it has missed.
+func (s site) missedStopTime() time.Duration { return lostRetry + s.stopWaits() }
+
+func bypassesPreventNoStop(s site, report suspect) {
+	bypassed := s.unit.phase == holding && len(s.unit.BypassedAt(s.now)) > 0
+	stoppable := s.Driven && s.takesWrites(s.design.StopPoint())
+	if bypassed && stoppable {
+		report(s.missedStopTime(), "the Unit holds with a bypass, and the equipment runs")
 	}
 }
 
@@ -119,7 +131,7 @@ func owedStopsArrive(s site, report suspect) {
 	if !owed || !reachable {
 		return
 	}
-	report(s.stopTime(), "the PLC is out of service and answers, but the equipment is still switched on")
+	report(s.missedStopTime(), "the PLC is out of service and answers, but the equipment is still switched on")
 }
 
 // owedStopsPrecedeWatchdogs finds a watchdog that would revive the equipment.

@@ -48,6 +48,7 @@ func upsets() []upset {
 		{"dead-sensor-device", func(b *batch) { b.loseSensor(b.outage(b.design.Sensors)) }, needs{aSecondDevice}},
 		{"late-stop", (*batch).stopLate, needs{aSecondDevice}},
 		{"expired-watchdog", (*batch).expireWatchdog, needs{aMachineWithWatchdog}},
+		{"failover-at-the-limit", (*batch).failOverAtTheLimit, nil},
 	}
 }
 
@@ -107,6 +108,11 @@ func (b *batch) stopLate() {
 	deaf := history.Fault{Kind: pick(b.r, history.RefusesWrites, history.IgnoresWrites), Point: history.AllPoints}
 	late := Step{Event: pick(b.r, b.outage(0), deaf), For: calmTime + upTo(b.r, 2*clearTime)}
 	b.then(b.command(v1alpha1.CommandStart), Dosed(batchSize-1-b.r.IntN(4)), late, history.FinishBatch)
+}
+
+func (b *batch) failOverAtTheLimit() {
+	hangs := Step{Event: history.Disturbance{Unit: b.Name, Program: history.Runtime, Kind: history.Hangs}, For: returnTime}
+	b.then(b.command(v1alpha1.CommandStart), Dosed(batchSize-1-b.r.IntN(4)), hangs, returnTime, history.FinishBatch)
 }
 
 // loseProgram may come while the Unit starts, runs or completes.

@@ -96,7 +96,10 @@ func (c *counter) record(next sample, period time.Duration, run Run) (readAgain 
 	if !run.Active || isGap(next.at.Sub(c.last.at), period) {
 		c.sinceGap = 0
 	}
-	c.sinceGap++
+	if run.Active {
+		// The readings of a standby runtime count no amount.
+		c.sinceGap++
+	}
 	c.previous = c.last
 	c.last = next
 

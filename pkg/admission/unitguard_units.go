@@ -21,7 +21,7 @@ type unit struct {
 	notSafe bool
 	// owedStops are the devices that are owed a stop.
 	owedStops []string
-	effects []string
+	effects   []string
 }
 
 func unitOf(u *v1alpha1.Unit) unit {

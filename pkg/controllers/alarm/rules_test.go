@@ -109,7 +109,9 @@ func unitCases() []ruleCase {
 		u.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: "m/flow", Until: *ago(-time.Hour)}}
 	}
 	owes := func(stop v1alpha1.OwedStopState) change {
-		return func(u *v1alpha1.Unit) { u.Status.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "plc", OwedStop: stop}} }
+		return func(u *v1alpha1.Unit) {
+			u.Status.OutOfService = []v1alpha1.DeviceOutOfService{{Name: "plc", OwedStop: stop}}
+		}
 	}
 	failed := func(name v1alpha1.SequenceName) change {
 		return func(u *v1alpha1.Unit) {

@@ -96,7 +96,9 @@ type attempt struct {
 }
 
 // timedOut reports whether an attempt that is done got no response.
-func (a *attempt) timedOut() bool { return a.err != nil && driver.ReasonOf(a.err) == driver.ReasonTimeout }
+func (a *attempt) timedOut() bool {
+	return a.err != nil && driver.ReasonOf(a.err) == driver.ReasonTimeout
+}
 
 func (d *Driver) newConnection(config Config, hostPort string) *connection {
 	c := &connection{browsing: make(chan struct{}, 1), monitor: newMonitor(config.Timeout)}

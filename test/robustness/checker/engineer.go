@@ -434,7 +434,9 @@ func (s site) blocksAutomatic(state v1alpha1.UnitState, since time.Time) bool {
 	high := s.ever(s.since(since.Add(-s.plc.noticeTime())), isNearlyHigh)
 	switch state {
 	case v1alpha1.UnitIdle:
-		uncleared := func(sample equipment.Sample) bool { return s.design.Dose > 0 && sample.Meter > counterTolerance*s.design.Dose }
+		uncleared := func(sample equipment.Sample) bool {
+			return s.design.Dose > 0 && sample.Meter > counterTolerance*s.design.Dose
+		}
 		return high || s.setpointWasLost() || s.ever(s.since(since), uncleared)
 	case v1alpha1.UnitHeld:
 		over := s.unit.stateBefore() == v1alpha1.UnitResetting || (s.unit.Status.Run != nil && s.unit.Status.Run.ManualOnly)

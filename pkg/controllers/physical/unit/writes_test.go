@@ -49,8 +49,9 @@ func TestRuntimeExpectsOnlyValuesThatMustStay(t *testing.T) {
 			{Tag: "Command/start", Value: "1", Outcome: v1alpha1.WriteDone},
 			{Tag: "/deleted", Value: "1", Outcome: v1alpha1.WriteDone},
 		}
-		want := []string{"Setpoint/doubtful=2?", "Setpoint/speed=1", "Output/inlet=1"}
-		kept := 6
+		// A new runtime must know that a Command has started its device.
+		want := []string{"Setpoint/doubtful=2?", "Setpoint/speed=1", "Output/inlet=1", "Command/start=1"}
+		kept := 7
 		if isa88.Holds(state) || state == isa88.Idle {
 			want = want[:2]
 			kept = 4
@@ -92,8 +93,8 @@ func TestValueOfStepCountsOnceItHasEnded(t *testing.T) {
 	}{
 		{1, v1alpha1.SequenceRunning, nil},
 		{2, v1alpha1.SequenceRunning, []string{"Setpoint/size=40"}},
-		{4, v1alpha1.SequenceFailed, []string{"Setpoint/size=40"}},
-		{4, v1alpha1.SequenceDone, []string{"Output/speed=50", "Setpoint/size=40"}},
+		{4, v1alpha1.SequenceFailed, []string{"Command/go=1", "Setpoint/size=40"}},
+		{4, v1alpha1.SequenceDone, []string{"Output/speed=50", "Command/go=1", "Setpoint/size=40"}},
 	} {
 		f.runtime.reported.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceStart, Phase: tc.phase, Step: tc.step}
 		assert.Equal(t, tc.want, written(f), tc)
@@ -107,7 +108,7 @@ func TestValueOfStepCountsOnceItHasEnded(t *testing.T) {
 	f = storedFacts(f, decide(f))
 	require.Equal(t, v1alpha1.UnitRunning, f.unit.Status.State)
 	f.unit.Status.Writes[0].Value = "60"
-	assert.Equal(t, []string{"Output/speed=60", "Setpoint/size=40"}, written(f))
+	assert.Equal(t, []string{"Output/speed=60", "Command/go=1", "Setpoint/size=40"}, written(f))
 }
 
 // Req: E-09

@@ -31,6 +31,8 @@ var allowedReaders = map[string]string{
 	"pkg/client/errors.go FirstLine":         anyWording + "shortens it",
 	"pkg/console/reasons.go withFullStop":    anyWording + "adds a full stop",
 
+	"pkg/controllers/physical/unit/advice_steps.go finishMessages": anyWording + "adds a full stop",
+
 	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",
 	"pkg/field/pod/configfile.go refuse":                    anyWording + "reports a change",
 	"pkg/field/runtime/values/store.go setSample":           anyWording + "reports a change",

@@ -87,7 +87,7 @@ func TestHoldSurvivesKill(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
 	c := startChild(t, configFile(plc.Endpoint(), speed))
-	c.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
+	c.putDesired(t, runningAsFound())
 	patiently.For(t, "read", func() bool { return c.tags(t)["stirrer/speed"].Status.Good() })
 
 	// The device is silent, so nothing is written before the kill.
@@ -130,7 +130,7 @@ func TestLatchSurvivesKill(t *testing.T) {
 			other.Endpoint()), 1)
 	c := startChild(t, both)
 	sentAt := time.Now()
-	c.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
+	c.putDesired(t, runningAsFound())
 	patiently.For(t, "read", func() bool { return c.tags(t)["tank/temperature"].Status.Good() })
 	plc.Stop()
 	patiently.For(t, "lost", func() bool {

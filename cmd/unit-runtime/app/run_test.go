@@ -175,6 +175,14 @@ func newDevice(t *testing.T) *modbustest.Device {
 	return d
 }
 
+// runningAsFound returns the first desired state of a run that has written the outputs of newDevice.
+func runningAsFound() runtimeapi.DesiredState {
+	return runtimeapi.DesiredState{Revision: 1, State: isa88.Running, Written: []runtimeapi.WrittenValue{
+		{TagWrite: runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey("stirrer/speed"), Value: "7"}},
+		{TagWrite: runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey("tank/valve"), Value: "true"}},
+	}}
+}
+
 func configFile(endpoint string, tags ...string) string {
 	return fmt.Sprintf(`{"unit":{"name":"mixer","uid":"unit-1","generation":1},"modules":[{"name":"io","uid":"io-1","generation":1,
 		"spec":{"protocol":"modbus","probe":{"timeout":"10s"},"modbus":{"endpoint":%q}}}],"tags":[%s]}`, endpoint, strings.Join(tags, ","))
@@ -207,7 +215,7 @@ func TestRuntimeReadsWritesAndHolds(t *testing.T) {
 	}
 	_, code := write("40")
 	assert.Equal(t, http.StatusConflict, code, "write before the first desired state")
-	assert.True(t, p.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running}).Applied, "desired state Running")
+	assert.True(t, p.putDesired(t, runningAsFound()).Applied, "desired state Running")
 	response, code := write("40")
 	assert.Equal(t, http.StatusOK, code, "write")
 	assert.True(t, response.Results[0].Done, "write")
@@ -253,7 +261,7 @@ func TestHoldWritesSingleBitsOfRegisters(t *testing.T) {
 	hold(1, func(r runtimeapi.ReportedState) bool { return r.Applied && len(r.Outstanding) == 0 })
 	assert.EqualValues(t, 0xFFF7, plc.Unit(1).Holding(1))
 
-	p.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Running})
+	p.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Idle})
 	plc.Unit(1).SetHolding(1, 0xFFFF).FailFunction(22, 1)
 	hold(3, func(r runtimeapi.ReportedState) bool {
 		return len(r.Outstanding) == 1 && r.Outstanding[0].Reason == "NotSupported" &&
@@ -335,14 +343,16 @@ func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
 	t.Cleanup(server.Close)
 
 	var units [2]*program
+	// Both write the same register, which must not hold the other.
+	sharedSpeed := strings.Replace(speed, `"holdValue"`, `"onDifference":"Report","holdValue"`, 1)
 	for i := range units {
 		units[i] = startAs(t, ca,
 			fmt.Sprintf(`{"unit":{"name":"mixer","uid":"unit-1","generation":1},"modules":[{%s,"via":{"address":%q}}],"tags":[%s,%s]}`,
-				spec, server.Listener.Addr().String(), temperature, speed))
+				spec, server.Listener.Addr().String(), temperature, sharedSpeed))
 	}
 	for _, p := range units {
 		patiently.For(t, "read", func() bool { v := p.tags(t)["tank/temperature"]; return v.Status.Good() && text(v) == "21.5" })
-		p.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
+		p.putDesired(t, runningAsFound())
 	}
 	for i, p := range units {
 		var response runtimeapi.WriteResponse
@@ -398,7 +408,7 @@ func TestStoppingRuntimeAppliesDesiredStates(t *testing.T) {
 	plc := newDevice(t)
 	p := start(t, configFile(plc.Endpoint(), speed))
 	patiently.For(t, "read", func() bool { return p.tags(t)["stirrer/speed"].Status.Good() })
-	p.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
+	p.putDesired(t, runningAsFound())
 	p.kill()
 	p.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Aborting})
 	p.stop(t)

@@ -35,7 +35,8 @@ spec:
   interlocks:
   - {name: overfill, tag: c/level, above: 90, allows: [c/drain]}
   - {name: dry-run, tag: c/flow, below: 1, for: 3s, and: [{tag: c/pump-runs, in: ["true"]}]}
-  completeWhen: {tag: c/temp, aboveTag: c/tic-sp, for: 10s}
+  - {name: overheated, tag: c/temp, aboveTag: c/tic-sp, for: 1m}
+  completeWhen: {tag: c/temp, aboveParameter: temperature, for: 10s}
   safeWhen: [{tag: c/pump-runs, in: ["false"]}]
   safeWithin: 5s
   sequences:

@@ -29,6 +29,7 @@ import (
 const (
 	skidButton    = "role: Command, pulse: 300ms"
 	skidPressStop = `stop: [{write: {tag: c/pump-stop, value: "true"}}, `
+	skidClear     = `write: {tag: c/clear, value: "true"}`
 	skidSafeWhen  = `safeWhen: [{tag: c/pump-runs, in: ["false"]}]`
 	skidHeartbeat = `heartbeat: {address: "input:0", dataType: int16}`
 )
@@ -38,6 +39,7 @@ var validSkids = map[string][]string{
 	"buttons": nil,
 	"relay": {
 		skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`, skidPressStop, "stop: [", skidSafeWhen, "",
+		skidClear, skidClear + "\n    - write: {tag: c/clear, value: \"false\"}",
 	},
 	"other names": {"pump-stop", "stop-button", "pump-runs", "running"},
 }

@@ -44,6 +44,7 @@ func dairy(t testing.TB, count int) (s *site, fault func() error) {
 		added := unit(one.name, physical.UnitRunning, time.Hour)
 		if i%6 == 2 {
 			added.Status.State = physical.UnitIdle
+			plugintest.Unblocked(added)
 		}
 		added.Spec.Area = one.area
 		added.Spec.Description = fmt.Sprintf("Line %d", i%4+1)

@@ -84,7 +84,7 @@ type Outputs struct {
 	commandsDue chan struct{}
 	// owedStops notifies when the commands of an owed stop are due.
 	owedStops notify.Broadcaster
-	// waits ends when a program that must end has no more time for the waits of a sequence.
+	// waits is cancelled at shutdown, when no time is left for the waits of a sequence.
 	waits    context.Context
 	endWaits context.CancelFunc
 

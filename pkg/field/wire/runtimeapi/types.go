@@ -284,7 +284,7 @@ type Latch struct {
 	Causes []HoldCause `json:"causes,omitempty"`
 	// Completion describes completeWhen and its value if it has ended the run. Such a latch is no hold.
 	Completion string `json:"completion,omitempty"`
-	// InCompleting is true if the hold has ended a complete sequence, of which the server may not know.
+	// InCompleting is true if the hold has interrupted the complete sequence. The server may not know that it had begun.
 	InCompleting bool `json:"inCompleting,omitempty"`
 }
 

@@ -39,7 +39,7 @@ require (
 	github.com/fieldplane/fieldplane v0.0.0
 	github.com/fluxcd/cli-utils v1.2.2
 	github.com/google/go-containerregistry v0.22.1
-	github.com/gopcua/opcua v0.8.0
+	github.com/gopcua/opcua v0.9.4
 	github.com/stretchr/testify v1.12.1
 	github.com/virtual-kubelet/virtual-kubelet v1.14.1
 	go.etcd.io/etcd/server/v3 v3.7.1

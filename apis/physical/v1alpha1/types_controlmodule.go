@@ -129,7 +129,7 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Address string `json:"address,omitempty" protobuf:"bytes,3,opt,name=address"`
-	// Type of the raw value.
+	// Type of the raw value. Required unless the tag's channel, its address or the device shows the type.
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,4,opt,name=dataType,casttype=DataType"`
@@ -172,11 +172,11 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Channel string `json:"channel,omitempty" protobuf:"bytes,12,opt,name=channel"`
-	// Number of registers of a string over Modbus (1 to 125).
+	// Size of a string: its registers over Modbus (1 to 125), or its declared length over S7 (1 to 254).
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
-	// +k8s:maximum=125
+	// +k8s:maximum=254
 	Count *int32 `json:"count,omitempty" protobuf:"varint,13,opt,name=count"`
 	// Order of registers and bytes, if it differs from the IOModule's.
 	// +optional

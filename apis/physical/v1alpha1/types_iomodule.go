@@ -149,7 +149,7 @@ type DeviceHeartbeat struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Channel string `json:"channel,omitempty" protobuf:"bytes,2,opt,name=channel"`
-	// Type of the raw value.
+	// Type of the raw value. Only its changes count, so one Modbus register or an S7 address needs none.
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,3,opt,name=dataType,casttype=DataType"`
@@ -258,7 +258,8 @@ type ModbusConnection struct {
 // ModbusSettings are the settings that all Modbus devices of a model share. An IOModule's
 // setting replaces that of its DeviceProfile.
 type ModbusSettings struct {
-	// Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA.
+	// Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several
+	// registers needs it, here or in its channel or tag, unless it has a sunspec address.
 	// CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and
 	// DCBA swap the two bytes of every register: also of 16-bit values, of texts, and
 	// before bits and bytes are selected. A channel's or tag's wordOrder overrides it.
@@ -658,7 +659,8 @@ type Channel struct {
 	Count *int32 `json:"count,omitempty" protobuf:"varint,3,opt,name=count"`
 	// Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64,
 	// uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8
-	// decimal digits, so that 0x1234 is 1234.
+	// decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address
+	// shows the type: for Modbus, S7 and CIP attributes, except for bits and bit fields.
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,4,opt,name=dataType,casttype=DataType"`
@@ -836,6 +838,10 @@ type IOModuleStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=1
 	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,14,rep,name=timedOverrides"`
+	// Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat shows a stopped program.
+	// +optional
+	// +k8s:optional
+	ReportsMode bool `json:"reportsMode,omitempty" protobuf:"varint,15,opt,name=reportsMode"`
 }
 
 // DeviceBaseline is what a device reported first. Later reports are compared with it.

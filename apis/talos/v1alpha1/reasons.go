@@ -101,6 +101,7 @@ const (
 	ReasonRebootRequired      = "RebootRequired"
 	ReasonChangeRefused       = "ChangeRefused"
 	ReasonChangeUnverified    = "ChangeUnverified"
+	ReasonRolledBack          = "RolledBack"
 	ReasonWaitingForLock      = "WaitingForLock"
 	ReasonWaitingForHealth    = "WaitingForHealth"
 	ReasonUpdating            = "Updating"

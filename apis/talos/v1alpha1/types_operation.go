@@ -118,7 +118,7 @@ type MachineChange struct {
 }
 
 // UnverifiedChange is a change that may have broken its machine. It ends when that machine is
-// healthy, when the cluster's configuration changes, or when a user ends a pause of upgrades.
+// healthy with it, when the cluster's configuration changes, or when a user ends a pause of upgrades.
 type UnverifiedChange struct {
 	// Name of the TalosMachine that got the change.
 	// +required
@@ -129,6 +129,10 @@ type UnverifiedChange struct {
 	// When the server sent the change.
 	// +required
 	SentAt metav1.Time `json:"sentAt" protobuf:"bytes,3,opt,name=sentAt"`
+	// Whether a machine has rolled the change back. See its status.rollback.
+	// +optional
+	// +k8s:optional
+	RolledBack bool `json:"rolledBack,omitempty" protobuf:"varint,4,opt,name=rolledBack"`
 }
 
 // ClusterLock names the only operation of a cluster that may disturb a machine.

@@ -146,4 +146,6 @@ const (
 	WarningOtherInstaller = "OtherInstaller"
 	// WarningTalosChanges: a new version of Talos changes something that the cluster uses.
 	WarningTalosChanges = "TalosChanges"
+	// WarningNewerTalos: the version of Talos is newer than this release of fieldplane knows.
+	WarningNewerTalos = "NewerTalos"
 )

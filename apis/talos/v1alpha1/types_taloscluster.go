@@ -207,6 +207,11 @@ type TalosClusterStatus struct {
 	// +optional
 	// +k8s:optional
 	UnverifiedChange *UnverifiedChange `json:"unverifiedChange,omitempty" protobuf:"bytes,10,opt,name=unverifiedChange"`
+	// How often users have ended spec.upgrade.pauseBeforeNextMachine. Each time, the server
+	// repeats a change that was rolled back.
+	// +optional
+	// +k8s:optional
+	ResumeCount int64 `json:"resumeCount,omitempty" protobuf:"varint,11,opt,name=resumeCount"`
 }
 
 // ClusterBootstrap is the bootstrap of a cluster's etcd. It happens once.

@@ -517,6 +517,14 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	ManifestsChanged bool `json:"manifestsChanged,omitempty" protobuf:"varint,26,opt,name=manifestsChanged"`
+	// A change that the server has not confirmed. Meanwhile configHash keeps its value.
+	// +optional
+	// +k8s:optional
+	Trial *ConfigTrial `json:"trial,omitempty" protobuf:"bytes,27,opt,name=trial"`
+	// A change that the machine has rolled back. No machine of the cluster gets a change meanwhile.
+	// +optional
+	// +k8s:optional
+	Rollback *ConfigRollback `json:"rollback,omitempty" protobuf:"bytes,28,opt,name=rollback"`
 }
 
 // ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.

@@ -15,7 +15,7 @@ type ClusterUpgrade struct {
 	TalosVersion string `json:"talosVersion,omitempty" protobuf:"bytes,1,opt,name=talosVersion"`
 	// Stops upgrades before the next machine. A machine that has begun finishes, and
 	// all other work goes on. spec.paused stops all work at once. The end of this pause
-	// also resumes an upgrade that has failed.
+	// also resumes an upgrade that has failed, and repeats a change that was rolled back.
 	// +optional
 	// +k8s:optional
 	PauseBeforeNextMachine bool `json:"pauseBeforeNextMachine,omitempty" protobuf:"varint,2,opt,name=pauseBeforeNextMachine"`

@@ -154,7 +154,63 @@ func TestRestartedRuntimeSendsOwedStopWithoutServer(t *testing.T) {
 		plc.restore()
 		after(30 * time.Second)
 		assert.Contains(t, plc.writes(), "command=4")
+		s.wantOwedStop(v1alpha1.OwedStopPending)
+		s.next(isa88.Idle, s.storedService())
+		after(30 * time.Second)
 		s.wantOwedStop("")
+	})
+}
+
+// Req: E-13, E-08
+func TestStartByWatchdogLatchesOutOfService(t *testing.T) {
+	for _, state := range []isa88.State{isa88.Stopped, isa88.Idle, isa88.Running} {
+		for address, value := range map[string]any{"state": executes, "pump": true} {
+			t.Run(fmt.Sprint(state, " ", address), func(t *testing.T) {
+				bubble(t, func(t *testing.T, s *site) {
+					plc := s.missStop(time.Hour)
+					s.next(state, s.storedService())
+					plc.set("state", stopped)
+					plc.with(func(f *fakeDevice) {
+						f.onWrite = func(written string, _ any) {
+							if written == "alive" {
+								f.values[address] = value
+							}
+						}
+					})
+					plc.writes()
+					plc.restore()
+					after(2 * time.Minute)
+					assert.LessOrEqual(t, strings.Count(plc.writes(), "alive"), 2)
+					failed := s.ReportedState().FailedStop
+					require.NotNil(t, failed)
+
+					obey(plc, true)
+					s.next(isa88.Stopped)
+					after(time.Minute)
+					assert.NotContains(t, plc.writes(), "alive")
+					s.next(isa88.Stopped, cleared(failed))
+					assert.Equal(t, safeAfter(1), s.observeFor(time.Minute, plc))
+					s.wantOwedStop("")
+				})
+			})
+		}
+	}
+}
+
+// Req: E-13, E-08
+func TestLatchedDeviceLeavesServiceOnProbation(t *testing.T) {
+	withRunaway(t, func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop) {
+		s.apply(outOfService(string(s.Config().File), time.Hour))
+		after(time.Minute)
+		s.next(isa88.Held, cleared(failed))
+		after(2 * time.Minute)
+		if motor.refused["command"] != nil {
+			motor.expect(t, 0, "a device that refuses its stop gets no watchdog")
+			s.wantOwedStop(v1alpha1.OwedStopOverdue)
+			return
+		}
+		motor.expect(t, 1, "CLEAR")
+		assert.NotNil(t, s.ReportedState().FailedStop)
 	})
 }
 
@@ -219,6 +275,7 @@ func TestLeavingServiceStopsStartedEquipmentInOrder(t *testing.T) {
 		assert.NotContains(t, writes, "pump")
 		after(5 * time.Second)
 		assert.Contains(t, plc.writes(), "pump=false")
+		after(10 * time.Second)
 		s.wantOwedStop("")
 	})
 }

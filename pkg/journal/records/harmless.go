@@ -44,7 +44,9 @@ func harmlessFields(owner string) string {
 	case "UnitPublish":
 		return "format tags credentialsKey primaryHost queueSize protocolVersion topic clientID"
 	case "Interlock":
-		return "name armed allows manual"
+		return "name armed allows manual instruction"
+	case "CompleteWhen":
+		return "counter"
 	case "UnitParameter":
 		return "name engineeringUnit description"
 	case "MachineRejection":

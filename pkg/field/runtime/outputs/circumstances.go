@@ -55,6 +55,8 @@ const (
 	graceRunning
 	// graceAfterClear: CLEAR lets all watchdogs run.
 	graceAfterClear
+	// graceOnProbation: the device shows the effect of its owed stop, which must now last with a running watchdog.
+	graceOnProbation
 )
 
 // circumstances are what the mode and the state of a device mean for its tags.
@@ -86,6 +88,11 @@ func (c *circumstances) enforces(p *point) bool {
 // enforcesAny reports whether any Output must get its hold value now.
 func (c *circumstances) enforcesAny() bool {
 	return c.phase == phaseHoldValues || len(c.runOn.enforced) > 0
+}
+
+// awaitsOwedStop reports whether the device does not yet show the effect of a stop that it is owed.
+func (c *circumstances) awaitsOwedStop() bool {
+	return c.service == stopOwed && c.grace != graceOnProbation
 }
 
 func (m *mode) authority(now time.Time) authority {
@@ -179,6 +186,8 @@ func (w *writer) link() link {
 // grace returns the grace of a device whose readings count for maxAge.
 func (w *writer) grace(now time.Time, maxAge time.Duration) grace {
 	switch {
+	case w.service.state == stopOwed && w.service.owed.probation.running:
+		return graceOnProbation
 	case now.Before(w.stop.state.trialEnd):
 		return graceAfterClear
 	case w.isOverdue(now.Add(-maxAge)):

@@ -89,10 +89,18 @@ func (o *Outputs) advanceStop(in stopInputs) {
 	if s.state.observe(in) {
 		s.round.restartTime(in.now)
 	}
-	if s.state.phase != stopFailed || s.failed != nil {
+	if s.state.phase == stopFailed {
+		o.failStop(in.contradiction)
+	}
+}
+
+// failStop closes the latch, unless it is closed.
+func (o *Outputs) failStop(cause contradiction) {
+	s := &o.stop
+	if s.failed != nil {
 		return
 	}
-	cause := in.contradiction
+	s.state = stopState{phase: stopFailed}
 	s.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: cause.tag.Path(), Message: cause.message}
 	event := runtimeapi.Event{
 		Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: cause.readAt, Subject: s.failed.Tag, Message: cause.message,
@@ -138,7 +146,7 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		switch c := w.circumstances(); {
 		case c.link == linkDown && c.stop == stopConfirmed:
 			// The first values of a device that is switched on again must not latch.
-		case c.link == linkDown, c.service == stopOwed:
+		case c.link == linkDown, c.awaitsOwedStop():
 			w.pausedSince = since
 		case !feeds(w.points, c):
 			w.pausedSince = since

@@ -22,6 +22,15 @@ type owedStop struct {
 	// failingSince is zero unless the device refuses or contradicts the stop. overdue is true after safeWithin of that.
 	failingSince time.Time
 	overdue      bool
+	probation    probation
+}
+
+// probation shows whether equipment stands still because of its stop. If only the watchdog has stopped it, new values start it again.
+type probation struct {
+	// running is true while the device shows the effect of its stop. Its watchdog may then get values.
+	running bool
+	// fedSince is zero unless it gets them. fedAt is the last such time.
+	fedSince, fedAt time.Time
 }
 
 // state returns the state for the Unit's status. s may be nil.
@@ -61,10 +70,43 @@ func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) 
 		s.failingSince = time.Time{}
 		s.overdue = false
 	}
-	if !answers || w.hasOpenPulse() {
+	delivered := commandsTaken && !w.hasOpenPulse()
+	shown := answers && w.hasHoldValues()
+	if !w.hasWatchdog() {
+		return delivered && shown
+	}
+	s.probation.running = delivered && shown
+	return w.judgeProbation(check, now)
+}
+
+// judgeProbation reports whether the equipment has stood still for safeWithin with a running watchdog. A movement closes the latch.
+func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool) {
+	p := &w.service.owed.probation
+	safeWithin := w.current.config.Logic.TimeToStop()
+	if movement := w.movement(check); movement != nil && now.Sub(p.fedAt) < safeWithin {
+		*p = probation{}
+		w.failStop(*movement)
+	}
+	if !feeds(w.points, w.circumstances()) {
+		p.fedSince = time.Time{}
 		return false
 	}
-	return commandsTaken && w.hasHoldValues()
+	p.fedSince = cmp.Or(p.fedSince, now)
+	p.fedAt = now
+	return now.Sub(p.fedSince) >= safeWithin
+}
+
+// movement returns a Good value that contradicts an owed stop, or nil.
+func (w *writer) movement(check safeWhenCheck) *contradiction {
+	if f := w.contradictionOfCommands(check); f != nil && len(w.current.owedSteps(w.module)) > 0 {
+		return &contradiction{tag: f.Tag, message: f.Message, readAt: f.ReadAt}
+	}
+	for _, p := range w.points {
+		if p.evidence.contradiction != nil {
+			return p.evidence.contradiction
+		}
+	}
+	return nil
 }
 
 func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, failing bool) {
@@ -75,7 +117,8 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 	}
 	d := &s.commands
 	d.recordRecovery(w.device)
-	stopped, moves := w.effectOfCommands(check, d.triedAt)
+	stopped := w.showsEffectOfCommands(check, d.triedAt)
+	moves := w.contradictionOfCommands(check) != nil
 	failing = moves || d.undeliverable(false)
 	if s.sending {
 		return false, failing
@@ -97,21 +140,30 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 	}
 }
 
-// effectOfCommands returns what safeWhen shows of stop commands that were sent at a time. It may show nothing.
-func (w *writer) effectOfCommands(check safeWhenCheck, sentAt time.Time) (stopped, moves bool) {
-	own := slices.DeleteFunc(slices.Clone(check.trusted), func(f conditions.Feedback) bool { return moduleOf(f) != w.module })
-	all := slices.Concat(own, check.supervised)
-	stopped = len(all) > 0 && !check.lacksSensor
+// ownFeedback returns the conditions of safeWhen that read this device and are not bypassed.
+func (w *writer) ownFeedback(check safeWhenCheck) []conditions.Feedback {
+	return slices.DeleteFunc(slices.Clone(check.trusted), func(f conditions.Feedback) bool { return moduleOf(f) != w.module })
+}
+
+// showsEffectOfCommands reports whether safeWhen confirms stop commands that were sent at a time.
+func (w *writer) showsEffectOfCommands(check safeWhenCheck, sentAt time.Time) bool {
+	all := slices.Concat(w.ownFeedback(check), check.supervised)
 	for _, f := range all {
 		if !f.Met || predates(f, sentAt, sentAt.Add(settleTime)) {
-			stopped = false
+			return false
 		}
 	}
-	if w.current.phase() != phaseIdle {
-		// Other devices may show the equipment of a run. While the Unit holds, they count for its own stop.
-		all = own
+	return len(all) > 0 && !check.lacksSensor
+}
+
+// contradictionOfCommands returns a condition of safeWhen that shows that the device has not obeyed, or nil.
+func (w *writer) contradictionOfCommands(check safeWhenCheck) *conditions.Feedback {
+	all := w.ownFeedback(check)
+	// In a run, other devices show its equipment. In a hold, they count for the Unit's own stop.
+	if w.current.phase() == phaseIdle {
+		all = append(all, check.supervised...)
 	}
-	return stopped, summarize(all).contradiction != nil
+	return summarize(all).contradiction
 }
 
 // resistsStop reports whether the device does not take the hold value, or the end of a pulse.

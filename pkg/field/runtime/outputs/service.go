@@ -26,7 +26,7 @@ type serviceState uint8
 const (
 	// inService: the device takes part in runs and stops.
 	inService serviceState = iota
-	// stopOwed: it gets only its stop, in any state of the Unit.
+	// stopOwed: it gets only its stop, in any state of the Unit. Then its watchdogs run on probation.
 	stopOwed
 	// released: people work there. It gets only its watchdogs, and the refreshes of hold values that it shows.
 	released
@@ -150,9 +150,18 @@ func (w *writer) nextServiceState(check safeWhenCheck, now time.Time) serviceSta
 		return released
 	case w.service.unstopped, w.hasOpenPulse():
 		return stopOwed
+	case w.mayRestOnWatchdog(now):
+		return stopOwed
 	default:
 		return released
 	}
+}
+
+// mayRestOnWatchdog reports whether the equipment may stand still only because its watchdog has paused.
+func (w *writer) mayRestOnWatchdog(now time.Time) bool {
+	paused := !w.pausedSince.IsZero()
+	onProbation := w.hasWatchdog() && now.Before(w.stop.state.probationEnd)
+	return paused || onProbation
 }
 
 // awaitsSequence reports whether the equipment at the device must still be stopped together with the rest, in the declared order.

@@ -52,7 +52,7 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 // feeds reports whether the device may rely on this runtime. Only then its watchdogs get new values. The conditions are:
 //   - A desired state since the start of the program names this pod as the active runtime. A replaced one must not vouch for the next.
 //   - The device answers, and was not exchanged.
-//   - No failed stop is latched, and the device is not owed a stop.
+//   - No failed stop is latched. A device that is owed a stop shows its effect.
 //   - While the Unit holds, the stop is not overdue, and the device takes its stop commands and hold values. Otherwise it must use its own
 //     safe state. This does not apply to a device that is out of service, nor after CLEAR: some devices take no write until they are fed.
 //
@@ -64,7 +64,7 @@ func feeds(points []*point, c circumstances) bool {
 	case c.link == linkDown, c.stop == stopFailed:
 		return false
 	case c.service == stopOwed:
-		return false
+		return !c.awaitsOwedStop()
 	case c.service == released, c.grace == graceAfterClear:
 		return true
 	case c.stop == stopOverdue, c.link == linkIgnoresStop:

@@ -289,6 +289,7 @@ func (w *writer) beginHold() {
 		return
 	case stopOwed:
 		w.service.owed.commands = delivery{owed: true, needed: true}
+		w.service.owed.probation = probation{}
 	case inService:
 		w.service = service{unstopped: true}
 	}

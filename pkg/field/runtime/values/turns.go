@@ -15,7 +15,7 @@ const (
 	// After a refusal, a runtime that has just had its turn pauses for maxRedial. That halves with each redialHalfLife, down to minRedial.
 	minRedial      = 20 * time.Millisecond
 	maxRedial      = 300 * time.Millisecond
-	redialHalfLife = 500 * time.Millisecond
+	redialHalfLife = 200 * time.Millisecond
 	// turnRest follows a turn that has used all its time. The runtimes that wait try to connect meanwhile.
 	turnRest = 200 * time.Millisecond
 )

@@ -137,7 +137,7 @@ type RunCount struct {
 	// +optional
 	// +k8s:optional
 	Uncertain bool `json:"uncertain,omitempty" protobuf:"varint,6,opt,name=uncertain"`
-	// Whether the amount has passed the limit while the counter was not observed.
+	// Whether the amount has passed the limit while the counter was not observed, or because the stop came late.
 	// +optional
 	// +k8s:optional
 	Exceeded bool `json:"exceeded,omitempty" protobuf:"varint,7,opt,name=exceeded"`

@@ -240,8 +240,8 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=15
 	RecentCommands []UnitCommandRecord `json:"recentCommands,omitempty" protobuf:"bytes,9,rep,name=recentCommands"`
-	// Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output since
-	// the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all writes of users.
+	// Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output and
+	// Command since the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all users' writes.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional

@@ -214,6 +214,10 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.ClusterUpgradeStatusApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ConfigPatch"):
 		return &applyconfigurationtalosv1alpha1.ConfigPatchApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ConfigRollback"):
+		return &applyconfigurationtalosv1alpha1.ConfigRollbackApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ConfigTrial"):
+		return &applyconfigurationtalosv1alpha1.ConfigTrialApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("Consent"):
 		return &applyconfigurationtalosv1alpha1.ConsentApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("DiscoveryStatus"):

@@ -152,6 +152,8 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.ClusterUpgrade{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref),
 		talosv1alpha1.ClusterUpgradeStatus{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_ClusterUpgradeStatus(ref),
 		talosv1alpha1.ConfigPatch{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref),
+		talosv1alpha1.ConfigRollback{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ConfigRollback(ref),
+		talosv1alpha1.ConfigTrial{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_ConfigTrial(ref),
 		talosv1alpha1.Consent{}.OpenAPIModelName():                schema_fieldplane_apis_talos_v1alpha1_Consent(ref),
 		talosv1alpha1.ConsentRequest{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ConsentRequest(ref),
 		talosv1alpha1.ConsentRequestSpec{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_ConsentRequestSpec(ref),
@@ -1008,7 +1010,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"dataType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64, uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8 decimal digits, so that 0x1234 is 1234.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
+							Description: "Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64, uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8 decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address shows the type: for Modbus, S7 and CIP attributes, except for bits and bit fields.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"bcd16", "bcd32", "bool", "float32", "float64", "int16", "int32", "int64", "int8", "string", "uint16", "uint32", "uint64", "uint8"},
@@ -1869,7 +1871,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceHeartbeat(ref common.Referen
 					},
 					"dataType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Type of the raw value.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
+							Description: "Type of the raw value. Only its changes count, so one Modbus register or an S7 address needs none.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"bcd16", "bcd32", "bool", "float32", "float64", "int16", "int32", "int64", "int8", "string", "uint16", "uint32", "uint64", "uint8"},
@@ -3165,6 +3167,13 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 							},
 						},
 					},
+					"reportsMode": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat shows a stopped program.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
@@ -3671,7 +3680,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several registers needs it, here or in its channel or tag, unless it has a sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -3820,7 +3829,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several registers needs it, here or in its channel or tag, unless it has a sunspec address. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -4609,7 +4618,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 					},
 					"exceeded": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the amount has passed the limit while the counter was not observed.",
+							Description: "Whether the amount has passed the limit while the counter was not observed, or because the stop came late.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -5072,7 +5081,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"dataType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Type of the raw value.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
+							Description: "Type of the raw value. Required unless the tag's channel, its address or the device shows the type.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"bcd16", "bcd32", "bool", "float32", "float64", "int16", "int32", "int64", "int8", "string", "uint16", "uint32", "uint64", "uint8"},
@@ -5135,7 +5144,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"count": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of registers of a string over Modbus (1 to 125).",
+							Description: "Size of a string: its registers over Modbus (1 to 125), or its declared length over S7 (1 to 254).",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -7275,7 +7284,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output since the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all writes of users.",
+							Description: "Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output and Command since the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all users' writes.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -8481,7 +8490,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCa
 					},
 					"pauseBeforeNextMachine": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Stops upgrades before the next machine. A machine that has begun finishes, and all other work goes on. spec.paused stops all work at once. The end of this pause also resumes an upgrade that has failed.",
+							Description: "Stops upgrades before the next machine. A machine that has begun finishes, and all other work goes on. spec.paused stops all work at once. The end of this pause also resumes an upgrade that has failed, and repeats a change that was rolled back.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -8584,6 +8593,144 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref common.ReferenceCallb
 		},
 		Dependencies: []string{
 			talosv1alpha1.SecretKeyReference{}.OpenAPIModelName(), v1.LabelSelector{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ConfigRollback(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ConfigRollback is a change that a machine has rolled back. It ends when a user changes the configuration of that machine, or resumes its cluster.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"configHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "SHA-256 of the configuration that was rolled back.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"sourceHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Identifies the objects and Secrets from which it was rendered.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What has happened, and why.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"resumeCount": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of status.resumeCount of the cluster at the rollback.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+				},
+				Required: []string{"configHash", "sourceHash", "message"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ConfigTrial(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ConfigTrial is a change that the machine rolls back by itself, unless the server confirms it. It ends with the confirmation, or when the machine has recovered from the rollback.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"configHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "SHA-256 of the new configuration.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"sourceHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Identifies the objects and Secrets from which it was rendered.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"previousHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "SHA-256 of the configuration to which the machine rolls back.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"nextBootHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "SHA-256 of the configuration that the machine had for its next boot.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"bootID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Boot id of the machine's kernel. A reboot also rolls the change back.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"startedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the server stored the trial, before it sent the change.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"expiresAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the machine rolls back. It may do so some seconds later.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"applied": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the server has seen the machine run the new configuration.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the machine was not healthy when the server last checked the change.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"healthyAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Since when the machine is healthy with the configuration that it runs.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"rolledBackAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the server saw that the machine had rolled back.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"configHash", "sourceHash", "previousHash", "nextBootHash", "startedAt", "expiresAt"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -11170,6 +11317,13 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 							Ref:         ref(talosv1alpha1.UnverifiedChange{}.OpenAPIModelName()),
 						},
 					},
+					"resumeCount": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How often users have ended spec.upgrade.pauseBeforeNextMachine. Each time, the server repeats a change that was rolled back.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
 				},
 			},
 		},
@@ -11699,11 +11853,23 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							Format:      "",
 						},
 					},
+					"trial": {
+						SchemaProps: spec.SchemaProps{
+							Description: "A change that the server has not confirmed. Meanwhile configHash keeps its value.",
+							Ref:         ref(talosv1alpha1.ConfigTrial{}.OpenAPIModelName()),
+						},
+					},
+					"rollback": {
+						SchemaProps: spec.SchemaProps{
+							Description: "A change that the machine has rolled back. No machine of the cluster gets a change meanwhile.",
+							Ref:         ref(talosv1alpha1.ConfigRollback{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineOperation{}.OpenAPIModelName(), talosv1alpha1.MachineReview{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.ConfigRollback{}.OpenAPIModelName(), talosv1alpha1.ConfigTrial{}.OpenAPIModelName(), talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineOperation{}.OpenAPIModelName(), talosv1alpha1.MachineReview{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -11711,7 +11877,7 @@ func schema_fieldplane_apis_talos_v1alpha1_UnverifiedChange(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnverifiedChange is a change that may have broken its machine. It ends when that machine is healthy, when the cluster's configuration changes, or when a user ends a pause of upgrades.",
+				Description: "UnverifiedChange is a change that may have broken its machine. It ends when that machine is healthy with it, when the cluster's configuration changes, or when a user ends a pause of upgrades.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"machineName": {
@@ -11734,6 +11900,13 @@ func schema_fieldplane_apis_talos_v1alpha1_UnverifiedChange(ref common.Reference
 						SchemaProps: spec.SchemaProps{
 							Description: "When the server sent the change.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"rolledBack": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether a machine has rolled the change back. See its status.rollback.",
+							Type:        []string{"boolean"},
+							Format:      "",
 						},
 					},
 				},

@@ -3056,6 +3056,14 @@ func (m *IOModuleStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.ReportsMode {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x78
 	if len(m.TimedOverrides) > 0 {
 		for iNdEx := len(m.TimedOverrides) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -8646,6 +8654,7 @@ func (m *IOModuleStatus) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
+	n += 2
 	return n
 }
 
@@ -11105,6 +11114,7 @@ func (this *IOModuleStatus) String() string {
 		`ServerCertificate:` + strings.Replace(this.ServerCertificate.String(), "ServerCertificate", "ServerCertificate", 1) + `,`,
 		`Baseline:` + strings.Replace(this.Baseline.String(), "DeviceBaseline", "DeviceBaseline", 1) + `,`,
 		`TimedOverrides:` + repeatedStringForTimedOverrides + `,`,
+		`ReportsMode:` + fmt.Sprintf("%v", this.ReportsMode) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -21670,6 +21680,26 @@ func (m *IOModuleStatus) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ReportsMode", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ReportsMode = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

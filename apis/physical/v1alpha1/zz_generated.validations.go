@@ -6179,6 +6179,34 @@ func Validate_IOModuleStatus(
 		errs = append(errs, fn(fldPath.Child("timedOverrides"), obj.TimedOverrides, oldVal, oldObj != nil)...)
 	}
 
+	{ // field IOModuleStatus.ReportsMode
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *IOModuleStatus) *bool {
+				return &oldObj.ReportsMode
+			})
+		errs = append(errs, fn(fldPath.Child("reportsMode"), &obj.ReportsMode, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -10847,7 +10875,7 @@ func Validate_Tag(
 			if earlyReturn {
 				return // do not proceed
 			}
-			if e := validate.Maximum(ctx, op, fldPath, obj, oldObj, 125); len(e) != 0 {
+			if e := validate.Maximum(ctx, op, fldPath, obj, oldObj, 254); len(e) != 0 {
 				errs = append(errs, e...)
 			}
 			if e := validate.Minimum(ctx, op, fldPath, obj, oldObj, 1); len(e) != 0 {

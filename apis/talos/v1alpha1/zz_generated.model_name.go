@@ -96,6 +96,16 @@ func (in ConfigPatch) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ConfigRollback) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigRollback"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ConfigTrial) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigTrial"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Consent) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Consent"
 }

@@ -1960,6 +1960,204 @@ func Validate_ConfigPatch(
 	return errs
 }
 
+// Validate_ConfigRollback validates an instance of ConfigRollback according
+// to declarative validation rules in the API schema.
+func Validate_ConfigRollback(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ConfigRollback) (errs field.ErrorList) {
+
+	// field ConfigRollback.ConfigHash has no validation
+	// field ConfigRollback.SourceHash has no validation
+	// field ConfigRollback.Message has no validation
+
+	{ // field ConfigRollback.ResumeCount
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *int64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ConfigRollback) *int64 {
+				return &oldObj.ResumeCount
+			})
+		errs = append(errs, fn(fldPath.Child("resumeCount"), &obj.ResumeCount, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_ConfigTrial validates an instance of ConfigTrial according
+// to declarative validation rules in the API schema.
+func Validate_ConfigTrial(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ConfigTrial) (errs field.ErrorList) {
+
+	// field ConfigTrial.ConfigHash has no validation
+	// field ConfigTrial.SourceHash has no validation
+	// field ConfigTrial.PreviousHash has no validation
+	// field ConfigTrial.NextBootHash has no validation
+
+	{ // field ConfigTrial.BootID
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ConfigTrial) *string {
+				return &oldObj.BootID
+			})
+		errs = append(errs, fn(fldPath.Child("bootID"), &obj.BootID, oldVal, oldObj != nil)...)
+	}
+
+	// field ConfigTrial.StartedAt has no validation
+	// field ConfigTrial.ExpiresAt has no validation
+
+	{ // field ConfigTrial.Applied
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ConfigTrial) *bool {
+				return &oldObj.Applied
+			})
+		errs = append(errs, fn(fldPath.Child("applied"), &obj.Applied, oldVal, oldObj != nil)...)
+	}
+
+	{ // field ConfigTrial.Message
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ConfigTrial) *string {
+				return &oldObj.Message
+			})
+		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	{ // field ConfigTrial.HealthyAt
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ConfigTrial) *v1.Time {
+				return oldObj.HealthyAt
+			})
+		errs = append(errs, fn(fldPath.Child("healthyAt"), obj.HealthyAt, oldVal, oldObj != nil)...)
+	}
+
+	{ // field ConfigTrial.RolledBackAt
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ConfigTrial) *v1.Time {
+				return oldObj.RolledBackAt
+			})
+		errs = append(errs, fn(fldPath.Child("rolledBackAt"), obj.RolledBackAt, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_Consent validates an instance of Consent according
 // to declarative validation rules in the API schema.
 func Validate_Consent(
@@ -7867,6 +8065,8 @@ func Validate_TalosClusterStatus(
 			if earlyReturn {
 				return // do not proceed
 			}
+			// call the type's validation function
+			errs = append(errs, Validate_UnverifiedChange(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
@@ -7874,6 +8074,34 @@ func Validate_TalosClusterStatus(
 				return oldObj.UnverifiedChange
 			})
 		errs = append(errs, fn(fldPath.Child("unverifiedChange"), obj.UnverifiedChange, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TalosClusterStatus.ResumeCount
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *int64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosClusterStatus) *int64 {
+				return &oldObj.ResumeCount
+			})
+		errs = append(errs, fn(fldPath.Child("resumeCount"), &obj.ResumeCount, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -9158,6 +9386,66 @@ func Validate_TalosMachineStatus(
 		errs = append(errs, fn(fldPath.Child("manifestsChanged"), &obj.ManifestsChanged, oldVal, oldObj != nil)...)
 	}
 
+	{ // field TalosMachineStatus.Trial
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ConfigTrial,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ConfigTrial(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosMachineStatus) *ConfigTrial {
+				return oldObj.Trial
+			})
+		errs = append(errs, fn(fldPath.Child("trial"), obj.Trial, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TalosMachineStatus.Rollback
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ConfigRollback,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ConfigRollback(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosMachineStatus) *ConfigRollback {
+				return oldObj.Rollback
+			})
+		errs = append(errs, fn(fldPath.Child("rollback"), obj.Rollback, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -9171,6 +9459,47 @@ func Validate_TrustMode(
 
 	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForTrustMode, nil); len(e) != 0 {
 		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_UnverifiedChange validates an instance of UnverifiedChange according
+// to declarative validation rules in the API schema.
+func Validate_UnverifiedChange(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *UnverifiedChange) (errs field.ErrorList) {
+
+	// field UnverifiedChange.MachineName has no validation
+	// field UnverifiedChange.SourceHash has no validation
+	// field UnverifiedChange.SentAt has no validation
+
+	{ // field UnverifiedChange.RolledBack
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnverifiedChange) *bool {
+				return &oldObj.RolledBack
+			})
+		errs = append(errs, fn(fldPath.Child("rolledBack"), &obj.RolledBack, oldVal, oldObj != nil)...)
 	}
 
 	return errs

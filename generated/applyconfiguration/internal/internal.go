@@ -844,6 +844,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: reason
       type:
         scalar: string
+    - name: reportsMode
+      type:
+        scalar: boolean
     - name: serverCertificate
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ServerCertificate
@@ -2298,6 +2301,64 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: secretRef
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigRollback
+  map:
+    fields:
+    - name: configHash
+      type:
+        scalar: string
+      default: ""
+    - name: message
+      type:
+        scalar: string
+      default: ""
+    - name: resumeCount
+      type:
+        scalar: numeric
+    - name: sourceHash
+      type:
+        scalar: string
+      default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigTrial
+  map:
+    fields:
+    - name: applied
+      type:
+        scalar: boolean
+    - name: bootID
+      type:
+        scalar: string
+    - name: configHash
+      type:
+        scalar: string
+      default: ""
+    - name: expiresAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: healthyAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: message
+      type:
+        scalar: string
+    - name: nextBootHash
+      type:
+        scalar: string
+      default: ""
+    - name: previousHash
+      type:
+        scalar: string
+      default: ""
+    - name: rolledBackAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: sourceHash
+      type:
+        scalar: string
+      default: ""
+    - name: startedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Consent
   map:
     fields:
@@ -3011,6 +3072,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: observedGeneration
       type:
         scalar: numeric
+    - name: resumeCount
+      type:
+        scalar: numeric
     - name: unverifiedChange
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UnverifiedChange
@@ -3187,12 +3251,18 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: review
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineReview
+    - name: rollback
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigRollback
     - name: sourceHash
       type:
         scalar: string
     - name: talosVersion
       type:
         scalar: string
+    - name: trial
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigTrial
     - name: warnings
       type:
         list:
@@ -3206,6 +3276,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: rolledBack
+      type:
+        scalar: boolean
     - name: sentAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time

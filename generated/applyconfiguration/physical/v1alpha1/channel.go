@@ -27,7 +27,8 @@ type ChannelApplyConfiguration struct {
 	Count *int32 `json:"count,omitempty"`
 	// Type of one element: bool, int8, uint8, int16, uint16, int32, uint32, int64,
 	// uint64, float32, float64 or string. Modbus and S7 also have bcd16 and bcd32: 4 or 8
-	// decimal digits, so that 0x1234 is 1234.
+	// decimal digits, so that 0x1234 is 1234. Required if neither the device nor the address
+	// shows the type: for Modbus, S7 and CIP attributes, except for bits and bit fields.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
 	// Order of registers and bytes, if it differs from the IOModule's.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`

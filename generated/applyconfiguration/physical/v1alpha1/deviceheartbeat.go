@@ -16,7 +16,7 @@ type DeviceHeartbeatApplyConfiguration struct {
 	Address *string `json:"address,omitempty"`
 	// Name of a channel of the IOModule, instead of an address.
 	Channel *string `json:"channel,omitempty"`
-	// Type of the raw value.
+	// Type of the raw value. Only its changes count, so one Modbus register or an S7 address needs none.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
 	// How long the value may stand still, 1s to 1m. Default 3s.
 	Timeout *v1.Duration `json:"timeout,omitempty"`

@@ -41,6 +41,8 @@ type IOModuleStatusApplyConfiguration struct {
 	Baseline *DeviceBaselineApplyConfiguration `json:"baseline,omitempty"`
 	// Set while the device is out of service. Users change it through iomodules/override. The server removes it when it has ended.
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
+	// Whether the device has reported that its program runs or is stopped. If not, only spec.heartbeat shows a stopped program.
+	ReportsMode *bool `json:"reportsMode,omitempty"`
 }
 
 // IOModuleStatusApplyConfiguration constructs a declarative configuration of the IOModuleStatus type for use with
@@ -160,5 +162,13 @@ func (b *IOModuleStatusApplyConfiguration) WithTimedOverrides(values ...*TimedOv
 		}
 		b.TimedOverrides = append(b.TimedOverrides, *values[i])
 	}
+	return b
+}
+
+// WithReportsMode sets the ReportsMode field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ReportsMode field is set to the value of the last call.
+func (b *IOModuleStatusApplyConfiguration) WithReportsMode(value bool) *IOModuleStatusApplyConfiguration {
+	b.ReportsMode = &value
 	return b
 }

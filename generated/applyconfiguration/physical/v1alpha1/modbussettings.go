@@ -13,7 +13,8 @@ import (
 // ModbusSettings are the settings that all Modbus devices of a model share. An IOModule's
 // setting replaces that of its DeviceProfile.
 type ModbusSettingsApplyConfiguration struct {
-	// Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA.
+	// Order of registers and bytes: ABCD, CDAB, BADC or DCBA. A number with several
+	// registers needs it, here or in its channel or tag, unless it has a sunspec address.
 	// CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and
 	// DCBA swap the two bytes of every register: also of 16-bit values, of texts, and
 	// before bits and bytes are selected. A channel's or tag's wordOrder overrides it.

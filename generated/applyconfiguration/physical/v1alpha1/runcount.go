@@ -23,7 +23,7 @@ type RunCountApplyConfiguration struct {
 	Amount *float64 `json:"amount,omitempty"`
 	// Whether the true amount may be higher, for example because the counter has fallen.
 	Uncertain *bool `json:"uncertain,omitempty"`
-	// Whether the amount has passed the limit while the counter was not observed.
+	// Whether the amount has passed the limit while the counter was not observed, or because the stop came late.
 	Exceeded *bool `json:"exceeded,omitempty"`
 }
 

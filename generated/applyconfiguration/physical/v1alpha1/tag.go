@@ -19,7 +19,7 @@ type TagApplyConfiguration struct {
 	// Address of the value in the IOModule's protocol, as in the IOModule's channels.
 	// Set either address or channel.
 	Address *string `json:"address,omitempty"`
-	// Type of the raw value.
+	// Type of the raw value. Required unless the tag's channel, its address or the device shows the type.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
 	// Read (default), Write or ReadWrite.
 	Access *physicalv1alpha1.Access `json:"access,omitempty"`
@@ -41,7 +41,7 @@ type TagApplyConfiguration struct {
 	// Name of a channel of the IOModule, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
 	Channel *string `json:"channel,omitempty"`
-	// Number of registers of a string over Modbus (1 to 125).
+	// Size of a string: its registers over Modbus (1 to 125), or its declared length over S7 (1 to 254).
 	Count *int32 `json:"count,omitempty"`
 	// Order of registers and bytes, if it differs from the IOModule's.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`

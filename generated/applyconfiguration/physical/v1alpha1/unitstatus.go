@@ -31,8 +31,8 @@ type UnitStatusApplyConfiguration struct {
 	// Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids.
 	// Their reasons, blockers and warnings are only in the journal.
 	RecentCommands []UnitCommandRecordApplyConfiguration `json:"recentCommands,omitempty"`
-	// Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output since
-	// the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all writes of users.
+	// Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output and
+	// Command since the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all users' writes.
 	Writes []TagWriteRecordApplyConfiguration `json:"writes,omitempty"`
 	// IOModules that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit until its state changes.
 	// The list is cleared when the Unit is held or Idle.

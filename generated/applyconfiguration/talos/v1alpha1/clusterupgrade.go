@@ -13,7 +13,7 @@ type ClusterUpgradeApplyConfiguration struct {
 	TalosVersion *string `json:"talosVersion,omitempty"`
 	// Stops upgrades before the next machine. A machine that has begun finishes, and
 	// all other work goes on. spec.paused stops all work at once. The end of this pause
-	// also resumes an upgrade that has failed.
+	// also resumes an upgrade that has failed, and repeats a change that was rolled back.
 	PauseBeforeNextMachine *bool `json:"pauseBeforeNextMachine,omitempty"`
 	// Times at which a machine may begin, at most 16. Default: at any time.
 	Windows []MaintenanceWindowApplyConfiguration `json:"windows,omitempty"`

@@ -33,6 +33,9 @@ type TalosClusterStatusApplyConfiguration struct {
 	// A change of the configuration with which its machine has not been healthy yet. No other
 	// machine gets a change meanwhile, also after that machine is removed.
 	UnverifiedChange *UnverifiedChangeApplyConfiguration `json:"unverifiedChange,omitempty"`
+	// How often users have ended spec.upgrade.pauseBeforeNextMachine. Each time, the server
+	// repeats a change that was rolled back.
+	ResumeCount *int64 `json:"resumeCount,omitempty"`
 }
 
 // TalosClusterStatusApplyConfiguration constructs a declarative configuration of the TalosClusterStatus type for use with
@@ -123,5 +126,13 @@ func (b *TalosClusterStatusApplyConfiguration) WithLock(value *ClusterLockApplyC
 // If called multiple times, the UnverifiedChange field is set to the value of the last call.
 func (b *TalosClusterStatusApplyConfiguration) WithUnverifiedChange(value *UnverifiedChangeApplyConfiguration) *TalosClusterStatusApplyConfiguration {
 	b.UnverifiedChange = value
+	return b
+}
+
+// WithResumeCount sets the ResumeCount field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ResumeCount field is set to the value of the last call.
+func (b *TalosClusterStatusApplyConfiguration) WithResumeCount(value int64) *TalosClusterStatusApplyConfiguration {
+	b.ResumeCount = &value
 	return b
 }

@@ -64,6 +64,10 @@ type TalosMachineStatusApplyConfiguration struct {
 	// Whether a change of this control plane has affected Talos's manifests, and the objects
 	// in Kubernetes were not seen to match them since.
 	ManifestsChanged *bool `json:"manifestsChanged,omitempty"`
+	// A change that the server has not confirmed. Meanwhile configHash keeps its value.
+	Trial *ConfigTrialApplyConfiguration `json:"trial,omitempty"`
+	// A change that the machine has rolled back. No machine of the cluster gets a change meanwhile.
+	Rollback *ConfigRollbackApplyConfiguration `json:"rollback,omitempty"`
 }
 
 // TalosMachineStatusApplyConfiguration constructs a declarative configuration of the TalosMachineStatus type for use with
@@ -262,5 +266,21 @@ func (b *TalosMachineStatusApplyConfiguration) WithSourceHash(value string) *Tal
 // If called multiple times, the ManifestsChanged field is set to the value of the last call.
 func (b *TalosMachineStatusApplyConfiguration) WithManifestsChanged(value bool) *TalosMachineStatusApplyConfiguration {
 	b.ManifestsChanged = &value
+	return b
+}
+
+// WithTrial sets the Trial field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Trial field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithTrial(value *ConfigTrialApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	b.Trial = value
+	return b
+}
+
+// WithRollback sets the Rollback field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Rollback field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithRollback(value *ConfigRollbackApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	b.Rollback = value
 	return b
 }

@@ -10,7 +10,7 @@ import (
 // with apply.
 //
 // UnverifiedChange is a change that may have broken its machine. It ends when that machine is
-// healthy, when the cluster's configuration changes, or when a user ends a pause of upgrades.
+// healthy with it, when the cluster's configuration changes, or when a user ends a pause of upgrades.
 type UnverifiedChangeApplyConfiguration struct {
 	// Name of the TalosMachine that got the change.
 	MachineName *string `json:"machineName,omitempty"`
@@ -18,6 +18,8 @@ type UnverifiedChangeApplyConfiguration struct {
 	SourceHash *string `json:"sourceHash,omitempty"`
 	// When the server sent the change.
 	SentAt *v1.Time `json:"sentAt,omitempty"`
+	// Whether a machine has rolled the change back. See its status.rollback.
+	RolledBack *bool `json:"rolledBack,omitempty"`
 }
 
 // UnverifiedChangeApplyConfiguration constructs a declarative configuration of the UnverifiedChange type for use with
@@ -47,5 +49,13 @@ func (b *UnverifiedChangeApplyConfiguration) WithSourceHash(value string) *Unver
 // If called multiple times, the SentAt field is set to the value of the last call.
 func (b *UnverifiedChangeApplyConfiguration) WithSentAt(value v1.Time) *UnverifiedChangeApplyConfiguration {
 	b.SentAt = &value
+	return b
+}
+
+// WithRolledBack sets the RolledBack field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RolledBack field is set to the value of the last call.
+func (b *UnverifiedChangeApplyConfiguration) WithRolledBack(value bool) *UnverifiedChangeApplyConfiguration {
+	b.RolledBack = &value
 	return b
 }

@@ -12,10 +12,9 @@ const (
 	minTurn = 250 * time.Millisecond
 	// minLinger is the shortest time for which an unused connection waits for the next call.
 	minLinger = 5 * time.Millisecond
-	// After a refusal, a runtime that has just had its turn pauses for maxRedial. That halves with each redialHalfLife, down to minRedial.
-	minRedial      = 20 * time.Millisecond
-	maxRedial      = 300 * time.Millisecond
-	redialHalfLife = 200 * time.Millisecond
+	// After a refusal, a runtime that has just had its turn pauses for maxRedial. That halves with each turn's time, down to minRedial.
+	minRedial = 20 * time.Millisecond
+	maxRedial = 300 * time.Millisecond
 	// turnRest follows a turn that has used all its time. The runtimes that wait try to connect meanwhile.
 	turnRest = 200 * time.Millisecond
 )
@@ -33,6 +32,8 @@ type turns struct {
 	current *turn
 	// servedAt is the end of the last turn that the device has accepted.
 	servedAt time.Time
+	// connectTime is how long the beginning of that turn has taken.
+	connectTime time.Duration
 }
 
 // turn is the life of one connection. turns.mu guards it.
@@ -102,6 +103,7 @@ func (all *turns) accept(t *turn) {
 		return
 	}
 	took := time.Since(t.began)
+	all.connectTime = took
 	t.endsAt = time.Now().Add(max(minTurn, took))
 	t.linger = minLinger
 	if took > minTurn {
@@ -123,7 +125,9 @@ func (all *turns) redialPause(forHold bool) time.Duration {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	halvings := float64(time.Since(all.servedAt)) / float64(redialHalfLife)
+	// The pause must become short before a call gives up.
+	halfLife := min(max(minTurn, all.connectTime), turnWait/4)
+	halvings := float64(time.Since(all.servedAt)) / float64(halfLife)
 	return max(minRedial, time.Duration(float64(maxRedial)*math.Exp2(-halvings)))
 }
 

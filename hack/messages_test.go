@@ -29,9 +29,7 @@ var allowedReaders = map[string]string{
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":           anyWording + "removes the settings of the target",
 	"pkg/client/errors.go FirstLine":         anyWording + "shortens it",
-	"pkg/console/reasons.go withFullStop":    anyWording + "adds a full stop",
-
-	"pkg/controllers/physical/unit/advice_steps.go finishMessages": anyWording + "adds a full stop",
+	"pkg/util/prose/prose.go WithFullStop":   anyWording + "adds a full stop",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",
 	"pkg/field/pod/configfile.go refuse":                    anyWording + "reports a change",

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// validateLeavingService refuses to take a device out of service while a run uses its equipment, unless the device has failed (E-13).
+// validateLeavingService refuses to take a device out of service while a run uses its equipment, unless the device has failed.
 // If a write overtakes this check, the runtime holds the Unit.
 func (g *UnitGuard) validateLeavingService(ctx context.Context, a admission.Attributes) error {
 	if !g.WaitForReady() {

@@ -49,7 +49,7 @@ func possibleStep(s *snapshot, unit *physical.Unit, step physical.AdviceStep) Ad
 	shown := AdvisedStep{Text: step.Message}
 	switch step.Action {
 	case physical.AdviceCommand:
-		// The page lists the commands that need override by themselves.
+		// The page lists the commands that need override under "Last resort".
 		if !step.Override && maySend(s, unit, step.Command, step.Manual) {
 			shown.Command = commandLabel(step.Command, step.Manual)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 const (
@@ -144,8 +145,8 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		Priority:         status.Priority.Rank(),
 		Subject:          cmp.Or(spec.Tag, spec.Name),
 		Summary:          status.Summary,
-		Instruction:      sentence(status.Instruction),
-		Details:          withFullStop(status.Details),
+		Instruction:      prose.Sentence(status.Instruction),
+		Details:          prose.WithFullStop(status.Details),
 		ConsequenceCount: status.ConsequenceCount,
 		Since:            milliseconds(status.RaisedAt),
 		Ended:            milliseconds(status.ReturnedAt),

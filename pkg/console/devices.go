@@ -11,6 +11,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/explain"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // DeviceRow is an IOModule.
@@ -63,7 +64,7 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 	}
 	switch {
 	case out != nil:
-		row.What = "is out of service: " + sentence(out.Reason)
+		row.What = "is out of service: " + prose.Sentence(out.Reason)
 	case status.State != physical.ModuleOnline:
 		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."
@@ -72,7 +73,7 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		row.What = "was exchanged."
 		row.Todo = client.Exchanged(module).Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
-		row.What = sentence(cmp.Or(status.Message, status.Reason))
+		row.What = prose.Sentence(cmp.Or(status.Message, status.Reason))
 	}
 	return row
 }

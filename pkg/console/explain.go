@@ -7,6 +7,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // explainError returns an error for the page. The advice of the plugin's commands names other commands, so it is left out.
@@ -17,11 +18,11 @@ func explainError(err error) string {
 	case apierrors.IsUnauthorized(err):
 		return "The cluster no longer accepts your credentials."
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
-		return sentence(client.Refusal(err, nil))
+		return prose.Sentence(client.Refusal(err, nil))
 	case !client.Answered(err):
 		if _, explained := errors.AsType[*client.Error](err); !explained {
 			return "The cluster does not answer: " + client.FirstLine(err)
 		}
 	}
-	return sentence(client.FirstLine(err))
+	return prose.Sentence(client.FirstLine(err))
 }

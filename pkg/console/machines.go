@@ -10,6 +10,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // MachinesHead is what the page of machines shows besides its rows.
@@ -122,18 +123,18 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		row.Since = milliseconds(cmp.Or(deadSince(machine), operation.Since))
 	}
 	if machine.Spec.Rejected != nil {
-		row.Problem = "It was rejected: " + sentence(machine.Spec.Rejected.Reason)
+		row.Problem = "It was rejected: " + prose.Sentence(machine.Spec.Rejected.Reason)
 	}
 	switch {
 	case summary.AwaitsReboot:
 		row.WaitsFor = WaitsForReboot
-		row.Problem = sentence(summary.Problem)
+		row.Problem = prose.Sentence(summary.Problem)
 		row.MayAct = s.permissions.allow(rightReboot, machine.Name)
 	case summary.Problem != "" && !summary.AwaitsApproval:
-		row.Problem = sentence(summary.Problem)
+		row.Problem = prose.Sentence(summary.Problem)
 	case summary.AwaitsApproval:
 		row.WaitsFor = WaitsForApproval
-		row.Shared = sentence(client.SharedWith(machine))
+		row.Shared = prose.Sentence(client.SharedWith(machine))
 		row.Renewal = client.BackInMaintenance(machine)
 		if row.Renewal {
 			row.Finding = "It is in maintenance mode again."

@@ -7,6 +7,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // ClusterRow has the upgrades and the last backup of a TalosCluster.
@@ -55,7 +56,7 @@ func operationOf(operation *client.Operation) *Operation {
 		Command: operation.Command,
 	}
 	for _, effect := range operation.Effects {
-		row.Effects = append(row.Effects, sentence(effect))
+		row.Effects = append(row.Effects, prose.Sentence(effect))
 	}
 	if operation.AwaitsConsent {
 		row.State = operation.Title + ": Waits for consent"
@@ -65,7 +66,7 @@ func operationOf(operation *client.Operation) *Operation {
 
 // messageOf returns a message of the server for the page. It gets no full stop, because it may end with a command that users copy.
 func messageOf(message string) string {
-	return strings.TrimSuffix(sentence(message), ".")
+	return strings.TrimSuffix(prose.Sentence(message), ".")
 }
 
 // clusterRows returns the clusters that have an upgrade or backups.

@@ -9,6 +9,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Notice is information for users that is not an alarm. It has no sound and needs no acknowledgement.
@@ -61,7 +62,8 @@ func suppressed(s *snapshot, now time.Time) []Notice {
 	for _, name := range slices.Sorted(maps.Keys(s.modules)) {
 		if out := s.modules[name].OutOfServiceAt(now); out != nil {
 			notices = append(notices, Notice{
-				Subject: name, What: "is out of service: " + sentence(out.Reason), Until: milliseconds(&out.Until), Link: "devices/" + name,
+				Subject: name, What: "is out of service: " + prose.Sentence(out.Reason),
+				Until: milliseconds(&out.Until), Link: "devices/" + name,
 			})
 		}
 	}

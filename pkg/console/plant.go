@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/explain"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -93,7 +94,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		}
 	}
 	if active := a.active(unit.Name); len(active) > 0 {
-		row.What = withFullStop(active[0].Summary)
+		row.What = prose.WithFullStop(active[0].Summary)
 		row.Todo = active[0].Instruction
 		row.OtherAlarms = len(active) - 1
 		return row
@@ -140,7 +141,7 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 		}
 		switch out := module.OutOfServiceAt(now); {
 		case out != nil:
-			return name, "is out of service: " + sentence(out.Reason)
+			return name, "is out of service: " + prose.Sentence(out.Reason)
 		case module.Status.State != physical.ModuleOnline:
 			text := explain.Module(module).What + "."
 			canHold := slices.Contains(effective.RequiredBy(unit, s.parts[unit.Name]), name)
@@ -155,7 +156,7 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 	case physical.UnitHolding, physical.UnitHeld:
 		// The alarm of the hold is shelved, or the user may not read it.
 		if hold := status.Hold; hold != nil && len(hold.Causes) > 0 && hold.Causes[0].Message != "" {
-			return "", "Cause – " + withFullStop(hold.Causes[0].Message)
+			return "", "Cause – " + prose.WithFullStop(hold.Causes[0].Message)
 		}
 	case physical.UnitIdle:
 		if len(status.Blockers) > 0 {
@@ -187,7 +188,7 @@ func firstBlocker(unit *physical.Unit) string {
 // reasonOf returns the reason of the last command after a colon, if it is of this kind, and ends the sentence.
 func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
 	if last := unit.Status.LastCommand; last != nil && last.Command == command && strings.TrimSpace(last.Reason) != "" {
-		return ": " + withFullStop(last.Reason)
+		return ": " + prose.WithFullStop(last.Reason)
 	}
 	return "."
 }

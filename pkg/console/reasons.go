@@ -1,9 +1,6 @@
 package console
 
 import (
-	"strings"
-	"unicode"
-
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
@@ -49,22 +46,4 @@ func reasonIn(module *physical.IOModule) string {
 		return ""
 	}
 	return " (" + module.Status.Reason + ")"
-}
-
-// sentence returns a message of the server as a sentence.
-func sentence(message string) string {
-	letters := []rune(withFullStop(message))
-	if len(letters) > 0 {
-		letters[0] = unicode.ToUpper(letters[0])
-	}
-	return string(letters)
-}
-
-// withFullStop returns a message of the server as the end of a sentence.
-func withFullStop(message string) string {
-	message = strings.TrimSpace(message)
-	if message == "" || strings.ContainsAny(message[len(message)-1:], ".!?") {
-		return message
-	}
-	return message + "."
 }

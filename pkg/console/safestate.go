@@ -6,6 +6,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // SafeState is the safe state on the page of its Unit.
@@ -44,10 +45,10 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 func describeSafeState(unit *physical.Unit) string {
 	switch safe := client.SafeState(unit); {
 	case safe.Status == metav1.ConditionFalse:
-		return sentence(client.SafeStateLabel(unit) + ": " + safe.Message)
+		return prose.Sentence(client.SafeStateLabel(unit) + ": " + safe.Message)
 	case safe.Status == metav1.ConditionUnknown && !effective.NotSupervised(safe):
-		return sentence("safe state not confirmed: " + safe.Message)
+		return prose.Sentence("safe state not confirmed: " + safe.Message)
 	default:
-		return sentence(safe.Message)
+		return prose.Sentence(safe.Message)
 	}
 }

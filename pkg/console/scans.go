@@ -8,6 +8,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // ScanRow is a DeviceScan.
@@ -64,7 +65,7 @@ func scanRowOf(s *snapshot, scan *physical.DeviceScan) ScanRow {
 		}
 		row.Devices = append(row.Devices, device)
 	}
-	sentences := []string{sentence(status.Message)}
+	sentences := []string{prose.Sentence(status.Message)}
 	if status.Tried > 0 {
 		sentences = append(sentences, fmt.Sprintf("Addresses tried: %d.", status.Tried))
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/machinename"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Sweep is the last search of a TalosCluster for machines.
@@ -72,7 +73,7 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 		row := rowOf(weak.Address, weak.Identity, weak.SeenAt)
 		row.Hardware = weak.Manufacturer
 		row.Finding = weakIdentity(weak.Missing)
-		row.Problem = sentence(weak.Hint)
+		row.Problem = prose.Sentence(weak.Hint)
 		rows = append(rows, row)
 	}
 	for _, collision := range found.Collisions {
@@ -83,7 +84,7 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 		}
 		row := rowOf(collision.Address, collision.Identity, collision.SeenAt)
 		row.Finding = collidingIdentity(s, collision)
-		row.Problem = sentence(collision.Message)
+		row.Problem = prose.Sentence(collision.Message)
 		rows = append(rows, row)
 	}
 	return rows

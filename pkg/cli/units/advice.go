@@ -37,7 +37,7 @@ func AdviceDetails(unit *v1alpha1.Unit) []Detail {
 
 // commandLine returns the command of the plugin for a step, or "" for work at the equipment.
 func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
-	const forAWhile = "--for 1h --reason TEXT"
+	const overrideFlags = "--for 1h --reason TEXT"
 	var words []string
 	switch step.Action {
 	case v1alpha1.AdviceCommand:
@@ -47,9 +47,9 @@ func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
 	case v1alpha1.AdviceWrite:
 		words = []string{"write", unit.Name, step.Object + "=VALUE"}
 	case v1alpha1.AdviceBypass:
-		words = []string{"bypass", unit.Name, step.Object, forAWhile}
+		words = []string{"bypass", unit.Name, step.Object, overrideFlags}
 	case v1alpha1.AdviceOutOfService:
-		words = []string{"device out-of-service", step.Object, forAWhile}
+		words = []string{"device out-of-service", step.Object, overrideFlags}
 	case v1alpha1.AdviceReturnToService:
 		words = []string{"device out-of-service", step.Object, "--end"}
 	default:
@@ -80,8 +80,8 @@ func (c *unitCommand) nextSteps(unit *v1alpha1.Unit) string {
 func (c *unitCommand) awaitAdvice(ctx context.Context, unit *v1alpha1.Unit) *v1alpha1.Unit {
 	const limit = 5 * time.Second
 	for started := c.Clock.Now(); unit != nil && c.Clock.Since(started) < limit; {
-		stops := unit.Status.State == v1alpha1.UnitHolding && unit.Status.Advice == nil
-		if !stops || c.Pause(ctx, c.readEvery) != nil {
+		holding := unit.Status.State == v1alpha1.UnitHolding && unit.Status.Advice == nil
+		if !holding || c.Pause(ctx, c.readEvery) != nil {
 			break
 		}
 		read, err := client.GetUnit(ctx, c.Target, c.unit)
@@ -100,7 +100,7 @@ func (c *unitCommand) withCommandLines(ctx context.Context, err error) error {
 	if !advised {
 		return err
 	}
-	if unit, unread := client.GetUnit(ctx, c.Target, c.unit); unread == nil {
+	if unit, readErr := client.GetUnit(ctx, c.Target, c.unit); readErr == nil {
 		refusal.Problem = problem
 		refusal.Advice = c.nextSteps(unit)
 	}

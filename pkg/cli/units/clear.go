@@ -66,8 +66,8 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 // adviceIfUnsafe returns what a user must do about equipment that is not safe.
 func (c *unitCommand) adviceIfUnsafe(unit *v1alpha1.Unit) string {
 	next := c.nextSteps(unit)
-	if strings.Contains(next, MakeSafeLocally) {
+	if strings.Contains(next, effective.MakeSafeLocally) {
 		return next
 	}
-	return MakeSafeLocally + "\n" + next
+	return effective.MakeSafeLocally + "\n" + next
 }

@@ -18,9 +18,6 @@ import (
 // StopLocally is the advice after every HOLD, STOP or ABORT whose result is unknown.
 const StopLocally = "The safe state is not confirmed: stop the equipment locally."
 
-// MakeSafeLocally is the advice while the equipment does not show its safe state.
-const MakeSafeLocally = "Make the equipment safe locally."
-
 // CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
 const CheckAfterSequence = "The equipment may have missed steps. Check it."
 
@@ -82,7 +79,7 @@ func (c *unitCommand) warnIfUnsafe(unit *v1alpha1.Unit) {
 		c.warnedOf = unsafe.Reason
 		c.progress.End()
 		c.Warn("%s", describeSafeState(unit))
-		c.Warn("%s This command still waits.", MakeSafeLocally)
+		c.Warn("%s This command still waits.", effective.MakeSafeLocally)
 	}
 }
 

@@ -8,10 +8,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// addAmount adds the alarms of a run that may not have its size. They last until RESET.
+// addAmount adds the alarms of a batch that may be too large. They last until RESET.
 func (s *survey) addAmount(unit *v1alpha1.Unit) {
 	run := unit.Status.Run
-	if hasCount := run != nil && run.Count != nil; !hasCount || stateOf(unit) == isa88.Resetting {
+	hasCount := run != nil && run.Count != nil
+	if !hasCount || stateOf(unit) == isa88.Resetting {
 		return
 	}
 	counted := fmt.Sprintf("%s has counted %s", run.Count.Tag, v1alpha1.FormatNumber(run.Count.Amount))
@@ -22,7 +23,8 @@ func (s *survey) addAmount(unit *v1alpha1.Unit) {
 		})
 	}
 	end := isa88.HoldOf(stateOf(unit))
-	if abandoned := end == isa88.Stopped || end == isa88.Aborted; run.Count.Uncertain && !abandoned {
+	abandoned := end == isa88.Stopped || end == isa88.Aborted
+	if run.Count.Uncertain && !abandoned {
 		s.raise(ofUnit(unit, isa18.ReasonAmountUncertain), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The batch of NAME may be too large"),
 			instruction: "Measure the batch before you use it.", details: counted + ", and may have missed a part.",

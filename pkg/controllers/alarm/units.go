@@ -90,12 +90,11 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 
 // instructionIfNotSafe returns the advice of the Unit, unless an engineer must correct the runtime or the tags.
 func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
-	const makeSafe = "Make the equipment safe locally."
 	switch safe.Reason {
 	case v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonHoldValuesSkipped, v1alpha1.ReasonHoldPlanOutdated:
-		return makeSafe + " " + instructionFor(safe.Reason)
+		return effective.MakeSafeLocally + " " + instructionFor(safe.Reason)
 	default:
-		return cmp.Or(effective.AdvisedSteps(unit), makeSafe)
+		return cmp.Or(effective.AdvisedSteps(unit), effective.MakeSafeLocally)
 	}
 }
 
@@ -106,7 +105,7 @@ func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
 			s.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
 				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
 				details:     "The device " + device.Name + " answers, but does not take the stop that it has missed.",
-				instruction: "Make the equipment safe locally. Then put the device back into service, and send STOP.",
+				instruction: effective.MakeSafeLocally + " Then put the device back into service, and send STOP.",
 			})
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Max is the maximum length of a text in bytes. The API refuses longer Events.
@@ -64,12 +65,7 @@ func Redacted(text string, bundle *secrets.Bundle) string {
 }
 
 // Sentence returns a text that begins with a capital letter.
-func Sentence(text string) string {
-	if text == "" {
-		return ""
-	}
-	return strings.ToUpper(text[:1]) + text[1:]
-}
+func Sentence(text string) string { return prose.Capitalize(text) }
 
 // Nameplate limits an identity to printable characters and the length that drivers use. A pod in the namespace of a tenant reports it.
 func Nameplate(identity v1alpha1.DeviceIdentity) *v1alpha1.DeviceIdentity {

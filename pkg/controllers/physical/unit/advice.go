@@ -6,6 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -44,7 +45,7 @@ func (a advisor) adviceRules() []adviceRule {
 		advisor.clearCompletion,
 		advisor.writeSetpoint,
 		advisor.removeOtherBlocker,
-		advisor.endRelapse,
+		advisor.reviewFailedRestart,
 		advisor.proceed,
 	)
 }
@@ -59,7 +60,7 @@ type advisor struct {
 	available []v1alpha1.AvailableCommand
 }
 
-// advise returns the blockers of the next command, and the steps that lead on.
+// advise returns the blockers of the next command, and the advice.
 func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 	a := advisor{draft: d, command: nextCommand(d.state())}
 	if a.command != "" {
@@ -79,7 +80,7 @@ func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 			advice.Commands = a.available
 			finishMessages(advice)
 			if a.notSafe() {
-				advice.Steps = slices.Insert(advice.Steps, 0, checkStep("", "Make the equipment safe locally."))
+				advice.Steps = slices.Insert(advice.Steps, 0, checkStep("", effective.MakeSafeLocally))
 			}
 			return a.blocked, advice
 		}

@@ -19,7 +19,7 @@ func (a advisor) repairDevice() *v1alpha1.UnitAdvice {
 	}
 	advice := a.adviseOnDevices()
 	if advice != nil {
-		advice.Fallback = cmp.Or(a.withoutSteps(), advice.Fallback)
+		advice.Fallback = cmp.Or(a.manualFallback(), advice.Fallback)
 	}
 	return advice
 }
@@ -36,7 +36,7 @@ func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
 		advice.Fallback = outOfServiceStep(device)
 		return advice
 	case v1alpha1.ReasonModuleMissing:
-		return adviseRepair(device, "Create the IOModule "+device+".", a.ignoringBlockers())
+		return adviseRepair(device, "Create the IOModule "+device+".", a.overrideFallback())
 	case v1alpha1.ReasonDeviceExchanged:
 		return adviseRepair(device, "Check which device answers as "+device+", and accept or replace it.", outOfServiceStep(device))
 	case v1alpha1.ReasonModuleUnknown:
@@ -121,14 +121,14 @@ func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdv
 func (a advisor) repairSensor() *v1alpha1.UnitAdvice {
 	for _, interlock := range a.blockingInterlocks() {
 		if tag := a.blindTagOfInterlock(interlock); tag != "" {
-			return adviseOnSensor(tag, a.wayAround(interlock))
+			return adviseOnSensor(tag, a.interlockFallback(interlock))
 		}
 	}
 	if tag := a.supervisedTag(a.outlook().BlindTags); tag != "" {
 		return adviseOnSensor(tag, bypassStep(tag))
 	}
 	if tag := a.blindTagOfCommand(a.command); tag != "" && a.acceptsManual(a.command) {
-		return adviseOnSensor(tag, a.withoutSteps())
+		return adviseOnSensor(tag, a.manualFallback())
 	}
 	return nil
 }
@@ -149,10 +149,10 @@ func (a advisor) blindTagOfCommand(command v1alpha1.UnitCommandName) string {
 	}
 }
 
-// wayAround returns the fallback for an interlock that stays. Idle can be reached without a bypass.
-func (a advisor) wayAround(interlock *v1alpha1.Interlock) *v1alpha1.AdviceStep {
+// interlockFallback returns the fallback for an interlock that does not clear. RESET needs no bypass: it can be manual.
+func (a advisor) interlockFallback(interlock *v1alpha1.Interlock) *v1alpha1.AdviceStep {
 	if a.command == v1alpha1.CommandReset {
-		return a.withoutSteps()
+		return a.manualFallback()
 	}
 	return bypassStep(interlock.Name)
 }
@@ -161,7 +161,7 @@ func (a advisor) wayAround(interlock *v1alpha1.Interlock) *v1alpha1.AdviceStep {
 func (a advisor) clearInterlock() *v1alpha1.UnitAdvice {
 	for _, interlock := range a.blockingInterlocks() {
 		if len(interlock.Allows) == 0 {
-			return adviseRepair(interlock.Name, instructionOf(interlock), a.wayAround(interlock))
+			return adviseRepair(interlock.Name, instructionOf(interlock), a.interlockFallback(interlock))
 		}
 	}
 	return nil
@@ -178,7 +178,7 @@ func (a advisor) returnToService() *v1alpha1.UnitAdvice {
 
 // adviseOnReturn returns how a device gets back into service.
 func (a advisor) adviseOnReturn(device string) *v1alpha1.UnitAdvice {
-	fallback := a.withoutSteps()
+	fallback := a.manualFallback()
 	if a.manual() != nil {
 		fallback = onlyIf("that is not possible", commandStep(v1alpha1.CommandStop, ""))
 	}
@@ -225,12 +225,12 @@ func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
 		advice.Fallback = onlyIf("that lasts", commandStep(effective.RepeatedStop(a.status.State), ""))
 		return advice
 	default:
-		return adviseRepair(blocker.Object, "Correct this problem: "+blocker.Message, cmp.Or(a.withoutSteps(), a.ignoringBlockers()))
+		return adviseRepair(blocker.Object, "Correct this problem: "+blocker.Message, cmp.Or(a.manualFallback(), a.overrideFallback()))
 	}
 }
 
-// ignoringBlockers returns the next command with override as a fallback, or nil if the server would refuse it.
-func (a advisor) ignoringBlockers() *v1alpha1.AdviceStep {
+// overrideFallback returns the next command with override as a fallback, or nil if the server would refuse it.
+func (a advisor) overrideFallback() *v1alpha1.AdviceStep {
 	if !slices.Contains(a.available, v1alpha1.AvailableCommand{Command: a.command, Override: true}) {
 		return nil
 	}

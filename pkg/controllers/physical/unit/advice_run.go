@@ -14,8 +14,8 @@ import (
 
 // These rules of the advice decide whether a run goes on, and how the next one begins.
 
-// relapseTime is the time after RESTART in which a hold shows that the command has failed. The delay of an interlock adds to it.
-const relapseTime = 10 * time.Second
+// restartFailsWithin is the time after RESTART in which a hold counts as its failure. The delay of an interlock adds to it.
+const restartFailsWithin = 10 * time.Second
 
 // endManualRun leads back to the automatic run if that can continue.
 func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
@@ -50,8 +50,8 @@ func (a advisor) heldIn(state v1alpha1.UnitState) bool {
 	return a.status.Hold != nil && a.status.Hold.PreviousState == state
 }
 
-// ownCause returns the first cause of the hold. It returns the zero value if a failed device can explain the hold.
-func (a advisor) ownCause() v1alpha1.UnitHoldCause {
+// nonDeviceCause returns the first cause of the hold. It returns the zero value if a failed device can explain the hold.
+func (a advisor) nonDeviceCause() v1alpha1.UnitHoldCause {
 	hold := a.status.Hold
 	if hold.Cause() == "" || slices.ContainsFunc(hold.Causes, v1alpha1.UnitHoldCause.ByDevice) {
 		return v1alpha1.UnitHoldCause{}
@@ -59,12 +59,12 @@ func (a advisor) ownCause() v1alpha1.UnitHoldCause {
 	return hold.Causes[0]
 }
 
-// resetFailed reports whether another RESET would probably fail. One trip can be chance, such as an open door.
+// resetFailed reports whether another RESET would probably fail. A single trip, such as an open door, does not show that.
 func (a advisor) resetFailed() bool {
 	if !a.heldInReset() {
 		return false
 	}
-	switch a.ownCause().Cause {
+	switch a.nonDeviceCause().Cause {
 	case v1alpha1.HoldCauseSequence:
 		return true
 	case v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseOutput:
@@ -75,7 +75,7 @@ func (a advisor) resetFailed() bool {
 	}
 }
 
-// finishByHand applies after a hold in Completing. The batch is made, and RESET could discard it.
+// finishByHand applies after a hold in Completing. The batch is finished, and RESET could discard it.
 func (a advisor) finishByHand() *v1alpha1.UnitAdvice {
 	if !a.heldIn(v1alpha1.UnitCompleting) || !a.acceptsManual(v1alpha1.CommandRestart) {
 		return nil
@@ -122,18 +122,18 @@ func (a advisor) clearCompletion() *v1alpha1.UnitAdvice {
 	case !a.blockedBy(v1alpha1.ReasonAlreadyComplete):
 		return nil
 	case blind != "":
-		return adviseOnSensor(blind, a.withoutSteps())
+		return adviseOnSensor(blind, a.manualFallback())
 	case !effective.HasSteps(a.unit, isa88.Resetting):
-		return adviseRepair(v1alpha1.ObjectCompleteWhen, "Clear the condition of completeWhen at its device.", a.withoutSteps())
+		return adviseRepair(v1alpha1.ObjectCompleteWhen, "Clear the condition of completeWhen at its device.", a.manualFallback())
 	}
 	advice := a.newRun(a.resetStep(), checkStep(v1alpha1.ObjectCompleteWhen, "Make sure that the reset sequence can clear completeWhen."))
-	advice.Fallback = a.withoutSteps()
+	advice.Fallback = a.manualFallback()
 	return advice
 }
 
 // endFailedRun applies if RESTART is impossible, or would fail again.
 func (a advisor) endFailedRun() *v1alpha1.UnitAdvice {
-	switch cause := a.ownCause(); {
+	switch cause := a.nonDeviceCause(); {
 	case a.state() != isa88.Held, a.heldIn(v1alpha1.UnitCompleting):
 		return nil
 	case a.blockedBy(v1alpha1.ReasonNoRunToContinue):
@@ -145,14 +145,14 @@ func (a advisor) endFailedRun() *v1alpha1.UnitAdvice {
 	}
 }
 
-// endRelapse applies if RESTART has led straight to the next hold. It gives up the run only if a reset sequence can help.
-func (a advisor) endRelapse() *v1alpha1.UnitAdvice {
-	if a.state() != isa88.Held || !a.relapsed() {
+// reviewFailedRestart applies if RESTART has led straight to the next hold. It gives up the run only if a reset sequence can help.
+func (a advisor) reviewFailedRestart() *v1alpha1.UnitAdvice {
+	if a.state() != isa88.Held || !a.restartFailed() {
 		return nil
 	}
 	checks := []v1alpha1.AdviceStep{checkStep("", "The last RESTART has failed."), a.checkOfCause()}
 	advice := adviceOf(append(checks, commandStep(v1alpha1.CommandRestart, ", but not before the cause has gone"))...)
-	interlock := a.hiddenInterlock()
+	interlock := a.unverifiedInterlock()
 	deviceMayBeTripped := interlock == nil || a.isTrue(interlock.Name)
 	if deviceMayBeTripped && effective.HasSteps(a.unit, isa88.Resetting) {
 		advice = a.newRun(a.resetStep(), checks...)
@@ -163,12 +163,12 @@ func (a advisor) endRelapse() *v1alpha1.UnitAdvice {
 	return advice
 }
 
-// relapsed reports whether a cause that the server cannot observe at rest has held the Unit right after RESTART.
-func (a advisor) relapsed() bool {
-	limit := relapseTime
-	if interlock := a.hiddenInterlock(); interlock != nil {
+// restartFailed reports whether a cause that the server cannot observe at rest has held the Unit right after RESTART.
+func (a advisor) restartFailed() bool {
+	limit := restartFailsWithin
+	if interlock := a.unverifiedInterlock(); interlock != nil {
 		limit += interlock.Delay()
-	} else if a.ownCause().Cause != v1alpha1.HoldCauseOutput {
+	} else if a.nonDeviceCause().Cause != v1alpha1.HoldCauseOutput {
 		return false
 	}
 	last := a.lastStarts()
@@ -180,10 +180,10 @@ func (a advisor) relapsed() bool {
 	return restarted && (after <= limit || a.heldIn(v1alpha1.UnitRestarting))
 }
 
-// hiddenInterlock returns the interlock that has begun the hold, if its readings at rest do not show that the cause has gone.
-// An example is a pump that runs dry. Otherwise it returns nil.
-func (a advisor) hiddenInterlock() *v1alpha1.Interlock {
-	cause := a.ownCause()
+// unverifiedInterlock returns the first cause of the hold if it is an interlock that may trip again, or nil.
+// For example, the readings of a stopped pump do not show whether it would still run dry.
+func (a advisor) unverifiedInterlock() *v1alpha1.Interlock {
+	cause := a.nonDeviceCause()
 	if cause.Cause != v1alpha1.HoldCauseInterlock || !a.inEffect(cause.Object) {
 		return nil
 	}
@@ -198,7 +198,7 @@ func (a advisor) hiddenInterlock() *v1alpha1.Interlock {
 // checkOfCause returns what to do about the cause of a hold that leaves no blocker.
 func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 	count := ptr.Deref(a.status.Run, v1alpha1.UnitRun{}).Count
-	switch cause := a.ownCause(); {
+	switch cause := a.nonDeviceCause(); {
 	case count != nil && count.Uncertain:
 		return checkStep(count.Tag, "Measure the batch, because "+count.Tag+" may have missed a part of it.")
 	case cause.Cause == v1alpha1.HoldCauseOutput:

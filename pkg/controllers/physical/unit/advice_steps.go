@@ -2,11 +2,11 @@ package unit
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -73,8 +73,8 @@ func outOfServiceStep(device string) *v1alpha1.AdviceStep {
 	}
 }
 
-// withoutSteps returns the manual form of the next command as a fallback, or nil if it is blocked.
-func (a advisor) withoutSteps() *v1alpha1.AdviceStep {
+// manualFallback returns the manual form of the next command as a fallback, or nil if it is blocked.
+func (a advisor) manualFallback() *v1alpha1.AdviceStep {
 	if !a.acceptsManual(a.command) {
 		return nil
 	}
@@ -112,17 +112,13 @@ func (a advisor) newRun(reset v1alpha1.AdviceStep, checks ...v1alpha1.AdviceStep
 func finishMessages(advice *v1alpha1.UnitAdvice) {
 	finish := func(step *v1alpha1.AdviceStep) {
 		step.Object = notice.Printable(step.Object, maxReportedText)
-		step.Message = notice.Printable(step.Message, 2*maxReportedText)
-		if strings.TrimRight(step.Message, ".!?") == step.Message {
-			step.Message += "."
-		}
+		step.Message = prose.Sentence(notice.Printable(step.Message, 2*maxReportedText))
 	}
 	for i := range advice.Steps {
 		step := &advice.Steps[i]
 		if i > 0 && step.Action == v1alpha1.AdviceCommand {
 			step.Message = "then " + step.Message
 		}
-		step.Message = notice.Sentence(step.Message)
 		finish(step)
 	}
 	if advice.Fallback != nil {

@@ -48,7 +48,7 @@ func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 	}
 	if advice := a.adviseOnDevices(); advice != nil {
 		mayNeedWatchdog := a.moduleNamed(advice.Next().Object).connection.answers && !a.status.FailedStop.Latched()
-		if mayNeedWatchdog && a.clearNeeds() == v1alpha1.ClearAllowed {
+		if mayNeedWatchdog && a.clearAcceptance() == v1alpha1.ClearAllowed {
 			advice.Fallback = onlyIf("it needs its watchdog first", commandStep(v1alpha1.CommandClear, ""))
 		}
 		return advice
@@ -59,19 +59,19 @@ func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 	return nil
 }
 
-func (a advisor) clearNeeds() v1alpha1.ClearAcceptance {
+func (a advisor) clearAcceptance() v1alpha1.ClearAcceptance {
 	return ptr.Deref(a.status.Stop, v1alpha1.UnitStop{}).Clear
 }
 
 // clearStop applies to a latch, and to a device that may refuse its stop because its watchdog pauses.
 func (a advisor) clearStop() *v1alpha1.UnitAdvice {
-	if a.clearNeeds() != v1alpha1.ClearAllowed || !a.notSafe() {
+	if a.clearAcceptance() != v1alpha1.ClearAllowed || !a.notSafe() {
 		return nil
 	}
 	return adviceOf(checkStep("", "Find out why it did not stop."), commandStep(v1alpha1.CommandClear, ""))
 }
 
-// repeatStop applies to equipment that answers and does not stop. It advises one repetition, because the runtime has few.
+// repeatStop applies to equipment that answers and does not stop. It advises repeating the stop once, and then a repair.
 func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 	if !a.notSafe() {
 		return nil
@@ -79,15 +79,15 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 	const why = "Find out why it does not stop."
 	stop := effective.RepeatedStop(a.status.State)
 	if repeated := a.status.LastTransitionTime.Before(storedTime(holdCommand(&a.status).RequestedAt)); repeated {
-		return adviseRepair("", why+" "+string(stop)+" repeats the stop.", a.lastResortOfStop())
+		return adviseRepair("", why+" "+string(stop)+" repeats the stop.", a.stopFallback())
 	}
 	advice := adviceOf(checkStep("", why), commandStep(stop, " to repeat the stop"))
-	advice.Fallback = a.lastResortOfStop()
+	advice.Fallback = a.stopFallback()
 	return advice
 }
 
-// lastResortOfStop returns the fallback for equipment that never shows its safe state, or nil.
-func (a advisor) lastResortOfStop() *v1alpha1.AdviceStep {
+// stopFallback returns the fallback for equipment that never shows its safe state, or nil.
+func (a advisor) stopFallback() *v1alpha1.AdviceStep {
 	outstanding := a.runtime.reported.Outstanding
 	// A hold value without a reason is still on its way, as after each repeated stop.
 	output := slices.IndexFunc(outstanding, func(w runtimeapi.HoldWrite) bool { return w.Supervised() && w.Reason != "" })
@@ -95,12 +95,12 @@ func (a advisor) lastResortOfStop() *v1alpha1.AdviceStep {
 	switch {
 	case output < 0 && tag != "":
 		return bypassStep(tag)
-	case a.clearNeeds() == v1alpha1.ClearNeedsOverride && !holdCommand(&a.status).Override:
+	case a.clearAcceptance() == v1alpha1.ClearNeedsOverride && !holdCommand(&a.status).Override:
 		return overrideStep("it needs its watchdog to stop", v1alpha1.CommandClear)
 	case output >= 0:
 		return outOfServiceStep(outstanding[output].IOModule)
 	default:
-		return a.ignoringBlockers()
+		return a.overrideFallback()
 	}
 }
 
@@ -111,7 +111,7 @@ func (a advisor) awaitSafeState() *v1alpha1.UnitAdvice {
 		return adviseWait(fmt.Sprintf("Wait until the equipment has stood still for %s.", effective.LogicOf(&a.unit.Spec).TimeToStop()))
 	case a.blockedBy(v1alpha1.ReasonSafeStateUnknown):
 		advice := adviseWait("Wait until the equipment shows its safe state.")
-		advice.Fallback = a.ignoringBlockers()
+		advice.Fallback = a.overrideFallback()
 		return advice
 	default:
 		return nil

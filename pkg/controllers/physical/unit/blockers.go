@@ -70,7 +70,7 @@ func (d *draft) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBl
 	if permissive := d.permissive(); permissive != nil && len(measured) == 0 {
 		measured = reportedBlockers(permissive.Blockers)
 	} else if checkOf(d.unit) == nil && c.ManualFor == nil {
-		measured = append(measured, d.lostValueBlockers()...)
+		measured = append(measured, d.readingBlockers()...)
 	}
 	return d.blockers(c, append(measured, d.unconfirmedModules()...))
 }
@@ -84,7 +84,8 @@ func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) 
 	// The messages of the stored trips do not follow the value of their tag. But these trips can stay after their end.
 	current := d.tripped()
 	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
-		excused := manual && d.excusedInManual(d.interlock(trip.Name))
+		interlock := d.interlock(trip.Name)
+		excused := manual && effective.ExcusedInManual(interlock, d.blindTagOfInterlock(interlock) != "")
 		return excused || indexOfTrip(current, trip.Name) < 0
 	})
 	measured := d.interlockBlockers(trips)
@@ -92,7 +93,7 @@ func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) 
 		measured = append(measured, d.expectedPermissive(manual)...)
 	}
 	if !manual {
-		measured = append(measured, d.lostValueBlockers()...)
+		measured = append(measured, d.readingBlockers()...)
 	}
 	return d.blockers(c, measured)
 }
@@ -281,8 +282,8 @@ func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.
 	return all
 }
 
-// lostValueBlockers returns the measured problems that refuse an automatic START or RESTART.
-func (d *draft) lostValueBlockers() []v1alpha1.UnitBlocker {
+// readingBlockers returns what refuses an automatic START or RESTART by the last readings: Setpoints, Outputs and completeWhen.
+func (d *draft) readingBlockers() []v1alpha1.UnitBlocker {
 	if !beginsRun(nextCommand(d.state())) || !d.runtimeReports() {
 		return nil
 	}

@@ -15,7 +15,8 @@ import (
 func (d *draft) setCount() {
 	reported := &d.runtime.reported
 	sameRun := d.status.Run != nil && d.status.Run.ID == reported.Count.RunID
-	if active := d.runtimeReports() && reported.IsActiveRuntime; active && sameRun {
+	active := d.runtimeReports() && reported.IsActiveRuntime
+	if active && sameRun {
 		d.storeCount(d.status.Run, reported.Count)
 	}
 }
@@ -26,12 +27,15 @@ func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	when := d.unit.Spec.CompleteWhen
 	declared := when != nil && when.Tag == count.Tag
 	storable := slices.Contains(phases, count.Phase) && driver.Finite(count.Base+count.Amount)
-	if valid := declared && storable; valid && count.NewerThan(ptr.Deref(run.Count, v1alpha1.RunCount{})) {
+	if !declared || !storable {
+		return
+	}
+	if count.NewerThan(ptr.Deref(run.Count, v1alpha1.RunCount{})) {
 		run.Count = &count.RunCount
 	}
 }
 
-// countCauses adds a counter that has fallen to the causes of a hold. Users restart Units that only devices have held in one step.
+// countCauses returns a further cause of a hold if the counter has fallen. So restart --held-by-devices skips the Unit.
 func (d *draft) countCauses() []v1alpha1.UnitHoldCause {
 	count := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Count
 	if count == nil || d.holdable() {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -29,7 +30,7 @@ func (d *draft) blindTag(condition *v1alpha1.TagCondition) string {
 	return ""
 }
 
-// blindTagOfInterlock is like blindTag. It also knows a value that is so old that it has tripped the interlock.
+// blindTagOfInterlock is like blindTag, but also returns a tag whose old value has tripped the interlock.
 func (d *draft) blindTagOfInterlock(interlock *v1alpha1.Interlock) string {
 	trips := d.tripped()
 	if i := indexOfTrip(trips, interlock.Name); i >= 0 && trips[i].BlindTag != "" {
@@ -46,7 +47,7 @@ func (d *draft) blindTagOfCompletion() string {
 	return ""
 }
 
-// blindTagOfSteps returns the first tag that a sequence would wait for in vain, or "".
+// blindTagOfSteps returns the first tag of an until step that has no good value, or "".
 func (d *draft) blindTagOfSteps(name v1alpha1.SequenceName) string {
 	for _, step := range d.unit.Spec.Sequences.Steps(name) {
 		if step.Until == nil {
@@ -89,12 +90,6 @@ func (d *draft) isTrue(interlock string) bool {
 	return slices.Contains(d.outlook().TrueInterlocks, interlock) && d.inEffect(interlock)
 }
 
-// excusedInManual reports whether a manual run can begin although an interlock is true or blind.
-func (d *draft) excusedInManual(interlock *v1alpha1.Interlock) bool {
-	tolerated := len(interlock.Allows) > 0 && d.blindTagOfInterlock(interlock) == ""
-	return tolerated || interlock.Manual == v1alpha1.ManualIgnore
-}
-
 // expectedPermissive returns the blockers that the permissive of START or RESTART would add to the tripped interlocks.
 func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
@@ -105,12 +100,14 @@ func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
 	trips := d.tripped()
 	for _, interlock := range d.unit.Spec.Interlocks {
 		name := interlock.Name
-		switch blind := d.blindTag(&interlock.TagCondition); {
+		blind := d.blindTag(&interlock.TagCondition)
+		reading := effective.InterlockReading{Blind: blind != "", True: d.isTrue(name)}
+		switch {
 		case !d.inEffect(name), indexOfTrip(trips, name) >= 0:
-		case manual && d.excusedInManual(&interlock):
-		case blind != "":
+		case !effective.RefusesStart(&interlock, reading, manual):
+		case reading.Blind:
 			add(name, "interlock "+name+": "+blind+noValue)
-		case d.isTrue(name) && interlock.Armed != v1alpha1.ArmedRunning:
+		default:
 			add(name, "interlock "+name+": its condition is true")
 		}
 	}

@@ -58,7 +58,7 @@ func (d *draft) finishRun() {
 	}
 }
 
-// keepManualAfterCompleting makes a run manual that is held in Completing. The restart sequence would fill what complete has emptied.
+// keepManualAfterCompleting allows only a manual RESTART after a hold in Completing. The restart sequence would fill the tank again.
 func (d *draft) keepManualAfterCompleting() {
 	held := isa88.HoldOf(d.state()) == isa88.Held && d.status.Hold != nil
 	if !held || d.status.Run == nil {

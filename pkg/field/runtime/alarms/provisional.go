@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
@@ -75,7 +76,7 @@ func (l *List) problems(unit string) map[string]runtimeapi.Alarm {
 	}
 	if standing.SafeState == "False" || standing.StopFailed {
 		summary := sentence([]string{"NOT SAFE: " + unit, "NOT SAFE: the Unit"}, "may not have stopped")
-		add(unit, v1alpha1.ReasonNotSafe, v1alpha1.AlarmHigh, summary, "Make the equipment safe locally.")
+		add(unit, v1alpha1.ReasonNotSafe, v1alpha1.AlarmHigh, summary, effective.MakeSafeLocally)
 	}
 	if cause := standing.Cause.Cause; cause != "" && cause != v1alpha1.HoldCauseOperator {
 		add(unit, isa18.ReasonHeld, v1alpha1.AlarmMedium, sentence([]string{unit}, "is held"), "Remove the cause of the hold.")

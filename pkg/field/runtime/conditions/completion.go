@@ -59,7 +59,8 @@ func (m *Monitor) recordCompletion(readings []values.Reading) {
 		readings = m.count(readings)
 	}
 	measured := c.record(readings) && !c.unusable()
-	if met := measured && c.met(); met && m.mayComplete() {
+	met := measured && c.met()
+	if met && m.mayComplete() {
 		m.completed = cmp.Or(m.completed, m.describe(&c.watch))
 	}
 }
@@ -107,7 +108,8 @@ func (m *Monitor) startProblem() string {
 		return ""
 	}
 	c := m.completion
-	if isTrue := c != nil && c.isTrue(); isTrue && c.condition.Delay() == 0 {
+	isTrue := c != nil && c.isTrue()
+	if isTrue && c.condition.Delay() == 0 {
 		return fmt.Sprintf("completeWhen: %s, so the run would end at once", c.condition.Describe())
 	}
 	return ""
@@ -163,7 +165,7 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 	return &count.RunCount
 }
 
-// AmountIsSteady reports whether the amount of the run has stopped rising, by a reading since a time. Without a count, it has.
+// AmountIsSteady reports whether a reading since a time shows that the counter stands still. It is true if nothing is counted.
 func (m *Monitor) AmountIsSteady(since time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

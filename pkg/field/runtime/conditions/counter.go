@@ -35,14 +35,14 @@ type counter struct {
 	// last and previous are the newest usable readings. The value has been the same since changedAt.
 	last, previous sample
 	changedAt      time.Time
-	// sinceGap is the number of readings since the counter was last not observed.
+	// sinceGap is the number of readings since the last gap.
 	sinceGap int
-	// resting is true if the counter stood still in Held at the last reading that was no fall.
+	// resting is true if the counter stood still in Held at the last reading before any fall.
 	resting bool
 
 	// count has no phase without a run, and in a manual run that counts nothing. checkpoint is its last version that is worth storing.
 	count, checkpoint runtimeapi.Count
-	// unconfirmed is the amount by the last reading that was no fall. falling is true if the last reading was one.
+	// unconfirmed is the amount by the last reading before any fall. falling is true while a fall waits for its second reading.
 	unconfirmed float64
 	falling     bool
 	// fall describes a fall since the last START or RESTART, or is empty.
@@ -186,7 +186,8 @@ func (c *counter) follow(run Run) {
 	if run.Count != nil {
 		c.merge(runtimeapi.Count{RunID: run.ID, RunCount: *run.Count})
 	}
-	if needsCount := run.isAutomatic() || c.hasOpenCount(); needsCount && c.count.Tag != c.tag {
+	needsCount := run.isAutomatic() || c.hasOpenCount()
+	if needsCount && c.count.Tag != c.tag {
 		// An edit has given the run another counter.
 		c.count.Tag = c.tag
 		c.count.Uncertain = true
@@ -198,7 +199,7 @@ func (c *counter) follow(run Run) {
 	}
 }
 
-// mayMissFlow reports whether something may flow, or have flowed, that no reading will show.
+// mayMissFlow reports whether the count may lack a part of the batch.
 func (c *counter) mayMissFlow(run Run) bool {
 	switch c.count.Phase {
 	case v1alpha1.CountCounting:

@@ -19,8 +19,8 @@ type interlock struct {
 	watch
 	name         string
 	whileRunning bool
-	// ignoredInManual is true if a manual run does not check it. A manual run can begin while it is tripped if it has allows.
-	ignoredInManual, hasAllows bool
+	// ignoredInManual is true if a manual run does not check it.
+	ignoredInManual bool
 	// tolerated is true while it holds nothing, because it has not cleared since the manual run began.
 	tolerated bool
 	// clearsAt is the end of the off delay.

@@ -33,9 +33,9 @@ type Run struct {
 	Parameters        []v1alpha1.ParameterValue
 	// Manual is nil unless the Unit is Running in a manual run.
 	Manual *v1alpha1.ManualRun
-	// Bypasses has the end of the bypass of each bypassed interlock.
+	// Bypasses has the end of each bypass, by its subject.
 	Bypasses map[string]time.Time
-	// StopLate is true while the equipment may miss its stop, so that a flow is no ordinary after-flow.
+	// StopLate is true while the equipment may have missed its stop. A rise above the limit then raises an alarm.
 	StopLate bool
 }
 
@@ -55,8 +55,8 @@ type Verdict struct {
 	Undecided []string
 	// Tolerated are the interlocks and completeWhen that hold nothing in this manual run, until they have cleared.
 	Tolerated []string
-	// CounterFall describes a fall of the counter that holds the Unit.
-	CounterFall string
+	// CounterProblem is why the counter holds the Unit, such as a fall.
+	CounterProblem string
 	// Count is runtimeapi.ReportedState.Count.
 	Count runtimeapi.Count
 	// StartBlockers has an entry if completeWhen would refuse an automatic START now.
@@ -162,7 +162,6 @@ func (m *Monitor) apply(set *values.Set) {
 		interlocks[n] = renewed(declared.Name, &declared.TagCondition)
 		interlocks[n].whileRunning = declared.Armed == v1alpha1.ArmedRunning
 		interlocks[n].ignoredInManual = declared.Manual == v1alpha1.ManualIgnore
-		interlocks[n].hasAllows = len(declared.Allows) > 0
 	}
 	var completion *interlock
 	if logic.CompleteWhen != nil {
@@ -278,7 +277,7 @@ func (m *Monitor) Judge(run Run) Verdict {
 		verdict.Settled = verdict.Settled && c.decided(now)
 	}
 	if m.counter != nil {
-		verdict.CounterFall = m.counter.holdCause(run)
+		verdict.CounterProblem = m.counter.holdCause(run)
 		verdict.Count = m.counter.checkpoint
 	}
 	ordered := slices.Clone(m.holding())

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -48,18 +49,16 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 			Reason: v1alpha1.ReasonPermissiveNotMet, Object: name, Message: kind + name + ": " + problem,
 		})
 	}
-	for _, i := range m.interlocks {
-		switch unmeasured := m.unmeasured(&i.watch, start.Since); {
+	for n, i := range m.interlocks {
+		declared := &m.logic.Interlocks[n]
+		unmeasured := m.unmeasured(&i.watch, start.Since)
+		reading := effective.InterlockReading{Blind: unmeasured != "", True: i.isTrue()}
+		switch {
 		case !start.checks(i):
-		case unmeasured != "":
-			block("interlock ", i.name, unmeasured)
-		case i.hasAllows && tolerates(i):
+		case effective.RefusesStart(declared, reading, start.Manual):
+			block("interlock ", i.name, m.describeRefusal(i, unmeasured))
+		case len(declared.Allows) > 0 && tolerates(i):
 			result.Tolerated = append(result.Tolerated, i.name)
-		case !i.isTrue(), i.whileRunning:
-		case i.met():
-			block("interlock ", i.name, m.describe(&i.watch))
-		default:
-			block("interlock ", i.name, m.describeValues(&i.watch))
 		}
 	}
 	if c := m.completion; c != nil {
@@ -81,6 +80,18 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		}
 	}
 	return result
+}
+
+// describeRefusal returns why an interlock refuses a start. It names the delay only if that has passed.
+func (m *Monitor) describeRefusal(i *interlock, unmeasured string) string {
+	switch {
+	case unmeasured != "":
+		return unmeasured
+	case i.met():
+		return m.describe(&i.watch)
+	default:
+		return m.describeValues(&i.watch)
+	}
 }
 
 // safeWhenInEffect returns the conditions of safeWhen that are neither bypassed nor at a device that is out of service.

@@ -128,8 +128,8 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		return nil
 	case len(trips) > 0:
 		return &runtimeapi.Latch{Causes: trips}
-	case verdict.CounterFall != "":
-		return hold(v1alpha1.HoldCauseInterlock, v1alpha1.ObjectCompleteWhen, "completeWhen: "+verdict.CounterFall)
+	case verdict.CounterProblem != "":
+		return hold(v1alpha1.HoldCauseInterlock, v1alpha1.ObjectCompleteWhen, "completeWhen: "+verdict.CounterProblem)
 	case m.failedToStart():
 		return hold(v1alpha1.HoldCauseSequence, string(m.execution.Name), m.execution.Describe())
 	case m.unsupervised(now) && len(found.failed) > 0:

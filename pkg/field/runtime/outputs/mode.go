@@ -99,7 +99,7 @@ func (m *mode) holds() bool { return m.activity == holding }
 // isNamed reports whether the desired state names this pod as the active runtime.
 func (m *mode) isNamed() bool { return m.desired != nil && m.desired.ActiveRuntime == m.pod }
 
-// namedByServer reports whether such a desired state has come since the start of the program.
+// namedByServer reports whether a desired state since the start of the program names this pod.
 func (m *mode) namedByServer() bool { return m.fresh && m.isNamed() }
 
 // isActive reports whether this pod has the active runtime, as far as it knows.

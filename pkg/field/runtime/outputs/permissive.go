@@ -108,7 +108,7 @@ func (o *Outputs) awaitedLevels(check runtimeapi.Check) []v1alpha1.UnitBlocker {
 	return nil
 }
 
-// confirmCounter reads tags again until two readings of the counter agree. A wrong one differs from those before and after it.
+// confirmCounter reads tags again until two readings of the counter agree. After one wrong reading, that takes two more.
 func (o *Outputs) confirmCounter(ctx context.Context, m *mode, keys []runtimeapi.TagKey, since time.Time) {
 	for range 2 {
 		if o.options.Conditions.CounterInDoubt(since) {
@@ -164,8 +164,8 @@ func (w *writer) needsLevel(p *point, command v1alpha1.UnitCommandName) bool {
 	}
 }
 
-// startBlockers returns the Outputs and the Setpoints that refuse a command. A Setpoint does after a number of readings
-// that differ. The caller holds the lock.
+// startBlockers returns the Outputs and the Setpoints that refuse a command. The caller holds the lock.
+// differences is the number of readings in a row in which a Setpoint must differ.
 func (o *Outputs) startBlockers(check runtimeapi.Check, differences int) []v1alpha1.UnitBlocker {
 	var blockers []v1alpha1.UnitBlocker
 	for _, p := range o.neededLevels(check) {

@@ -121,7 +121,7 @@ func (p *point) atHoldValue() bool {
 // refreshedUnseen reports whether the tag is refreshed, and no reading would show that the device has lost its value.
 func (p *point) refreshedUnseen() bool { return p.tag.RefreshPeriod > 0 && !p.compared() }
 
-// blind reports whether such a refresh could start something.
+// blind reports whether a refresh could start equipment again that has stopped unnoticed.
 func (p *point) blind() bool {
 	if p.level == nil || !p.refreshedUnseen() {
 		return false

@@ -208,6 +208,7 @@ type Standing struct {
 }
 
 // HoldingDevices returns the devices among the known causes of the hold. It returns nil if the hold has a cause of another kind.
+// It serves the alarms that the runtime raises without the server. Only the server has all causes.
 func (o *Outputs) HoldingDevices() []string {
 	m := o.mode()
 	if m.desired == nil {

@@ -33,7 +33,7 @@ type round struct {
 	// safeSince is zero unless the equipment is safe. notSafe is true from when it should be safe until it is.
 	safeSince time.Time
 	notSafe   bool
-	// lacksSensor is that of the last safeWhenCheck. The stop commands then get all their repetitions.
+	// lacksSensor is true if a sensor of safeWhen is bypassed or out of service. The stop commands then get all their repetitions.
 	lacksSensor bool
 }
 

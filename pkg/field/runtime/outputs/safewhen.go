@@ -21,7 +21,7 @@ type safeWhenCheck struct {
 	lacksSensor bool
 }
 
-// checkSafeWhen sorts the conditions of safeWhen. The caller holds the lock.
+// checkSafeWhen groups the conditions of safeWhen. The caller holds the lock.
 func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safeWhenCheck {
 	var check safeWhenCheck
 	for _, f := range feedback {
@@ -36,7 +36,7 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 		case !m.outOfService(module):
 			check.supervised = append(check.supervised, f)
 		case m.writers[module] != nil:
-			// It shows the device's own equipment.
+			// The sensor shows the equipment of its own device, which gets no stop commands from the round.
 		case f.False, f.Blind:
 			check.lacksSensor = true
 		}

@@ -29,7 +29,7 @@ type stop struct {
 	state  stopState
 	inputs stopInputs
 	report runtimeapi.Stop
-	// holdPlan is that of the last inputs. excused has the devices that were out of service then, and the tags that were bypassed.
+	// holdPlan is the plan at the last assessment. excused has the devices that were out of service then, and the tags that were bypassed.
 	holdPlan string
 	excused  []string
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
@@ -64,6 +64,7 @@ func (o *Outputs) assessStop(now time.Time) {
 	before := *s
 	feedback := o.options.Conditions.Feedback()
 	o.followService(m.checkSafeWhen(feedback, now), now)
+	// A device may just have left or entered service, which changes the supervised conditions.
 	check := stopCheck{safeWhenCheck: m.checkSafeWhen(feedback, now)}
 	check.pulses, check.failures = o.openPulses()
 	// The conditions are those of another config for a moment, and after the program has stopped.

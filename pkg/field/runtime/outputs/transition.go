@@ -20,7 +20,7 @@ type transition struct {
 // becameActive reports whether the runtime now has a config and is active, if only by its state file.
 func (t transition) becameActive() bool { return t.after.inCharge() && !t.before.inCharge() }
 
-// tookOver reports whether the server has now confirmed that too.
+// tookOver reports whether the runtime is now in charge by a desired state from the server.
 func (t transition) tookOver() bool {
 	confirmed := func(m *mode) bool { return m.inCharge() && m.fresh }
 	return confirmed(t.after) && !confirmed(t.before)

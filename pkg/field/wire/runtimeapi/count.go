@@ -5,7 +5,7 @@ import "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 // AmountField names the counted amount among the changes of a run's result.
 const AmountField = "amount"
 
-// Count is what the counter of completeWhen has counted in a run. Without a phase, it is none.
+// Count is what the counter of completeWhen has counted in a run. An empty phase means that the run has no count.
 type Count struct {
 	RunID string `json:"runID"`
 	v1alpha1.RunCount

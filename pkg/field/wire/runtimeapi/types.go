@@ -122,7 +122,7 @@ type Outlook struct {
 	AlreadyComplete bool `json:"alreadyComplete,omitempty"`
 }
 
-// Permissive is the result of reading the tags of all conditions, and the Setpoints, before a start.
+// Permissive is the result of reading the tags of all conditions, the Setpoints and the Outputs before a start.
 type Permissive struct {
 	// Check is the ID of the DesiredState.Check that it answers.
 	Check string `json:"check"`

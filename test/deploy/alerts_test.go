@@ -30,7 +30,12 @@ var alertCases = map[string][]alertCase{
 			"Unit site-a/dosing is NOT SAFE; Unit site-a/mixing is NOT SAFE"},
 		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="Pending"} 1x180
 		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="NotSupervised"} 1x180
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="filling",reason="Bypassed"} 1x180
+		  fieldplane_active_alarms{namespace="site-a",kind="Unit",name="drying",reason="NotSafe",priority="High"} 1x180
 		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="drying",reason="RuntimeUnreachable"} 1x180`, ""},
+		// A device refuses its owed stop while the Unit is Idle.
+		{`fieldplane_active_alarms{namespace="site-a",kind="Unit",name="mixing",reason="NotSafe",priority="High"} _x180 1`,
+			"Unit site-a/mixing is NOT SAFE"},
 		// After each edit, the plan is outdated for a moment.
 		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="HoldPlanOutdated"} _x180 1`, ""},
 		// A user has repeated HOLD for mixing, and the plan of dosing stays outdated.

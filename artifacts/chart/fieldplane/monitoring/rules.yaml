@@ -11,12 +11,13 @@ spec:
   - name: fieldplane-units
     rules:
     - alert: FieldplaneUnitNotSafe
-      # A repeated HOLD makes the reason Pending, and each edit makes the plan outdated for a moment. Then the Unit's alarm decides.
+      # The Unit's alarm decides where the reason does not: after a repeated HOLD or an edit, and for an owed stop in any state.
       expr: >-
         max by (namespace, unit)
-        (fieldplane_unit_safe_state_unconfirmed{reason!~"Pending|HoldPlanOutdated|NotSupervised|RuntimeUnreachable"}) > 0
-        or (max by (namespace, unit) (fieldplane_unit_safe_state_unconfirmed{reason=~"Pending|HoldPlanOutdated"}) > 0
-        and on (namespace, unit) label_replace(fieldplane_active_alarms{reason="NotSafe"}, "unit", "$1", "name", "(.*)"))
+        (fieldplane_unit_safe_state_unconfirmed{reason!~"Pending|HoldPlanOutdated|NotSupervised|Bypassed|RuntimeUnreachable"}) > 0
+        or (max without (name)
+        (label_replace(max by (namespace, name) (fieldplane_active_alarms{reason="NotSafe"}), "unit", "$1", "name", "(.*)")) > 0
+        unless on (namespace, unit) fieldplane_unit_safe_state_unconfirmed{reason="RuntimeUnreachable"})
       labels:
         severity: critical
       annotations:

@@ -68,7 +68,7 @@ func SafeStateLabel(unit *physical.Unit) string {
 	case safe.Status == metav1.ConditionFalse:
 		return "NOT SAFE"
 	case safe.Reason == physical.ReasonBypassed:
-		return "bypassed"
+		return "not confirmed"
 	case effective.NotSupervised(safe):
 		return "not supervised"
 	case safe.Status != metav1.ConditionTrue:

@@ -47,7 +47,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 			f.priority = v1alpha1.AlarmLow
 		}
 	case len(trips) > 0:
-		f.summary = summarize(title(unit), "The interlock "+trips[0].Name+" of NAME has tripped", "An interlock of NAME has tripped")
+		f.summary = summarizeTrip(unit, trips[0])
 		f.instruction = cmp.Or(effective.AdvisedSteps(unit), "Remove the cause.")
 		var causes []v1alpha1.UnitHoldCause
 		for _, trip := range trips {
@@ -166,6 +166,18 @@ func describeCauses(causes []v1alpha1.UnitHoldCause) string {
 		texts = append(texts, cause.Message)
 	}
 	return shortlist.JoinWith(texts, 8, "; ")
+}
+
+// summarizeTrip describes a trip while the Unit has no automatic hold.
+func summarizeTrip(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) string {
+	problem := "has tripped"
+	if trip.BlindTag != "" {
+		problem = "has no value"
+	}
+	if trip.IdleActivity != "" {
+		return summarize(title(unit), "NAME ran in Idle: "+trip.Name+" "+problem, "NAME ran in Idle")
+	}
+	return summarize(title(unit), "The interlock "+trip.Name+" of NAME "+problem, "An interlock of NAME "+problem)
 }
 
 // summarizeHold names the first cause of a hold, those that may have been earlier, and a later interlock, which may be "".

@@ -278,6 +278,18 @@ func TestSummariesFitWithNamesOfAnyLength(t *testing.T) {
 }
 
 // Req: R-07
+func TestSummaryNamesTheKindOfTrip(t *testing.T) {
+	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixing"}}
+	for want, trip := range map[string]v1alpha1.TrippedInterlock{
+		"The interlock full of Mixing has tripped":  {Name: "full"},
+		"The interlock full of Mixing has no value": {Name: "full", BlindTag: "tank/level"},
+		"Mixing ran in Idle: full has tripped":      {Name: "full", IdleActivity: "tank/flow is not below 1"},
+	} {
+		assert.Equal(t, want, summarizeTrip(unit, trip))
+	}
+}
+
+// Req: R-07
 func TestHeldNamesItsFirstCauses(t *testing.T) {
 	for want, second := range map[string]v1alpha1.UnitHoldCause{
 		"Mixing is held: overfill":            {DetectedAt: ago(time.Minute - time.Second)},

@@ -78,6 +78,7 @@ func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 	for _, rule := range a.adviceRules() {
 		if advice := rule(a); advice != nil {
 			advice.Commands = a.available
+			advice.Steps = append(a.checkOfBypasses(advice.Next()), advice.Steps...)
 			finishMessages(advice)
 			if a.notSafe() {
 				advice.Steps = slices.Insert(advice.Steps, 0, checkStep("", effective.MakeSafeLocally))

@@ -39,6 +39,8 @@ func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
 		return adviseRepair(device, "Create the IOModule "+device+".", a.overrideFallback())
 	case v1alpha1.ReasonDeviceExchanged:
 		return adviseRepair(device, "Check which device answers as "+device+", and accept or replace it.", outOfServiceStep(device))
+	case v1alpha1.ReasonDeviceHalted:
+		return adviseRepair(device, "Clear the fault of "+device+", or start its program.", outOfServiceStep(device))
 	case v1alpha1.ReasonModuleUnknown:
 		return adviseRepair(device, "Find out why no probe measures "+device+".", outOfServiceStep(device))
 	default:
@@ -97,7 +99,7 @@ func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdv
 		tags = slices.DeleteFunc(tags, func(tag string) bool { return !slices.Contains(other.Allows, tag) })
 		if len(tags) == 0 {
 			bypass := bypassStep(other.Name)
-			bypass.Message = "If that is not possible, bypass " + other.Name + " while you clear " + first.Name + "."
+			bypass.Message = "If that is not possible, bypass " + other.Name + " while you clear " + first.Name + ". Then end the bypass."
 			message := "The interlocks " + first.Name + " and " + other.Name + " allow no common tag. Clear one of them locally."
 			return adviseRepair(other.Name, message, bypass)
 		}
@@ -117,23 +119,47 @@ func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdv
 	return advice
 }
 
+// checkOfBypasses returns a check if the step begins an automatic run while a bypassed interlock is true.
+// Only the operator knows whether its sensor is broken, or whether the bypass has served to clear another interlock.
+func (a advisor) checkOfBypasses(next v1alpha1.AdviceStep) []v1alpha1.AdviceStep {
+	if !beginsRun(next.Command) || next.Manual {
+		return nil
+	}
+	var names []string
+	for _, interlock := range a.unit.Spec.Interlocks {
+		if slices.Contains(a.outlook().TrueInterlocks, interlock.Name) && !a.inEffect(interlock.Name) {
+			names = append(names, interlock.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	message := "End the bypass of " + shortlist.Join(names, namedTags) + ", unless the sensor is broken: the condition is still true."
+	return []v1alpha1.AdviceStep{checkStep(names[0], message)}
+}
+
 // repairSensor applies if a condition or a step of the command has no good value.
 func (a advisor) repairSensor() *v1alpha1.UnitAdvice {
 	for _, interlock := range a.blockingInterlocks() {
 		if tag := a.blindTagOfInterlock(interlock); tag != "" {
-			return adviseOnSensor(tag, a.interlockFallback(interlock))
+			return a.adviseOnSensor(tag, a.interlockFallback(interlock))
 		}
 	}
 	if tag := a.supervisedTag(a.outlook().BlindTags); tag != "" {
-		return adviseOnSensor(tag, bypassStep(tag))
+		return a.adviseOnSensor(tag, bypassStep(tag))
 	}
 	if tag := a.blindTagOfCommand(a.command); tag != "" && a.acceptsManual(a.command) {
-		return adviseOnSensor(tag, a.manualFallback())
+		return a.adviseOnSensor(tag, a.manualFallback())
 	}
 	return nil
 }
 
-func adviseOnSensor(tag string, fallback *v1alpha1.AdviceStep) *v1alpha1.UnitAdvice {
+// adviseOnSensor returns the advice for a tag without a good value.
+func (a advisor) adviseOnSensor(tag string, fallback *v1alpha1.AdviceStep) *v1alpha1.UnitAdvice {
+	if a.tagOutOfService(tag) {
+		device := a.tagOf(tag).IOModuleRef.Name
+		return adviseRepair(tag, "Repair "+device+", which is out of service and has no value for "+tag+".", fallback)
+	}
 	return adviseRepair(tag, "Repair the sensor of "+tag+".", fallback)
 }
 

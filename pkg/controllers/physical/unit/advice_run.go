@@ -39,6 +39,8 @@ func (a advisor) skipResetSequence() *v1alpha1.UnitAdvice {
 		return nil
 	case a.resetFailed():
 		return a.newRun(skip, checkStep(string(v1alpha1.SequenceReset), "Find out why RESET has failed, and do its work by hand."))
+	case len(a.blockingInterlocks()) > 0:
+		return nil // START would be refused too
 	case stoppedFromIdle && !a.needsResetSequence():
 		return a.newRun(skip)
 	default:
@@ -122,7 +124,7 @@ func (a advisor) clearCompletion() *v1alpha1.UnitAdvice {
 	case !a.blockedBy(v1alpha1.ReasonAlreadyComplete):
 		return nil
 	case blind != "":
-		return adviseOnSensor(blind, a.manualFallback())
+		return a.adviseOnSensor(blind, a.manualFallback())
 	case !effective.HasSteps(a.unit, isa88.Resetting):
 		return adviseRepair(v1alpha1.ObjectCompleteWhen, "Clear the condition of completeWhen at its device.", a.manualFallback())
 	}
@@ -205,6 +207,8 @@ func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 		return checkStep(cause.Object, "Find out what has changed "+cause.Object+".")
 	case cause.Cause == v1alpha1.HoldCauseInterlock && a.inEffect(cause.Object):
 		return checkStep(cause.Object, instructionOf(a.interlock(cause.Object)))
+	case count != nil && a.status.Run.Manual != nil:
+		return checkStep(count.Tag, "Check the batch: if you have removed a part of it by hand, "+count.Tag+" still counts that part.")
 	default:
 		return checkStep("", "Check the equipment.")
 	}

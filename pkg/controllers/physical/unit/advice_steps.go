@@ -5,6 +5,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
@@ -78,7 +79,11 @@ func (a advisor) manualFallback() *v1alpha1.AdviceStep {
 	if !a.acceptsManual(a.command) {
 		return nil
 	}
-	return onlyIf("that is not possible", manualStep(a.command))
+	fallback := onlyIf("that is not possible", manualStep(a.command))
+	if a.command == v1alpha1.CommandReset && effective.HasSteps(a.unit, isa88.Resetting) {
+		fallback.Message += ". Before START, do the work of the reset sequence by hand."
+	}
+	return fallback
 }
 
 // resetStep returns RESET with the tags that it writes.

@@ -54,7 +54,7 @@ func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 		return advice
 	}
 	if tag := a.supervisedTag(a.outlook().BlindTags); tag != "" {
-		return adviseOnSensor(tag, bypassStep(tag))
+		return a.adviseOnSensor(tag, bypassStep(tag))
 	}
 	return nil
 }

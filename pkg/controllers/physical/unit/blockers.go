@@ -84,8 +84,7 @@ func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) 
 	// The messages of the stored trips do not follow the value of their tag. But these trips can stay after their end.
 	current := d.tripped()
 	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
-		interlock := d.interlock(trip.Name)
-		excused := manual && effective.ExcusedInManual(interlock, d.blindTagOfInterlock(interlock) != "")
+		excused := manual && d.excusedInManual(trip.Name)
 		return excused || indexOfTrip(current, trip.Name) < 0
 	})
 	measured := d.interlockBlockers(trips)
@@ -96,6 +95,12 @@ func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) 
 		measured = append(measured, d.readingBlockers()...)
 	}
 	return d.blockers(c, measured)
+}
+
+// excusedInManual reports whether a manual run can begin despite the trip of an interlock, by the last readings.
+func (d *draft) excusedInManual(name string) bool {
+	interlock := d.interlock(name)
+	return effective.ExcusedInManual(interlock, d.blindTagOfInterlock(interlock) != "")
 }
 
 // setBlockers sets status.blockers and status.advice. Call it last.

@@ -144,6 +144,12 @@ func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (
 	}
 	switch {
 	case slices.ContainsFunc(refusing, certain):
+		if c.ManualFor != nil && runtimeBusy {
+			// The permissive has had no time to tolerate these trips.
+			refusing = slices.DeleteFunc(refusing, func(b v1alpha1.UnitBlocker) bool {
+				return b.Reason == v1alpha1.ReasonInterlockTripped && d.excusedInManual(b.Object)
+			})
+		}
 		c.Blockers, c.BlockerCount = storableBlockers(refusing)
 		d.refuseCommand(c, "%s", describeBlockers(refusing))
 		return nil, false

@@ -20,6 +20,9 @@ func scenarioTag(path string) v1alpha1.Tag {
 		tag.IOModuleRef.Name = device
 		tag.HoldValue = new("false")
 	}
+	if path == "tank/level" {
+		tag.IOModuleRef.Name = "valve"
+	}
 	return tag
 }
 

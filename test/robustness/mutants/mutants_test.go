@@ -157,8 +157,8 @@ func mutants() []mutant {
 	}, {
 		name:    "a late stop hides a batch that is too large",
 		file:    "pkg/field/runtime/conditions/counter.go",
-		correct: `missedStop := stopLate &&`,
-		faulty:  `missedStop := false &&`,
+		correct: `c.count.Exceeded = true`,
+		faulty:  `c.count.Exceeded = false`,
 		rule:    `Batch/excess`,
 	}, {
 		name:    "a device that is out of service is owed no stop",

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -31,7 +32,17 @@ func (m *Monitor) applyCounter() {
 	m.counter.tag = when.Tag
 	m.counter.kind = when.Counter
 	m.counter.limit = *when.Above
+	m.counter.separate = !m.switchesEquipment(when.Tag)
 	m.counter.follow(m.run)
+}
+
+// switchesEquipment reports whether the device of a tag has an Output or a Command.
+func (m *Monitor) switchesEquipment(tag string) bool {
+	own := m.set.Config.Tag(runtimeapi.ParseTagKey(tag))
+	return own != nil && slices.ContainsFunc(m.set.Config.Tags, func(t *config.Tag) bool {
+		switches := t.Role == v1alpha1.TagRoleOutput || t.Role == v1alpha1.TagRoleCommand
+		return switches && t.IOModule == own.IOModule
+	})
 }
 
 // followCounter passes the present run to the counter.
@@ -41,6 +52,9 @@ func (m *Monitor) followCounter(previous isa88.State) {
 		return
 	}
 	c.follow(m.run)
+	if m.run.State == isa88.Running && c.separate {
+		c.pace.ranAt = m.clock.Now()
+	}
 	switch state := m.run.State; {
 	case !isa88.Holdable(state):
 		c.clearsLeft = 0
@@ -77,8 +91,10 @@ func (m *Monitor) count(readings []values.Reading) []values.Reading {
 	r := &readings[n]
 	// The text of a float32 has only the digits that the device means.
 	number, err := strconv.ParseFloat(r.Value.Text(), 64)
-	inRange := err == nil && r.Tag.CheckRange(r.Value.Text(), r.Tag.Limits) == nil
-	r.Good = r.Good && inRange
+	possible := r.Tag.CheckRange(r.Value.Text(), r.Tag.Limits) == nil || c.overruns(number)
+	if err != nil || !possible {
+		r.Good = false
+	}
 	if r.Good && !r.At.Before(c.last.at) {
 		m.completion.readAgain = c.record(sample{number, r.At}, r.Tag.Period, m.run)
 	}
@@ -187,11 +203,15 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 	blind := m.completion.inputs[0].unusable || m.store.Current(runtimeapi.ParseTagKey(c.tag)).Status.Bad()
 	stillFlows := m.run.StopLate && !c.standsStill()
 	incomplete := blind || stillFlows
-	if incomplete && c.count.Phase == v1alpha1.CountCounting {
+	counting := c.count.Phase == v1alpha1.CountCounting
+	if incomplete && counting {
 		c.count.Uncertain = true
 	}
 	if c.hasOpenCount() {
 		c.set(inPhase(c.count, v1alpha1.CountFinal))
+	}
+	if counting {
+		c.unsettled = blind || !c.standsStill()
 	}
 	return new(c.count.RunCount)
 }

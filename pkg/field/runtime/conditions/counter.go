@@ -20,21 +20,27 @@ const (
 	// checkpointStep is the share of the limit after which the amount is stored again. restingStep applies in Held.
 	checkpointStep = 0.1
 	restingStep    = 0.005
-	// restTime is how long a counter must stand still to be at rest. Many meters update once a second.
-	restTime = 1500 * time.Millisecond
+	// maxOverrun is the share of the limit by which one reading may carry the end of a run past the range of the counter.
+	maxOverrun = 0.25
 )
 
 // counter turns the readings of the tag of completeWhen into the amount of a run. A single reading never changes the amount.
+// A jump counts as a fall.
 //
 //	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared counter ──▶ Counting ── the result ──▶ Final
 type counter struct {
 	tag   string
 	kind  v1alpha1.CounterKind
 	limit float64
+	// separate is true if the device of the counter switches no equipment of the Unit.
+	separate bool
 
 	// last and previous are the newest usable readings. The value has been the same since changedAt.
 	last, previous sample
 	changedAt      time.Time
+	// plausible is the last reading that was no fall. In a run, it keeps the time of its first reading: a frozen value may catch up.
+	plausible sample
+	pace      pace
 	// sinceGap is the number of readings since the last gap.
 	sinceGap int
 	// resting is true if the counter stood still in Held at the last reading before any fall.
@@ -49,6 +55,8 @@ type counter struct {
 	fall string
 	// clearsLeft is the number of steps of the present sequence that still wait for the cleared counter.
 	clearsLeft int
+	// unsettled is true from a result until the counter is seen at rest.
+	unsettled bool
 }
 
 // sample is a usable reading. Its zero value is none.
@@ -63,7 +71,7 @@ func (c *counter) nearZero(value float64) bool { return math.Abs(value) <= c.tol
 
 func (c *counter) reached() bool { return c.amount() >= c.limit }
 
-func (c *counter) standsStill() bool { return c.last.at.Sub(c.changedAt) >= restTime }
+func (c *counter) standsStill() bool { return c.last.at.Sub(c.changedAt) >= c.pace.restTime() }
 
 // hasOpenCount reports whether a run has a count that is not final.
 func (c *counter) hasOpenCount() bool {
@@ -102,27 +110,53 @@ func (c *counter) record(next sample, period time.Duration, run Run) (readAgain 
 	}
 	c.previous = c.last
 	c.last = next
+	readAgain = c.countLast(period, run)
+	mayBeFrozen := next.value == c.plausible.value && isa88.Holdable(run.State)
+	if !c.falling && !mayBeFrozen {
+		c.plausible = next
+	}
+	return readAgain
+}
 
-	amount := difference(next.value, c.count.Base)
+// countLast applies the last reading to the count.
+func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
+	amount := difference(c.last.value, c.count.Base)
+	jumps := isJump(c.plausible, c.last, c.limit)
 	switch {
 	case !run.Active, c.count.Phase == v1alpha1.CountPaused:
 		return false
+	case c.unsettled:
+		c.recordAfterResult(run.State)
+		return false
 	case !c.hasOpenCount():
-		mayEnd := c.kind == v1alpha1.CounterBatch && next.value >= c.limit
+		mayEnd := c.kind == v1alpha1.CounterBatch && c.last.value >= c.limit
 		return mayEnd && !c.reached()
-	case amount >= c.count.Amount-c.tolerance():
+	case amount >= c.count.Amount-c.tolerance() && !jumps:
+		c.recordPace(period, run.State)
 		c.resting = run.State == isa88.Held && c.standsStill()
 		c.recordRise(amount, run.StopLate)
 		// A fall would lose a rise that is not confirmed yet.
 		matters := amount >= c.limit || amount > c.count.Amount+c.tolerance()
 		return matters && !c.reached()
 	case c.falling:
-		c.recordFall()
+		c.recordFall(jumps)
 		return false
 	default:
 		c.falling = true
 		return true
 	}
+}
+
+// recordPace makes the amount uncertain if the meter has not counted during a failure that has held the Unit.
+func (c *counter) recordPace(period time.Duration, state isa88.State) {
+	if c.falling {
+		return
+	}
+	if isa88.Holds(state) && c.pace.stoppedCounting(c.previous, c.last, period) {
+		c.count.Uncertain = true
+		c.checkpoint = c.count
+	}
+	c.pace.record(c.previous, c.last)
 }
 
 // recordRise counts the amount that this reading and the one before it both show.
@@ -141,8 +175,7 @@ func (c *counter) recordRise(amount float64, stopLate bool) {
 	uncontrolled := missedEnd || missedStop
 	exceeds := uncontrolled && after > c.limit+c.tolerance()
 	if exceeds && !c.count.Exceeded {
-		c.count.Exceeded = true
-		c.checkpoint = c.count
+		c.storeExcess()
 	}
 	step := checkpointStep
 	if c.resting {
@@ -153,11 +186,48 @@ func (c *counter) recordRise(amount float64, stopLate bool) {
 	}
 }
 
+func (c *counter) storeExcess() {
+	c.count.Exceeded = true
+	c.checkpoint = c.count
+}
+
+// recordAfterResult finds an excess that the result lacks, because the counter was blind or still rose.
+func (c *counter) recordAfterResult(state isa88.State) {
+	if !isa88.Holds(state) {
+		c.unsettled = false
+		return
+	}
+	c.unsettled = !c.standsStill()
+	amount := difference(min(c.last.value, c.previous.value), c.count.Base)
+	step := c.tolerance()
+	if c.count.Exceeded && c.unsettled {
+		step = checkpointStep * amount
+	}
+	if amount > max(c.limit, c.count.Amount)+step {
+		c.count.Amount = amount
+		c.storeExcess()
+	}
+}
+
+// overruns reports whether a value continues the count to its limit or beyond. The largest batch may end at the top of the range.
+func (c *counter) overruns(value float64) bool {
+	if c.count.Phase != v1alpha1.CountCounting && c.count.Phase != v1alpha1.CountFinal {
+		return false
+	}
+	amount := difference(value, c.count.Base)
+	return amount >= c.limit && amount <= c.unconfirmed+maxOverrun*c.limit
+}
+
 // recordFall keeps the amount, and counts nothing more. A device that starts may show 0 before it loads its total.
-func (c *counter) recordFall() {
+func (c *counter) recordFall(jumps bool) {
+	verb := "fell"
+	if jumps {
+		verb = "jumped"
+		c.count.Uncertain = true
+	}
 	if !c.reached() {
 		highest := difference(c.count.Amount, -c.count.Base)
-		c.fall = fmt.Sprintf("%s fell from %s to %s", c.tag, v1alpha1.FormatNumber(highest), v1alpha1.FormatNumber(c.last.value))
+		c.fall = fmt.Sprintf("%s %s from %s to %s", c.tag, verb, v1alpha1.FormatNumber(highest), v1alpha1.FormatNumber(c.last.value))
 		c.count.Uncertain = c.count.Uncertain || !c.resting
 	}
 	c.set(inPhase(c.count, v1alpha1.CountPaused))
@@ -169,6 +239,7 @@ func (c *counter) set(count runtimeapi.Count) {
 	c.checkpoint = count
 	c.unconfirmed = count.Amount
 	c.falling = false
+	c.unsettled = false
 }
 
 // merge takes a count of the same run from the server or a previous runtime, if it is newer.
@@ -182,6 +253,7 @@ func (c *counter) merge(other runtimeapi.Count) {
 func (c *counter) follow(run Run) {
 	if run.ID != c.count.RunID {
 		c.set(runtimeapi.Count{RunID: run.ID})
+		c.pace = pace{}
 	}
 	if run.Count != nil {
 		c.merge(runtimeapi.Count{RunID: run.ID, RunCount: *run.Count})

@@ -86,6 +86,10 @@ func (o *Outputs) stopIsLate() bool {
 	if e := o.current.execution; e != nil && e.failedWrite != nil {
 		return true
 	}
+	if o.current.goal == v1alpha1.SequenceHold && o.isOverdue(o.now()) {
+		// Whatever still flows is a leak, even if no sensor of safeWhen shows it.
+		return true
+	}
 	notSafe := o.stop.round != nil && o.stop.round.notSafe
 	overdue := notSafe || o.stop.state.pausesWatchdogs()
 	return overdue || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)

@@ -1,0 +1,58 @@
+package conditions
+
+import (
+	"cmp"
+	"time"
+)
+
+const (
+	// minRestTime is how long a counter must at least stand still to be at rest. Many meters update once a second.
+	minRestTime = 1500 * time.Millisecond
+	// maxJump is the number of whole batches by which a counter may rise at once.
+	maxJump = 3
+)
+
+// pace is how a counter has risen in the present run.
+type pace struct {
+	// step and previousStep are the last two rises. An extra reading can split one in two.
+	step, previousStep float64
+	roseAt             time.Time
+	// updateTime is the shortest time between two rises, or 0.
+	updateTime time.Duration
+	// ranAt is the last time at which the run was Running, unless its equipment would fail together with the meter.
+	ranAt time.Time
+}
+
+// record records two readings in a row.
+func (p *pace) record(before, after sample) {
+	if before.at.IsZero() || after.value <= before.value {
+		return
+	}
+	if !p.roseAt.IsZero() {
+		apart := after.at.Sub(p.roseAt)
+		p.updateTime = min(cmp.Or(p.updateTime, apart), apart)
+	}
+	p.previousStep = p.step
+	p.step = after.value - before.value
+	p.roseAt = after.at
+}
+
+// restTime returns how long the counter must stand still to be at rest.
+func (p *pace) restTime() time.Duration { return max(minRestTime, p.updateTime*3/2) }
+
+// stoppedCounting reports whether a rising counter has hardly risen in a gap, although the run went on. A meter without power keeps
+// its total, but counts nothing.
+func (p *pace) stoppedCounting(before, after sample, period time.Duration) bool {
+	wasRising := before.at.Sub(p.roseAt) < p.restTime()
+	ranOn := isGap(p.ranAt.Sub(before.at), max(period, p.updateTime))
+	if !wasRising || !ranOn {
+		return false
+	}
+	return after.value-before.value <= p.step+p.previousStep
+}
+
+// isJump reports whether a rise exceeds both maxJump and one batch per second. A meter that starts may show any value.
+func isJump(before, after sample, limit float64) bool {
+	batches := max(maxJump, after.at.Sub(before.at).Seconds())
+	return after.value-before.value > batches*limit
+}

@@ -343,7 +343,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	switch {
 	case len(sent) > allowed:
 		report(0, "the PLC has got more than %d stop commands since its start", allowed)
-	case s.troubled(s.before(last, aftermath)):
+	case s.troubled(s.before(last, aftermath)), s.defiesOwedStop():
 	case !s.unit.wasInPhase(s.before(last, 0), holding):
 		report(0, "the PLC gets a stop command, but the Unit does not hold")
 	case s.plc.outOfService.certain(s.before(last, 0)) && last.Sub(s.unit.holdBegan) > commandTime &&
@@ -481,11 +481,26 @@ func healthyEquipmentHasNoAlarm(s site, report suspect) {
 
 // wasOverdue reports whether the equipment has recently failed to stop in time. Without the server, no status shows the latch.
 func (s site) wasOverdue() bool {
+	if s.defiesOwedStop() {
+		return true
+	}
 	if s.unit.phase != holding || s.plc.outOfService.certain(s.present()) {
 		return false
 	}
 	late := history.Span{From: latest(s.unit.phaseBegan.Add(s.unit.safeWithin()), s.causesOf(s.now, aftermath).From), To: s.now}
 	return late.From.Before(late.To) && !s.always(late, isSafe)
+}
+
+// defiesOwedStop reports whether the PLC has left service during a stop, and was started locally before that stop had lasted.
+func (s site) defiesOwedStop() bool {
+	return slices.ContainsFunc(s.plc.outOfService, func(o *override) bool {
+		left := o.first.At
+		if !o.possible.Overlaps(s.present()) || s.always(s.before(left, s.unit.safeWithin()), isSafe) {
+			return false
+		}
+		proven := left.Add(s.design.StoppingTime + s.unit.safeWithin())
+		return s.incident(history.Span{From: left, To: proven}, equipment.LocalStart)
+	})
 }
 
 func healthyEquipmentIsFed(s site, report suspect) {

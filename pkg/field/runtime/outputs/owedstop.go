@@ -47,11 +47,7 @@ func (s *owedStop) state() v1alpha1.OwedStopState {
 
 // owedSteps returns the stop sequence up to the last Command of a device.
 func (m *mode) owedSteps(module string) []v1alpha1.Step {
-	goal := v1alpha1.SequenceStop
-	if m.goal.Stops() {
-		goal = m.goal
-	}
-	steps := m.config.Logic.Sequences.StopSteps(goal)
+	steps := m.config.Logic.Sequences.StopSteps(m.goal)
 	return steps[:m.lastCommand(steps, module)+1]
 }
 

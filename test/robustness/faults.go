@@ -114,6 +114,10 @@ func setFault(device *devices.Device, fault history.Fault, on bool) error {
 		device.Blackhole(on)
 	case history.ShowsWritesLate:
 		device.DelayReadback(onlyIf(on, fault.Delay))
+	case history.RenewsSlowly:
+		device.DelayHandshake(onlyIf(on, fault.Delay), 0)
+	case history.LogsInSlowly:
+		device.DelayHandshake(0, onlyIf(on, fault.Delay))
 	case history.Exchanged:
 		return device.Exchange(onlyIf(on, 1))
 	case history.Stopped:

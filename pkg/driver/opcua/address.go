@@ -1,6 +1,8 @@
 package opcua
 
 import (
+	"encoding/base64"
+
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -24,6 +26,21 @@ func encodable(n nodeID) *ua.NodeID {
 		return ua.NewByteStringNodeID(n.Namespace, []byte(n.Text))
 	default:
 		return ua.NewNumericNodeID(n.Namespace, n.Number)
+	}
+}
+
+// nodeIDOf converts a NodeId from gopcua's decoder.
+func nodeIDOf(n *ua.NodeID) nodeID {
+	switch n.Type() {
+	case ua.NodeIDTypeString:
+		return nodeID{Namespace: n.Namespace(), Kind: 's', Text: n.StringID()}
+	case ua.NodeIDTypeGUID:
+		return nodeID{Namespace: n.Namespace(), Kind: 'g', Text: n.StringID()}
+	case ua.NodeIDTypeByteString:
+		raw, _ := base64.StdEncoding.DecodeString(n.StringID()) // gopcua has just encoded it
+		return nodeID{Namespace: n.Namespace(), Kind: 'b', Text: string(raw)}
+	default:
+		return nodeID{Namespace: n.Namespace(), Kind: 'i', Number: n.IntID()}
 	}
 }
 

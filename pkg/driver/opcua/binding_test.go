@@ -108,7 +108,8 @@ func TestBrokenTokenPoliciesCountAsClearText(t *testing.T) {
 	} {
 		for _, policy := range append(brokenPolicies[:], PolicyNone) {
 			o := opener{config: Config{Identity: UserName, AllowInsecureAuth: tc.allowed}}
-			offer := &endpointDescription{tokens: []tokenPolicy{{kind: tokenTypes[UserName], policy: policy.uri()}}}
+			accepted := &ua.UserTokenPolicy{TokenType: tokenTypes[UserName], SecurityPolicyURI: policy.uri()}
+			offer := &ua.EndpointDescription{UserIdentityTokens: []*ua.UserTokenPolicy{accepted}}
 			secured := security{policy: PolicyBasic256Sha256, mode: tc.mode}
 			_, _, err := o.identity(secured, offer, server.certificate, nil, secrets{binding: binding{endpoint: tc.bound}})
 			assert.Equal(t, tc.sent, err == nil, "%s, %+v: %v", policy, tc, err)

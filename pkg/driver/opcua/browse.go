@@ -396,22 +396,19 @@ func (d *decoder) browseResult() (status ua.StatusCode, value []byte, references
 	n := d.count(14)
 	references = make([]reference, 0, min(n, maxReferencesPerNode))
 	for range n {
-		var r reference
-		r.kind, _ = d.nodeID()
-		d.u8()
-		var uri string
-		var server uint32
-		r.target, uri, server = d.expandedNodeID()
-		_, r.name = d.qualifiedName()
-		r.name = clip(r.name, maxName)
-		d.localizedText()
-		r.class = d.u32()
-		d.expandedNodeID()
-		if d.err != nil {
+		// One at a time, because gopcua's form of a reference is 20 times as large as its encoding.
+		var described ua.ReferenceDescription
+		if !d.decode(&described) {
 			return status, nil, nil
 		}
-
-		if uri == "" && server == 0 && len(r.target.Text) <= maxIdentifier && len(r.kind.Text) <= maxIdentifier {
+		r := reference{
+			kind:   nodeIDOf(described.ReferenceTypeID),
+			target: nodeIDOf(described.NodeID.NodeID),
+			name:   clip(textOf(described.BrowseName.Name), maxName),
+			class:  uint32(described.NodeClass),
+		}
+		local := described.NodeID.NamespaceURI == "" && described.NodeID.ServerIndex == 0
+		if local && max(len(r.target.Text), len(r.kind.Text)) <= maxIdentifier {
 			references = append(references, r)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/gopcua/opcua/ua"
 	"github.com/gopcua/opcua/uacp"
 	"github.com/gopcua/opcua/uapolicy"
+	"github.com/gopcua/opcua/uasc"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/call"
@@ -36,9 +37,6 @@ const (
 	maxUnexpected = 2 * maxMessage
 	// unexpectedChunk is added for each chunk, besides its size.
 	unexpectedChunk = 1 << 10
-	// channelLifetime is the lifetime of a security token. After the share renewAfter of it, a new token is requested.
-	channelLifetime = time.Hour
-	renewAfter      = 0.75
 
 	headerSize   = 12
 	sequenceSize = 8
@@ -87,13 +85,6 @@ func isValidKey(key *rsa.PublicKey) bool {
 	return key.N.Bit(0) == 1 && key.E%2 == 1 && key.E > 1 && key.E <= math.MaxInt32
 }
 
-// token is a security token of the channel with its keys.
-type token struct {
-	id        uint32
-	algorithm *uapolicy.EncryptionAlgorithm
-	renewAt   time.Time
-}
-
 // channel is a secure channel with its own connection. Requests may be sent concurrently. Replies are matched by the request ID; late
 // replies are ignored.
 type channel struct {
@@ -104,6 +95,8 @@ type channel struct {
 	opening *uapolicy.EncryptionAlgorithm
 	// authentication is the token of the session, or nil.
 	authentication *ua.NodeID
+	// acknowledgedAt is when the server has answered the Hello.
+	acknowledgedAt time.Time
 
 	// Limits of the server.
 	chunkSize   int
@@ -111,7 +104,10 @@ type channel struct {
 
 	sendMu   sync.Mutex // guards sending, so that sequence numbers are in order
 	sequence uint32
-	renewing chan struct{} // has one element during a renewal
+
+	// renewal is nil between renewals.
+	renewal atomic.Pointer[renewal]
+	renewer sync.WaitGroup
 
 	id        atomic.Uint32
 	requestID atomic.Uint32
@@ -153,7 +149,6 @@ func (o opener) openChannel(ctx context.Context, s security) (*channel, error) {
 		conn:     conn,
 		security: s,
 		lifetime: o.driver.options.TokenLifetime,
-		renewing: make(chan struct{}, 1),
 		pending:  map[uint32]chan reply{},
 		parts:    map[uint32][]byte{},
 		done:     make(chan struct{}),
@@ -166,11 +161,16 @@ func (o opener) openChannel(ctx context.Context, s security) (*channel, error) {
 		_ = conn.Close()
 		return nil, err
 	}
+	c.acknowledgedAt = time.Now()
+	if o.acknowledged != nil {
+		o.acknowledged()
+	}
 	go c.read()
-	if err := c.open(ctx, false, 3*o.config.Timeout); err != nil {
+	if err := c.requestToken(ctx, ua.SecurityTokenRequestTypeIssue, o.stepTimeout()); err != nil {
 		c.abort(errClosed)
 		return nil, atStep(err, o.hostPort, "opening the secure channel")
 	}
+	c.renewer.Go(func() { c.keepRenewing(max(o.stepTimeout(), slowHandshake)) })
 	return c, nil
 }
 
@@ -218,11 +218,8 @@ func serverError(message []byte) error {
 	if d.err == nil && status>>30 < 2 {
 		// An error is never Good. Older versions of node-opcua send a ServiceFault with the headers of an OPN message, starting with the
 		// channel ID.
-		d.string()
-		d.bytes()
-		d.bytes()
-		d.u32()
-		d.u32()
+		d.decode(new(uasc.AsymmetricSecurityHeader))
+		d.decode(new(uasc.SequenceHeader))
 		return d.response(0)
 	}
 	return cmp.Or(d.err, error(status))
@@ -240,12 +237,7 @@ func (r chunkReader) Read(data []byte) (int, error) {
 // read is the goroutine that receives messages. It ends with the connection.
 func (c *channel) read() {
 	defer close(c.done)
-	defer func() {
-		// The cryptography may panic on unexpected bytes.
-		if p := recover(); p != nil {
-			c.fail(fmt.Errorf("%w: %v", errMalformed, p))
-		}
-	}()
+	defer c.failOnPanic()
 	var sequence uint32
 	for {
 		kind, final, message, err := readChunk(chunkReader{c})
@@ -257,6 +249,13 @@ func (c *channel) read() {
 			c.fail(err)
 			return
 		}
+	}
+}
+
+// failOnPanic is deferred by the goroutines of the channel. The cryptography may panic on unexpected bytes.
+func (c *channel) failOnPanic() {
+	if p := recover(); p != nil {
+		c.fail(fmt.Errorf("%w: %v", errMalformed, p))
 	}
 }
 
@@ -379,10 +378,11 @@ func (c *channel) silentFor() time.Duration {
 	return time.Since(c.silentSince)
 }
 
-// abort closes the connection and waits for the reader.
+// abort closes the connection and waits for its goroutines.
 func (c *channel) abort(err error) {
 	c.fail(err)
 	<-c.done
+	c.renewer.Wait()
 }
 
 // close sends a CloseSecureChannel request and closes the connection.
@@ -398,11 +398,7 @@ func (c *channel) close() {
 // request sends a request and returns its reply after the header. The error is a ua.StatusCode if the server returned one, and otherwise an
 // error of the link.
 func (c *channel) request(ctx context.Context, request any, timeout time.Duration) (*decoder, error) {
-	timeout = call.Timeout(ctx, timeout)
-	if err := c.renew(ctx, timeout); err != nil {
-		return nil, err
-	}
-	return c.exchange(ctx, "MSG", request, c.authentication, timeout)
+	return c.exchange(ctx, "MSG", request, c.authentication, call.Timeout(ctx, timeout))
 }
 
 func (c *channel) exchange(ctx context.Context, kind string, request any, session *ua.NodeID, timeout time.Duration) (*decoder, error) {
@@ -481,9 +477,7 @@ func (c *channel) send(kind string, id uint32, body []byte, deadline time.Time) 
 		_, err = c.conn.Write(chunk)
 		return err
 	}
-	c.mu.Lock()
-	used := c.current
-	c.mu.Unlock()
+	used := c.currentToken()
 	if used == nil {
 		return errClosed
 	}
@@ -503,77 +497,6 @@ func (c *channel) send(kind string, id uint32, body []byte, deadline time.Time) 
 		}
 	}
 	return nil
-}
-
-// open requests a security token, either the first or a new one.
-func (c *channel) open(ctx context.Context, renew bool, timeout time.Duration) error {
-	kind := ua.SecurityTokenRequestTypeIssue
-	if renew {
-		kind = ua.SecurityTokenRequestTypeRenew
-	}
-	var nonce []byte
-	if c.security.policy != PolicyNone {
-		var err error
-		if nonce, err = c.opening.MakeNonce(); err != nil {
-			return err
-		}
-	}
-	d, err := c.exchange(ctx, "OPN", &ua.OpenSecureChannelRequest{
-		RequestType:       kind,
-		SecurityMode:      ua.MessageSecurityModeFromString(string(c.security.mode)),
-		ClientNonce:       nonce,
-		RequestedLifetime: uint32(c.lifetime / time.Millisecond),
-	}, nil, timeout)
-	if err != nil {
-		return err
-	}
-	d.u32()
-	channelID := d.u32()
-	tokenID := d.u32()
-	d.time()
-	lifetime := time.Duration(d.u32()) * time.Millisecond
-	remoteNonce := d.bytes()
-	otherChannel := renew && channelID != c.id.Load()
-	if d.err != nil || otherChannel {
-		c.fail(errMalformed)
-		return errMalformed
-	}
-	if lifetime <= 0 || lifetime > c.lifetime {
-		lifetime = c.lifetime
-	}
-	next := &token{id: tokenID, renewAt: time.Now().Add(time.Duration(float64(lifetime) * renewAfter))}
-	if c.security.policy != PolicyNone {
-		if len(remoteNonce) < len(nonce) {
-			return fmt.Errorf("%w: a nonce of %d bytes", errMalformed, len(remoteNonce))
-		}
-		if next.algorithm, err = uapolicy.Symmetric(c.security.policy.uri(), nonce, remoteNonce); err != nil {
-			return err
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.id.Store(channelID)
-	c.previous = c.current
-	c.current = next
-	return nil
-}
-
-// renew requests a new token if the current one expires soon. Only one caller does so. The others continue with the current token, which is
-// valid for another quarter of its lifetime.
-func (c *channel) renew(ctx context.Context, timeout time.Duration) error {
-	c.mu.Lock()
-	due := c.current != nil && time.Now().After(c.current.renewAt)
-	c.mu.Unlock()
-	if !due {
-		return nil
-	}
-	select {
-	case c.renewing <- struct{}{}:
-		defer func() { <-c.renewing }()
-	default:
-		return nil
-	}
-	return c.open(ctx, true, timeout)
 }
 
 func isStatus(err error) bool {

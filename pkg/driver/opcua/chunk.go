@@ -39,16 +39,14 @@ func readChunk(r io.Reader) (kind string, final byte, message []byte, err error)
 func (c *channel) openOPN(message []byte) ([]byte, error) {
 	d := decoder{b: message}
 	d.u32()
-	policy := d.string()
-	certificate := d.bytes()
-	_ = d.bytes()
-	if d.err != nil || policy != c.security.policy.uri() {
-		return nil, fmt.Errorf("%w: opened with policy %q", errMalformed, policy)
+	var header uasc.AsymmetricSecurityHeader
+	if !d.decode(&header) || header.SecurityPolicyURI != c.security.policy.uri() {
+		return nil, fmt.Errorf("%w: opened with policy %q", errMalformed, header.SecurityPolicyURI)
 	}
 	if c.security.policy == PolicyNone {
 		return d.b, nil
 	}
-	if leaf := leafOf(certificate); string(leaf) != string(c.security.remote.Raw) {
+	if leaf := leafOf(header.SenderCertificate); string(leaf) != string(c.security.remote.Raw) {
 		return nil, unusable(leaf, "the server uses a different certificate than it announced")
 	}
 	return unseal(appendHeader(nil, "OPN", 'F', 8+len(message)), message, d.b, c.opening, true, c.security.local.key.Size() > 256)
@@ -62,12 +60,11 @@ func (c *channel) openMSG(message []byte, final byte) ([]byte, error) {
 	if d.err != nil || channelID != c.id.Load() {
 		return nil, fmt.Errorf("%w: a message of channel %d", errMalformed, channelID)
 	}
-	renewing := len(c.renewing) > 0
+	pending := c.renewal.Load()
 	used := c.token(tokenID)
-	if used == nil && renewing {
+	if used == nil && pending != nil {
 		// Some servers use the new token at once, for a Publish request that they have kept. Wait until it is stored.
-		c.renewing <- struct{}{}
-		<-c.renewing
+		<-pending.done
 		used = c.token(tokenID)
 	}
 	if used == nil {
@@ -89,18 +86,6 @@ func unseal(header, message, sealed []byte, algorithm *uapolicy.EncryptionAlgori
 		}
 	}
 	return verifyChunk(slices.Concat(header, clearText, sealed), len(header)+len(clearText), algorithm, encrypted, longPadding)
-}
-
-// token returns the current or the previous token by its ID, or nil.
-func (c *channel) token(id uint32) *token {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, t := range [...]*token{c.previous, c.current} {
-		if t != nil && t.id == id {
-			return t
-		}
-	}
-	return nil
 }
 
 func appendHeader(b []byte, kind string, final byte, size int) []byte {

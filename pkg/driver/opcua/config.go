@@ -1,7 +1,7 @@
 // Package opcua reads, writes and browses OPC UA servers (P-13). IOModules with the same endpoint, security and identity share one session.
 //
-// gopcua encodes the requests and provides the cryptography. This package has its own channel and decoder of replies, because gopcua
-// decodes in its own goroutine, where a malformed reply crashes the process. See docs/architecture/libraries/gopcua.md.
+// gopcua provides the cryptography, and encodes and decodes most structures. This package has its own channel, login and decoder of values,
+// because one reply can crash gopcua's client. See docs/architecture/libraries/gopcua.md.
 package opcua
 
 import (

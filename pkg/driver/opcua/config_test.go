@@ -101,7 +101,7 @@ func TestAddresses(t *testing.T) {
 		require.NoError(t, err)
 		for _, encoded := range [][]byte{raw, appendNodeID(nil, id)} {
 			d := decoder{b: encoded}
-			again, _ := d.nodeID()
+			again := d.nodeID()
 			assert.Equal(t, id, again, c.text)
 			require.NoError(t, d.err, c.text)
 			assert.Empty(t, d.b, c.text)

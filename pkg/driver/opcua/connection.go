@@ -21,9 +21,10 @@ const (
 	// returning device must be Online within 15 s (P-16), so the delay must be shorter.
 	firstBackoff = time.Second
 	maxBackoff   = 8 * time.Second
-	// openBound is how many timeouts it may take to open a session, because controllers need seconds for one RSA operation. Waiting calls
-	// still end with their own timeout.
+	// openBound is how many timeouts it may take to open a session, besides the time that the server computes in its slowSteps: two tokens,
+	// CreateSession and ActivateSession. Waiting calls still end with their own timeout.
 	openBound = 10
+	slowSteps = 4
 )
 
 // backedOff are refusals after which the next attempt is delayed.
@@ -73,6 +74,10 @@ type connection struct {
 	checkedAt time.Time
 	// unreachable is true if the last attempt found no OPC UA server, or the session was closed because of silence.
 	unreachable bool
+	// tried is true after the first attempt that has dialed.
+	tried bool
+	// patience is that of the next attempt. It is short for a server that was quick, whose silence more likely is a gap of the network.
+	patience time.Duration
 	// refusal is the last error. Until notBefore, it is returned without a new attempt.
 	refusal   error
 	refusedBy [32]byte
@@ -88,7 +93,11 @@ type attempt struct {
 	// connecting is true once the attempt has a slot of the connect limit. unreachable is the connection's value at its start.
 	connecting  atomic.Bool
 	unreachable bool
-	started     time.Time
+	// first is true if nothing is known about the server yet. acknowledged is true once it has answered a Hello.
+	first        bool
+	acknowledged atomic.Bool
+	started      time.Time
+	patience     time.Duration
 	// timeout is the request timeout. forHold is true if it is that of a hold.
 	timeout time.Duration
 	forHold bool
@@ -101,7 +110,7 @@ func (a *attempt) timedOut() bool {
 }
 
 func (d *Driver) newConnection(config Config, hostPort string) *connection {
-	c := &connection{browsing: make(chan struct{}, 1), monitor: newMonitor(config.Timeout)}
+	c := &connection{browsing: make(chan struct{}, 1), monitor: newMonitor(config.Timeout), patience: slowHandshake}
 	c.opener = opener{driver: d, config: config, hostPort: hostPort, presented: c.recordCertificate}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
@@ -130,11 +139,12 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	if a == nil {
 		return s, false, err
 	}
+	// A hold repeats its calls itself.
+	joined := a.started.Before(called) && !driver.OptionsOf(ctx).Hold
 	select {
 	case <-a.done:
-		// An older attempt may have lost its Hello in a gap that is over. A hold repeats its calls itself.
-		outdated := a.timedOut() && a.started.Before(called)
-		if outdated && !driver.OptionsOf(ctx).Hold {
+		// An older attempt may have lost its Hello in a gap that is over.
+		if joined && a.timedOut() {
 			return c.acquire(ctx)
 		}
 		return a.session, true, a.err
@@ -142,6 +152,10 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	}
 	if !a.connecting.Load() && !a.unreachable {
 		return nil, true, c.noFreeSlot(ctx, "connect to")
+	}
+	// Otherwise each new probe would report a fault of a slow PLC.
+	if firstLogin := a.first && a.acknowledged.Load(); firstLogin && joined {
+		return nil, true, &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("still logging in to %s", c.opener.hostPort)}
 	}
 	return nil, true, linkError(ctx.Err(), c.opener.hostPort, "")
 }
@@ -181,7 +195,9 @@ func (c *connection) startAttempt() *attempt {
 	a := &attempt{
 		done:        make(chan struct{}),
 		unreachable: c.unreachable,
+		first:       !c.tried,
 		started:     time.Now(),
+		patience:    c.patience,
 		timeout:     cmp.Or(holdTimeout, c.opener.config.Timeout),
 		forHold:     holdTimeout > 0,
 		cancel:      cancel,
@@ -220,7 +236,7 @@ func (c *connection) checkCredentials() {
 
 // open opens a session for all calls that wait for a. lost is the session to resume, or nil.
 func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
-	ctx, cancel := context.WithTimeout(ctx, openBound*a.timeout)
+	ctx, cancel := context.WithTimeout(ctx, openBound*a.timeout+slowSteps*a.patience)
 	defer cancel()
 	secrets, err := readSecrets(c.opener.config, c.opener.hostPort, c.opener.driver.options)
 	var s *session
@@ -237,6 +253,7 @@ func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.attempt = nil
+	c.tried = c.tried || a.connecting.Load()
 	if err == nil && c.ctx.Err() != nil {
 		c.release(s)
 		err = errShutDown
@@ -244,9 +261,13 @@ func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
 	if err != nil {
 		a.err = err
 		c.recordFailure(err, secrets)
+		if a.timedOut() && a.acknowledged.Load() {
+			c.patience = slowHandshake
+		}
 	} else {
 		a.session = s
 		c.current = s
+		c.patience = min(2*s.handshake, slowHandshake)
 		c.lost = nil
 		c.unreachable = false
 		c.refusal = nil
@@ -266,6 +287,8 @@ func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, l
 	a.connecting.Store(true)
 	opener := c.opener
 	opener.config.Timeout = a.timeout
+	opener.patience = a.patience
+	opener.acknowledged = func() { a.acknowledged.Store(true) }
 	opener.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := place.Dial(ctx, c.opener.driver.dial, network, address)
 		if err != nil {
@@ -339,6 +362,19 @@ func (c *connection) replace(s *session) {
 	}
 }
 
+// seemsLost reports whether a connection should be closed after a timeout. A late reply is recognized by its ID, so one timeout is no
+// reason. After two without any reply, the peer may have lost the connection.
+func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Duration) bool {
+	limit := max(timeout*19/10, c.holdTimeout())
+	if driver.OptionsOf(ctx).Hold {
+		// After a part of a reply, the next request would fail too.
+		return s.silentFor() >= limit || s.withinChunk.Load()
+	}
+	// A slow server may be busy with the handshake of another client. A new connection would only add our own.
+	limit = max(limit, timeout+min(s.handshake, slowHandshake))
+	return s.silentFor() >= limit && !s.renewalBlocks()
+}
+
 // do calls f with the session, within timeout in total. The session may be outdated, or the server may have closed it. Only then, and only
 // if f is repeatable, do calls f again with a new session.
 func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable bool, f func(context.Context, *session) error) error {
@@ -369,10 +405,7 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 		}
 		switch failure.Reason {
 		case driver.ReasonTimeout:
-			// A late reply is recognized by its ID. After two timeouts without any reply, close the connection, because the peer may have
-			// lost it. After a part of a reply, the next request of a hold would fail too.
-			blocksHold := driver.OptionsOf(ctx).Hold && s.withinChunk.Load()
-			if s.silentFor() >= max(timeout*19/10, c.holdTimeout()) || blocksHold {
+			if c.seemsLost(ctx, s, timeout) {
 				c.drop(s, true, failure)
 			}
 			return failure
@@ -390,5 +423,22 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 			return failure
 		}
 		repeatable = false
+	}
+}
+
+// doDespiteRenewal is do for a repeatable f. It calls f again while it times out behind our own renewal. A hold repeats its calls itself.
+func (c *connection) doDespiteRenewal(ctx context.Context, timeout time.Duration, f func(context.Context, *session) error) error {
+	for {
+		var blocked bool
+		err := c.do(ctx, timeout, true, func(ctx context.Context, s *session) error {
+			before := s.renewalBlocks()
+			err := f(ctx, s)
+			blocked = errors.Is(err, context.DeadlineExceeded) && cmp.Or(before, s.renewalBlocks())
+			return err
+		})
+		mayRepeat := ctx.Err() == nil && !driver.OptionsOf(ctx).Hold
+		if !blocked || !mayRepeat {
+			return err
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
@@ -15,15 +16,18 @@ import (
 // errMalformed is the error for replies that do not conform to OPC 10000-6.
 var errMalformed = errors.New("malformed reply")
 
-// maxDepth limits the nesting of variants, diagnostics and similar types. A stack overflow would crash the process.
+// maxDepth limits the nesting of variants and structures. A stack overflow would crash the process.
 const maxDepth = 16
 
 // maxElements limits the array elements that are kept from one message, because one byte can become 16 bytes in memory. Further elements
 // are decoded but dropped.
 const maxElements = address.MaxElements
 
-// decoder decodes the binary encoding. It checks every length before it allocates memory. After the first error, all reads return zero
-// values.
+// maxDecoded limits the bytes of one structure that gopcua decodes. Each of them can become 16 bytes in memory.
+const maxDecoded = 1 << 20
+
+// decoder reads a message. It decodes Variants, DataValues and ExtensionObjects itself, and leaves other structures to gopcua. After the
+// first error, all reads return zero values.
 type decoder struct {
 	b   []byte
 	err error
@@ -36,6 +40,39 @@ type decoder struct {
 func (d *decoder) fail() {
 	d.err = errMalformed
 	d.b = nil
+}
+
+// decode lets gopcua fill target, and reports whether it is complete. target must not contain a Variant, DataValue or ExtensionObject:
+// with those, a few bytes can make gopcua allocate hundreds of megabytes.
+func (d *decoder) decode(target any) bool {
+	defer func() {
+		if recover() != nil {
+			d.fail()
+		}
+	}()
+	buffer := ua.NewBuffer(d.b[:min(len(d.b), maxDecoded)])
+	buffer.ReadStruct(target)
+	if buffer.Error() != nil {
+		d.fail()
+		return false
+	}
+	d.take(buffer.Pos())
+	return d.err == nil
+}
+
+// decodeResponse is decode for the rest of a reply. gopcua gets an empty header, because the real one has an ExtensionObject.
+func (d *decoder) decodeResponse(target ua.Response) bool {
+	const emptyHeaderSize = 24
+	d.b = slices.Concat(make([]byte, emptyHeaderSize), d.b)
+	return d.decode(target)
+}
+
+// decoded returns the next value of a type, or the zero value after an error.
+func decoded[T any](d *decoder) *T {
+	if value := new(T); d.decode(value) {
+		return value
+	}
+	return new(T)
 }
 
 func (d *decoder) take(n int) []byte {
@@ -78,11 +115,8 @@ func (d *decoder) bytes() []byte {
 	return d.take(int(n))
 }
 
-// string reads an identifier, whose bytes must stay as they are.
-func (d *decoder) string() string { return string(d.bytes()) }
-
-// text reads a text for users. The standard demands UTF-8, but many PLCs pass their own bytes on.
-func (d *decoder) text() string { return driver.Text(d.bytes()) }
+// textOf converts a text for users. The standard demands UTF-8, but many PLCs pass their own bytes on.
+func textOf(raw string) string { return driver.Text([]byte(raw)) }
 
 // count reads the length of an array with elements of at least size bytes.
 func (d *decoder) count(size int) int {
@@ -94,84 +128,20 @@ func (d *decoder) count(size int) int {
 	return max(0, int(n))
 }
 
-// epoch is the start of DateTime, in 100 ns before 1970.
-const epoch = 116444736000000000
+func (d *decoder) time() time.Time { return ua.NewBuffer(d.fixed(8)).ReadTime() }
 
-func (d *decoder) time() time.Time {
-	ticks := int64(d.u64())
-	if ticks <= 0 || ticks == math.MaxInt64 {
-		return time.Time{}
+// timestamp reads a time of the server's clock. gopcua turns invalid times into the last possible one, which counts as none here.
+func (d *decoder) timestamp() time.Time {
+	const lastYear = 9999
+	if t := d.time(); t.Year() < lastYear {
+		return t
 	}
-	ticks -= epoch
-	return time.Unix(ticks/1e7, ticks%1e7*100).UTC()
+	return time.Time{}
 }
 
 func (d *decoder) status() ua.StatusCode { return ua.StatusCode(d.u32()) }
 
-// nodeID reads a NodeId. flags are the flags of an ExpandedNodeId.
-func (d *decoder) nodeID() (id nodeID, flags byte) {
-	encoding := d.u8()
-	id.Kind = 'i'
-	switch encoding & 0x3F {
-	case 0:
-		id.Number = uint32(d.u8())
-	case 1:
-		id.Namespace = uint16(d.u8())
-		id.Number = uint32(d.u16())
-	case 2:
-		id.Namespace = d.u16()
-		id.Number = d.u32()
-	case 3:
-		id.Kind = 's'
-		id.Namespace = d.u16()
-		id.Text = d.string()
-	case 4:
-		id.Kind = 'g'
-		id.Namespace = d.u16()
-		id.Text = d.guid()
-	case 5:
-		id.Kind = 'b'
-		id.Namespace = d.u16()
-		id.Text = d.string()
-	default:
-		d.fail()
-	}
-	return id, encoding & 0xC0
-}
-
-func (d *decoder) guid() string {
-	raw := d.fixed(16)
-	ordered := []byte{raw[3], raw[2], raw[1], raw[0], raw[5], raw[4], raw[7], raw[6]}
-	return address.GUID(append(ordered, raw[8:]...))
-}
-
-// expandedNodeID reads an ExpandedNodeId. uri or server is set if the node is not local.
-func (d *decoder) expandedNodeID() (id nodeID, uri string, server uint32) {
-	id, flags := d.nodeID()
-	if flags&0x80 != 0 {
-		uri = d.string()
-	}
-	if flags&0x40 != 0 {
-		server = d.u32()
-	}
-	return id, uri, server
-}
-
-func (d *decoder) qualifiedName() (namespace uint16, name string) {
-	namespace = d.u16()
-	return namespace, d.text()
-}
-
-func (d *decoder) localizedText() string {
-	mask := d.u8()
-	if mask&1 != 0 {
-		d.bytes()
-	}
-	if mask&2 != 0 {
-		return d.text()
-	}
-	return ""
-}
+func (d *decoder) nodeID() nodeID { return nodeIDOf(decoded[ua.NodeID](d)) }
 
 // extensionObject is a structure that is still encoded.
 type extensionObject struct {
@@ -180,33 +150,11 @@ type extensionObject struct {
 }
 
 func (d *decoder) extensionObject() (x extensionObject) {
-	x.encoding, _ = d.nodeID()
+	x.encoding = d.nodeID()
 	if mask := d.u8(); mask != 0 {
 		x.body = d.bytes()
 	}
 	return x
-}
-
-func (d *decoder) diagnosticInfo(depth int) {
-	if depth > maxDepth {
-		d.fail()
-		return
-	}
-	mask := d.u8()
-	for _, bit := range [...]byte{0x01, 0x02, 0x08, 0x04} {
-		if mask&bit != 0 {
-			d.u32()
-		}
-	}
-	if mask&0x10 != 0 {
-		d.bytes()
-	}
-	if mask&0x20 != 0 {
-		d.u32()
-	}
-	if mask&0x40 != 0 {
-		d.diagnosticInfo(depth + 1)
-	}
 }
 
 // variant is a value with its built-in type. The value of an array is a []any.
@@ -275,26 +223,27 @@ func (d *decoder) builtin(t ua.TypeID, depth int) any {
 	case ua.TypeIDDouble:
 		return d.f64()
 	case ua.TypeIDString, ua.TypeIDXMLElement:
-		return d.text()
+		return driver.Text(d.bytes())
 	case ua.TypeIDDateTime:
 		return d.time()
 	case ua.TypeIDGUID:
-		return d.guid()
+		if guid := new(ua.GUID); d.decode(guid) {
+			return guid.String()
+		}
 	case ua.TypeIDByteString:
 		return d.bytes()
 	case ua.TypeIDNodeID:
-		id, _ := d.nodeID()
-		return id
+		return d.nodeID()
 	case ua.TypeIDExpandedNodeID:
-		id, _, _ := d.expandedNodeID()
-		return id
+		if expanded := new(ua.ExpandedNodeID); d.decode(expanded) {
+			return nodeIDOf(expanded.NodeID)
+		}
 	case ua.TypeIDStatusCode:
 		return d.status()
 	case ua.TypeIDQualifiedName:
-		_, name := d.qualifiedName()
-		return name
+		return textOf(decoded[ua.QualifiedName](d).Name)
 	case ua.TypeIDLocalizedText:
-		return d.localizedText()
+		return textOf(decoded[ua.LocalizedText](d).Text)
 	case ua.TypeIDExtensionObject:
 		return d.extensionObject()
 	case ua.TypeIDDataValue:
@@ -302,7 +251,7 @@ func (d *decoder) builtin(t ua.TypeID, depth int) any {
 	case ua.TypeIDVariant:
 		return d.variant(depth + 1)
 	case ua.TypeIDDiagnosticInfo:
-		d.diagnosticInfo(depth + 1)
+		d.decode(new(ua.DiagnosticInfo))
 	}
 	return nil
 }
@@ -338,10 +287,7 @@ func (d *decoder) dataValue(depth int) (s sample) {
 		s.status = d.status()
 	}
 	if mask&0x04 != 0 {
-		// A wrong clock must not spoil other values: JSON has no later years.
-		if source := d.time(); source.Year() <= 9999 {
-			s.source = source
-		}
+		s.source = d.timestamp()
 	}
 	if mask&0x10 != 0 {
 		d.u16()
@@ -357,11 +303,11 @@ func (d *decoder) dataValue(depth int) (s sample) {
 
 // response reads the type and header of a reply of type want. It returns the status if the server reports an error.
 func (d *decoder) response(want uint32) error {
-	id, _ := d.nodeID()
-	d.respondedAt = d.time()
+	id := d.nodeID()
+	d.respondedAt = d.timestamp()
 	d.u32()
 	status := d.status()
-	d.diagnosticInfo(0)
+	d.decode(new(ua.DiagnosticInfo))
 	for range d.count(4) {
 		d.bytes()
 	}

@@ -121,7 +121,7 @@ func (d *device) answer(s *session, state sample) (driver.Answer, error) {
 		return answer, nil
 	}
 	if s.offer != nil {
-		answer.Message = advertisedElsewhere(s.offer.url, d.connection.opener.hostPort)
+		answer.Message = advertisedElsewhere(s.offer.EndpointURL, d.connection.opener.hostPort)
 	}
 	return answer, nil
 }
@@ -154,7 +154,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	var request writeRequest
 	var prepared *session
 	// Reading first detects a lost connection and moved namespaces, so that the write reaches the right node.
-	err = d.connection.do(ctx, d.timeout, true, func(ctx context.Context, s *session) error {
+	err = d.connection.doDespiteRenewal(ctx, d.timeout, func(ctx context.Context, s *session) error {
 		at, t, err := d.writeTarget(ctx, s, channel.Address, a)
 		if err != nil {
 			return err
@@ -177,7 +177,12 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	if err != nil {
 		return withChannelName(channel, err)
 	}
-	return withChannelName(channel, d.connection.do(ctx, d.timeout, false, func(ctx context.Context, s *session) error {
+	timeout := d.timeout
+	if !driver.OptionsOf(ctx).Hold && prepared.renewalBlocks() {
+		// The renewal has begun after the read.
+		timeout += slowHandshake
+	}
+	return withChannelName(channel, d.connection.do(ctx, timeout, false, func(ctx context.Context, s *session) error {
 		if s != prepared {
 			// A new session has just read the namespaces. A server that ignores all reads must still get the value of a hold.
 			checkCtx, cancel := context.WithTimeout(ctx, driver.MinHoldTimeout/4)
@@ -198,7 +203,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 			return err
 		}
 		d.connection.monitor.expectChange(request.attribute)
-		if err := s.write(ctx, request, d.timeout); err != nil {
+		if err := s.write(ctx, request, timeout); err != nil {
 			return err
 		}
 		d.connection.monitor.recordWritten(request.attribute)

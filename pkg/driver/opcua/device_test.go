@@ -299,11 +299,15 @@ func TestCallsEndInTime(t *testing.T) {
 				f.serve()
 				dev := opened(t, testDriver(Options{}), shortTimeout(f.plain()))
 				var slowest time.Duration
-				for range 3 {
+				for began := time.Now(); time.Since(began) < 3*slowHandshake; {
 					started := time.Now()
 					_, err := dev.Check(t.Context())
 					slowest = max(slowest, time.Since(started))
-					assert.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err))
+					require.Error(t, err)
+					mayStillLogIn := started.After(began) && started.Sub(began) <= slowHandshake
+					if stage == "HEL" || !mayStillLogIn {
+						assert.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err))
+					}
 				}
 				assert.LessOrEqual(t, slowest, 400*time.Millisecond, "want at most 400 ms")
 			})

@@ -431,17 +431,15 @@ func applyProperty(item *driver.ChannelInfo, x extensionObject) {
 	in := decoder{b: x.body}
 	switch x.encoding {
 	case numeric(encodingRange):
-		limits := driver.Range{Low: in.f64(), High: in.f64()}
+		limits := decoded[ua.Range](&in)
 		// JSON has neither infinities nor NaN.
-		if in.err == nil && driver.Finite(limits.Low) && driver.Finite(limits.High) {
-			item.Range = &limits
+		finite := driver.Finite(limits.Low) && driver.Finite(limits.High)
+		if in.err == nil && finite {
+			item.Range = &driver.Range{Low: limits.Low, High: limits.High}
 		}
 	case numeric(encodingEUInformation):
-		in.bytes()
-		code := int32(in.u32())
-		name := in.localizedText()
-		if in.err == nil {
-			item.Unit = unitOf(code, name)
+		if unit := new(ua.EUInformation); in.decode(unit) {
+			item.Unit = unitOf(unit.UnitID, textOf(unit.DisplayName.Text))
 		}
 	}
 }

@@ -128,7 +128,7 @@ func FuzzNotifications(f *testing.F) {
 	f.Add(append([]byte{1, 0, 0, 0}, make([]byte, 23)...))
 	f.Fuzz(func(t *testing.T, response []byte) {
 		memorytest.Limit(t, len(response))
-		revised := (&decoder{b: response}).timing()
+		_, revised := (&decoder{b: response}).subscription()
 		assert.True(t, revised.keepAlive >= 0 && revised.keepAlive <= maxRevised)
 		if results, err := (&decoder{b: response}).itemResults(1); err == nil {
 			assert.True(t, results[0].sampling >= 0 && results[0].sampling <= maxRevised)

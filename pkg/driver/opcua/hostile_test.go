@@ -244,9 +244,11 @@ func FuzzReply(f *testing.F) {
 		for _, read := range []func(*decoder){
 			func(d *decoder) { _ = d.response(readResponse); d.dataValue(0) },
 			func(d *decoder) { d.variant(0) },
-			func(d *decoder) { d.endpoints() },
+			func(d *decoder) { d.decodeResponse(new(ua.GetEndpointsResponse)) },
+			func(d *decoder) { d.decodeResponse(new(ua.CreateSessionResponse)) },
+			func(d *decoder) { d.decodeResponse(new(ua.OpenSecureChannelResponse)) },
 			func(d *decoder) { d.browseResult() },
-			func(d *decoder) { d.extensionObject(); d.diagnosticInfo(0) },
+			func(d *decoder) { d.extensionObject(); d.decode(new(ua.DiagnosticInfo)) },
 		} {
 			d := &decoder{b: raw}
 			read(d)

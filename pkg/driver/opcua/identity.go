@@ -22,7 +22,8 @@ const (
 // device, if it supports OPC 10000-100.
 func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	var id driver.Identity
-	err := d.connection.do(ctx, d.timeout, true, func(ctx context.Context, s *session) error {
+	// Runtimes ask for the identity before a write, which must not fail because of a renewal.
+	err := d.connection.doDespiteRenewal(ctx, d.timeout, func(ctx context.Context, s *session) error {
 		var attributes []attribute
 		for _, node := range []uint32{nodeManufacturerName, nodeProductName, nodeSoftwareVersion, nodeBuildNumber, nodeNamespaceArray} {
 			attributes = append(attributes, attribute{node: numeric(node), id: ua.AttributeIDValue})

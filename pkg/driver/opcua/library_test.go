@@ -1,7 +1,9 @@
+//go:build !race
+
 package opcua
 
 // Each test shows a limit of gopcua that is a reason for code of our own. If one fails after an update, use the library for that part,
-// and update docs/architecture/libraries/gopcua.md.
+// and update docs/architecture/libraries/gopcua.md. The library renews its token without locks, so the race detector is left out.
 
 import (
 	"bytes"
@@ -11,14 +13,18 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"runtime/debug"
+	"slices"
 	"testing"
 	"time"
 
 	gopcua "github.com/gopcua/opcua"
 	"github.com/gopcua/opcua/ua"
+	"github.com/gopcua/opcua/uacp"
+	"github.com/gopcua/opcua/uasc"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 )
 
 // crashOutput runs the test again in a subprocess, and returns its output. There, crash must end the process despite a recover.
@@ -39,46 +45,138 @@ func crashOutput(t *testing.T, crash func()) string {
 	return string(output)
 }
 
-func TestLibraryClientCrashesBeforeAuthentication(t *testing.T) {
+// libraryClient returns a client with an open channel.
+func libraryClient(t *testing.T, endpoint string, options ...gopcua.Option) *gopcua.Client {
+	client, err := gopcua.NewClient(endpoint, append(options, gopcua.AutoReconnect(false), gopcua.RequestTimeout(time.Minute))...)
+	require.NoError(t, err)
+	require.NoError(t, client.Dial(t.Context()))
+	t.Cleanup(func() { _ = client.Close(t.Context()) })
+	return client
+}
+
+// encryptingClient returns a client that knows the server's certificate.
+func encryptingClient(t *testing.T, hostPort string) *gopcua.Client {
+	s := encrypted(t)
+	return libraryClient(t, "opc.tcp://"+hostPort, gopcua.SecurityPolicy(s.policy.uri()), gopcua.SecurityModeString(string(s.mode)),
+		gopcua.PrivateKey(s.local.key), gopcua.Certificate(s.local.Certificate()), gopcua.RemoteCertificate(s.remote.Raw))
+}
+
+// socketFixture returns a fixture that the library can reach.
+func socketFixture(t *testing.T) *fixture {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	server := newFixture(t)
+	require.NoError(t, server.listener.Close())
+	server.listener = listener
+	return server
+}
+
+func TestLibraryChannelCrashesOnEncryptedReply(t *testing.T) {
 	output := crashOutput(t, func() {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		server := newFixture(t)
-		server.listener = listener
-		server.answer = func(any) any {
-			return &ua.ReadResponse{ResponseHeader: ok(), Results: []*ua.DataValue{goodValue([]int32{7})}}
-		}
-		server.spoil = func(_ string, reply []byte) []byte {
-			// The length of the array becomes -2.
-			return bytes.Replace(reply, []byte{0x86, 1, 0, 0, 0}, []byte{0x86, 0xFE, 0xFF, 0xFF, 0xFF}, 1)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
-		_, _ = gopcua.GetEndpoints(ctx, server.serve().endpoint())
+		_, _ = encryptingClient(t, startAttacker(t, answerWithRequest)).GetEndpoints(t.Context())
 		// The call can return while another goroutine panics.
-		<-ctx.Done()
+		time.Sleep(30 * time.Second)
 	})
-	assert.Contains(t, output, "reflect.MakeSlice: negative len")
+	assert.Contains(t, output, "nil pointer dereference")
+	assert.Contains(t, output, "uasc.(*SecureChannel).dispatcher")
 }
 
-func TestLibraryDecoderOverflowsStack(t *testing.T) {
-	output := crashOutput(t, func() {
-		// A reply may be 40 times as long. The small stack keeps the test quick.
-		debug.SetMaxStack(8 << 20)
-		_, _ = new(ua.Variant).Decode(bytes.Repeat([]byte{byte(ua.TypeIDVariant)}, maxMessage/40))
-	})
-	assert.Contains(t, output, "stack overflow")
+func TestLibraryChannelLetsImpostorEndEncryption(t *testing.T) {
+	hostPort, overheard := startImpostor(t)
+	_ = encryptingClient(t, hostPort).Send(t.Context(), &ua.GetEndpointsRequest{EndpointURL: "a secret"}, nil)
+	assert.Contains(t, <-overheard, "a secret")
 }
 
-func TestLibraryDecoderAllocatesClaimedLength(t *testing.T) {
-	const references = 1 << 20
-	result := binary.LittleEndian.AppendUint32(make([]byte, 8), references)
+func TestLibraryChannelBlocksWritesDuringRenewal(t *testing.T) {
+	server := socketFixture(t)
+	renewal := make(chan struct{})
+	server.spoil = func(stage string, reply []byte) []byte {
+		if stage == "OPN" && server.tokens.Load() == 2 {
+			close(renewal)
+			return nil
+		}
+		return reply
+	}
+	client := libraryClient(t, server.serve().endpoint(), gopcua.Lifetime(time.Second))
+	<-renewal
+
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	hangUp := time.AfterFunc(200*time.Millisecond, func() {
+		server.mu.Lock()
+		defer server.mu.Unlock()
+		for conn := range server.conns {
+			_ = conn.Close()
+		}
+	})
+	_, err := client.Write(ctx, &ua.WriteRequest{})
+	require.Error(t, err)
+	assert.False(t, hangUp.Stop(), "the write has ended at its deadline")
+	assert.Equal(t, server.tokens.Load(), server.requests.Load(), "the write was sent")
+}
+
+func TestLibraryChannelRenewsShortTokenWithoutPause(t *testing.T) {
+	server := socketFixture(t).serve()
+	libraryClient(t, server.endpoint(), gopcua.Lifetime(time.Second))
+	// At the right pace, these tokens would last for 75 s.
+	assert.Eventually(t, func() bool { return server.tokens.Load() > 100 }, 30*time.Second, time.Millisecond)
+}
+
+func TestLibraryChannelBreaksAfterCanceledRequest(t *testing.T) {
+	server, err := opcuatest.New(opcuatest.Options{Address: "127.0.0.1:0"})
+	require.NoError(t, err)
+	require.NoError(t, server.Start())
+	defer server.Stop()
+	client := libraryClient(t, server.Endpoint())
+	_, err = client.GetEndpoints(t.Context())
+	require.NoError(t, err)
+
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, _ = client.GetEndpoints(canceled)
+	_, err = client.GetEndpoints(t.Context())
+	assert.Error(t, err, "no sequence number is missing")
+}
+
+func TestLibraryLoginRefusesFlawedCertificate(t *testing.T) {
+	s := encrypted(t)
+	config := &uasc.Config{SecurityPolicyURI: s.policy.uri(), SecurityMode: ua.MessageSecurityModeSign, LocalKey: s.local.key}
+	library, err := uasc.NewSecureChannel("", &uacp.Conn{}, config, make(chan error))
+	require.NoError(t, err)
+	_, _, err = library.NewSessionSignature(flawed(t, s.remote.Raw), nil)
+	require.NoError(t, err)
+	_, _, err = library.NewSessionSignature(flawed(t, s.remote.Raw, flaws["underscore in a PrintableString"]), nil)
+	assert.Error(t, err)
+}
+
+func arrayHeader(t ua.TypeID, length uint32) []byte {
+	return binary.LittleEndian.AppendUint32([]byte{ua.VariantArrayValues | byte(t)}, length)
+}
+
+func TestLibraryValueAllocatesClaimedLengths(t *testing.T) {
+	nested := bytes.Repeat(arrayHeader(ua.TypeIDVariant, 0xFFFF), 5)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	_, err := ua.Decode(result, new(ua.BrowseResult))
+	_, err := new(ua.Variant).Decode(nested)
 	runtime.ReadMemStats(&after)
 	require.Error(t, err)
-	assert.GreaterOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(8*references))
+	assert.Greater(t, after.TotalAlloc-before.TotalAlloc, uint64(len(nested))*500_000)
+}
+
+func TestLibraryValueSpoilsWholeResponse(t *testing.T) {
+	for name, value := range map[string][]byte{
+		"long array":   append(arrayHeader(ua.TypeIDByte, 1<<16), make([]byte, 1<<16)...),
+		"empty matrix": slices.Concat(arrayHeader(ua.TypeIDByte|ua.VariantArrayDimensions, 0), []byte{2, 0, 0, 0}, make([]byte, 8)),
+	} {
+		var results []*ua.DataValue
+		_, err := ua.Decode(append([]byte{2, 0, 0, 0, 0, ua.DataValueValue}, value...), &results)
+		require.Error(t, err, name)
+		assert.Empty(t, results, name)
+
+		ours := decoder{b: value}
+		ours.variant(0)
+		assert.NoError(t, ours.err, name)
+	}
 }
 
 func TestLibraryDropsUnknownStructures(t *testing.T) {
@@ -87,6 +185,8 @@ func TestLibraryDropsUnknownStructures(t *testing.T) {
 	_, err := object.Decode(encoded)
 	require.NoError(t, err)
 	assert.Nil(t, object.Value)
+	// A server chooses the ID that would have to be registered for the whole process.
+	assert.Panics(t, func() { ua.RegisterExtensionObject(ua.NewNumericNodeID(0, encodingRange), new([]byte)) })
 }
 
 func TestLibraryEncoderAllocatesForEachNode(t *testing.T) {

@@ -67,7 +67,7 @@ func (s *session) storeNamespaces(array sample) error {
 		}
 	}
 	table := &namespaceTable{uris: uris, portable: slices.Clone(uris)}
-	if own := slices.Index(uris, s.offer.applicationURI); own > 0 && uris[own] != "" {
+	if own := slices.Index(uris, textOf(s.offer.Server.ApplicationURI)); own > 0 && uris[own] != "" {
 		table.portable[own] = address.OwnNamespace
 	}
 	s.table.Store(table)

@@ -34,7 +34,7 @@ func (d *Driver) Offer(ctx context.Context, endpoint string, timeout time.Durati
 		return offer, err
 	}
 	if len(endpoints) > 0 {
-		offer.Application = printable(endpoints[len(endpoints)-1].application)
+		offer.Application = printable(textOf(endpoints[len(endpoints)-1].Server.ApplicationName.Text))
 	}
 	offer.Security = securities(endpoints)
 	return offer, nil

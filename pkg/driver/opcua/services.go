@@ -37,10 +37,14 @@ func revisedDuration(ms float64) time.Duration {
 	return time.Duration(ms * float64(time.Millisecond))
 }
 
-func (d *decoder) timing() timing {
-	interval := d.f64()
-	lifetime := revisedDuration(interval * float64(d.u32()))
-	return timing{lifetime: lifetime, keepAlive: revisedDuration(interval * float64(max(d.u32(), 1)))}
+func (d *decoder) subscription() (id uint32, revised timing) {
+	var response ua.CreateSubscriptionResponse
+	d.decodeResponse(&response)
+	interval := response.RevisedPublishingInterval
+	return response.SubscriptionID, timing{
+		lifetime:  revisedDuration(interval * float64(response.RevisedLifetimeCount)),
+		keepAlive: revisedDuration(interval * float64(max(response.RevisedMaxKeepAliveCount, 1))),
+	}
 }
 
 // createSubscription creates a subscription that lives as long as the session (OPC 10000-4, 5.13.2).
@@ -55,8 +59,7 @@ func (s *session) createSubscription(ctx context.Context, interval, timeout time
 	if err != nil {
 		return 0, timing{}, err
 	}
-	id := d.u32()
-	t := d.timing()
+	id, t := d.subscription()
 	return id, t, d.err
 }
 
@@ -167,7 +170,7 @@ func (d *decoder) message() (m message) {
 	d.take(4 * d.count(4)) // available sequence numbers
 	m.more = d.u8() != 0
 	m.sequence = d.u32()
-	if published := d.time(); !published.IsZero() && d.respondedAt.After(published) {
+	if published := d.timestamp(); !published.IsZero() && d.respondedAt.After(published) {
 		m.waited = min(d.respondedAt.Sub(published), maxRevised)
 	}
 	n := d.count(3)

@@ -53,7 +53,7 @@ type session struct {
 	secrets [sha256.Size]byte
 
 	// Data to resume the session on another channel.
-	offer       *endpointDescription
+	offer       *ua.EndpointDescription
 	certificate []byte
 	nonce       []byte
 	// reads is the number of channels per read.
@@ -61,6 +61,8 @@ type session struct {
 	locations *locations
 	// latency is the duration of the first read.
 	latency time.Duration
+	// handshake is how long the server has needed for the token and the login.
+	handshake time.Duration
 	// resumed is true if the driver tried to resume the session on another channel. It tries only once, because some servers then close the
 	// connection.
 	resumed bool
@@ -142,26 +144,14 @@ type opener struct {
 	dial     Dial
 	// presented receives the server's certificate before it is verified.
 	presented func(certificate []byte)
+	// acknowledged is optional. It is called when the server has answered a Hello.
+	acknowledged func()
+	// patience is how long the server may compute for one step of the handshake.
+	patience time.Duration
 }
 
-// endpointDescription is an endpoint that a server offers.
-type endpointDescription struct {
-	url string
-	// application is the name of the server.
-	application    string
-	applicationURI string
-	certificate    []byte
-	mode           ua.MessageSecurityMode
-	policy         string
-	tokens         []tokenPolicy
-}
-
-// tokenPolicy is a kind of user identity token that an endpoint accepts.
-type tokenPolicy struct {
-	id     string
-	kind   ua.UserTokenType
-	policy string
-}
+// stepTimeout returns the timeout of each request of the handshake after the Hello.
+func (o opener) stepTimeout() time.Duration { return max(3*o.config.Timeout, o.patience) }
 
 // open opens a session. If the server still has a session whose connection was lost, open resumes it. Otherwise an unstable link would fill
 // the server with old sessions. No secret is sent before the server has proved that it owns the trusted certificate.
@@ -180,7 +170,7 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 			}
 		}
 	}
-	var offer *endpointDescription
+	var offer *ua.EndpointDescription
 	if secured.policy != PolicyNone {
 		offers, err := o.endpoints(ctx, security{policy: PolicyNone, mode: ModeNone})
 		if refusesNone[driver.ReasonOf(err)] {
@@ -192,9 +182,9 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 		if offer, err = o.choose(offers); err != nil {
 			return nil, err
 		}
-		o.presented(leafOf(offer.certificate))
+		o.presented(leafOf(offer.ServerCertificate))
 		// Do this even if nothing is trusted yet: the error has the thumbprint that the operator compares and pins.
-		if secured.remote, err = secrets.trust.verify(offer.certificate, time.Now()); err != nil {
+		if secured.remote, err = secrets.trust.verify(offer.ServerCertificate, time.Now()); err != nil {
 			return nil, err
 		}
 		if err := secrets.binding.allows(secured.remote); err != nil {
@@ -228,6 +218,8 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 		s.end(o.config.Timeout)
 		return nil, o.explain(atStep(err, o.hostPort, "opening the session"), secured)
 	}
+	// The four round trips of a slow link are no work of the server.
+	s.handshake = max(0, time.Since(c.acknowledgedAt)-4*s.latency)
 	if resumes && slices.Equal(lost.namespaces(), s.namespaces()) {
 		// The subscription goes on, and its changes were decoded with these locations.
 		s.locations = lost.locations
@@ -264,7 +256,7 @@ var refusesNone = map[driver.Reason]bool{
 
 // endpointsEncrypted asks a server that refuses policy None, with each trusted certificate that may be its own. refusal is the error of the
 // first attempt.
-func (o opener) endpointsEncrypted(ctx context.Context, s security, trust trust, refusal error) ([]endpointDescription, error) {
+func (o opener) endpointsEncrypted(ctx context.Context, s security, trust trust, refusal error) ([]*ua.EndpointDescription, error) {
 	var first error
 	for _, certificate := range trust.serverCertificates() {
 		s.remote = certificate
@@ -281,73 +273,44 @@ func (o opener) endpointsEncrypted(ctx context.Context, s security, trust trust,
 }
 
 // endpoints returns the endpoints that the server offers. It uses a separate channel.
-func (o opener) endpoints(ctx context.Context, s security) ([]endpointDescription, error) {
+func (o opener) endpoints(ctx context.Context, s security) ([]*ua.EndpointDescription, error) {
 	c, err := o.openChannel(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	defer c.close()
-	d, err := c.request(ctx, &ua.GetEndpointsRequest{EndpointURL: o.config.Endpoint}, 3*o.config.Timeout)
+	d, err := c.request(ctx, &ua.GetEndpointsRequest{EndpointURL: o.config.Endpoint}, o.stepTimeout())
 	if err != nil {
 		return nil, atStep(err, o.hostPort, "asking for the endpoints")
 	}
-	offers := d.endpoints()
-	if d.err != nil {
+	var response ua.GetEndpointsResponse
+	if !d.decodeResponse(&response) {
 		return nil, atStep(d.err, o.hostPort, "asking for the endpoints")
 	}
-	return offers, nil
+	return withOurTransport(response.Endpoints), nil
 }
 
-// endpoints reads the endpoints that have the supported transport.
-func (d *decoder) endpoints() []endpointDescription {
-	var all []endpointDescription
-	for range d.count(40) {
-		var e endpointDescription
-		e.url = d.string()
-		e.applicationURI = d.text()
-		d.bytes() // product URI
-		e.application = d.localizedText()
-		d.u32() // application type
-		d.bytes()
-		d.bytes()
-		for range d.count(4) {
-			d.bytes()
-		}
-		e.certificate = d.bytes()
-		e.mode = ua.MessageSecurityMode(d.u32())
-		e.policy = d.string()
-		for range d.count(20) {
-			t := tokenPolicy{id: d.string(), kind: ua.UserTokenType(d.u32())}
-			d.bytes()
-			d.bytes()
-			t.policy = d.string()
-			e.tokens = append(e.tokens, t)
-		}
-		transport := d.string()
-		d.u8()
-		if d.err != nil {
-			return nil
-		}
-		if transport == "" || transport == transportProfile {
-			all = append(all, e)
-		}
-	}
-	return all
+// withOurTransport removes the endpoints of other transports.
+func withOurTransport(all []*ua.EndpointDescription) []*ua.EndpointDescription {
+	return slices.DeleteFunc(all, func(e *ua.EndpointDescription) bool {
+		return e.TransportProfileURI != "" && e.TransportProfileURI != transportProfile
+	})
 }
 
 // maxOffered is the maximum number of different securities of a server that are reported.
 const maxOffered = 16
 
-// security returns the security of an endpoint as POLICY/MODE.
-func (e *endpointDescription) security() string {
-	return printable(strings.TrimPrefix(e.policy, policyPrefix) + "/" + strings.TrimPrefix(e.mode.String(), "MessageSecurityMode"))
+// securityOf returns the security of an endpoint as POLICY/MODE.
+func securityOf(e *ua.EndpointDescription) string {
+	mode := strings.TrimPrefix(e.SecurityMode.String(), "MessageSecurityMode")
+	return printable(strings.TrimPrefix(e.SecurityPolicyURI, policyPrefix) + "/" + mode)
 }
 
 // securities returns the different securities of endpoints, sorted.
-func securities(endpoints []endpointDescription) []string {
+func securities(endpoints []*ua.EndpointDescription) []string {
 	var names []string
 	for _, e := range endpoints {
-		if name := e.security(); !slices.Contains(names, name) && len(names) < maxOffered {
+		if name := securityOf(e); !slices.Contains(names, name) && len(names) < maxOffered {
 			names = append(names, name)
 		}
 	}
@@ -357,13 +320,13 @@ func securities(endpoints []endpointDescription) []string {
 
 // choose returns the endpoint with exactly the configured mode and policy. It ignores the server's own ranking, because the response is not
 // authenticated.
-func (o opener) choose(offers []endpointDescription) (*endpointDescription, error) {
+func (o opener) choose(offers []*ua.EndpointDescription) (*ua.EndpointDescription, error) {
 	wanted := string(o.config.SecurityPolicy) + "/" + string(o.config.SecurityMode)
 	// A server with several addresses may offer the same endpoint at each.
 	for _, anyAddress := range []bool{false, true} {
 		for _, e := range offers {
-			if e.security() == wanted && (anyAddress || advertisedElsewhere(e.url, o.hostPort) == "") {
-				return &e, nil
+			if securityOf(e) == wanted && (anyAddress || advertisedElsewhere(e.EndpointURL, o.hostPort) == "") {
+				return e, nil
 			}
 		}
 	}
@@ -391,36 +354,26 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 		application.ApplicationURI = secured.local.certificate.URIs[0].String()
 		request.ClientCertificate = secured.local.certificate.Raw
 	}
-	d, err := s.request(ctx, request, 3*o.config.Timeout)
+	d, err := s.request(ctx, request, o.stepTimeout())
 	if err != nil {
 		return err
 	}
-	d.nodeID()
-	authentication, _ := d.nodeID()
-	d.f64()
-	nonce := bytes.Clone(d.bytes())
-	certificate := bytes.Clone(leafOf(d.bytes()))
-	offers := d.endpoints()
-	for range d.count(8) {
-		d.bytes()
-		d.bytes()
-	}
-	d.bytes()
-	signature := d.bytes()
-	if d.err != nil {
+	var response ua.CreateSessionResponse
+	if !d.decodeResponse(&response) {
 		return d.err
 	}
-	s.authentication = encodable(authentication)
+	certificate := bytes.Clone(leafOf(response.ServerCertificate))
+	s.authentication = encodable(nodeIDOf(response.AuthenticationToken))
 	s.certificate = certificate
-	s.nonce = nonce
+	s.nonce = response.ServerNonce
 	if secured.policy == PolicyNone {
-		if s.offer, err = o.choose(offers); err != nil {
+		if s.offer, err = o.choose(withOurTransport(response.ServerEndpoints)); err != nil {
 			// Some servers do not repeat their endpoints. Use the usual policy ID.
-			s.offer = &endpointDescription{}
+			s.offer = &ua.EndpointDescription{Server: &ua.ApplicationDescription{}}
 		}
 		// Servers may omit the certificate if only the password is encrypted.
 		if len(s.certificate) == 0 {
-			s.certificate = bytes.Clone(leafOf(s.offer.certificate))
+			s.certificate = bytes.Clone(leafOf(s.offer.ServerCertificate))
 		}
 		o.presented(s.certificate)
 		if !secrets.trust.configured() {
@@ -441,7 +394,8 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 	if err != nil {
 		return err
 	}
-	if err := algorithm.VerifySignature(slices.Concat(secured.local.certificate.Raw, request.ClientNonce), signature); err != nil {
+	signed := slices.Concat(secured.local.certificate.Raw, request.ClientNonce)
+	if err := algorithm.VerifySignature(signed, response.ServerSignature.Signature); err != nil {
 		return unusable(certificate, "the server cannot prove that the certificate is its own")
 	}
 	return nil
@@ -449,7 +403,7 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 
 // activate authenticates us, binds the session to this channel, and reads the namespaces.
 func (o opener) activate(ctx context.Context, s *session, secured security, secrets secrets) error {
-	timeout := 3 * o.config.Timeout
+	timeout := o.stepTimeout()
 	activation := &ua.ActivateSessionRequest{
 		ClientSignature: &ua.SignatureData{},
 		LocaleIDs:       []string{"en"},
@@ -490,7 +444,7 @@ func (o opener) activate(ctx context.Context, s *session, secured security, secr
 
 // identity returns the user identity token for the endpoint.
 func (o opener) identity(
-	secured security, offer *endpointDescription, server *x509.Certificate, nonce []byte, secrets secrets,
+	secured security, offer *ua.EndpointDescription, server *x509.Certificate, nonce []byte, secrets secrets,
 ) (any, *ua.SignatureData, error) {
 	policyID, policy, err := o.tokenPolicy(secured, offer, server != nil)
 	if err != nil {
@@ -568,47 +522,47 @@ func (o opener) checkWeakPassword(secured security, policy SecurityPolicy, bound
 }
 
 // tokenPolicy chooses a token policy of the endpoint. It prefers a supported one that encrypts.
-func (o opener) tokenPolicy(secured security, offer *endpointDescription, haveCertificate bool) (id string, _ SecurityPolicy, _ error) {
-	if len(offer.tokens) == 0 && o.config.Identity == Anonymous {
+func (o opener) tokenPolicy(secured security, offer *ua.EndpointDescription, haveCertificate bool) (id string, _ SecurityPolicy, _ error) {
+	if len(offer.UserIdentityTokens) == 0 && o.config.Identity == Anonymous {
 		return "Anonymous", PolicyNone, nil
 	}
-	var weak *tokenPolicy
+	var weak *ua.UserTokenPolicy
 	weakPolicy := PolicyNone
 	needsCertificate := false
 	problem := fmt.Sprintf("the server does not accept identity %s", o.config.Identity)
-	for _, t := range offer.tokens {
-		if t.kind != tokenTypes[o.config.Identity] {
+	for _, t := range offer.UserIdentityTokens {
+		if t.TokenType != tokenTypes[o.config.Identity] {
 			continue
 		}
 		if o.config.Identity == Anonymous {
-			return t.id, PolicyNone, nil
+			return t.PolicyID, PolicyNone, nil
 		}
 		policy := secured.policy
-		if t.policy != "" {
+		if t.SecurityPolicyURI != "" {
 			known := false
-			policy, known = policyOf(t.policy)
+			policy, known = policyOf(t.SecurityPolicyURI)
 			if o.config.Identity == UserName && haveCertificate && slices.Contains(brokenPolicies[:], policy) {
-				weak = &t
+				weak = t
 				weakPolicy = policy
 				continue
 			}
 			if !known {
 				problem = fmt.Sprintf("the server accepts identity %s only with security policy %s, which is not supported",
-					o.config.Identity, printable(strings.TrimPrefix(t.policy, policyPrefix)))
+					o.config.Identity, printable(strings.TrimPrefix(t.SecurityPolicyURI, policyPrefix)))
 				continue
 			}
 		}
 		switch {
 		case policy == PolicyNone:
-			weak = cmp.Or(weak, &t)
+			weak = cmp.Or(weak, t)
 		case haveCertificate:
-			return t.id, policy, nil
+			return t.PolicyID, policy, nil
 		default:
 			needsCertificate = true
 		}
 	}
 	if weak != nil {
-		return weak.id, weakPolicy, nil
+		return weak.PolicyID, weakPolicy, nil
 	}
 	if needsCertificate {
 		return "", "", missingCertificate("the server has sent no certificate to protect the credentials")

@@ -54,24 +54,14 @@ func structureDefinition(value any) *structure {
 		return nil
 	}
 	d := decoder{b: x.body}
-	t := &structure{}
-	t.encoding, _ = d.nodeID()
-	d.nodeID() // base type
-	t.kind = d.u32()
-	for range d.count(20) {
-		f := structureField{name: clip(d.string(), maxName)}
-		d.localizedText()
-		f.dataType, _ = d.nodeID()
-		f.rank = int32(d.u32())
-		for range d.count(4) {
-			d.u32()
-		}
-		d.u32() // maximum length of a text
-		f.optional = d.u8() != 0
-		t.fields = append(t.fields, f)
-	}
-	if d.err != nil || t.kind > union {
+	var described ua.StructureDefinition
+	if !d.decode(&described) || described.StructureType > union {
 		return nil
+	}
+	t := &structure{encoding: nodeIDOf(described.DefaultEncodingID), kind: uint32(described.StructureType)}
+	for _, f := range described.Fields {
+		field := structureField{name: clip(f.Name, maxName), dataType: nodeIDOf(f.DataType), rank: f.ValueRank, optional: f.IsOptional}
+		t.fields = append(t.fields, field)
 	}
 	return t
 }

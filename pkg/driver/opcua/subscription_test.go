@@ -487,13 +487,14 @@ func TestFloodOfChangesNeedsBoundedMemory(t *testing.T) {
 
 func TestNewTokenMayBeUsedBeforeItIsStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &channel{security: security{policy: PolicyNone, mode: ModeNone}, current: &token{id: 1}, renewing: make(chan struct{}, 1)}
-		c.renewing <- struct{}{}
+		c := &channel{security: security{policy: PolicyNone, mode: ModeNone}, current: &token{id: 1}}
+		pending := &renewal{done: make(chan struct{})}
+		c.renewal.Store(pending)
 		time.AfterFunc(time.Millisecond, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.current = &token{id: 2}
-			<-c.renewing
+			close(pending.done)
 		})
 		_, err := c.openMSG([]byte{0, 0, 0, 0, 2, 0, 0, 0}, 'F')
 		assert.NoError(t, err)

@@ -34,6 +34,8 @@ type Options struct {
 	Family s7test.Family
 	// ByIndex makes OPC UA addresses name their namespace by index instead of URI.
 	ByIndex bool
+	// TokenLifetime limits the security tokens of an OPC UA server in memory.
+	TokenLifetime time.Duration
 	// OneConnection makes the device close every connection except the first. Spec declares that.
 	OneConnection bool
 	// DefaultConnections leaves maxConnections out of Spec, so that runtimes use a gateway through the probe.

@@ -26,7 +26,7 @@ type uaServer struct {
 }
 
 func newOPCUA(d *Device) (*uaServer, error) {
-	options := opcuatest.Options{Address: d.anyPort()}
+	options := opcuatest.Options{Address: d.anyPort(), TokenLifetime: d.options.TokenLifetime}
 	for point := range d.options.Points {
 		options.Variables = append(options.Variables, opcuatest.Variable{Path: symbol(point), Value: d.typed(point, 0), Writable: true})
 	}
@@ -61,6 +61,11 @@ func (s *uaServer) address(point int) string {
 func (s *uaServer) setSilent(on bool)            { s.Blackhole(on) }
 func (s *uaServer) setDelay(delay time.Duration) { s.Delay(delay) }
 func (s *uaServer) limitConnections(n int)       { s.MaxClients(n) }
+
+// DelayHandshake sets the times that an OPC UA server needs for a security token and for a login.
+func (d *Device) DelayHandshake(token, login time.Duration) {
+	d.simulator.(*uaServer).SetHandshake(opcuatest.Handshake{Token: token, Login: login})
+}
 
 func (s *uaServer) setIdentity(i identity) {
 	s.mu.Lock()

@@ -132,6 +132,9 @@ const (
 	LosesPackets FaultKind = "loses packets"
 	// ShowsWritesLate delays the readback of a device.
 	ShowsWritesLate FaultKind = "shows writes late"
+	// RenewsSlowly delays each security token of an OPC UA server, and all requests behind it. LogsInSlowly delays each login.
+	RenewsSlowly FaultKind = "renews tokens slowly"
+	LogsInSlowly FaultKind = "logs in slowly"
 )
 
 // AllPoints selects all points of a device.

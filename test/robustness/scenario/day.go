@@ -19,6 +19,8 @@ const (
 	levelDelay = 3 * time.Second
 	// startTime is enough for RESET and START.
 	startTime = 5 * time.Second
+	// tokenLifetime is short, so that the renewals of OPC UA meet all other events.
+	tokenLifetime = 20 * time.Second
 )
 
 // day generates an ordinary day. Its events follow each other, because two together may rightly hold a Unit.
@@ -75,7 +77,7 @@ func Gaps(options devices.Options, count int, length time.Duration) Scenario {
 func dayDevices(r *rand.Rand, seed uint64) []Device {
 	newDevice := func(line int, protocol v1alpha1.Protocol) Device {
 		device := Device{Line: line, Delay: pick(r, 2*time.Millisecond, 10*time.Millisecond), Declared: pick(r, InTags, InModule)}
-		device.Options = devices.Options{Protocol: protocol, Scattered: oneIn(r, 2)}
+		device.Options = devices.Options{Protocol: protocol, Scattered: oneIn(r, 2), TokenLifetime: tokenLifetime}
 		device.chooseFamily(r)
 		return device
 	}

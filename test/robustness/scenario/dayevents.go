@@ -41,18 +41,20 @@ func ordinaryEvents() []ordinaryEvent {
 		{mobileRadio, func(p Plant) bool { return p.SlowLink }, (*day).lag},
 		{"slow-readback", anyPlant, func(d *day) { d.slowDown(history.ShowsWritesLate, d.between(100*ms, time.Second), calmTime) }},
 		{"late-readback", anyPlant, (*day).lateReadback},
+		{"slow-renewal", withOPCUA, (*day).slowRenewal},
+		{"slow-login", withOwnSessions, (*day).slowLogin},
 		{"noisy-level", anyPlant, (*day).waves},
 		{"noisy-flow-at-rest", anyPlant, (*day).flicker},
 		{"new-output", anyPlant, func(d *day) { d.change(speedTag) }},
 		{"new-setpoint", anyPlant, func(d *day) { d.change(setpointTag) }},
 		{"new-step-setpoint", anyPlant, func(d *day) { d.change(recipeTag) }},
 		{"stop-and-start", anyPlant, (*day).stopAndStart},
-		{"crashed-probe", anyPlant, func(d *day) { d.lose(history.Probe, 300*ms, history.Killed) }},
+		{"crashed-probe", anyPlant, (*day).crashProbe},
 		{"moved-probe", anyPlant, (*day).moveProbe},
 		{"lost-probe", ownConnections, (*day).loseProbe},
 		{"absent-shared-probe", sharedConnection, func(d *day) { d.lose(history.Probe, 30*time.Second, history.Killed) }},
 		{"crashed-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 300*ms, history.Killed) }},
-		{"moved-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 0, history.Deleted) }},
+		{"moved-runtime", anyPlant, (*day).moveRuntime},
 		{"lost-runtime", anyPlant, func(d *day) { d.lose(history.Runtime, 12*time.Second, history.Killed, history.Hangs) }},
 		{"server-restart", anyPlant, (*day).restartServer},
 		{"upgrade", anyPlant, (*day).upgrade},
@@ -81,6 +83,11 @@ func withRTU(p Plant) bool {
 func sharedConnection(p Plant) bool {
 	return slices.ContainsFunc(p.Devices, func(d Device) bool { return d.OneConnection || d.DefaultConnections })
 }
+
+func withOPCUA(p Plant) bool { return p.Devices[0].Protocol == v1alpha1.ProtocolOPCUA }
+
+// withOwnSessions is false for a server with one session, where each login is a gap.
+func withOwnSessions(p Plant) bool { return withOPCUA(p) && !p.Devices[0].OneConnection }
 
 func withMeter(p Plant) bool { return p.Devices[len(p.Devices)-1].MonitorOnly }
 
@@ -136,6 +143,22 @@ func (d *day) slowDown(kind history.FaultKind, delay, lasts time.Duration) {
 	d.settle(0)
 }
 
+// slowRenewal lasts until each program has renewed its token. Meanwhile a user writes an Output.
+func (d *day) slowRenewal() {
+	d.device = 0
+	d.add(history.Fault{Kind: history.RenewsSlowly, Point: history.AllPoints, Delay: d.between(time.Second, 3*time.Second)}, tokenLifetime)
+	d.now += d.between(0, tokenLifetime)
+	d.change(speedTag)
+	d.settle(calmTime)
+}
+
+// slowLogin replaces a program, whose login may take longer than the fault time.
+func (d *day) slowLogin() {
+	d.add(history.Fault{Kind: history.LogsInSlowly, Point: history.AllPoints, Delay: d.between(3*time.Second, 8*time.Second)}, returnTime)
+	d.pause(time.Second)
+	pick(d.r, d.crashProbe, d.moveProbe, d.moveRuntime)()
+}
+
 // waves lets the level pass its limit, each time for less than the delay of its interlock.
 func (d *day) waves() {
 	for range 2 {
@@ -170,6 +193,10 @@ func (d *day) startAgain() {
 func (d *day) loseProbe() {
 	d.lose(history.Probe, pick(d.r, 30*time.Second, 75*time.Second), history.Killed, history.Hangs)
 }
+
+func (d *day) crashProbe() { d.lose(history.Probe, 300*time.Millisecond, history.Killed) }
+
+func (d *day) moveRuntime() { d.lose(history.Runtime, 0, history.Deleted) }
 
 func (d *day) moveProbe() { d.lose(history.Probe, 0, history.Deleted) }
 

@@ -144,7 +144,7 @@ func Parse(text string) (Address, error) {
 		if err != nil || len(raw) != 16 {
 			return fail("must have a GUID after g=")
 		}
-		a.Node.Text = GUID(raw)
+		a.Node.Text = guidText(raw)
 	case 'b':
 		raw, err := base64.StdEncoding.DecodeString(value)
 		if err != nil || len(raw) == 0 {

@@ -45,8 +45,8 @@ func (n NodeID) Address(namespaces []string) string {
 	return "nsu=" + escapeURI.Replace(namespaces[n.Namespace]) + ";" + n.identifier()
 }
 
-// GUID returns the canonical text of 16 bytes in text order.
-func GUID(raw []byte) string {
+// guidText returns the canonical text of 16 bytes in text order.
+func guidText(raw []byte) string {
 	return strings.ToUpper(fmt.Sprintf("%x-%x-%x-%x-%x", raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:]))
 }
 

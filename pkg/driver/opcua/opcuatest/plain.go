@@ -64,11 +64,12 @@ func (c *plainChannel) answer(ctx context.Context, frame []byte) error {
 		if request.SecurityMode != ua.MessageSecurityModeNone {
 			return ua.StatusBadSecurityPolicyRejected
 		}
-		token := &ua.ChannelSecurityToken{ChannelID: c.id, TokenID: 1, CreatedAt: time.Now(), RevisedLifetime: request.RequestedLifetime}
-		response := &ua.OpenSecureChannelResponse{ResponseHeader: responseHeader(request, ua.StatusOK), SecurityToken: token}
-		c.sending.Lock()
-		defer c.sending.Unlock()
-		return c.respond("OPNF", message.AsymmetricSecurityHeader, message.RequestID, response)
+		if !c.server.currentHandshake().InBackground {
+			return c.issueToken(ctx, &message, request)
+		}
+		// After an error, receiving fails too.
+		c.publishing.Go(func() { _ = c.issueToken(ctx, &message, request) })
+		return nil
 	case ua.Request:
 		return c.handle(ctx, c, request, func(response ua.Response) error {
 			return c.respond("MSGF", message.SymmetricSecurityHeader, message.RequestID, response)
@@ -76,6 +77,16 @@ func (c *plainChannel) answer(ctx context.Context, frame []byte) error {
 	default:
 		return fmt.Errorf("%T is not a request", request)
 	}
+}
+
+func (c *plainChannel) issueToken(ctx context.Context, message *uasc.Message, request *ua.OpenSecureChannelRequest) error {
+	c.server.compute(ctx, request)
+	lifetime := min(request.RequestedLifetime, uint32(c.server.tokenLifetime.Milliseconds()))
+	token := &ua.ChannelSecurityToken{ChannelID: c.id, TokenID: 1, CreatedAt: time.Now(), RevisedLifetime: lifetime}
+	response := &ua.OpenSecureChannelResponse{ResponseHeader: responseHeader(request, ua.StatusOK), SecurityToken: token}
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	return c.respond("OPNF", message.AsymmetricSecurityHeader, message.RequestID, response)
 }
 
 func (c *plainChannel) respond(kind string, security any, requestID uint32, response ua.Response) error {

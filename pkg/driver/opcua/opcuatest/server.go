@@ -68,6 +68,8 @@ type Options struct {
 	NodesPerRead int
 	// Workers is the number of Read requests that the server handles at the same time, like a gateway. The default is one, in order.
 	Workers int
+	// TokenLifetime limits the lifetime of the security tokens of connections in memory.
+	TokenLifetime time.Duration
 }
 
 // lazyDelay is how long a lazy server needs to refresh a variable for a new item.
@@ -77,10 +79,11 @@ const lazyDelay = 600 * time.Millisecond
 type Server struct {
 	*devicetest.Port
 
-	certificate []byte
-	chain       []byte
-	key         *rsa.PrivateKey
-	interceptor atomic.Pointer[Interceptor]
+	certificate   []byte
+	chain         []byte
+	key           *rsa.PrivateKey
+	interceptor   atomic.Pointer[Interceptor]
+	tokenLifetime time.Duration
 
 	mu    sync.Mutex
 	name  string
@@ -108,6 +111,9 @@ type Server struct {
 	blackhole bool
 	delay     time.Duration
 	requests  int
+	handshake Handshake
+	// busyUntil is the end of a computation that blocks all connections.
+	busyUntil time.Time
 }
 
 // New returns a server. Start starts it.
@@ -116,6 +122,7 @@ func New(o Options) (*Server, error) {
 		name: o.Name, users: map[string]string{}, sessions: map[string]*session{},
 		withoutNone: o.WithoutNone, encryptPasswords: o.EncryptPasswords, hideCertificate: o.HideCertificate, lazy: o.Lazy,
 		nodesPerRead: cmp.Or(o.NodesPerRead, operationLimit), workers: make(chan struct{}, o.Workers), namespace: 1,
+		tokenLifetime: cmp.Or(o.TokenLifetime, time.Hour),
 	}
 	s.SetLimits(Limits{})
 	s.cycles, s.stopCycles = context.WithCancel(context.Background())
@@ -225,14 +232,9 @@ func (s *Server) count(n func() int) int {
 func (s *Server) delayReply(ctx context.Context) bool {
 	s.mu.Lock()
 	blackhole := s.blackhole
-	delay := s.delay
+	delay := s.delay + max(0, time.Until(s.busyUntil))
 	s.mu.Unlock()
-	if delay > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
-	}
+	sleep(ctx, delay)
 	return !blackhole && ctx.Err() == nil
 }
 
@@ -257,6 +259,7 @@ func (r *responder) handle(ctx context.Context, channel signer, request ua.Reque
 		if !s.delayReply(ctx) {
 			return nil
 		}
+		s.compute(ctx, request)
 		answer := func() error {
 			return reply(s.respond(request, func() ua.Response { return s.answer(channel, request) }))
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -126,7 +127,7 @@ func deviceRefused(err error) bool {
 	return ok && e.Answered
 }
 
-// discover lists the tags of the controller, then those of its programs.
+// discover lists the tags of the controller, then those of its programs. The data of I/O modules is last, so a limit cuts it first.
 func (w *discovery) discover() error {
 	symbols, err := w.symbols("")
 	if deviceRefused(err) {
@@ -137,11 +138,16 @@ func (w *discovery) discover() error {
 		return err
 	}
 	var programs []string
+	var modules []symbolInfo
 	for _, s := range symbols {
 		if name, ok := strings.CutPrefix(s.name, programPrefix); ok {
 			if address.IsName(name) && !strings.Contains(name, ":") {
 				programs = append(programs, s.name)
 			}
+			continue
+		}
+		if moduleData.MatchString(s.name) {
+			modules = append(modules, s)
 			continue
 		}
 		if err := w.tag(s.name, s); err != nil {
@@ -161,6 +167,11 @@ func (w *discovery) discover() error {
 			if err := w.tag(program+"."+s.name, s); err != nil {
 				return err
 			}
+		}
+	}
+	for _, s := range modules {
+		if err := w.tag(s.name, s); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -203,13 +214,17 @@ type symbolInfo struct {
 	access     driver.Access
 }
 
-// hidden reports whether the symbol is not a tag of the user, but belongs to the system, a module, a task or a routine. Invalid names are
+// moduleData matches the end of the name of an I/O module's inputs, outputs, configuration or status, as in Local:1:I or Drive:O1.
+var moduleData = regexp.MustCompile(`(:\d{1,3})?:S?[IOCS]\d{0,3}$`)
+
+// hidden reports whether the symbol is no tag, but belongs to the system, a connection, a task or a routine. Invalid names are
 // also hidden, because they would be shown on terminals.
 func (s symbolInfo) hidden() bool {
 	if strings.HasPrefix(s.name, programPrefix) {
 		return false
 	}
-	return s.typ&typeSystem != 0 || s.access == "" || hiddenName(s.name)
+	readable := s.typ&typeSystem == 0 && s.access != ""
+	return !readable || hiddenName(moduleData.ReplaceAllString(s.name, ""))
 }
 
 // hiddenName reports whether the name of a tag or member was generated, for example for the bytes of a structure's BOOLs.
@@ -531,13 +546,14 @@ func parseTemplateSize(data []byte) (templateSize, error) {
 		binary.LittleEndian.Uint16(data[4:]) != 0 || binary.LittleEndian.Uint16(data[12:]) != 0 {
 		return templateSize{}, fmt.Errorf("%w: no attributes of a structure", errMalformedReply)
 	}
-	// The reported size is in words of four bytes, and 23 bytes too large.
+	// The reported size is in words of four bytes, and includes a header. 1756-PM020 subtracts 23 bytes, which cuts the last name.
+	const header = 20
 	words := uint64(binary.LittleEndian.Uint32(data[6:]))
 	members := int(binary.LittleEndian.Uint16(data[14:]))
-	if 4*words > maxDefinition || 4*words < 23+8*uint64(members)+1 {
+	if 4*words > maxDefinition || 4*words < header+8*uint64(members)+1 {
 		return templateSize{}, fmt.Errorf("%w: a structure of %d words with %d members", errMalformedReply, words, members)
 	}
-	return templateSize{bytes: int(4*words) - 23, members: members}, nil
+	return templateSize{bytes: int(4*words) - header, members: members}, nil
 }
 
 // parseTemplate parses a definition: information, type and offset of each member, then the names of the structure and its members, each

@@ -3,6 +3,7 @@ package ethernetip
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,7 +43,7 @@ func TestChannelsListsTags(t *testing.T) {
 			want = append(want, motor(line+".Motors[1]")...)
 			want = append(want, line+".Id")
 		}
-		want = append(want, "Label", "Flags", "Fixed", "Program:Main.Step")
+		want = append(want, "Label", "Flags", "Fixed", "Program:Main.Step", "Local:1:I")
 		assert.Equal(t, want, names(list))
 		assert.False(t, list.Truncated, "have a truncated list, want all channels")
 		for _, c := range []driver.ChannelInfo{
@@ -66,6 +67,47 @@ func TestChannelsListsTags(t *testing.T) {
 		for _, c := range list.Items {
 			_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Name: c.Name, Address: c.Address, DataType: c.DataType})
 			assert.NoError(t, err, c.Name)
+		}
+	})
+}
+
+// Req: P-06
+func TestLastMemberHasItsWholeName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		var want []string
+		// Each length needs another number of pad bytes.
+		for _, member := range []string{"D", "DN", "ACC", "Done"} {
+			tag := fmt.Sprint("Timer", len(member))
+			dev.Add(tag, dev.Define(tag, ethernetiptest.Member{Name: member, Type: ethernetiptest.DINT}))
+			want = append(want, tag+"."+member)
+		}
+		list, err := open(t, newDriver(), Config{Endpoint: dev.Endpoint()}).Channels(t.Context(), 0)
+		require.NoError(t, err)
+		assert.Subset(t, names(list), want)
+	})
+}
+
+// Req: P-06
+func TestDataOfModulesIsListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		data := dev.Define("AB:1756_DI:I:0", ethernetiptest.Member{Name: "Data", Type: ethernetiptest.DINT})
+		listed := map[string]bool{
+			"Local:2:I": true, "Local:12:O": true, "R1:3:C": true, "Drive:I": true, "Scale:I1": true, "Guard:SO": true,
+			"Map:Local": false, "Task:Main": false, "Cxn:Standard:5f1c": false, "__Rack:I": false, "Bad\x1b:I": false,
+		}
+		for name := range listed {
+			dev.Add(name, data)
+		}
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		list, err := d.Channels(t.Context(), 0)
+		require.NoError(t, err)
+		for name, want := range listed {
+			assert.Equal(t, want, slices.Contains(names(list), name+".Data"), name)
+		}
+		for _, c := range list.Items {
+			assert.NoError(t, address.Check(driver.Channel{Address: c.Address}), c.Name)
 		}
 	})
 }
@@ -178,12 +220,12 @@ func TestChannelsOfDifferentDevices(t *testing.T) {
 		want    int
 		fails   driver.Reason
 	}{
-		{"old firmware without external access", func(d *ethernetiptest.Device) { d.OldFirmware(true) }, 36, ""},
+		{"old firmware without external access", func(d *ethernetiptest.Device) { d.OldFirmware(true) }, 37, ""},
 		{"no symbols", func(d *ethernetiptest.Device) { d.NoSymbols(true) }, 1, ""},
 		{"no listing", func(d *ethernetiptest.Device) { d.FailService(0x55, 0x08) }, 1, ""},
-		{"no templates", func(d *ethernetiptest.Device) { d.FailService(0x03, 0x08) }, 10, ""},
+		{"no templates", func(d *ethernetiptest.Device) { d.FailService(0x03, 0x08) }, 11, ""},
 		{"endless list", func(d *ethernetiptest.Device) { d.EndlessList(true) }, 0, driver.ReasonProtocolError},
-		{"structure that contains itself", func(d *ethernetiptest.Device) { d.Add("Odd", d.DefineRecursive("Odd")) }, 36, ""},
+		{"structure that contains itself", func(d *ethernetiptest.Device) { d.Add("Odd", d.DefineRecursive("Odd")) }, 37, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -267,6 +267,15 @@ func modbusGateways() []breakingDevice {
 		{name: "late exception 11 over RTU", build: missingUnit(modbus.FramingRTU, 1, 2200*time.Millisecond)},
 		{name: "slow unit", setting: "timeout", build: slowUnit(modbus.FramingTCP)},
 		{name: "slow unit over RTU", setting: "timeout", build: slowUnit(modbus.FramingRTU)},
+		{name: "gateway that renumbers late replies", build: func(b *bench) {
+			server, unit, m := modbusBench(b, modbus.Config{})
+			m.tags = holdingTags(unit, 10, 20)
+			for i := range m.tags {
+				m.tags[i].misread = true
+			}
+			b.change = func() { server.Malform(modbustest.PreviousReply) }
+			b.repair = func() { server.Malform(modbustest.WellFormed) }
+		}},
 		{name: "gateway with a cache", build: func(b *bench) {
 			_, unit, m := modbusBench(b, modbus.Config{})
 			dead := b.faultSwitch()

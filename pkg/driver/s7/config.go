@@ -1,7 +1,5 @@
 // Package s7 reads and writes Siemens PLCs with the S7 protocol over ISO-on-TCP (F-14). All IOModules with the same host:port and TSAPs
 // share one connection with one request at a time.
-//
-// docs/architecture/libraries/gos7.md explains which parts come from gos7.
 package s7
 
 import (

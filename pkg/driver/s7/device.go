@@ -97,7 +97,7 @@ func (d *device) checkedPlace(alternative int) address.Place {
 // check is backoff.Tracker.Ask.
 func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
 	alternative := n % checkCount
-	if alternative == checkOnlyMode {
+	if alternative == checkOnlyMode && !d.endpoint.lists.inDoubt(listMode) {
 		records, err := d.readList(ctx, listMode, trial)
 		if err != nil && refusalOf(err) == nil {
 			return driver.Answer{}, err

@@ -156,6 +156,7 @@ func TestOnlyKnownModesHalt(t *testing.T) {
 // Req: F-14
 func TestIdentityHasOrderAndSerialNumbers(t *testing.T) {
 	withEachCPU(t, func(r *rig, family s7test.Family) {
+		r.checkFor(2 * time.Second)
 		identity, err := r.Identify(r.Context())
 		if family == s7test.LOGO {
 			assert.Equal(r, driver.ReasonNotSupported, driver.ReasonOf(err))
@@ -168,6 +169,75 @@ func TestIdentityHasOrderAndSerialNumbers(t *testing.T) {
 		assert.Equal(r, driver.Identity{Vendor: "Siemens", Product: want.OrderNumber, Serial: want.Serial, Revision: revision}, identity)
 		assert.Equal(r, driver.ModeRun, r.check().Mode)
 	})
+}
+
+// checkFor checks the device once a second, and returns the last answer.
+func (r *rig) checkFor(d time.Duration) (answer driver.Answer) {
+	for range d / time.Second {
+		answer = r.check()
+		time.Sleep(time.Second)
+	}
+	return answer
+}
+
+// Req: F-15
+func TestCPUWithoutListsKeepsItsConnection(t *testing.T) {
+	for family, learningTime := range map[s7test.Family]time.Duration{s7test.LOGO: 2 * time.Second, s7test.S7300: time.Minute} {
+		withCPU(t, family, func(r *rig) {
+			r.intercept(s7test.ReadList, ignore)
+			r.checkFor(learningTime)
+			r.check()
+			r.plc.Recorded()
+			assert.Empty(r, r.checkFor(10*time.Minute).Mode)
+			_, err := r.Identify(r.Context())
+			assert.Equal(r, driver.ReasonNotSupported, driver.ReasonOf(err))
+			assert.Zero(r, len(r.requests(s7test.Setup)), family)
+		})
+	}
+}
+
+// Req: F-15
+func TestFirstCheckAfterGapReachesLOGO(t *testing.T) {
+	withCPU(t, s7test.LOGO, func(r *rig) {
+		for failures := range 10 {
+			r.plc.Blackhole(true)
+			for range failures {
+				_, err := r.Check(r.Context())
+				require.Error(r, err)
+			}
+			r.plc.Blackhole(false)
+			r.checkFor(time.Minute)
+		}
+	})
+}
+
+// Req: F-15, S-19
+func TestStopIsNoticedAfterListsHaveFailed(t *testing.T) {
+	nothing := func(*rig) {}
+	powerCut := func(r *rig) {
+		r.plc.Stop()
+		_, err := r.Check(r.Context())
+		require.Error(r, err)
+		require.NoError(r, r.plc.StartIn(&r.network))
+	}
+	for name, c := range map[string]struct{ before, after func(*rig) }{
+		"it has reported a mode": {func(r *rig) { r.check() }, nothing},
+		"it was away":            {nothing, powerCut},
+		"an hour has passed":     {nothing, func(*rig) { time.Sleep(time.Hour) }},
+	} {
+		withCPU(t, s7test.S71500, func(r *rig) {
+			// The usual TSAPs of a LOGO! also lead to this CPU.
+			r.config.LocalTSAP = "01.00"
+			r.config.RemoteTSAP = "02.00"
+			r.open()
+			c.before(r)
+			r.intercept(s7test.ReadList, ignore)
+			r.checkFor(2 * time.Minute)
+			r.plc.Intercept(nil).SetMode(s7test.Stop)
+			c.after(r)
+			assert.True(r, r.checkFor(7*time.Second).Halted(), name)
+		})
+	}
 }
 
 func TestLostResponseGivesNoPartialIdentity(t *testing.T) {

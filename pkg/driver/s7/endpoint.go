@@ -27,6 +27,7 @@ type endpoint struct {
 	cpu string
 	// pduSize is the size that was negotiated last.
 	pduSize atomic.Int32
+	lists   listSupport
 
 	// The following fields belong to the current exchange.
 	conn      net.Conn
@@ -79,6 +80,10 @@ func (e *endpoint) send(ctx context.Context, timeout time.Duration, q exchange) 
 	if e.conn == nil {
 		if err := e.connect(ctx, timeout); err != nil {
 			e.drop()
+			// A CPU that has just hung up may reject the next connection.
+			if driver.ReasonOf(err) != driver.ReasonPathRejected {
+				e.lists.recordOutage()
+			}
 			return e.failureOf(err)
 		}
 	}

@@ -103,8 +103,20 @@ func parseList(id uint16, list []byte) ([][]byte, error) {
 }
 
 func (d *device) readList(ctx context.Context, id uint16, trial time.Duration) (records [][]byte, err error) {
+	support := &d.endpoint.lists
+	if support.lacks(id) {
+		return nil, noSuchList(id)
+	}
+	shortTrial := trial != 0 && trial < d.module.Timeout
 	err = d.endpoint.run(ctx, &d.module, exchange{trial: trial, do: func(ask func(pdu) (pdu, error)) (err error) {
 		records, err = fetchList(id, ask)
+		impatient := shortTrial && driver.LinkReason(err) == driver.ReasonTimeout
+		switch {
+		case err == nil || refusalOf(err) != nil:
+			support.recordResponse(id)
+		case ctx.Err() == nil && !impatient:
+			support.recordFailure(id)
+		}
 		return err
 	}})
 	return records, err

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/robinson/gos7"
-
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/address"
 )
@@ -15,6 +13,8 @@ const (
 	itemHardwareFault = 0x01
 	itemAccessDenied  = 0x03
 	itemOutOfRange    = 0x05
+	itemWrongType     = 0x06
+	itemWrongSize     = 0x07
 	itemMissing       = 0x0A
 )
 
@@ -50,12 +50,14 @@ func itemError(code byte, at address.Place) *driver.Error {
 		return refusal(driver.ReasonConfigurationError, "DB%d is too short, optimized or missing. %s", at.Block, clearOptimized)
 	case code == itemMissing || code == itemOutOfRange:
 		return refusal(driver.ReasonConfigurationError, "the CPU does not have this address. Check the size of its memory area")
+	case code == itemWrongType || code == itemWrongSize:
+		return refusal(driver.ReasonConfigurationError, "the CPU does not accept this type or size at the address. Check dataType")
 	case code == itemAccessDenied:
 		return refusal(driver.ReasonAccessDenied, "the CPU denies the access. Check whether the block is protected or optimized")
 	case code == itemHardwareFault:
 		return refusal(driver.ReasonDeviceFailure, "the CPU reports a hardware fault for this address")
 	default:
-		return refusal(driver.ReasonConfigurationError, "the CPU refuses the address with %s", describeCode(uint16(code)))
+		return refusal(driver.ReasonConfigurationError, "the CPU refuses the address with code 0x%02X", code)
 	}
 }
 
@@ -69,10 +71,6 @@ func requestError(code uint16) *driver.Error {
 	case code>>8 == classNoResources:
 		return refusal(driver.ReasonDeviceBusy, "the CPU has no resources for the request")
 	default:
-		return refusal(driver.ReasonDeviceFailure, "the CPU refuses the request with %s", describeCode(code))
+		return refusal(driver.ReasonDeviceFailure, "the CPU refuses the request with code 0x%04X", code)
 	}
-}
-
-func describeCode(code uint16) string {
-	return fmt.Sprintf("code 0x%02X (%s)", code, gos7.ErrorText(gos7.CPUError(uint(code))))
 }

@@ -95,7 +95,7 @@ func TestSnap7UnderstandsRefusalsOfTheSimulator(t *testing.T) {
 func TestSnap7ReadsListsOfTheSimulator(t *testing.T) {
 	overFamilies(t, func(t *testing.T, family s7test.Family, plc *s7test.Device, c client) {
 		if family == s7test.LOGO {
-			assert.NotEqual(t, fmt.Sprint(s7test.Run), c.run("mode"))
+			// It hangs up, which Snap7 may notice only after its timeout.
 			return
 		}
 		for _, mode := range []s7test.Mode{s7test.Stop, s7test.Run} {

@@ -311,8 +311,8 @@ func (d *Device) templateObject(service byte, instance uint32, data []byte, size
 			case 2:
 				reply = u16(reply, uint16(len(t.members)))
 			case 4:
-				// The size is in 32-bit words and 23 bytes larger than the readable data.
-				reply = u32(reply, uint32(len(definition)+23)/4)
+				// The size is in 32-bit words and 20 bytes larger than the readable data, as in a 1756-L63.
+				reply = u32(reply, uint32(len(definition)+20)/4)
 			case 5:
 				reply = u32(reply, uint32(t.size))
 			default:

@@ -241,7 +241,7 @@ func (t *template) definition() []byte {
 	for _, m := range t.members {
 		data = append(append(data, m.Name...), 0)
 	}
-	for len(data)%4 != 1 {
+	for len(data)%4 != 0 {
 		data = append(data, 0)
 	}
 	return data

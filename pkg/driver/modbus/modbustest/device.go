@@ -55,6 +55,8 @@ const (
 	UncountedException
 	// CopiedLength returns the length in the header of the request.
 	CopiedLength
+	// PreviousReply returns the reply to the request before, with the current transaction ID. Some gateways do that with a late reply.
+	PreviousReply
 )
 
 // Device is a Modbus TCP server. All methods are safe for concurrent use.
@@ -70,6 +72,8 @@ type Device struct {
 	delayOnce []time.Duration
 	malformed Malformation
 	requests  int
+	// previous is the PDU of the last reply.
+	previous []byte
 
 	rtu    bool
 	warmUp time.Duration
@@ -267,6 +271,11 @@ func (d *Device) handle(header, pdu []byte) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lastReply = time.Now()
+	previous := d.previous
+	d.previous = answer
+	if malformed == PreviousReply && previous != nil {
+		answer = previous
+	}
 	return frame(header, answer, malformed)
 }
 

@@ -29,7 +29,7 @@ var forms = map[driver.DataType]struct {
 	driver.Int64: {"B", 8}, driver.Uint64: {"B", 8}, driver.Float64: {"B", 8}, driver.String: {"B", TextHeader},
 }
 
-// defaultTypes are BOOL, BYTE, WORD and DWORD.
+// defaultTypes are BOOL, BYTE, WORD and DWORD. They serve for sizes and heartbeats: channels and tags must declare their numbers.
 var defaultTypes = map[string]driver.DataType{"X": driver.Bool, "B": driver.Uint8, "W": driver.Uint16, "D": driver.Uint32}
 
 // Value is the memory of a channel.

@@ -13,7 +13,7 @@ const (
 	S71200
 	// S71500 is in slot 0 or 1, and has PDUs of 960 bytes.
 	S71500
-	// LOGO has the TSAP 02.00 for a client with 01.00, and PDUs of 240 bytes. Its V memory is DB1. It has no system status lists.
+	// LOGO has the TSAP 02.00 for a client with 01.00, and PDUs of 240 bytes. Its V memory is DB1. It hangs up when asked for a list.
 	LOGO
 )
 

@@ -219,7 +219,7 @@ func (s *session) execute(r Request) []byte {
 	case r.size > s.negotiated || len(r.Items) > maxItems || r.responseSize() > s.negotiated:
 		s.violations++
 		return r.Refusal(WrongSize)
-	case r.Function == ReadList && s.family != LOGO:
+	case r.Function == ReadList:
 		return s.readList(r)
 	case s.noPutGet || r.Items == nil:
 		return r.Refusal(NotPermitted)

@@ -63,7 +63,11 @@ func (d *Device) serve(ctx context.Context, conn net.Conn) {
 			return
 		}
 		pdu = nil
-		if response := s.respond(request); response != nil && !s.send(ctx, s.fragments(response)) {
+		response := s.respond(request)
+		if request.Function == ReadList && s.family == LOGO {
+			return
+		}
+		if response != nil && !s.send(ctx, s.fragments(response)) {
 			return
 		}
 	}

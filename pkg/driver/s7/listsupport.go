@@ -1,0 +1,65 @@
+package s7
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// After maxListFailures requests without a usable response, the CPU is not asked for listPause.
+	maxListFailures = 4
+	listPause       = time.Hour
+)
+
+// listSupport finds out whether a CPU has system status lists. A LOGO! has none, and hangs up when it is asked for one. The settings do not
+// show that: its TSAPs also lead to an S7-1500, whose STOP must be noticed.
+//
+// A list that the CPU has answered once is always requested.
+type listSupport struct {
+	mu       sync.Mutex
+	answered []uint16
+	// failures counts the failed requests for all other lists. failedAt is the time of the last one.
+	failures int
+	failedAt time.Time
+}
+
+func (s *listSupport) recordResponse(id uint16) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.answered, id) {
+		s.answered = append(s.answered, id)
+		s.failures = 0
+	}
+}
+
+func (s *listSupport) recordFailure(id uint16) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.answered, id) {
+		s.failures++
+		s.failedAt = time.Now()
+	}
+}
+
+// recordOutage ends the pause, because another CPU may return. The lists stay in doubt.
+func (s *listSupport) recordOutage() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures = min(s.failures, 1)
+}
+
+// inDoubt reports whether a request for a list may fail although the CPU works.
+func (s *listSupport) inDoubt(id uint16) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failures > 0 && !slices.Contains(s.answered, id)
+}
+
+// lacks reports whether the CPU must not be asked for a list now.
+func (s *listSupport) lacks(id uint16) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	paused := s.failures >= maxListFailures && time.Since(s.failedAt) < listPause
+	return paused && !slices.Contains(s.answered, id)
+}

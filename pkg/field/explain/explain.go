@@ -61,7 +61,7 @@ var explanations = map[string]Explanation{
 	string(driver.ReasonConnectionLost): {What: "closed the connection",
 		Todo: "Check whether another client uses the only connection of HOST."},
 	string(driver.ReasonTooManySessions): {What: "accepts no further connection",
-		Todo: "Find the other clients of HOST."},
+		Todo: "Find the other clients of HOST, or set maxConnections."},
 	string(driver.ReasonProtocolError): {What: "sends invalid answers",
 		Todo: "Check whether HOST is the right device."},
 	string(driver.ReasonNotSupported): {What: "is not measured: its probe is too old",

@@ -154,7 +154,7 @@ func (d *draft) healthOf(m module) (reason, text string) {
 	case m.connection.halted():
 		return v1alpha1.ReasonDeviceHalted, m.connection.describe(m.name)
 	case m.connection.lost:
-		return v1alpha1.ReasonDeviceLost, m.connection.describeLoss(m.name)
+		return v1alpha1.ReasonDeviceLost, m.describeLoss()
 	case m.connection.problem.Holds():
 		return v1alpha1.ReasonDeviceUnreadable, m.connection.describe(m.name)
 	case m.unknown():

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -19,6 +20,8 @@ type connection struct {
 	// answers: the device answered the last request. A lost device is connected again only after some seconds of answers.
 	answers bool
 	reason  string
+	// throughProbe: the runtime shares the connection of the probe.
+	throughProbe bool
 	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
 	problem runtimeapi.DeviceProblem
 	detail  string
@@ -76,6 +79,20 @@ func (c connection) describeLoss(module string) string {
 	return fmt.Sprintf("the runtime cannot reach %s (%s)", module, c.reason)
 }
 
+// describeLoss returns a text about a device that the runtime has lost, with advice if the probe may have its last connection.
+func (m module) describeLoss() string {
+	text := m.connection.describeLoss(m.name)
+	reason := driver.Reason(m.connection.reason)
+	// Some devices accept a surplus connection, and then ignore it.
+	turnedAway := reason.MayBeConnectionLimit() || reason == driver.ReasonTimeout
+	ownConnectionFails := m.connection.unreachable() && !m.connection.throughProbe
+	onlyProbeConnects := m.state == v1alpha1.ModuleOnline && ownConnectionFails
+	if turnedAway && onlyProbeConnects {
+		text += ", but the probe can. If the device has few connections, set its maxConnections to 1"
+	}
+	return text
+}
+
 // connectionOf returns the connection that the runtime reported.
 func connectionOf(reported runtimeapi.ModuleConnection) connection {
 	reached := reported.Connected || reported.Answers
@@ -85,6 +102,7 @@ func connectionOf(reported runtimeapi.ModuleConnection) connection {
 		reads:          reported.Known && reached,
 		answers:        reported.Answers,
 		reason:         reported.Reason,
+		throughProbe:   reported.Via != "",
 		problem:        reported.Problem,
 		detail:         notice.Printable(reported.ProblemMessage, maxReportedName),
 		unreadableTags: notice.Printable(reported.UnreadableTags, maxReportedName),

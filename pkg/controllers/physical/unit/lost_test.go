@@ -85,6 +85,7 @@ func TestUnreachableDeviceRefusesStart(t *testing.T) {
 		last := unit.Status.LastCommand
 		assert.Equal(t, v1alpha1.CommandRefused, last.Outcome)
 		assert.Contains(t, last.Message, "the runtime cannot reach flow (Timeout)")
+		assert.Contains(t, last.Message, "maxConnections")
 
 		// An override covers the loss until the runtime reaches the device.
 		p.send("reactor", v1alpha1.CommandStart, true)
@@ -123,4 +124,22 @@ func TestHoldListsEachModuleOnce(t *testing.T) {
 		time.Sleep(time.Minute)
 		assert.Len(t, p.want("reactor", isa88.Held).Status.Hold.Causes, 1)
 	})
+}
+
+// Req: S-04
+func TestBlockerNamesTheLimitOfConnections(t *testing.T) {
+	for reason, mayBeLimit := range map[string]bool{
+		"PathRejected": true, "Refused": true, "ConnectionLost": true, "TooManySessions": true, "HostUnreachable": false,
+	} {
+		for _, via := range []string{"", "probe"} {
+			m := module{name: "plc", found: true, state: v1alpha1.ModuleOnline}
+			m.setConnection(runtimeapi.ModuleConnection{Known: true, Reason: reason, Via: via})
+			_, message := m.problem()
+			if mayBeLimit && via == "" {
+				assert.Contains(t, message, "maxConnections")
+			} else {
+				assert.NotContains(t, message, "maxConnections")
+			}
+		}
+	}
 }

@@ -10,6 +10,7 @@ metadata:
 spec:
   protocol: modbus
   modbus:
+    wordOrder: ABCD
     # The protocol allows 40 values in one request. ESPHome's sdm_meter reads all of input:0 to input:79 in this way.
     maxReadRegisters: 80
     maxReadGap: 6

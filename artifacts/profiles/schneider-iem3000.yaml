@@ -11,6 +11,7 @@ metadata:
 spec:
   protocol: modbus
   modbus:
+    wordOrder: ABCD
     # The manual lists the register between the voltages, but not all of those in the larger gaps.
     maxReadGap: 2
   devices:

@@ -22,7 +22,9 @@ import (
 func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 	pump := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolModbus,
-		Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
+		Channels: []physical.Channel{
+			{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{Low: ptr.To(10.)}},
+		},
 	}}
 	for _, tc := range []struct {
 		name, module, holdValue string
@@ -48,6 +50,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 						Name:        "rate",
 						IOModuleRef: physical.IOModuleReference{Name: tc.module},
 						Address:     "holding:1",
+						DataType:    "uint16",
 						Access:      physical.AccessReadWrite,
 						HoldValue:   &tc.holdValue,
 					},
@@ -74,14 +77,17 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 	client := fake.NewSimpleClientset(&physical.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
 			Protocol: physical.ProtocolModbus,
-			Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
+			Channels: []physical.Channel{
+				{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{Low: ptr.To(10.)}},
+			},
 		},
 	})
 	rules := newIOModuleRules(client)
 	stored := &physical.ControlModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{
 			Tags: []physical.Tag{{
-				Name: "rate", IOModuleRef: physical.IOModuleReference{Name: "pump"}, Address: "holding:1", HoldValue: ptr.To("0"),
+				Name: "rate", IOModuleRef: physical.IOModuleReference{Name: "pump"}, Address: "holding:1",
+				DataType: "uint16", HoldValue: ptr.To("0"),
 			}},
 		},
 	}

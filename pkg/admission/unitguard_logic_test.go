@@ -166,7 +166,8 @@ func TestTagsUsedAtRestAreGuarded(t *testing.T) {
 func TestSafeWhenFromTagsFromIsGuarded(t *testing.T) {
 	press := changed(storedIOModule(), func(m *physical.IOModule) {
 		m.Spec.Channels = []physical.Channel{
-			{Name: "state", Address: "input:0"}, {Name: "many", Address: "input:1", Count: ptr.To[int32](3)},
+			{Name: "state", Address: "input:0", DataType: "uint16"},
+			{Name: "many", Address: "input:1", DataType: "uint16", Count: ptr.To[int32](3)},
 		}
 	})
 	full := changed(press, func(m *physical.IOModule) { m.Spec.Channels[1].Count = ptr.To[int32](effective.MaxTags) })
@@ -177,7 +178,7 @@ func TestSafeWhenFromTagsFromIsGuarded(t *testing.T) {
 	})
 	withTag := func(name string) *physical.ControlModule {
 		return changed(drive, func(c *physical.ControlModule) {
-			c.Spec.Tags = []physical.Tag{{Name: name, Address: "holding:77", IOModuleRef: source}}
+			c.Spec.Tags = []physical.Tag{{Name: name, Address: "holding:77", DataType: "uint16", IOModuleRef: source}}
 		})
 	}
 	unit := safeWhen("drive/state")

@@ -62,7 +62,7 @@ func (m skidModel) objects(state physical.UnitState) []runtime.Object {
 	output.Period.Duration += time.Duration(m.period) * time.Second
 	drive.Spec.Tags[1].Address = fmt.Sprint("holding:", 10+m.inputAddress)
 	drive.Spec.Tags = append(drive.Spec.Tags, physical.Tag{
-		Name: "stop", IOModuleRef: output.IOModuleRef, Address: fmt.Sprint("holding:", 20+m.commandAddress),
+		Name: "stop", IOModuleRef: output.IOModuleRef, Address: fmt.Sprint("holding:", 20+m.commandAddress), DataType: "uint16",
 		Access: physical.AccessWrite, Role: physical.TagRoleCommand,
 	})
 
@@ -73,7 +73,7 @@ func (m skidModel) objects(state physical.UnitState) []runtime.Object {
 	dataTypes := []physical.DataType{physical.DataTypeUint16, physical.DataTypeInt16}
 	press.Spec.Channels = []physical.Channel{
 		{Name: "speed", Address: fmt.Sprint("holding:", m.outputAddress), DataType: dataTypes[m.signed]},
-		{Name: "hours", Address: fmt.Sprint("input:", m.inputChannel)},
+		{Name: "hours", Address: fmt.Sprint("input:", m.inputChannel), DataType: "uint16"},
 	}
 	return []runtime.Object{unit, drive, press}
 }

@@ -211,7 +211,8 @@ func controlModule(name, unit string, modules ...string) *physical.ControlModule
 		Spec: physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: unit}}}
 	for i, ref := range modules {
 		module.Spec.Tags = append(module.Spec.Tags, physical.Tag{
-			Name: fmt.Sprint("t", i), Address: fmt.Sprint("holding:", i), IOModuleRef: physical.IOModuleReference{Name: ref},
+			Name: fmt.Sprint("t", i), Address: fmt.Sprint("holding:", i),
+			DataType: "uint16", IOModuleRef: physical.IOModuleReference{Name: ref},
 		})
 	}
 	return module
@@ -312,7 +313,7 @@ func writes() []write {
 	labelled := func(meta *metav1.ObjectMeta) { meta.Labels = map[string]string{"a": "b"} }
 
 	newTag := func(name, needs string, edit func(*physical.Tag)) write {
-		tag := physical.Tag{Name: "new", Address: "holding:77", IOModuleRef: physical.IOModuleReference{Name: "press"}}
+		tag := physical.Tag{Name: "new", Address: "holding:77", DataType: "uint16", IOModuleRef: physical.IOModuleReference{Name: "press"}}
 		edit(&tag)
 		return module("new tag "+name, needs, func(c *physical.ControlModule) { c.Spec.Tags = append(c.Spec.Tags, tag) })
 	}
@@ -775,6 +776,7 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 					Name:        "speed",
 					IOModuleRef: physical.IOModuleReference{Name: "press"},
 					Address:     "holding:0",
+					DataType:    "uint16",
 					Access:      physical.AccessReadWrite,
 				},
 			}},

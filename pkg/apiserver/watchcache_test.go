@@ -57,7 +57,7 @@ func newMeter() *v1alpha1.IOModule {
 		}}},
 		Spec: v1alpha1.IOModuleSpec{
 			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://meter.example.com:502"},
-			Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
+			Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0", DataType: "uint16"}},
 		},
 	}
 	NewScheme().Default(meter)

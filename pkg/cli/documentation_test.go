@@ -57,7 +57,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 						args[i] = "../../artifacts/examples"
 					case "/mnt/backup":
 						args[i] = volumeWithBackup(t)
-					case "meter.csv", "meter.xlsx":
+					case "meter.csv", "meter.xlsx", "db5.csv":
 						args[i] = filepath.Join(t.TempDir(), arg)
 						require.NoError(t, os.WriteFile(args[i], []byte(listFor(args)), 0o600))
 					}

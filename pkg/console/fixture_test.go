@@ -99,7 +99,8 @@ func wire(unit string, modules ...string) *physical.ControlModule {
 	part.Spec.UnitRef.Name = unit
 	for _, module := range modules {
 		part.Spec.Tags = append(part.Spec.Tags, physical.Tag{
-			Name: module, IOModuleRef: physical.IOModuleReference{Name: module}, Address: "holding:0", Access: physical.AccessReadWrite,
+			Name: module, IOModuleRef: physical.IOModuleReference{Name: module}, Address: "holding:0",
+			DataType: "uint16", Access: physical.AccessReadWrite,
 			Range: &physical.ValueRange{Low: ptr.To(0.0), High: ptr.To(100.0)}, Role: physical.TagRoleSetpoint,
 		})
 	}

@@ -49,6 +49,7 @@ func TestOnlyAbnormalValuesAreMarked(t *testing.T) {
 	part.Spec.Tags[0].Range = &physical.ValueRange{Low: new(0.0), High: new(100.0)}
 	part.Spec.Tags[0].Alarm = &physical.TagAlarm{High: new(80.0), HighHigh: new(90.0)}
 	part.Spec.Tags[0].DataType = physical.DataTypeFloat32
+	part.Spec.Tags[0].WordOrder = physical.WordOrderABCD
 	alarm := func(limit physical.AlarmLimit, edits ...func(*physical.Alarm)) *physical.Alarm {
 		alarm := raised(string(limit), "Unit/mixing/mixing/value", physical.AlarmLow, edits...)
 		alarm.Spec.Limit = limit

@@ -186,6 +186,7 @@ func ioModule(name string, i int) *v1alpha1.IOModule {
 			ControllerRef: &v1alpha1.ControllerReference{Name: "absent"},
 			Modbus: &v1alpha1.ModbusConnection{
 				Endpoint: fmt.Sprintf("tcp://plc-%d.example.com:502", i/200), UnitID: ptr.To(int32(i % 200)),
+				ModbusSettings: v1alpha1.ModbusSettings{WordOrder: v1alpha1.WordOrderABCD},
 			},
 			Channels: []v1alpha1.Channel{
 				{

@@ -104,8 +104,9 @@ func largestModule(i int) *v1alpha1.IOModule {
 	for n := range module.Spec.Channels {
 		name := fmt.Sprintf("channel-%04d-", n)
 		module.Spec.Channels[n] = v1alpha1.Channel{
-			Name:    name + strings.Repeat("x", room/channels-len(name)-len(`{"name":"","address":"holding:0000"}`)),
-			Address: fmt.Sprintf("holding:%d", n),
+			Name:     name + strings.Repeat("x", room/channels-len(name)-len(`{"name":"","address":"holding:0000","dataType":"uint16"}`)),
+			Address:  fmt.Sprintf("holding:%d", n),
+			DataType: v1alpha1.DataTypeUint16,
 		}
 	}
 	return module

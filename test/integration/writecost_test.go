@@ -71,7 +71,7 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 			Spec: v1alpha1.IOModuleSpec{
 				Protocol: v1alpha1.ProtocolModbus, ControllerRef: &v1alpha1.ControllerReference{Name: "absent"},
 				Modbus:   &v1alpha1.ModbusConnection{Endpoint: "tcp://" + name + ".example.com:502"},
-				Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
+				Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0", DataType: v1alpha1.DataTypeUint16}},
 			},
 		}, metav1.CreateOptions{})
 	}

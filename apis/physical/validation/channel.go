@@ -35,6 +35,15 @@ func ValidateChannel(channel *physical.Channel, spec *physical.IOModuleSpec, pat
 	return append(errs, row.ValidateAddress(spec, protocol.DriverChannel(channel), path)...)
 }
 
+// validateDeclaredChannel checks a channel of an IOModule or of a DeviceProfile.
+func validateDeclaredChannel(channel *physical.Channel, spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
+	errs := ValidateChannel(channel, spec, path)
+	if err := protocol.CheckEncoding(spec, channel, path); err != nil {
+		errs = append(errs, err)
+	}
+	return errs
+}
+
 // validateScaling checks that scaling can be applied and reversed. Protobuf can contain NaN and infinities, which JSON cannot.
 func validateScaling(scaling *physical.Scaling, dataType physical.DataType, path *field.Path) field.ErrorList {
 	if scaling == nil {

@@ -47,7 +47,7 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 		}
 	}
 	for i := range spec.Channels {
-		errs = append(errs, ValidateChannel(&spec.Channels[i], &module, path.Child("channels").Index(i))...)
+		errs = append(errs, validateDeclaredChannel(&spec.Channels[i], &module, path.Child("channels").Index(i))...)
 	}
 	return append(errs, validateChannelNames(spec.Channels, false, path.Child("channels"))...)
 }

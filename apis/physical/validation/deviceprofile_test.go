@@ -24,6 +24,7 @@ func TestValidateDeviceProfile(t *testing.T) {
 		}, ""},
 		{"settings of another protocol", func(s *physical.DeviceProfileSpec) { s.Ethernetip = &physical.EtherNetIPProfile{} },
 			"spec.ethernetip"},
+		{"no word order", func(s *physical.DeviceProfileSpec) { s.Channels[0].DataType = "int32" }, "spec.channels[0].wordOrder"},
 		{"simulation", func(s *physical.DeviceProfileSpec) { s.Protocol = physical.ProtocolSimulation }, "spec.protocol"},
 		{"two channels of one name", func(s *physical.DeviceProfileSpec) { s.Channels = append(s.Channels, s.Channels[0]) },
 			"spec.channels[1].name"},
@@ -35,7 +36,7 @@ func TestValidateDeviceProfile(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			profile := &physical.DeviceProfile{ObjectMeta: metav1.ObjectMeta{Name: "meter"}, Spec: physical.DeviceProfileSpec{
 				Protocol: physical.ProtocolModbus,
-				Channels: []physical.Channel{{Name: "power", Address: "input:12", DataType: physical.DataTypeFloat32}},
+				Channels: []physical.Channel{{Name: "power", Address: "input:12", DataType: physical.DataTypeInt16}},
 			}}
 			stored := profile.DeepCopy()
 			tc.edit(&profile.Spec)

@@ -67,7 +67,7 @@ func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.E
 		errs = append(errs, field.Forbidden(path.Child("profileRef"), "must be absent: a simulation declares its own channels"))
 	}
 	for i := range spec.Channels {
-		errs = append(errs, ValidateChannel(&spec.Channels[i], spec, path.Child("channels").Index(i))...)
+		errs = append(errs, validateDeclaredChannel(&spec.Channels[i], spec, path.Child("channels").Index(i))...)
 	}
 	errs = append(errs, validateChannelNames(spec.Channels, spec.ProfileRef != nil, path.Child("channels"))...)
 	errs = append(errs, validateDuration(path.Child("faultTime"), spec.FaultTime, minFaultTime, maxFaultTime)...)

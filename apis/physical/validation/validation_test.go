@@ -276,9 +276,9 @@ func TestChannels(t *testing.T) {
 		{"first coil", "", physical.Channel{Address: "coil:0"}, ""},
 		{"last holding register", "", physical.Channel{Address: "holding:65535", DataType: "uint16"}, ""},
 		{"discrete and input", "", physical.Channel{Address: "discrete:7", DataType: "bool", Access: "Read"}, ""},
-		{"table:offset with reference addressing", reference, physical.Channel{Address: "input:3"}, ""},
-		{"reference number", reference, physical.Channel{Address: "40001"}, ""},
-		{"reference number of six digits", reference, physical.Channel{Address: "465536"}, ""},
+		{"table:offset with reference addressing", reference, physical.Channel{Address: "input:3", DataType: "uint16"}, ""},
+		{"reference number", reference, physical.Channel{Address: "40001", DataType: "uint16"}, ""},
+		{"reference number of six digits", reference, physical.Channel{Address: "465536", DataType: "uint16"}, ""},
 		{"reference number of a coil", reference, physical.Channel{Address: "00001", DataType: "bool"}, ""},
 		{"unknown table", "", physical.Channel{Address: "register:1"}, "address"},
 		{"table in capitals", "", physical.Channel{Address: "Holding:1"}, "address"},
@@ -292,7 +292,7 @@ func TestChannels(t *testing.T) {
 		{"reference number beyond the table", reference, physical.Channel{Address: "465537"}, "address"},
 		{"reference number of four digits", reference, physical.Channel{Address: "4001"}, "address"},
 		{"float from a coil", "", physical.Channel{Address: "coil:0", DataType: "float32"}, "dataType"},
-		{"write to an input register", "", physical.Channel{Address: "input:0", Access: "ReadWrite"}, "access"},
+		{"write to an input register", "", physical.Channel{Address: "input:0", DataType: "uint16", Access: "ReadWrite"}, "access"},
 		{"write to a discrete input", "", physical.Channel{Address: "discrete:0", Access: "Write"}, "access"},
 		{"write to a coil", "", physical.Channel{Address: "coil:0", Access: "Write"}, ""},
 		{"float across the end of the table", "", physical.Channel{Address: "holding:65535", DataType: "float32"}, "address"},
@@ -315,6 +315,7 @@ func TestChannels(t *testing.T) {
 	} {
 		t.Run("modbus: "+tc.name, func(t *testing.T) {
 			module := modbusModule("tcp://192.0.2.1")
+			module.Spec.Modbus.WordOrder = physical.WordOrderABCD
 			if tc.addressing != "" {
 				module.Spec.Modbus.Addressing = tc.addressing
 			}
@@ -815,9 +816,10 @@ func TestSettingsOfValues(t *testing.T) {
 				}
 				return prefix + tc.field
 			}
-			module := modbusModule("tcp://192.0.2.1")
+			module := &physical.IOModule{Spec: physical.IOModuleSpec{Protocol: physical.ProtocolSimulation}}
+			module.Name = "plc"
 			module.Spec.Channels = []physical.Channel{{
-				Name: "c", Address: "holding:0", DataType: tc.dataType, NoValue: tc.noValue, Texts: tc.texts, Count: ptr.To[int32](1),
+				Name: "c", Address: "c", DataType: tc.dataType, NoValue: tc.noValue, Texts: tc.texts, Count: ptr.To[int32](1),
 			}}
 			check(t, ValidateIOModule(module), want("spec.channels[0]."))
 			check(t, validateTags([]physical.Tag{{Name: "t", Channel: "c", DataType: tc.dataType, NoValue: tc.noValue, Texts: tc.texts}}),
@@ -836,7 +838,9 @@ func TestTagNeedsEitherAddressOrChannel(t *testing.T) {
 func TestChannelNamesAreUnique(t *testing.T) {
 	module := modbusModule("tcp://192.0.2.1")
 	module.Spec.Channels = []physical.Channel{
-		{Name: "a", Address: "holding:0"}, {Name: "b", Address: "holding:1"}, {Name: "a", Address: "holding:2"},
+		{Name: "a", Address: "holding:0", DataType: "uint16"},
+		{Name: "b", Address: "holding:1", DataType: "uint16"},
+		{Name: "a", Address: "holding:2", DataType: "uint16"},
 	}
 	check(t, ValidateIOModule(module), "spec.channels[2].name")
 }
@@ -861,7 +865,7 @@ func TestScaleFrom(t *testing.T) {
 			tc.channel.DataType = "int16"
 			module.Spec.Channels = []physical.Channel{
 				tc.channel, {Name: "sf", Address: "holding:1", DataType: "int16"},
-				{Name: "real", Address: "holding:2", DataType: "float32"},
+				{Name: "real", Address: "holding:2", DataType: "float32", WordOrder: "ABCD"},
 			}
 			want := ""
 			if tc.field != "" {

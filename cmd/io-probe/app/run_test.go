@@ -298,8 +298,8 @@ func TestProgramServesChannelsAndMetrics(t *testing.T) {
 	dev := newDevice(t, 1)
 	p := start(t,
 		fmt.Sprintf(`{"modules":[{"name":"mixer","uid":"u-1","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":%q,"unitID":1},
-		"channels":[{"name":"flow","address":"holding:0","engineeringUnit":"bar"},
-		{"name":"gone","address":"holding:9999"}]}}]}`, dev.Endpoint()))
+		"channels":[{"name":"flow","address":"holding:0","dataType":"uint16","engineeringUnit":"bar"},
+		{"name":"gone","address":"holding:9999","dataType":"uint16"}]}}]}`, dev.Endpoint()))
 	p.awaitModule(t, "mixer", "discovered", 10*time.Second, func(m probeapi.ModuleState) bool {
 		return online(m) && m.Channels.Count == 2 && m.Channels.Refused == 1
 	})

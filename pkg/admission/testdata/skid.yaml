@@ -24,7 +24,8 @@ spec:
   - {name: total, ioModuleRef: {name: plc}, address: "input:3", dataType: int16, scaling: {factor: 0.1}}
   - {name: temp, ioModuleRef: {name: plc}, address: "input:4", dataType: int16, scaling: {factor: 0.1}}
   - {name: alive, ioModuleRef: {name: plc}, address: "holding:1024", dataType: int16, access: ReadWrite, role: Watchdog}
-  - {name: tic-sp, ioModuleRef: {name: plc}, address: "holding:1025", access: ReadWrite, role: Setpoint, range: {low: 20, high: 70}}
+  - {name: tic-sp, ioModuleRef: {name: plc}, address: "holding:1025", dataType: uint16, access: ReadWrite,
+     role: Setpoint, range: {low: 20, high: 70}}
 ---
 kind: Unit
 metadata: {name: skid}

@@ -28,7 +28,8 @@ import (
 
 const importLong = `Convert a list of channels to a DeviceProfile. With --endpoint, convert it to an IOModule for one device.
 
-The list is a CSV or xlsx file, with or without headers: the register map of a data sheet, or an export of Kepware or Studio 5000.
+The list is a CSV or xlsx file, with or without headers: the register map of a data sheet, an export of Kepware or Studio 5000,
+or a tag table or data block of TIA Portal.
 
 The command shows how it understands each column. If something could change a value and is not clear, it prints no manifest.
 It prints its questions and the next command. Replace each <...> in that command with the answer from the data sheet.
@@ -64,6 +65,9 @@ const importExample = `  # Make a DeviceProfile from the register map of a data 
   # The list has plain register numbers that count from 0
   kubectl fieldplane device import meter.csv --table holding --first-register 0
 
+  # The list has the rows of data block 5 in an S7-300
+  kubectl fieldplane device import db5.csv --protocol s7 --table DB5 --endpoint tcp://192.0.2.40 --slot 2
+
   # Explain a column and a type
   kubectl fieldplane device import meter.xlsx --column Gain=divisor --ignore-column Firmware --type floatbe=float32 --word-order ABCD
 
@@ -92,6 +96,9 @@ type importCommand struct {
 	name     string
 	endpoint string
 	output   terminal.Output
+	// An S7 CPU has rack and slot, or both TSAPs.
+	rack, slot            int32
+	localTSAP, remoteTSAP string
 }
 
 func newImportCommand(env connection.Environment) *cobra.Command {
@@ -103,12 +110,16 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 		Long:    importLong,
 		Example: importExample,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			selectsCPU := slices.ContainsFunc([]string{"rack", "slot", "remote-tsap"}, cmd.Flags().Changed)
+			hasCPU := command.options.Protocol == v1alpha1.ProtocolS7 && command.endpoint != ""
 			switch protocol := string(command.options.Protocol); {
 			case len(args) != 1:
 				return client.NewError(fmt.Sprintf("import takes one file, not %d arguments", len(args)),
 					"Write: "+cmd.CommandPath()+" FILE.csv")
 			case !slices.Contains(protocols, protocol):
 				return client.NewError(fmt.Sprintf("--protocol %s is not supported", protocol), "Use "+strings.Join(protocols, ", ")+".")
+			case selectsCPU && !hasCPU:
+				return client.NewError("rack, slot and TSAPs are settings of an S7 device", "Add --protocol s7 and --endpoint.")
 			}
 			return command.run(cmd, args[0])
 		},
@@ -118,6 +129,13 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 		"Protocol of the device: "+strings.Join(protocols, ", "))
 	cmd.Flags().StringVar(&command.endpoint, "endpoint", "",
 		"Print an IOModule for the device at this endpoint, for example tcp://192.0.2.20:502")
+	cmd.Flags().Int32Var(&command.rack, "rack", 0, "Rack of the S7 CPU at --endpoint")
+	cmd.Flags().Int32Var(&command.slot, "slot", 1, "Slot of the S7 CPU at --endpoint: 1 for an S7-1200 or S7-1500, 2 for an S7-300")
+	cmd.Flags().StringVar(&command.localTSAP, "local-tsap", "", "TSAP of fieldplane, instead of rack and slot. For a LOGO!, usually 01.00")
+	cmd.Flags().StringVar(&command.remoteTSAP, "remote-tsap", "", "TSAP of the S7 CPU. For a LOGO!, usually 02.00")
+	cmd.MarkFlagsRequiredTogether("local-tsap", "remote-tsap")
+	cmd.MarkFlagsMutuallyExclusive("remote-tsap", "rack")
+	cmd.MarkFlagsMutuallyExclusive("remote-tsap", "slot")
 	command.options.AddFlags(cmd.Flags())
 	command.output.AddFlag(cmd)
 	connection.CompleteFlag(cmd, "protocol", protocols...)
@@ -201,7 +219,17 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 	if module.Spec.Modbus != nil {
 		module.Spec.Modbus.Addressing = list.Addressing
 	}
+	if module.Spec.S7 != nil {
+		module.Spec.S7 = c.s7Connection()
+	}
 	return module
+}
+
+func (c importCommand) s7Connection() *v1alpha1.S7Connection {
+	if c.remoteTSAP != "" {
+		return &v1alpha1.S7Connection{Endpoint: c.endpoint, LocalTSAP: c.localTSAP, RemoteTSAP: c.remoteTSAP}
+	}
+	return &v1alpha1.S7Connection{Endpoint: c.endpoint, Rack: &c.rack, Slot: &c.slot}
 }
 
 func newExportCommand(env connection.Environment) *cobra.Command {
@@ -321,9 +349,6 @@ func channelsOfModule(ctx context.Context, env connection.Environment, target cl
 
 // withWordOrder adds the word order of the device to channels without their own. A list has no other place for it.
 func withWordOrder(channels []v1alpha1.Channel, order v1alpha1.WordOrder) []v1alpha1.Channel {
-	if order == "" || order == v1alpha1.WordOrderABCD {
-		return channels
-	}
 	channels = slices.Clone(channels)
 	for i := range channels {
 		if channels[i].WordOrder == "" {

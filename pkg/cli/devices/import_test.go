@@ -39,6 +39,23 @@ func TestImportPrintsManifest(t *testing.T) {
 	assert.Len(t, module.Spec.Channels, 1)
 }
 
+// Req: F-07
+func TestImportSelectsTheCPU(t *testing.T) {
+	const endpoint = "tcp://192.0.2.40"
+	command := "device import " + fileOf(t, "plc.csv", "Name,Address,Type\na,MW2,Int\n") + " --protocol s7 "
+	for flags, want := range map[string]v1alpha1.S7Connection{
+		"":                                       {Endpoint: endpoint, Rack: new(int32(0)), Slot: new(int32(1))},
+		"--rack 1 --slot 3":                      {Endpoint: endpoint, Rack: new(int32(1)), Slot: new(int32(3))},
+		"--local-tsap 01.00 --remote-tsap 02.00": {Endpoint: endpoint, LocalTSAP: "01.00", RemoteTSAP: "02.00"},
+	} {
+		s := newSession().RunUnrecorded(strings.Fields(command + flags + " --endpoint " + endpoint)...).WantOK(t)
+		var module v1alpha1.IOModule
+		require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &module))
+		assert.Equal(t, &want, module.Spec.S7)
+	}
+	newSession().RunUnrecorded(strings.Fields(command + "--slot 2")...).WantRefused(t)
+}
+
 // Req: F-10
 func TestRefusalPrintsTheNextCommand(t *testing.T) {
 	file := fileOf(t, "m.csv", "name,address,type,Gain,It's\x1b\na,100,floatbe,10,\x1b[2J\n")

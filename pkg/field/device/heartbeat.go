@@ -111,7 +111,7 @@ func heartbeatOf(spec *v1alpha1.IOModuleSpec) *heartbeat {
 	}
 	h := &heartbeat{timeout: declared.Timeout.Duration, tolerance: toleranceOf(spec), Program: Program{Unproven: true}}
 	tag := effective.Tag{Address: declared.Address, Channel: declared.Channel, DataType: declared.DataType}
-	resolved, problem := effective.ChannelsOf(spec).Resolve(&tag)
+	resolved, problem := effective.ChannelsOf(spec).ForHeartbeat().Resolve(&tag)
 	if problem != nil {
 		h.invalid = problem
 	}

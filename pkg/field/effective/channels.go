@@ -20,6 +20,8 @@ type Channels struct {
 	// memory and registers are nil if the protocol has none.
 	memory    *protocol.Memory
 	registers protocol.Registers
+	// changesOnly is true if the meaning of values does not matter.
+	changesOnly bool
 }
 
 // ChannelsOf returns the channels of an IOModule. If two have the same address, the first one is used.

@@ -93,16 +93,24 @@ func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
 	return timeout + connection.LostReplyWait(timeout) + connection.ConnectDelay + requests*connection.RequestDelay
 }
 
-// CheckAddress returns why a tag can never be read or written. It leaves out channels that are not declared yet, and registers, whose
-// addresses depend on settings of the IOModule: the same apply may change both.
+// CheckAddress returns why a tag can never be read or written. It leaves out channels that are not declared yet. Of registers, it checks
+// only type and size, because their addresses depend on settings of the IOModule: the same apply may change both.
 func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
-	if c.module == nil || c.registers != nil || protocol.Of(c.module).Network == nil {
+	if c.module == nil || protocol.Of(c.module).Network == nil {
 		return nil
 	}
 	t := tagOf("", tag)
 	r, problem := c.Resolve(&t)
 	member, _ := t.reference()
+	untyped := problem != nil && problem.Field == "dataType"
 	switch {
+	case untyped && c.module.ProfileRef == nil:
+		return field.ErrorList{field.Required(path.Child("dataType"), problem.Detail)}
+	case c.registers != nil && tag.Count != nil:
+		otherField := func(err *field.Error) bool { return err.Field != path.Child("count").String() }
+		return slices.DeleteFunc(validation.ValidateChannel(&r.Channel, c.module, path), otherField)
+	case c.registers != nil:
+		return nil
 	case problem != nil && problem.Field == member && r.Declared != nil:
 		return field.ErrorList{field.Invalid(path.Child(member), problem.BadValue, problem.Detail)}
 	case problem != nil:

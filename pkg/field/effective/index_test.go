@@ -24,6 +24,7 @@ func module(name string, spec v1alpha1.IOModuleSpec) *v1alpha1.IOModule {
 
 func modbusAt(endpoint string, change ...func(*v1alpha1.ModbusConnection)) v1alpha1.IOModuleSpec {
 	spec := v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: endpoint}}
+	spec.Modbus.WordOrder = v1alpha1.WordOrderABCD
 	for _, c := range change {
 		c(spec.Modbus)
 	}

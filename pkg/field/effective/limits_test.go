@@ -46,10 +46,9 @@ func TestLimitMustSeparateValuesOfTheTag(t *testing.T) {
 		low, high int
 	}{
 		{"holding:9", v1alpha1.DataTypeUint16, 0, math.MaxUint16},
-		{"holding:9", "", 0, math.MaxUint16},
 		{"holding:9", v1alpha1.DataTypeInt16, math.MinInt16, math.MaxInt16},
 		{"holding:9", v1alpha1.DataTypeBCD16, 0, 9999},
-		{"holding:9.low", "", 0, math.MaxUint8},
+		{"holding:9.low", v1alpha1.DataTypeUint8, 0, math.MaxUint8},
 		{"holding:9.4-6", "", 0, 7},
 	}
 	random := rand.New(rand.NewPCG(1, 2))
@@ -150,7 +149,9 @@ func TestLimitOutsideDeclaredRangeIsFound(t *testing.T) {
 	for limit, outside := range map[float64]bool{0.5: true, 1: false, 4: false, 5: false, 400: true} {
 		for _, condition := range []v1alpha1.TagCondition{{Tag: "tank/value", Above: &limit}, {Tag: "tank/value", Below: &limit}} {
 			v := newVessel(interlocked(condition))
-			tag := v1alpha1.Tag{Name: "value", Address: "input:20", Range: &v1alpha1.ValueRange{Low: new(1.), High: new(5.)}}
+			tag := v1alpha1.Tag{
+				Name: "value", Address: "input:20", DataType: "uint16", Range: &v1alpha1.ValueRange{Low: new(1.), High: new(5.)},
+			}
 			tag.IOModuleRef.Name = "plc"
 			v.tank.Spec.Tags = []v1alpha1.Tag{tag}
 			assert.Equal(t, outside, len(v.config().CheckRanges(v.specOf)) > 0, condition.Describe())

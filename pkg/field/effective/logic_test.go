@@ -32,13 +32,19 @@ func newVessel(unit v1alpha1.UnitSpec) vessel {
 		{Name: "level", Address: "input:0", DataType: v1alpha1.DataTypeUint16},
 		{Name: "zones", Address: "input:10", DataType: v1alpha1.DataTypeUint16, Count: ptr.To[int32](2)},
 		{Name: "door", Address: "coil:0", DataType: v1alpha1.DataTypeBool},
-		{Name: "limit", Address: "input:12", Range: &v1alpha1.ValueRange{Low: new(10.), High: new(90.)}},
+		{Name: "limit", Address: "input:12", DataType: "uint16", Range: &v1alpha1.ValueRange{Low: new(10.), High: new(90.)}},
 	}
 	tank := writer("tank", 1, "plc", "holding:1", func(tag *v1alpha1.Tag) { tag.Range = &v1alpha1.ValueRange{High: ptr.To(100.)} })
 	ref := tank.Spec.Tags[0].IOModuleRef
 	tank.Spec.Tags = append(tank.Spec.Tags,
-		v1alpha1.Tag{Name: "alive", IOModuleRef: ref, Address: "holding:3", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},
-		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleSetpoint},
+		v1alpha1.Tag{
+			Name: "alive", IOModuleRef: ref, Address: "holding:3", DataType: "uint16",
+			Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog,
+		},
+		v1alpha1.Tag{
+			Name: "size", IOModuleRef: ref, Address: "holding:4", DataType: "uint16",
+			Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleSetpoint,
+		},
 	)
 	tank.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: ref, Channels: []string{"*"}, Prefix: "in-"}}
 	return vessel{unit: unit, tank: tank, plc: &plc}

@@ -1,6 +1,7 @@
 package effective
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,8 +19,13 @@ func withWriteQuirks(c *v1alpha1.ModbusConnection) {
 	}
 }
 
-func untypedOutput(tag *v1alpha1.Tag) {
-	tag.DataType = ""
+func fittingOutput(tag *v1alpha1.Tag) {
+	switch {
+	case strings.HasSuffix(tag.Address, ".low"):
+		tag.DataType = v1alpha1.DataTypeUint8
+	case strings.Contains(tag.Address, "."), strings.HasPrefix(tag.Address, "coil"):
+		tag.DataType = ""
+	}
 	tag.HoldValue = new("0")
 }
 
@@ -43,8 +49,8 @@ func TestRewrittenNeighboursBelongToOneUnit(t *testing.T) {
 		x := NewIndex()
 		x.Update(nil, module("quirks", modbusAt("tcp://plc", withWriteQuirks)))
 		x.Update(nil, module("plain", modbusAt("tcp://plc")))
-		older := writer("a", 1, "quirks", c.first, untypedOutput)
-		newer := writer("b", 2, c.module, c.second, untypedOutput)
+		older := writer("a", 1, "quirks", c.first, fittingOutput)
+		newer := writer("b", 2, c.module, c.second, fittingOutput)
 		newer.Spec.UnitRef.Name = c.unit
 		x.Update(nil, older)
 		assert.Len(t, x.Conflicts(newer), c.conflicts, c.name)
@@ -61,11 +67,11 @@ func TestRewrittenNeighboursBelongToOneUnit(t *testing.T) {
 // Req: F-09
 func TestImpossibleRewritesInvalidateTheTag(t *testing.T) {
 	spec := modbusAt("tcp://plc", withWriteQuirks)
-	spec.Channels = []v1alpha1.Channel{{Name: "command", Address: "holding:11", Access: v1alpha1.AccessWrite}}
+	spec.Channels = []v1alpha1.Channel{{Name: "command", Address: "holding:11", DataType: "uint16", Access: v1alpha1.AccessWrite}}
 	for want, tag := range map[string]v1alpha1.Tag{
-		"has a constant":           {Address: "holding:12", Access: v1alpha1.AccessReadWrite},
+		"has a constant":           {Address: "holding:12", DataType: "uint16", Access: v1alpha1.AccessReadWrite},
 		"only partly in the block": {Address: "holding:9", Access: v1alpha1.AccessReadWrite, DataType: v1alpha1.DataTypeInt32},
-		"declare constants":        {Address: "holding:10", Access: v1alpha1.AccessReadWrite},
+		"declare constants":        {Address: "holding:10", DataType: "uint16", Access: v1alpha1.AccessReadWrite},
 		"write the whole register": {Address: "holding:1.2", Access: v1alpha1.AccessWrite},
 	} {
 		tag.Name = "out"
@@ -75,7 +81,7 @@ func TestImpossibleRewritesInvalidateTheTag(t *testing.T) {
 
 // Req: F-09
 func TestWriteSettingsChangePlanButKeepState(t *testing.T) {
-	tags := tagsOf(writer("a", 1, "m", "holding:10", untypedOutput))
+	tags := tagsOf(writer("a", 1, "m", "holding:10", fittingOutput))
 	digest := func(spec *v1alpha1.IOModuleSpec) string {
 		return Config{Tags: tags}.HoldPlan(func(string) *v1alpha1.IOModuleSpec { return spec }).Digest
 	}
@@ -113,9 +119,9 @@ func TestLaterBlockGetsOneOwner(t *testing.T) {
 	} {
 		x := NewIndex()
 		x.Update(nil, plain)
-		newer := writer("b", 2, "m", "holding:11", untypedOutput)
+		newer := writer("b", 2, "m", "holding:11", fittingOutput)
 		newer.Spec.UnitRef.Name = "b"
-		x.Update(nil, writer("a", 1, "m", "holding:10", untypedOutput))
+		x.Update(nil, writer("a", 1, "m", "holding:10", fittingOutput))
 		x.Update(nil, newer)
 		assert.Empty(t, x.Conflicts(newer), name)
 		addBlock(x)

@@ -85,6 +85,7 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	}
 	if c.memory != nil {
 		r.WordOrder = cmp.Or(r.WordOrder, protocol.SettingsOf(c.module).Layout.WordOrder)
+		problem = cmp.Or(problem, c.checkEncoding(&r, part))
 		r.DataType = v1alpha1.DataType(c.memory.DataType(c.module, protocol.DriverChannel(&r.Channel)))
 	}
 	if tag.writes() {
@@ -105,6 +106,20 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 			"the device scales this value, so it is read-only. Set access to Read, or set the tag's own scaling")
 	}
 	return r, nil
+}
+
+// checkEncoding returns an error if a default would decide what the value means, or where a part of its channel is.
+func (c Channels) checkEncoding(r *Resolved, part string) *field.Error {
+	if c.changesOnly {
+		return nil
+	}
+	problem := protocol.CheckEncoding(c.module, &r.Channel, nil)
+	if problem != nil || part == "" {
+		return problem
+	}
+	whole := *r.Declared
+	whole.WordOrder = r.WordOrder
+	return protocol.CheckEncoding(c.module, &whole, nil)
 }
 
 // ResolveDeclared is Resolve for a tag in the spec of a ControlModule.

@@ -151,8 +151,8 @@ func TestPulseMustBeAbleToEnd(t *testing.T) {
 		refused bool
 	}{
 		"bool":            {v1alpha1.Tag{Address: "coil:0"}, false},
-		"word":            {v1alpha1.Tag{Address: "holding:0", Range: &v1alpha1.ValueRange{High: new(9.)}}, false},
-		"range without 0": {v1alpha1.Tag{Address: "holding:0", Range: &v1alpha1.ValueRange{Low: new(1.)}}, true},
+		"word":            {v1alpha1.Tag{Address: "holding:0", DataType: "uint16", Range: &v1alpha1.ValueRange{High: new(9.)}}, false},
+		"range without 0": {v1alpha1.Tag{Address: "holding:0", DataType: "uint16", Range: &v1alpha1.ValueRange{Low: new(1.)}}, true},
 		"string":          {v1alpha1.Tag{Address: "holding:0", DataType: v1alpha1.DataTypeString, Count: new(int32(2))}, true},
 	} {
 		tc.tag.Access = v1alpha1.AccessWrite

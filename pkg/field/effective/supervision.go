@@ -21,6 +21,12 @@ func (c Channels) heartbeat() *v1alpha1.Tag {
 	return &v1alpha1.Tag{Address: declared.Address, Channel: declared.Channel, DataType: declared.DataType, Access: v1alpha1.AccessRead}
 }
 
+// ForHeartbeat returns the channels for a value that is only compared with itself. It needs neither a data type nor a word order.
+func (c Channels) ForHeartbeat() Channels {
+	c.changesOnly = true
+	return c
+}
+
 // CheckHeartbeat returns why the heartbeat of the IOModule cannot be read. It returns nothing while the profile is missing.
 func (c Channels) CheckHeartbeat(path *field.Path) field.ErrorList {
 	heartbeat := c.heartbeat()
@@ -32,13 +38,17 @@ func (c Channels) CheckHeartbeat(path *field.Path) field.ErrorList {
 		member, text := tag.reference()
 		return field.ErrorList{field.Invalid(path.Child(member), text, "is write-only: use a value that the device keeps changing")}
 	}
-	return c.Check(heartbeat, path)
+	return c.ForHeartbeat().Check(heartbeat, path)
 }
 
 // WritesHeartbeat reports whether a tag writes the heartbeat of the IOModule. It would then move although the program has stopped.
 func (c Channels) WritesHeartbeat(tag *v1alpha1.Tag) bool {
 	heartbeat := c.heartbeat()
-	return heartbeat != nil && writes(tag) && overlap(outputsAt(new(tagOf("", heartbeat)), c), outputsAt(new(tagOf("", tag)), c))
+	if heartbeat == nil || !writes(tag) {
+		return false
+	}
+	c = c.ForHeartbeat()
+	return overlap(outputsAt(new(tagOf("", heartbeat)), c), outputsAt(new(tagOf("", tag)), c))
 }
 
 // SupervisionWarnings returns the gaps in the supervision of the device of an IOModule, which has its profile. If edited is not nil, it
@@ -58,11 +68,11 @@ func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.
 				shortlist.Join(units, 3), module.Name)
 		}
 	}
-	row := protocol.Of(&module.Spec)
-	hidesHalt := row.Network != nil && !row.ReportsState && module.Spec.Heartbeat == nil
+	showsHalt := module.Status.ReportsMode || module.Spec.Heartbeat != nil
+	hidesHalt := protocol.Of(&module.Spec).Network != nil && !showsHalt
 	if hidesHalt && hasRole(v1alpha1.TagRoleCommand) {
 		noHeartbeat = fmt.Sprintf(
-			"IOModule %q gets Commands, and would still answer if its program stopped. Set its spec.heartbeat", module.Name)
+			"IOModule %q gets Commands, but has not reported whether its program runs. Set its spec.heartbeat", module.Name)
 	}
 	return sharedWatchdogs, noHeartbeat
 }

@@ -68,7 +68,7 @@ func TestGapsInSupervisionAreFoundFromBothSides(t *testing.T) {
 		"watchdog on the same line":   {modbusAt("tcp://192.0.2.1", anotherUnitID), v1alpha1.TagRoleWatchdog, "mixer", ""},
 		"Command over Modbus":         {modbusAt("tcp://192.0.2.1"), v1alpha1.TagRoleCommand, "mixer", noHeartbeat},
 		"Command with a heartbeat":    {*withHeartbeat(v1alpha1.DeviceHeartbeat{Channel: "status"}), v1alpha1.TagRoleCommand, "mixer", ""},
-		"Command over OPC UA":         {opcuaAt("opc.tcp://192.0.2.1"), v1alpha1.TagRoleCommand, "mixer", ""},
+		"Command over OPC UA":         {opcuaAt("opc.tcp://192.0.2.1"), v1alpha1.TagRoleCommand, "mixer", noHeartbeat},
 		"Command to a simulation":     {v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolSimulation}, v1alpha1.TagRoleCommand, "mixer", ""},
 		"Setpoint over Modbus":        {modbusAt("tcp://192.0.2.1"), v1alpha1.TagRoleSetpoint, "mixer", ""},
 	} {

@@ -178,7 +178,7 @@ func sourcedTags(controlModule *v1alpha1.ControlModule, modules moduleLookup) it
 	}
 	return TagsOf(SourcesOf(controlModule), explicit, func(name string) Channels {
 		if module := modules(name); module != nil {
-			return Channels{module: &module.Spec}
+			return unindexedChannels(&module.Spec)
 		}
 		return Channels{}
 	})

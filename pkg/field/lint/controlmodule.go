@@ -34,7 +34,7 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 		}
 		path := tagPath(byModule[name][0]).Child("ioModuleRef", "name")
 		if module := resolve[*v1alpha1.IOModule](c, path, name, devicesComeLater); c.canCheck(name) {
-			c.tags(m, byModule[name], &v1alpha1.IOModule{ObjectMeta: module.ObjectMeta, Spec: *c.specOf(name)})
+			c.tags(m, byModule[name], &v1alpha1.IOModule{ObjectMeta: module.ObjectMeta, Spec: *c.specOf(name), Status: module.Status})
 		} else if c.onlyModules == nil {
 			channels := c.specOf.Channels()(name)
 			for _, i := range byModule[name] {

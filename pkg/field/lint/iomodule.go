@@ -61,6 +61,12 @@ func (c *check) ioModule(module *v1alpha1.IOModule) {
 		c.addresses(&merged.Spec, []v1alpha1.Channel{{Name: "heartbeat", Address: heartbeat.Address, DataType: heartbeat.DataType}},
 			func(int) *field.Path { return path.Child("heartbeat") })
 	}
+	// Validation does not know whether the profile has a word order.
+	for i := range module.Spec.Channels {
+		if err := protocol.CheckEncoding(&merged.Spec, &module.Spec.Channels[i], path.Child("channels").Index(i)); err != nil {
+			c.fail(err)
+		}
+	}
 	device := merged.Spec
 	device.Channels = nil
 	c.addresses(&device, module.Spec.Channels, path.Child("channels").Index)

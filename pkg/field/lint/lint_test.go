@@ -175,7 +175,7 @@ var mistakes = map[string][2]string{
 	"two writers":                 {"holding:2", "holding:0"},
 	"copied device":               {"unitID: 2}", "unitID: 1}\n  controllerRef: {name: cabinet}"},
 	"no heartbeat":                {`heartbeat: {address: "input:0", dataType: int16}`, ""},
-	"profile of another protocol": {"protocol: modbus\n  channels", "protocol: opcua\n  channels"},
+	"profile of another protocol": {"protocol: modbus\n  modbus: {wordOrder: ABCD}", "protocol: opcua"},
 	"unrelated device":            {"{name: supply}, channels", "{name: generator}, channels"},
 }
 
@@ -260,7 +260,7 @@ func TestEachScaledLimitIsFound(t *testing.T) {
 func TestExplicitAddressingConfirmsHighOffsets(t *testing.T) {
 	text := strings.NewReplacer("holding:2", "holding:40003", "unitID: 1", "unitID: 1, addressing: ZeroBased",
 		`"input:2", dataType: float32`, `"input:30775", dataType: float32`,
-		"protocol: modbus\n  channels", "protocol: modbus\n  modbus: {addressing: ZeroBased}\n  channels",
+		"{wordOrder: ABCD}", "{wordOrder: ABCD, addressing: ZeroBased}",
 	).Replace(read(t, "testdata/plant.yaml"))
 	assert.Empty(t, texts(All(t.Context(), parse(t, text))))
 }
@@ -285,7 +285,7 @@ func TestMissingObjectHasTypeNotFound(t *testing.T) {
 // Req: A-14
 func TestDeliberateChoicesHaveNoFindings(t *testing.T) {
 	const secondWatchdog = `, role: Command}
-  - {name: alive, ioModuleRef: {name: plc}, address: "holding:8", access: ReadWrite, role: Watchdog}`
+  - {name: alive, ioModuleRef: {name: plc}, address: "holding:8", dataType: uint16, access: ReadWrite, role: Watchdog}`
 	const secondUnit = `
 ---
 kind: Unit
@@ -295,7 +295,7 @@ kind: ControlModule
 metadata: {name: other}
 spec:
   unitRef: {name: other}
-  tags: [{name: alive, ioModuleRef: {name: plc}, address: "holding:9", access: ReadWrite, role: Watchdog}]
+  tags: [{name: alive, ioModuleRef: {name: plc}, address: "holding:9", dataType: uint16, access: ReadWrite, role: Watchdog}]
 `
 	correct := read(t, "testdata/plant.yaml")
 	for name, text := range map[string]string{
@@ -346,6 +346,7 @@ func BenchmarkEdit(b *testing.B) {
 		for j := range 1000 {
 			inputs.Spec.Tags = append(inputs.Spec.Tags, v1alpha1.Tag{
 				Name: fmt.Sprint("t", j), IOModuleRef: v1alpha1.IOModuleReference{Name: "plc"}, Address: fmt.Sprint("input:", 100+j),
+				DataType: "uint16",
 			})
 		}
 		objects = append(objects, inputs)

@@ -37,6 +37,7 @@ func TestProbeShowsStillHeartbeatAsStoppedProgram(t *testing.T) {
 			state := s.state(t, "plc")
 			assert.True(t, online(state))
 			assert.Equal(t, driver.HealthFunctionCheck, state.Health)
+			assert.False(t, state.ReportsMode, "a heartbeat is no mode")
 			runs.Store(true)
 			assert.Less(t, s.until(t, "plc", "running", running), 1500*time.Millisecond)
 			assert.Equal(t, driver.HealthNormal, s.state(t, "plc").Health)

@@ -405,6 +405,19 @@ func TestIdentityIsReadWhenDeviceComesOnline(t *testing.T) {
 	})
 }
 
+// Req: F-15
+func TestOnlyRunAndStopCountAsMode(t *testing.T) {
+	for mode, want := range map[driver.Mode]bool{driver.ModeRun: true, driver.ModeStop: true, driver.ModeOther: false, "": false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.device("tcp://a").setCheck(func(context.Context) (driver.Answer, error) { return driver.Answer{Mode: mode}, nil })
+			s.apply(t, entry("a", "tcp://a", 1))
+			s.until(t, "a", "online", online)
+			assert.Equal(t, want, s.state(t, "a").ReportsMode, mode)
+		})
+	}
+}
+
 // Req: P-13
 func TestDeviceThatRefusesReadsIsOnlineWithReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

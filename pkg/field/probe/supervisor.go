@@ -142,7 +142,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 	now := s.clock.Now()
 	s.metrics.observe(err, now.Sub(started))
 	s.moduleMetrics.observe(err, now.Sub(started))
-	s.updateState(started, s.Program().Apply(answer), err)
+	s.updateState(started, answer, err)
 
 	if err == nil && s.State().Connected {
 		s.identifyIfDue(ctx, now)
@@ -164,6 +164,10 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 	}
 	switch {
 	case current.Connected && err == nil:
+		if answer.Mode == driver.ModeRun || answer.Mode == driver.ModeStop {
+			s.state.ReportsMode = true
+		}
+		answer = s.Program().Apply(answer)
 		s.state.Reason = cmp.Or(string(answer.Reason), probeapi.ReasonConnected)
 		s.state.Message = printable(answer.Message)
 		s.state.Health = cmp.Or(answer.Health, driver.HealthNormal)
@@ -186,6 +190,7 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 		s.state.Episode = s.episode()
 		s.state.Found = true
 		s.state.Connected = false
+		s.state.ReportsMode = false
 		s.state.Since = now
 		s.discovery.abandon()
 	case change.Returned && s.state.Identity != nil:

@@ -46,10 +46,10 @@ func TestPageHasValuesOfDeclaredChannels(t *testing.T) {
 		{"name":"Pump/power","address":"holding:0","dataType":"int16","scaleFrom":"exponent"},
 		{"name":"exponent","address":"holding:1","dataType":"int16"},
 		{"name":"Pump/level","address":"holding:2","dataType":"int16","noValue":["0x8000"]},
-		{"name":"Pump/state","address":"holding:3","texts":{"4":"Running"}},
+		{"name":"Pump/state","address":"holding:3","dataType":"uint16","texts":{"4":"Running"}},
 		{"name":"Pump/heat","address":"holding:4","dataType":"float32","wordOrder":"CDAB","scaling":{"factor":2}},
 		{"name":"Pump/valve","address":"coil:1","access":"Write"},
-		{"name":"Pump/missing","address":"holding:900"}
+		{"name":"Pump/missing","address":"holding:900","dataType":"uint16"}
 	]}}]}`, meter.Endpoint()))
 		require.NoError(t, err)
 		p.Apply(config)
@@ -95,7 +95,7 @@ func TestReadingValuesKeepsSupervision(t *testing.T) {
 		// These channels are too far apart for common requests.
 		var channels []string
 		for i := range probeapi.MaxValues {
-			channels = append(channels, fmt.Sprintf(`{"name":"c%d","address":"holding:%d"}`, i, 100*i))
+			channels = append(channels, fmt.Sprintf(`{"name":"c%d","address":"holding:%d","dataType":"uint16"}`, i, 100*i))
 		}
 		p := bus.probeOf(t, 8, "", `,"channels":[`+strings.Join(channels, ",")+`]`)
 		defer bus.stop(p)
@@ -160,8 +160,9 @@ func TestProbeFindsPauseAndKeepsFaultTime(t *testing.T) {
 			var module device.Module
 			apply := func(delay time.Duration) {
 				config, err := ParseConfig(fmt.Appendf(nil, `{"modules":[{"name":"meter","uid":"uid-1","spec":{"protocol":"modbus",
-				"modbus":{"endpoint":%q,"unitID":1,"requestDelay":%q},"channels":[{"name":"a","address":"holding:0"},
-				{"name":"b","address":"holding:200"},{"name":"c","address":"holding:400"}]}}]}`, meter.Endpoint(), delay))
+				"modbus":{"endpoint":%q,"unitID":1,"requestDelay":%q},"channels":[{"name":"a","address":"holding:0","dataType":"uint16"},
+				{"name":"b","address":"holding:200","dataType":"uint16"},
+				{"name":"c","address":"holding:400","dataType":"uint16"}]}}]}`, meter.Endpoint(), delay))
 				require.NoError(t, err)
 				module = config.Modules[0]
 				p.Apply(config)
@@ -212,7 +213,7 @@ func TestReadingValuesDoesNotDisturbUnits(t *testing.T) {
 				var channels []string
 				for i := range 20 {
 					meter.Unit(1).SetHolding(uint16(i*c.distance), 7)
-					channels = append(channels, fmt.Sprintf(`{"name":"c%d","address":"holding:%d"}`, i, i*c.distance))
+					channels = append(channels, fmt.Sprintf(`{"name":"c%d","address":"holding:%d","dataType":"uint16"}`, i, i*c.distance))
 				}
 				config, err := ParseConfig(fmt.Appendf(nil, `{"modules":[{"name":"meter","uid":"uid-1","spec":{"protocol":"modbus",
 				"modbus":{"endpoint":%q,"unitID":1%s},"channels":[%s]}}]}`, meter.Endpoint(), c.settings, strings.Join(channels, ",")))

@@ -16,6 +16,14 @@ func DriverChannel(c *v1alpha1.Channel) driver.Channel {
 	}
 }
 
+// CheckEncoding returns an error if neither a channel nor its device defines what the bytes of the value mean. path may be nil.
+func CheckEncoding(spec *v1alpha1.IOModuleSpec, channel *v1alpha1.Channel, path *field.Path) *field.Error {
+	if memory := Of(spec).Memory; memory != nil {
+		return memory.CheckEncoding(spec, DriverChannel(channel), path)
+	}
+	return nil
+}
+
 func declaredChannels(spec *v1alpha1.IOModuleSpec) []driver.Channel {
 	channels := make([]driver.Channel, len(spec.Channels))
 	for i := range channels {

@@ -32,7 +32,9 @@ var modbusRow = Protocol{
 	Outputs: func(spec *v1alpha1.IOModuleSpec, channel driver.Channel) ([]driver.Output, error) {
 		return address.Outputs(channel, addressing(spec))
 	},
-	Memory:            &Memory{DataType: modbusDataType, CheckText: address.CheckText, Suspects: modbusSuspects},
+	Memory: &Memory{
+		DataType: modbusDataType, CheckEncoding: checkModbusEncoding, CheckText: address.CheckText, Suspects: modbusSuspects,
+	},
 	Registers:         newModbusRegisters,
 	Blocks:            modbusBlocks,
 	ReportsChannels:   false,

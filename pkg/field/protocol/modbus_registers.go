@@ -73,7 +73,29 @@ func newModbusRegisters(spec *v1alpha1.IOModuleSpec) Registers {
 	return r
 }
 
-// modbusDataType defaults to bool for bits and to uint16 for registers.
+func checkModbusEncoding(spec *v1alpha1.IOModuleSpec, channel driver.Channel, path *field.Path) *field.Error {
+	value, err := address.Resolve(channel, addressing(spec))
+	if err != nil || spec.Modbus == nil {
+		return nil
+	}
+	untyped := channel.DataType == ""
+	wholeRegister := value.Mask == 0 && !value.Table.Bits()
+	wideNumber := value.Size > 1 && value.DataType != driver.String
+	// SunSpec defines the order. A profile that is not merged yet may have one.
+	_, sunSpec := address.ModelOf(value.Table)
+	orderElsewhere := sunSpec || spec.ProfileRef != nil
+	hasOrder := cmp.Or(channel.WordOrder, string(spec.Modbus.WordOrder)) != "" || orderElsewhere
+	switch {
+	case untyped && wholeRegister:
+		return field.Required(path.Child("dataType"), "Modbus reports no types: set the one in the data sheet, such as int16 or float32")
+	case untyped && value.DataType == driver.Uint8:
+		return field.Required(path.Child("dataType"), "Modbus reports no types: set int8 or uint8")
+	case wideNumber && !hasOrder:
+		return field.Required(path.Child("wordOrder"), "set ABCD (high word first) or CDAB (low word first), here or in modbus.wordOrder")
+	}
+	return nil
+}
+
 func modbusDataType(spec *v1alpha1.IOModuleSpec, channel driver.Channel) driver.DataType {
 	if value, err := address.Resolve(channel, addressing(spec)); err == nil && spec.Modbus != nil {
 		return value.DataType

@@ -47,7 +47,7 @@ type Protocol struct {
 	ReportsChannels bool
 	// ReportsProperties is true if devices report the ranges and units of their channels.
 	ReportsProperties bool
-	// ReportsState is true if a check can show that a device has failed or that its program is stopped.
+	// ReportsState is true if a check may show a failure or a stopped program. Only status.reportsMode shows what one device does.
 	ReportsState bool
 	// Subscribes is true if the driver can answer repeated reads from a subscription. See driver.Options.Schedule.
 	Subscribes bool
@@ -131,8 +131,10 @@ type Profile struct {
 
 // Memory describes values whose type and size only their channel defines. They may be BCD, and the count of a text is its size.
 type Memory struct {
-	// DataType returns the data type of a channel, or the default for its address.
+	// DataType returns the data type of a channel, or else an unsigned one with the size of its address.
 	DataType func(spec *v1alpha1.IOModuleSpec, channel driver.Channel) driver.DataType
+	// CheckEncoding returns an error if a channel leaves open what its bytes mean. It ignores invalid addresses.
+	CheckEncoding func(spec *v1alpha1.IOModuleSpec, channel driver.Channel, path *field.Path) *field.Error
 	// CheckText returns the rule that a text breaks in a channel with a count, or "".
 	CheckText func(text string, count int) string
 	// Suspects returns, by index, why the addresses of values are probably mistaken. It also compares them with the declared channels.

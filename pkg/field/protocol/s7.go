@@ -41,10 +41,11 @@ var s7Row = Protocol{
 	},
 	Memory: &Memory{
 		DataType: func(_ *v1alpha1.IOModuleSpec, channel driver.Channel) driver.DataType {
-			// An invalid channel has no default.
+			// An invalid channel has no size.
 			value, _ := address.Resolve(channel)
 			return cmp.Or(value.DataType, channel.DataType)
 		},
+		CheckEncoding: checkS7Encoding,
 		CheckText: func(text string, count int) string {
 			_, err := address.EncodeText(text, count)
 			return ruleOf(err)
@@ -99,6 +100,24 @@ var s7Advice = map[driver.Reason]string{
 	driver.ReasonTooManySessions: "End other clients of the CPU, or set spec.s7.maxConnections to 1.",
 	driver.ReasonAccessDenied: `In TIA Portal, open "Protection & Security" of the CPU. Select "Permit access with PUT/GET communication ` +
 		`from remote partner" and an access level other than "No access". Then download the hardware configuration.`,
+}
+
+// s7Types has the usual data types for each size of an address.
+var s7Types = map[int]string{
+	1: "uint8 for a BYTE, or int8 for a SINT",
+	2: "int16 for an INT, or uint16 for a WORD",
+	4: "float32 for a REAL, int32 for a DINT, or uint32 for a DWORD",
+}
+
+func checkS7Encoding(_ *v1alpha1.IOModuleSpec, channel driver.Channel, path *field.Path) *field.Error {
+	if channel.DataType != "" {
+		return nil
+	}
+	value, err := address.Resolve(channel)
+	if err != nil || value.DataType == driver.Bool {
+		return nil
+	}
+	return field.Required(path.Child("dataType"), "the CPU reports no types: set "+s7Types[value.Size])
 }
 
 // s7Config returns the connection settings with their defaults.

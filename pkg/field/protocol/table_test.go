@@ -110,7 +110,8 @@ func TestOnlyTheTableNamesProtocols(t *testing.T) {
 		"pkg/cli/devices/advice.go":                     "opcua",  // security settings
 		"pkg/cli/devices/channellist":                   "modbus", // lists of registers
 		"pkg/cli/devices/channellist/studio.go":         "ethernetip",
-		"pkg/cli/devices/import.go":                     "modbus",
+		"pkg/cli/devices/import.go":                     "modbus s7",
+		"pkg/cli/devices/channellist/siemens.go":        "s7",
 		"pkg/cli/devices/trust.go":                      "opcua", // certificates of servers
 		"pkg/field/device/baseline.go":                  "opcua", // namespaces
 		"pkg/controllers/physical/iomodule/baseline.go": "opcua",
@@ -126,7 +127,8 @@ func TestOnlyTheTableNamesProtocols(t *testing.T) {
 			}
 			for _, name := range names {
 				named := strings.TrimPrefix(text, "protocol") == name || strings.Contains(text, "/pkg/driver/"+name)
-				if named && exceptions[file] != name && exceptions[path.Dir(file)] != name {
+				exempt := strings.Contains(exceptions[file], name) || exceptions[path.Dir(file)] == name
+				if named && !exempt {
 					violations.Insert(file + " names " + name)
 				}
 			}

@@ -17,10 +17,11 @@ import (
 
 // fullConfig has each kind of object that a config file can contain.
 const fullConfig = `{"unit":{"name":"mixer","uid":"unit-1","generation":1},
-"profiles":{"p":{"protocol":"modbus","modbus":{},"channels":[{"name":"c","address":"holding:1","scaling":{},"range":{}}]}},
+"profiles":{"p":{"protocol":"modbus","modbus":{},
+	"channels":[{"name":"c","address":"holding:1","dataType":"uint16","scaling":{},"range":{}}]}},
 "modules":[{"name":"io","uid":"uid-io","generation":1,"via":{"address":"127.0.0.1:9443"},"baseline":{"identity":{}},
   "spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"probe":{},"profileRef":{"name":"p"},"allowedIdentities":[{}]}}],
-"tags":[{"controlModule":"m","name":"pump","ioModule":"io","address":"holding:0","access":"ReadWrite","holdValue":"0",
+"tags":[{"controlModule":"m","name":"pump","ioModule":"io","address":"holding:0","dataType":"uint16","access":"ReadWrite","holdValue":"0",
   "scaling":{},"range":{},"alarm":{"high":1,"instruction":"r"}}],
 "tagsFrom":[{"controlModule":"m","ioModule":"io","channels":["*"]}]}`
 

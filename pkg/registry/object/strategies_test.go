@@ -119,7 +119,7 @@ func derived(k kind, subresource, member string) bool {
 		return member == "status.timedOverrides"
 	case k.gvk.Kind == "IOModule" && subresource == "":
 		// A write resets baseline, identity and their conditions if it names another device.
-		return slices.Contains([]string{"status.conditions", "status.baseline", "status.identity"}, member)
+		return slices.Contains([]string{"status.conditions", "status.baseline", "status.identity", "status.reportsMode"}, member)
 	}
 	return false
 }

@@ -136,7 +136,9 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 	}}}
 	press := &physical.IOModule{
 		Spec: physical.IOModuleSpec{
-			Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{High: ptr.To(80.)}}},
+			Channels: []physical.Channel{
+				{Name: "flow", Address: "holding:1", DataType: "uint16", Range: &physical.ValueRange{High: ptr.To(80.)}},
+			},
 		},
 	}
 	module.Name = "drive"

@@ -57,7 +57,7 @@ func TestPatternReadsChannelsOfLaterProfile(t *testing.T) {
 					EngineeringUnit: "°C",
 					Scaling:         &v1alpha1.Scaling{Factor: ptr.To(0.1)},
 				},
-				{Name: "speed", Address: "holding:1"},
+				{Name: "speed", Address: "holding:1", DataType: v1alpha1.DataTypeUint16},
 			},
 		}}, metav1.CreateOptions{})
 	require.NoError(t, err)

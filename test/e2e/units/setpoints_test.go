@@ -28,7 +28,7 @@ func TestHoldValuesAreReadBack(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1, func(spec *v1alpha1.IOModuleSpec) {
 		spec.Channels = append(spec.Channels, v1alpha1.Channel{
-			Name: "valve", Address: valve, Range: &v1alpha1.ValueRange{High: ptr.To(80.)},
+			Name: "valve", Address: valve, DataType: v1alpha1.DataTypeUint16, Range: &v1alpha1.ValueRange{High: ptr.To(80.)},
 		})
 	})
 	limited := outputTag("speed", "pump", speed, "5")

@@ -29,6 +29,7 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	d.Unit(1).SetHolding(speedRegister, 50)
 	tenth := &v1alpha1.Scaling{Factor: ptr.To(0.1)}
 	s.addModule(t, "inverter", d, 1, func(spec *v1alpha1.IOModuleSpec) {
+		spec.Modbus.WordOrder = v1alpha1.WordOrderABCD
 		spec.Channels = []v1alpha1.Channel{
 			{Name: "temperature", Address: temperature, DataType: v1alpha1.DataTypeInt16, Scaling: tenth, EngineeringUnit: "°C"},
 			{Name: "limit", Address: speed, DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite,

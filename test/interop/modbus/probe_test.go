@@ -49,7 +49,8 @@ func supervise(t *testing.T, endpoint string, units ...int) *site {
 	for _, u := range units {
 		entries = append(entries,
 			fmt.Sprintf(`{"name":"u%d","uid":"uid-%d","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":%q,"unitID":%d},
-			"channels":[{"name":"a","address":"holding:0"},{"name":"b","address":"holding:29"}]}}`, u, u, endpoint, u))
+			"channels":[{"name":"a","address":"holding:0","dataType":"uint16"},
+			{"name":"b","address":"holding:29","dataType":"uint16"}]}}`, u, u, endpoint, u))
 	}
 	c, err := probe.ParseConfig([]byte(`{"modules":[` + strings.Join(entries, ",") + `]}`))
 	require.NoError(t, err)

@@ -175,7 +175,7 @@ func (m *moment) require(p *plan, namespace, name string) *module {
 	added.device = slices.IndexFunc(m.Devices, func(d history.Device) bool { return targetOf(&d.Spec) == targetOf(spec) })
 	if spec.ProfileRef != nil {
 		profile := named[*v1alpha1.DeviceProfile](m, namespace, spec.ProfileRef.Name)
-		if profile == nil || profile.Spec.Protocol != spec.Protocol || !hasOnly(profile.Spec, "Protocol", "Devices", "Channels") {
+		if profile == nil || !addsOnlyChannels(&profile.Spec, spec.Protocol) {
 			return nil
 		}
 		added.channels = slices.Concat(spec.Channels, profile.Spec.Channels)
@@ -211,6 +211,14 @@ func (m *module) isPlain(device *history.Device) bool {
 	working.Spec.Probe = m.spec.Probe
 	working.Spec.FaultTime = m.spec.FaultTime
 	return reflect.DeepEqual(&working.Spec, m.spec) && m.spec.Probe.Timeout.Duration >= time.Second
+}
+
+// addsOnlyChannels reports whether a profile leaves the known settings of a device as they are. An IOModule has its own word order.
+func addsOnlyChannels(profile *v1alpha1.DeviceProfileSpec, protocol v1alpha1.Protocol) bool {
+	if profile.Modbus != nil && !hasOnly(*profile.Modbus, "WordOrder") {
+		return false
+	}
+	return profile.Protocol == protocol && hasOnly(*profile, "Protocol", "Devices", "Channels", "Modbus")
 }
 
 // targetOf returns the settings that select a device and the meaning of its addresses.

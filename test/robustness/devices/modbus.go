@@ -62,9 +62,11 @@ func (d *Device) AddUnit(id byte, points []v1alpha1.DataType, fallsBack []int) *
 
 func (m *modbusUnit) spec(maxConnections *int32) v1alpha1.IOModuleSpec {
 	connection := &v1alpha1.ModbusConnection{
-		Endpoint:       m.Endpoint(),
-		UnitID:         new(int32(m.id)),
-		ModbusSettings: v1alpha1.ModbusSettings{MaxConnections: maxConnections, MaxReadGap: new(int32(16))},
+		Endpoint: m.Endpoint(),
+		UnitID:   new(int32(m.id)),
+		ModbusSettings: v1alpha1.ModbusSettings{
+			WordOrder: v1alpha1.WordOrderABCD, MaxConnections: maxConnections, MaxReadGap: new(int32(16)),
+		},
 	}
 	m.declareQuirks(connection)
 	return v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: connection}

@@ -68,6 +68,9 @@ func (p Plant) module(namespace string, index int, device history.Device) []hist
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprint("profile", index)},
 			Spec:       v1alpha1.DeviceProfileSpec{Protocol: device.Protocol, Channels: channels},
 		}
+		if module.Spec.Modbus != nil {
+			profile.Spec.Modbus = &v1alpha1.ModbusSettings{WordOrder: module.Spec.Modbus.WordOrder}
+		}
 		module.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: profile.Name}
 		return []history.Object{profile, module}
 	}

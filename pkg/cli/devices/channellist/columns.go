@@ -165,6 +165,9 @@ func (p *parser) findColumns() error {
 		}
 	}
 	p.columns = slices.DeleteFunc(p.columns, func(c *column) bool { return c.header == "" && len(c.values) == 0 })
+	if p.isS7() {
+		p.findBlockOffsets()
+	}
 	p.findDecimal()
 	p.checkColumns()
 	return nil
@@ -228,6 +231,9 @@ func (p *parser) answerCell(text string) bool {
 
 func (p *parser) recognize(c *column) {
 	candidates := meaningsOf(c.header)
+	if p.isS7() {
+		candidates = siemensMeaningsOf(c.header)
+	}
 	if len(candidates) > 1 {
 		candidates = slices.DeleteFunc(candidates, func(m meaning) bool {
 			return !slices.ContainsFunc(c.values, func(cell string) bool {

@@ -34,7 +34,7 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 		Name:            fmt.Sprintf("%s %d", pick("Pump/speed", `3/4" valve`, "a;b", "Füllstand, Tank", "x=1", "-", "=1+1", "'a"), n),
 		EngineeringUnit: pick("", "bar", "°C", "m³/h", "1/min", "0.1 V", "-"), Access: v1alpha1.Access(pick("", "Read", "ReadWrite")),
 		DataType: v1alpha1.DataType(
-			pick("", "int8", "uint8", "int16", "uint16", "int32", "uint32", "int64", "uint64", "float32", "float64", "string", "bool")),
+			pick("int8", "uint8", "int16", "uint16", "int32", "uint32", "int64", "uint64", "float32", "float64", "string", "bool")),
 	}
 	c.Description = pick("", "Level, in tenths", "=1+1", "n/a", " two  spaces; -1 ", "40001")
 	c.Address = fmt.Sprintf("holding:%d", 4*n)
@@ -42,7 +42,6 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 		c.Address = fmt.Sprintf("4%04d", 4*n+1)
 	}
 	switch c.DataType {
-	case "":
 	case v1alpha1.DataTypeBool:
 		c.Address = c.Address + ".3"
 		c.Access = v1alpha1.AccessRead
@@ -54,7 +53,7 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 		c.Address += pick(".low", ".high")
 		return c
 	default:
-		c.WordOrder = v1alpha1.WordOrder(pick("", "CDAB", "DCBA"))
+		c.WordOrder = v1alpha1.WordOrder(pick("ABCD", "CDAB", "DCBA"))
 	}
 	if factor, offset := number(), number(); (factor != nil || offset != nil) && (factor == nil || *factor != 0) {
 		c.Scaling = &v1alpha1.Scaling{Factor: factor, Offset: offset}
@@ -100,6 +99,10 @@ func TestShippedProfilesSurviveSpreadsheet(t *testing.T) {
 		require.NoError(t, err)
 		var profile v1alpha1.DeviceProfile
 		require.NoError(t, yaml.UnmarshalStrict(text, &profile))
+		// An export has the word order of the profile in each line.
+		for i := range profile.Spec.Channels {
+			profile.Spec.Channels[i].WordOrder = ptr.Deref(profile.Spec.Modbus, v1alpha1.ModbusSettings{}).WordOrder
+		}
 		list, err := Format(profile.Spec.Channels)
 		require.NoError(t, err)
 		have := parse(t, string(list), "")

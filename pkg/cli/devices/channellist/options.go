@@ -2,6 +2,7 @@ package channellist
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -38,7 +39,8 @@ type Options struct {
 func (o *Options) AddFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.sheet, "sheet", "", "Sheet of the workbook")
 	flags.StringVar(&o.headerLine, "header-line", "", "Line with the headers, or 0 for none. By default, the command looks for it")
-	flags.StringVar(&o.table, "table", "", "Modbus table of lines that name none: holding, input, coil or discrete")
+	flags.StringVar(&o.table, "table", "",
+		"Modbus table of lines that name none: holding, input, coil or discrete. For S7: a data block, such as DB5")
 	flags.StringVar(&o.firstRegister, "first-register", "",
 		"Number of the first holding register: 0 or 1; 40001 or 40000 if the first digit is the table")
 	flags.StringVar(&o.radix, "radix", "", "Base of addresses without 0x: 10 or 16")
@@ -129,12 +131,19 @@ func (p *parser) readOptions() error {
 	if found := tablesOf(p.table); len(found) == 1 {
 		p.table = found[0]
 	}
+	modbusTable := p.table
+	if p.isS7() && p.table != "" {
+		if !dataBlock.MatchString(p.table) {
+			return errors.New("--table must be a data block, such as DB5")
+		}
+		modbusTable = ""
+	}
 	for _, choice := range []struct {
 		flag    string
 		values  []string
 		allowed string
 	}{
-		{"table", []string{p.table}, "holding, input, coil, discrete"},
+		{"table", []string{modbusTable}, "holding, input, coil, discrete"},
 		{"first-register", []string{p.firstRegister}, "0, 1, 40001, 40000"},
 		{"radix", []string{p.radix}, "10, 16"},
 		{"word-order", []string{p.wordOrder}, "ABCD, CDAB, BADC, DCBA"},

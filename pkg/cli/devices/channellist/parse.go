@@ -2,7 +2,7 @@
 // It never guesses: anything that could change a value is understood, or becomes a Question.
 //
 // A file becomes records (text.go, workbook.go, sheet.go, studio.go). Each column gets a meaning (meanings.go, columns.go). Each line
-// becomes a channel (row.go, address.go, scaling.go). checks.go looks for contradictions. budget.go limits time and memory.
+// becomes a channel (row.go, address.go, scaling.go, siemens.go). checks.go looks for contradictions. budget.go limits time and memory.
 package channellist
 
 import (
@@ -76,6 +76,8 @@ type parser struct {
 	sectionTable string
 	// addressUses counts the lines of each address.
 	addressUses map[string]int
+	// blockOffsets has the offset of the last line of each data block.
+	blockOffsets map[string]int
 
 	entries       []*entry
 	list          List
@@ -94,6 +96,7 @@ func parseWithBudget(data []byte, o Options, b budget) (List, error) {
 		budget:        b,
 		typeAnswers:   map[string]string{},
 		addressUses:   map[string]int{},
+		blockOffsets:  map[string]int{},
 		questionIndex: map[[3]string]int{},
 		lineNotes:     map[string][]int{},
 	}
@@ -106,6 +109,10 @@ func parseWithBudget(data []byte, o Options, b budget) (List, error) {
 	}
 	if err := p.findHeader(all); err != nil {
 		return List{}, err
+	}
+	if isTagTable(p.header) && !p.isS7() {
+		p.ask("The file is a tag table of TIA Portal. Only S7 can read its addresses", "protocol", "<s7>")
+		return p.list, nil
 	}
 	if err := p.findColumns(); err != nil {
 		return List{}, err

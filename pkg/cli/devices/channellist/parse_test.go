@@ -76,6 +76,7 @@ func TestListsAreRightOrAsk(t *testing.T) {
 		{"Name,Address,Type\na,1,INT", "--type INT=int16,x0.5", "a holding:1 int16 0.5"},
 		{"Name,Address,Type\na,1,s8", "--type s8=int8,low", "a holding:1.low int8"},
 		{"Name,Address,Type\na,1-2,unsigned", "--word-order CDAB", "a holding:1 uint32 CDAB"},
+		{"name,address,type\na,holding:1,float32", "--word-order ABCD", "a holding:1 float32 ABCD"},
 		{"Name,Address,Type\na,1-2,s16", "--set 2:elements=2", "a holding:1 int16 2"},
 		{"Name,Address,Type,Length\na,1,string,8", "--column Length=bytes", "a holding:1 string 4"},
 		{"Name,Address,Unit\na,1,V*10", "--cell Unit:V*10=0.1 V", "a holding:1 uint16 0.1 V"},
@@ -281,8 +282,9 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte("name;address;range;bit;size;unit\na;40001-40002;-5 - 3;0;2;0.1V\n"))
 	f.Add([]byte("sep=,\nname,address,texts,type\na,0x1,\"{\",INT\n"))
 	f.Add([]byte(kepwareExport))
+	f.Add([]byte(tagTable))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, flags := range []string{"", plain, "--first-register 40001 --word-order CDAB"} {
+		for _, flags := range []string{"", plain, "--first-register 40001 --word-order CDAB", "--protocol s7 --table DB5"} {
 			if list, err := parseWithinLimits(t, data, flags); err == nil {
 				assert.NotEqual(t, len(list.Channels) == 0, len(list.Questions) == 0, "a list has either channels or questions")
 			}

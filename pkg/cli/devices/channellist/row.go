@@ -131,6 +131,8 @@ func (p *parser) readRows() error {
 		case single && (text == "" || !unsplitLine.MatchString(text)),
 			text == "" && !isData(row) && e.cell(columnType)+e.cell(columnUnit)+e.cell(columnFactor) == "":
 			p.readTitle(row)
+		case p.isS7() && e.isComposite():
+			e.skipComposite(text)
 		case text == "":
 			p.ask("has no address. Leave it out, or use --set LINE:address=VALUE", "skip-lines", "<LINES>", row.line)
 		default:
@@ -190,6 +192,9 @@ func (e *entry) read(address string) {
 		}
 	}
 	e.readType()
+	if e.isS7() {
+		e.readSiemensAddress()
+	}
 	e.readBit()
 	if numbered {
 		e.fitToRegisters()
@@ -272,14 +277,16 @@ func (e *entry) readType() {
 	text := printable(e.cell(columnType))
 	answer, answered := e.typeAnswers[text]
 	registers := e.registers / int(ptr.Deref(e.channel.Count, 1))
-	if e.isCIP() {
-		registers = 1 // INT has 16 bits in CIP.
+	if e.isCIP() || e.isS7() {
+		registers = 1 // INT has 16 bits in these PLCs.
 	}
 	if e.kepware {
 		if e.channel.Count != nil {
 			text = strings.TrimSuffix(text, " Array")
 		}
 		text = cmp.Or(kepwareTypes[text], text)
+	} else if e.isS7() {
+		text = e.cutSiemensSize(text)
 	}
 	known := true
 	switch {
@@ -319,11 +326,12 @@ func (e *entry) readWordOrder() {
 	text, _, _ := e.source(columnWordOrder)
 	switch {
 	case e.channel.WordOrder != "" || text != "" || !e.isModbus() || widthOf(e.channel.DataType) == 1:
-	case e.wordOrder == "" && !e.exported:
+	case e.wordOrder != "":
+		e.channel.WordOrder = v1alpha1.WordOrder(e.wordOrder)
+	case !strings.HasPrefix(e.channel.Address, "sunspec:"):
 		e.ask("Some values have several registers. Is the high word first (ABCD), or the low word (CDAB, the default of Kepware)?",
 			"word-order", "<ABCD|CDAB|BADC|DCBA>")
-	case e.wordOrder != string(v1alpha1.WordOrderABCD):
-		e.channel.WordOrder = v1alpha1.WordOrder(e.wordOrder)
+		e.channel.WordOrder = v1alpha1.WordOrderABCD // Otherwise validation would ask again.
 	}
 }
 

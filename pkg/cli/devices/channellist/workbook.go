@@ -37,6 +37,8 @@ func (p *parser) readWorkbook(data []byte) ([]record, error) {
 	switch {
 	case len(book.sheets) == 0:
 		return nil, errors.New("it has no sheets: save it as xlsx or CSV")
+	case p.sheet == "" && slices.Contains(book.sheets, tiaSheet):
+		p.sheet = tiaSheet
 	case p.sheet == "" && len(book.sheets) > 1:
 		p.ask("The workbook has several sheets. Which one has the channels?", "sheet", "<"+strings.Join(book.sheets, "|")+">")
 		return nil, nil

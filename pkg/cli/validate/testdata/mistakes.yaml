@@ -22,7 +22,7 @@
 - {name: copied tag with the same address, file: 30-mixing, right: '{name: pump}, address: "input:1"',
    wrong: '{name: pump}, address: "input:0"'}
 - {name: long value over the next register, file: 30-mixing, right: '"input:0", dataType: uint16, scaling',
-   wrong: '"input:0", dataType: float32, scaling'}
+   wrong: '"input:0", dataType: float32, wordOrder: ABCD, scaling'}
 - {name: output in the input table, file: 30-mixing, right: '{name: valve}, address: "holding:0"',
    wrong: '{name: valve}, address: "input:2"'}
 - {name: hold value off, file: 30-mixing, right: 'holdValue: "false"', wrong: "holdValue: off"}

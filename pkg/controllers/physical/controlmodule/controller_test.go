@@ -34,7 +34,9 @@ func inlet(tags ...v1alpha1.Tag) *v1alpha1.ControlModule {
 }
 
 func tag(name, module, address string) v1alpha1.Tag {
-	return v1alpha1.Tag{Name: name, IOModuleRef: v1alpha1.IOModuleReference{Name: module}, Address: address}
+	return v1alpha1.Tag{
+		Name: name, IOModuleRef: v1alpha1.IOModuleReference{Name: module}, Address: address, DataType: v1alpha1.DataTypeBool,
+	}
 }
 
 func modbus(name string) *v1alpha1.IOModule {

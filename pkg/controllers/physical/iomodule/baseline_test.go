@@ -98,3 +98,15 @@ func TestNewAddressCountsBeforeItsEvent(t *testing.T) {
 	moved.Spec.Modbus.Endpoint = "tcp://192.0.2.99"
 	assert.Equal(t, moved.Generation, known.since(moved))
 }
+
+// Req: F-15
+func TestReportsModeChangesOnlyWhileOnline(t *testing.T) {
+	module := modbus("flow")
+	for i, step := range []struct {
+		evidence       evidence
+		reported, want bool
+	}{{connected, true, true}, {disconnected, false, true}, {probeSilent, false, true}, {connected, false, false}} {
+		module.Status = nextStatus(module, conclude(step.evidence, &probeapi.ModuleState{ReportsMode: step.reported}), metav1.Now())
+		assert.Equal(t, step.want, module.Status.ReportsMode, i)
+	}
+}

@@ -21,6 +21,8 @@ type assessment struct {
 	message  string
 	health   v1alpha1.ModuleHealth
 	identity *v1alpha1.DeviceIdentity
+	// reportsMode is valid only while the IOModule is Online.
+	reportsMode bool
 	// namespaces are those that the OPC UA server last reported, or nil.
 	namespaces []string
 	// certificate is the one that the OPC UA server last presented, or nil.
@@ -54,6 +56,7 @@ func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 		v.health = v1alpha1.HealthFailure
 	}
 	v.identity = probeIdentity(entry.Identity)
+	v.reportsMode = entry.ReportsMode
 	v.namespaces = effective.StorableNamespaces(entry.NamespaceURIs())
 	v.certificate = probeCertificate(entry.Certificate)
 	v.channels = probeChannels(entry.Channels)
@@ -81,6 +84,9 @@ func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alph
 	// Keep the nameplate while the device is silent.
 	if v.identity != nil || v.otherDevice {
 		status.Identity = v.identity
+	}
+	if v.state == v1alpha1.ModuleOnline || v.otherDevice {
+		status.ReportsMode = v.reportsMode
 	}
 	if v.certificate != nil || v.otherDevice {
 		status.ServerCertificate = v.certificate

@@ -66,7 +66,9 @@ func sharedOutputRefusesStart(t *testing.T, address string) {
 			p.store(v1alpha1.SchemeGroupVersion.WithResource("deviceprofiles"), &v1alpha1.DeviceProfile{
 				ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "drive"},
 				Spec: v1alpha1.DeviceProfileSpec{
-					Protocol: v1alpha1.ProtocolModbus, Channels: []v1alpha1.Channel{{Name: channel, Address: "holding:1"}},
+					Protocol: v1alpha1.ProtocolModbus, Channels: []v1alpha1.Channel{
+						{Name: channel, Address: "holding:1", DataType: "uint16"},
+					},
 				},
 			})
 			stored, err := p.fake.Tracker().Get(moduleResource, ns, "flow")

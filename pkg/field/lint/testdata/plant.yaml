@@ -7,6 +7,7 @@ kind: DeviceProfile
 metadata: {name: meter}
 spec:
   protocol: modbus
+  modbus: {wordOrder: ABCD}
   channels:
   - {name: power, address: "input:0", dataType: float32, engineeringUnit: kW, range: {low: 0, high: 30}}
   - {name: energy, address: "input:2", dataType: float32}
@@ -16,7 +17,7 @@ metadata: {name: plc}
 spec:
   protocol: modbus
   controllerRef: {name: cabinet}
-  modbus: {endpoint: "tcp://192.0.2.1", unitID: 1}
+  modbus: {endpoint: "tcp://192.0.2.1", unitID: 1, wordOrder: ABCD}
   heartbeat: {address: "input:0", dataType: int16}
   channels:
   - {name: level, address: "input:1", dataType: uint16, scaling: {factor: 0.01}, engineeringUnit: m, range: {low: 0, high: 5}}
@@ -45,12 +46,12 @@ metadata: {name: pump}
 spec:
   unitRef: {name: station}
   tags:
-  - {name: control, ioModuleRef: {name: plc}, address: "holding:0", access: ReadWrite, role: Command}
+  - {name: control, ioModuleRef: {name: plc}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Command}
   - {name: valve, ioModuleRef: {name: plc}, address: "coil:0", access: ReadWrite, holdValue: "false"}
-  - {name: speed, ioModuleRef: {name: plc}, address: "holding:2", access: ReadWrite, role: Setpoint, engineeringUnit: "%",
+  - {name: speed, ioModuleRef: {name: plc}, address: "holding:2", dataType: uint16, access: ReadWrite, role: Setpoint, engineeringUnit: "%",
      range: {low: 10, high: 100}}
   - {name: flow, ioModuleRef: {name: plc}, address: "input:10", dataType: float32, range: {low: 0, high: 400}}
-  - {name: state, ioModuleRef: {name: plc}, address: "input:12", range: {low: 0, high: 7}}
+  - {name: state, ioModuleRef: {name: plc}, address: "input:12", dataType: uint16, range: {low: 0, high: 7}}
   - {name: runs, ioModuleRef: {name: plc}, address: "discrete:0"}
 ---
 kind: Unit

@@ -33,7 +33,7 @@ func TestExaminationCoversWhatUnitsAllow(t *testing.T) {
 		ofTags   = "[1s: tank/a=holding:1 tank/b=holding:2] [5s: tank/c=holding:7]"
 		ofOthers = " [0s: spare[0]=holding:20 spare[1]=holding:21]"
 		device   = `"spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://%s","unitID":%d},"channels":[
-			{"name":"b","address":"holding:2"},{"name":"spare","address":"holding:20","count":2},
+			{"name":"b","address":"holding:2","dataType":"uint16"},{"name":"spare","address":"holding:20","dataType":"uint16","count":2},
 			{"name":"valve","address":"coil:1","access":"Write"}]},"status":{"probePodName":"network-io-probe"}`
 	)
 	for _, c := range []struct{ name, state, period, host, want string }{
@@ -50,13 +50,13 @@ func TestExaminationCoversWhatUnitsAllow(t *testing.T) {
 			index.Update(nil, examined)
 			index.Update(nil, objectOf[physical.IOModule](t, "meter", device, c.host, 2))
 			index.Update(nil, objectOf[physical.ControlModule](t, "tank", `"spec":{"unitRef":{"name":"missing"},"tags":[
-				{"name":"a","ioModuleRef":{"name":"mixer"},"address":"holding:1"},
+				{"name":"a","ioModuleRef":{"name":"mixer"},"address":"holding:1","dataType":"uint16"},
 				{"name":"b","ioModuleRef":{"name":"mixer"},"channel":"b"},
-				{"name":"c","ioModuleRef":{"name":"mixer"},"address":"holding:7","period":"5s"},
-				{"name":"d","ioModuleRef":{"name":"mixer"},"address":"holding:8","access":"Write"},
-				{"name":"e","ioModuleRef":{"name":"meter"},"address":"holding:9"}]}`))
+				{"name":"c","ioModuleRef":{"name":"mixer"},"address":"holding:7","dataType":"uint16","period":"5s"},
+				{"name":"d","ioModuleRef":{"name":"mixer"},"address":"holding:8","dataType":"uint16","access":"Write"},
+				{"name":"e","ioModuleRef":{"name":"meter"},"address":"holding:9","dataType":"uint16"}]}`))
 			index.Update(nil, objectOf[physical.ControlModule](t, "oven", `"spec":{"unitRef":{"name":"baking"},"tags":[
-				{"name":"heat","ioModuleRef":{"name":"meter"},"address":"holding:1","period":%q}]}`, c.period))
+				{"name":"heat","ioModuleRef":{"name":"meter"},"address":"holding:1","dataType":"uint16","period":%q}]}`, c.period))
 			unit := objectOf[physical.Unit](t, "baking",
 				`"spec":{"interlocks":[{"name":"hot","tag":"oven/heat","above":90}]},"status":{"state":%q}`, c.state)
 

@@ -55,7 +55,7 @@ func fileOf(choices [8]int) []byte {
 			"modbus":{"endpoint":"127.0.0.1:502"%s}}}`, name, wordOrder)
 	}
 	return fmt.Appendf(nil, `{"unit":{"name":"mixer","uid":"1"},
-		"profiles":{"meter":{"protocol":"modbus","channels":[
+		"profiles":{"meter":{"protocol":"modbus","modbus":{"wordOrder":"ABCD"},"channels":[
 			{"name":"a","address":"holding:0","dataType":"uint32"},{"name":"b","address":"holding:2","dataType":"uint16"%s}%s]}},
 		"modules":[%s,%s],
 		"tags":[{"controlModule":"y","name":%q,"ioModule":"one","channel":"b","access":"ReadWrite","holdValue":"0"}],

@@ -42,6 +42,8 @@ type ModuleState struct {
 	Message  string           `json:"message,omitempty"`
 	Health   driver.Health    `json:"health,omitempty"`
 	Identity *driver.Identity `json:"identity,omitempty"`
+	// ReportsMode is true if the device has reported that its program runs or is stopped, since it was last lost.
+	ReportsMode bool `json:"reportsMode,omitempty"`
 	// Namespaces are the URIs of an OPC UA server by index, at the time of Identity. The pointer keeps states comparable.
 	Namespaces *[]string `json:"namespaces,omitempty"`
 	// Certificate is the one that the device last presented, trusted or not.

@@ -1,0 +1,156 @@
+package channellist
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// tiaSheet is the sheet with the tags in an export of TIA Portal.
+const tiaSheet = "PLC Tags"
+
+// siemensHeaders has the columns of tag tables and data blocks that other lists do not have.
+var siemensHeaders = map[meaning]*regexp.Regexp{
+	columnName:     oneOf("symbol"),
+	columnAddress:  oneOf("logicaladdress|logischeadresse"),
+	columnWritable: oneOf("hmiwrite?able|(writablefrom|schreibbaraus)hmi.*"),
+	columnIgnore: oneOf("path|tagtable|hmi(visible|accessible)|(typeobject|version)id|belongstounit",
+		"(start|monitor)value|snapshot|retain|setpoint|supervision|(accessiblefrom|visiblein)hmi.*",
+		"pfad|variablentabelle|(start|beobachtungs|einstell)wert|remanenz|überwachung|(erreichbaraus|sichtbarin)hmi.*"),
+}
+
+// siemensTypes has the normalized names that are only clear for a Siemens CPU.
+var siemensTypes = map[string]string{
+	"char": "uint8", "wchar": "uint16", "date": "uint16", "time": "int32", "tod": "uint32", "timeofday": "uint32",
+	"ltime": "int64", "ldt": "int64", "ltod": "uint64", "ltimeofday": "uint64",
+}
+
+var (
+	siemensArray  = regexp.MustCompile(`^(?i)array ?\[ ?(-?\d{1,6}) ?\.\. ?(-?\d{1,6}) ?\] of (.+)$`)
+	siemensString = regexp.MustCompile(`^(?i)string(?: ?\[(\d{1,3})\])?$`)
+	// siemensComposite matches the types that cannot be one channel. The names of the user's types are in quotes.
+	siemensComposite = regexp.MustCompile(
+		`^(?i)(array.* of )?(struct|".+"|dtl|dt|date_and_time|(iec_)?(timer|counter)|wstring.*)$|^(?i)array.*(,| of string)`)
+	dataBlock   = regexp.MustCompile(`^(?i)DB[1-9]\d{0,4}$`)
+	blockOffset = regexp.MustCompile(`^(\d{1,7})(?:[.,]([0-7]))?$`)
+	// firstBit matches the address that a tag table has for a value with 64 bits.
+	firstBit = regexp.MustCompile(`^(%?[IEQAM])(\d+)\.0$`)
+)
+
+func (p *parser) isS7() bool { return p.Protocol == v1alpha1.ProtocolS7 }
+
+func isTagTable(header record) bool {
+	return slices.Contains(header.cells, "Path") && slices.Contains(header.cells, "Logical Address")
+}
+
+// siemensMeaningsOf returns the possible meanings of a header in a list for S7.
+func siemensMeaningsOf(header string) []meaning {
+	for m, pattern := range siemensHeaders {
+		if pattern.MatchString(normalize(header)) {
+			return []meaning{m}
+		}
+	}
+	return meaningsOf(header)
+}
+
+// findBlockOffsets takes the offsets of a data block as addresses, if the list has no others.
+func (p *parser) findBlockOffsets() {
+	offsets := p.column(columnOffset)
+	if offsets == nil || offsets.confirmed {
+		return
+	}
+	if p.column(columnAddress) == nil {
+		offsets.meaning = columnAddress
+	}
+}
+
+// isComposite reports whether the line has a type that S7 cannot read as one value. Its members have their own lines.
+func (e *entry) isComposite() bool {
+	text := printable(e.cell(columnType))
+	return e.typeAnswers[text] == "" && siemensComposite.MatchString(text)
+}
+
+// cutSiemensSize reads the length of an array or a STRING, and returns the type of one element.
+func (e *entry) cutSiemensSize(text string) string {
+	if parts := siemensArray.FindStringSubmatch(text); parts != nil {
+		// The pattern has matched two numbers.
+		first, _ := strconv.Atoi(parts[1])
+		last, _ := strconv.Atoi(parts[2])
+		e.channel.Count = cmp.Or(e.channel.Count, new(int32(last-first+1)))
+		if first != 0 {
+			e.noteLine(e.row.line, "The elements of the array count from 0, unlike in the program")
+		}
+		text = parts[3]
+	}
+	if parts := siemensString.FindStringSubmatch(text); parts != nil {
+		e.channel.Count = cmp.Or(e.channel.Count, new(int32(atoi(cmp.Or(parts[1], "254")))))
+		return string(v1alpha1.DataTypeString)
+	}
+	return cmp.Or(siemensTypes[normalize(text)], text)
+}
+
+// readSiemensAddress converts an offset in a data block to an address with the width of the type.
+func (e *entry) readSiemensAddress() {
+	t := e.channel.DataType
+	if strings.HasSuffix(string(t), "64") {
+		e.channel.Address = firstBit.ReplaceAllString(e.channel.Address, "${1}B$2")
+	}
+	parts := blockOffset.FindStringSubmatch(e.channel.Address)
+	if parts == nil {
+		return
+	}
+	block := e.block()
+	offset := atoi(parts[1])
+	bit := cmp.Or(parts[2], "0")
+	switch {
+	case block == "":
+		e.incomplete = true
+		e.ask("The list has offsets. Which data block has them, such as DB5?", "table", "<DB>")
+	case !dataBlock.MatchString(block):
+		e.askCell(columnTable, "must be a data block, such as DB5")
+	case e.incomplete:
+	case t == "":
+		e.askType("is missing. Which type do these lines have?")
+	case t == v1alpha1.DataTypeBool && e.cell(columnBit) != "":
+		e.channel.Address = block + ".DBX" + e.channel.Address
+	case t == v1alpha1.DataTypeBool:
+		e.channel.Address = fmt.Sprintf("%s.DBX%d.%s", block, offset, bit)
+	case bit != "0":
+		e.askLine(columnAddress, "has the offset of a bit, but another type")
+	default:
+		e.channel.Address = fmt.Sprintf("%s.DB%s%d", block, widthLetter(t), offset)
+	}
+	// Some versions of STEP 7 count the offsets of members from the start of their structure.
+	if offset < e.blockOffsets[block] && !slices.Contains(e.accepted, "overlaps") {
+		e.ask("has a lower offset than the line before. Check that all offsets count from the start of one block",
+			"accept", "<overlaps>", e.row.line)
+	}
+	e.blockOffsets[block] = offset
+}
+
+// skipComposite leaves out the line of a structure. Its members must not begin before it.
+func (e *entry) skipComposite(address string) {
+	e.noteLine(e.row.line, "Left out, because a structure, a matrix or a type that S7 cannot read")
+	if parts := blockOffset.FindStringSubmatch(address); parts != nil {
+		e.blockOffsets[e.block()] = atoi(parts[1])
+	}
+}
+
+// block returns the data block of the line, or "".
+func (e *entry) block() string { return strings.ToUpper(cmp.Or(e.cell(columnTable), e.table)) }
+
+// widthLetter returns the letter of an address for a type. Long values have the address of their first byte.
+func widthLetter(t v1alpha1.DataType) string {
+	switch {
+	case strings.HasSuffix(string(t), "16"):
+		return "W"
+	case strings.HasSuffix(string(t), "32"):
+		return "D"
+	}
+	return "B"
+}

@@ -197,6 +197,33 @@ func TestCPUWithoutListsKeepsItsConnection(t *testing.T) {
 }
 
 // Req: F-15
+func TestHangUpOfLOGOFailsNoWrite(t *testing.T) {
+	for _, recovery := range []time.Duration{0, 300 * time.Millisecond} {
+		withCPU(t, s7test.LOGO, func(r *rig) {
+			r.intercept(s7test.ReadList, func(s7test.Request, func() []byte) []byte {
+				if recovery > 0 {
+					// With other TSAPs, it rejects the client.
+					r.plc.TSAPs(1, 1)
+					time.AfterFunc(recovery, func() { r.plc.TSAPs(0x0100, 0x0200) })
+				}
+				return nil
+			})
+			neighbour := r.Device
+			r.open()
+			output := driver.Channel{Address: "DB1.DBX0.0", DataType: driver.Bool}
+			for range 10 {
+				r.check()
+				assert.NoError(r, r.Write(r.Context(), output, true), recovery)
+				_, err := r.Identify(r.Context())
+				require.Error(r, err)
+				assert.NoError(r, neighbour.Write(r.Context(), output, true), recovery)
+				time.Sleep(listPause / 2)
+			}
+		})
+	}
+}
+
+// Req: F-15
 func TestFirstCheckAfterGapReachesLOGO(t *testing.T) {
 	withCPU(t, s7test.LOGO, func(r *rig) {
 		for failures := range 10 {

@@ -19,6 +19,9 @@ import (
 // usualPDU is the PDU size of small CPUs. It applies until the first connection has negotiated one.
 const usualPDU = 240
 
+// reconnectPause is the time between attempts to connect to a CPU that has just hung up.
+const reconnectPause = 50 * time.Millisecond
+
 // endpoint is the only connection to a CPU. Every failure closes it, because a CPU accepts no request while one is unanswered.
 type endpoint struct {
 	line.Single
@@ -33,6 +36,8 @@ type endpoint struct {
 	conn      net.Conn
 	reader    *bufio.Reader
 	reference uint16
+	// hungUpAt is when the CPU last closed the connection at a request for a list that it has never answered.
+	hungUpAt time.Time
 }
 
 // exchange is a request with its response, or several that must follow each other.
@@ -42,6 +47,8 @@ type exchange struct {
 	writes bool
 	// trial is the timeout of a request that the CPU may ignore, or 0.
 	trial time.Duration
+	// doubtful is true if a failure must not count for other IOModules.
+	doubtful bool
 	// do sends requests with ask, and parses the responses. All errors except a *driver.Error close the connection.
 	do func(ask func(request pdu) (pdu, error)) error
 }
@@ -62,7 +69,8 @@ func (e *endpoint) drop() {
 
 // run waits for the line and runs an exchange. The CPU may have closed an unused connection. Only then is a read sent again.
 func (e *endpoint) run(ctx context.Context, m *line.Module, q exchange) error {
-	return e.Run(ctx, m, line.Exchange{Writes: q.writes, Trial: q.trial != 0, Send: func(ctx context.Context) *driver.Error {
+	trial := q.trial != 0 || q.doubtful
+	return e.Run(ctx, m, line.Exchange{Writes: q.writes, Trial: trial, Send: func(ctx context.Context) *driver.Error {
 		if q.writes && e.conn != nil && line.EndedByPeer(e.conn) {
 			e.drop()
 		}
@@ -78,7 +86,7 @@ func (e *endpoint) run(ctx context.Context, m *line.Module, q exchange) error {
 // send connects if necessary, and runs an exchange once.
 func (e *endpoint) send(ctx context.Context, timeout time.Duration, q exchange) *driver.Error {
 	if e.conn == nil {
-		if err := e.connect(ctx, timeout); err != nil {
+		if err := e.connectWithRetries(ctx, timeout); err != nil {
 			e.drop()
 			// A CPU that has just hung up may reject the next connection.
 			if driver.ReasonOf(err) != driver.ReasonPathRejected {
@@ -111,6 +119,23 @@ func (e *endpoint) failureOf(err error) *driver.Error {
 	}
 	e.drop()
 	return driver.LinkError(err, "%s", e.address)
+}
+
+// connectWithRetries gives a CPU that has hung up one timeout to free its connection. Otherwise asking for a list could fail a write.
+func (e *endpoint) connectWithRetries(ctx context.Context, timeout time.Duration) error {
+	for {
+		err := e.connect(ctx, timeout)
+		rejected := err != nil && driver.ReasonOf(err).MayBeConnectionLimit()
+		if !rejected || time.Since(e.hungUpAt) >= timeout {
+			return err
+		}
+		e.drop()
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(reconnectPause):
+		}
+	}
 }
 
 // connect opens the TCP connection and the transport connection, and negotiates the PDU size. After each response, the timeout starts

@@ -108,7 +108,11 @@ func (d *device) readList(ctx context.Context, id uint16, trial time.Duration) (
 		return nil, noSuchList(id)
 	}
 	shortTrial := trial != 0 && trial < d.module.Timeout
-	err = d.endpoint.run(ctx, &d.module, exchange{trial: trial, do: func(ask func(pdu) (pdu, error)) (err error) {
+	fetch := func(ask func(pdu) (pdu, error)) (err error) {
+		// The pause may have begun while this request waited, or with its first attempt.
+		if support.lacks(id) {
+			return noSuchList(id)
+		}
 		records, err = fetchList(id, ask)
 		impatient := shortTrial && driver.LinkReason(err) == driver.ReasonTimeout
 		switch {
@@ -116,9 +120,13 @@ func (d *device) readList(ctx context.Context, id uint16, trial time.Duration) (
 			support.recordResponse(id)
 		case ctx.Err() == nil && !impatient:
 			support.recordFailure(id)
+			if support.inDoubt(id) && driver.LinkReason(err) == driver.ReasonConnectionLost {
+				d.endpoint.hungUpAt = time.Now()
+			}
 		}
 		return err
-	}})
+	}
+	err = d.endpoint.run(ctx, &d.module, exchange{trial: trial, doubtful: support.inDoubt(id), do: fetch})
 	return records, err
 }
 

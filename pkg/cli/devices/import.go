@@ -199,14 +199,15 @@ func nameOfFile(file string) string {
 
 // object returns the DeviceProfile, or the IOModule with --endpoint.
 func (c importCommand) object(name string, list channellist.List) runtime.Object {
+	settings := v1alpha1.ModbusSettings{Addressing: list.Addressing, WordOrder: extractWordOrder(list.Channels)}
 	if c.endpoint == "" {
 		profile := &v1alpha1.DeviceProfile{
 			TypeMeta:   client.TypeMeta("DeviceProfile"),
 			ObjectMeta: metav1.ObjectMeta{Name: name},
 			Spec:       v1alpha1.DeviceProfileSpec{Protocol: c.options.Protocol, Channels: list.Channels},
 		}
-		if list.Addressing != "" {
-			profile.Spec.Modbus = &v1alpha1.ModbusSettings{Addressing: list.Addressing}
+		if settings.Addressing != "" || settings.WordOrder != "" {
+			profile.Spec.Modbus = &settings
 		}
 		return profile
 	}
@@ -217,12 +218,26 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 	}
 	module.Spec.Channels = list.Channels
 	if module.Spec.Modbus != nil {
-		module.Spec.Modbus.Addressing = list.Addressing
+		module.Spec.Modbus.ModbusSettings = settings
 	}
 	if module.Spec.S7 != nil {
 		module.Spec.S7 = c.s7Connection()
 	}
 	return module
+}
+
+// extractWordOrder removes the order ABCD from the channels and returns it, unless one has another order. The driver checks only the
+// order of the device against its floats. Other orders stay in their channels, because they could change the channels that have none.
+func extractWordOrder(channels []v1alpha1.Channel) (order v1alpha1.WordOrder) {
+	hasOther := func(c v1alpha1.Channel) bool { return c.WordOrder != "" && c.WordOrder != v1alpha1.WordOrderABCD }
+	if slices.ContainsFunc(channels, hasOther) {
+		return ""
+	}
+	for i := range channels {
+		order = cmp.Or(order, channels[i].WordOrder)
+		channels[i].WordOrder = ""
+	}
+	return order
 }
 
 func (c importCommand) s7Connection() *v1alpha1.S7Connection {

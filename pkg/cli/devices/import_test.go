@@ -40,6 +40,16 @@ func TestImportPrintsManifest(t *testing.T) {
 }
 
 // Req: F-07
+func TestImportedWordOrderBelongsToTheDevice(t *testing.T) {
+	file := fileOf(t, "meter.csv", "name,address,type\na,holding:0,float32\n")
+	s := newSession().RunUnrecorded("device", "import", file, "--word-order", "ABCD").WantOK(t)
+	var profile v1alpha1.DeviceProfile
+	require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &profile))
+	assert.Equal(t, &v1alpha1.ModbusSettings{WordOrder: v1alpha1.WordOrderABCD}, profile.Spec.Modbus)
+	assert.Empty(t, profile.Spec.Channels[0].WordOrder)
+}
+
+// Req: F-07
 func TestImportSelectsTheCPU(t *testing.T) {
 	const endpoint = "tcp://192.0.2.40"
 	command := "device import " + fileOf(t, "plc.csv", "Name,Address,Type\na,MW2,Int\n") + " --protocol s7 "

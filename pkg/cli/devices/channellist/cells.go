@@ -181,8 +181,8 @@ var wordOrders = map[string]v1alpha1.WordOrder{
 }
 
 var booleans = map[string]bool{
-	"1": true, "true": true, "yes": true, "y": true, "ja": true, "signed": true,
-	"0": false, "false": false, "no": false, "n": false, "nein": false, "unsigned": false,
+	"1": true, "true": true, "yes": true, "y": true, "ja": true, "wahr": true, "signed": true,
+	"0": false, "false": false, "no": false, "n": false, "nein": false, "falsch": false, "unsigned": false,
 }
 
 var (

@@ -157,7 +157,9 @@ func (p *parser) readOptions() error {
 	}
 	for _, text := range p.types {
 		name, answer, found := cutAnswer(text)
-		if _, ok := answeredEncoding(answer, 1); !ok || !found {
+		_, isValue := answeredEncoding(answer, 1)
+		isStructure := p.isS7() && answer == "struct"
+		if known := isValue || isStructure; !known || !found {
 			return fmt.Errorf("--type %s must be TEXT=TYPE, with bool, int8 to int64, uint8 to uint64, float32, float64, "+
 				"bcd16, bcd32 or string", text)
 		}

@@ -301,6 +301,10 @@ func (e *entry) readType() {
 	default:
 		e.encoding, known = encodingOf(text, registers)
 	}
+	if !known && e.isS7() {
+		e.askType("is not clear. Which type is it, such as int16 or float32? If it is a structure, answer struct")
+		return
+	}
 	if !known {
 		e.askType("is not clear. Which type is it, such as int16, uint32, float32, or string,8 for 8 registers?")
 		return

@@ -35,7 +35,7 @@ var (
 	siemensString = regexp.MustCompile(`^(?i)string(?: ?\[(\d{1,3})\])?$`)
 	// siemensComposite matches the types that cannot be one channel. The names of the user's types are in quotes.
 	siemensComposite = regexp.MustCompile(
-		`^(?i)(array.* of )?(struct|".+"|dtl|dt|date_and_time|(iec_)?(timer|counter)|wstring.*)$|^(?i)array.*(,| of string)`)
+		`^(?i)(array.* of )?(struct|".+"|dtl|dt|date_and_time|(iec_)?(timer|counter)|t(on|of|p)_time|wstring.*)$|^(?i)array.*(,| of string)`)
 	dataBlock   = regexp.MustCompile(`^(?i)DB[1-9]\d{0,4}$`)
 	blockOffset = regexp.MustCompile(`^(\d{1,7})(?:[.,]([0-7]))?$`)
 	// firstBit matches the address that a tag table has for a value with 64 bits.
@@ -45,7 +45,9 @@ var (
 func (p *parser) isS7() bool { return p.Protocol == v1alpha1.ProtocolS7 }
 
 func isTagTable(header record) bool {
-	return slices.Contains(header.cells, "Path") && slices.Contains(header.cells, "Logical Address")
+	english := slices.Contains(header.cells, "Path") && slices.Contains(header.cells, "Logical Address")
+	german := slices.Contains(header.cells, "Pfad") && slices.Contains(header.cells, "Logische Adresse")
+	return english || german
 }
 
 // siemensMeaningsOf returns the possible meanings of a header in a list for S7.
@@ -72,7 +74,7 @@ func (p *parser) findBlockOffsets() {
 // isComposite reports whether the line has a type that S7 cannot read as one value. Its members have their own lines.
 func (e *entry) isComposite() bool {
 	text := printable(e.cell(columnType))
-	return e.typeAnswers[text] == "" && siemensComposite.MatchString(text)
+	return siemensComposite.MatchString(cmp.Or(e.typeAnswers[text], text))
 }
 
 // cutSiemensSize reads the length of an array or a STRING, and returns the type of one element.
@@ -135,7 +137,7 @@ func (e *entry) readSiemensAddress() {
 
 // skipComposite leaves out the line of a structure. Its members must not begin before it.
 func (e *entry) skipComposite(address string) {
-	e.noteLine(e.row.line, "Left out, because a structure, a matrix or a type that S7 cannot read")
+	e.noteLine(e.row.line, "Left out, because the type is not one value that the S7 driver reads")
 	if parts := blockOffset.FindStringSubmatch(address); parts != nil {
 		e.blockOffsets[e.block()] = atoi(parts[1])
 	}

@@ -57,3 +57,18 @@ func TestUnclearSiemensRowsAreQuestions(t *testing.T) {
 		assert.NotEmpty(t, parse(t, "Name,Data type,Offset\n"+rows, "--protocol s7 --table DB5").Questions, rows)
 	}
 }
+
+// Req: F-10
+func TestGermanTagTableNeedsNoAnswers(t *testing.T) {
+	const rows = "Name;Pfad;Datentyp;Logische Adresse;Schreibbar aus HMI\na;Tank;Int;%EW64;FALSCH\nb;Tank;Bool;%A0.1;WAHR"
+	assert.Equal(t, "a %EW64 int16 Read, b %A0.1 bool ReadWrite", cellsOf(t, parse(t, rows, "--protocol s7")))
+	assert.Len(t, parse(t, rows, "").Questions, 1)
+}
+
+// Req: F-10
+func TestUnknownTypeMayBeStructure(t *testing.T) {
+	// A spreadsheet removes the quotes around the user's types.
+	const rows = "Name,Data type,Offset\nm,Motor,0.0\na,Int,0.0\nt,TON_TIME,2.0\nb,Time,6.0"
+	assert.Len(t, parse(t, rows, "--protocol s7 --table DB5").Questions, 1)
+	assert.Equal(t, "a DB5.DBW0 int16, b DB5.DBD6 int32", cellsOf(t, parse(t, rows, "--protocol s7 --table DB5 --type Motor=struct")))
+}

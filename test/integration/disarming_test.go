@@ -46,7 +46,7 @@ func disarmings() []disarming {
 		{"another Controller", "IOModule", "tank", func(spec fields) { spec["controllerRef"] = fields{"name": "other"} }},
 		{"another protocol", "IOModule", "tank", func(spec fields) {
 			spec["protocol"] = "modbus"
-			spec["modbus"] = fields{"endpoint": "tcp://127.0.0.1:1"}
+			spec["modbus"] = fields{"endpoint": "tcp://127.0.0.1:1", "wordOrder": "ABCD"}
 		}},
 		{"a shorter probe timeout", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["timeout"] = "50ms" }},
 		{"a longer fault time", "IOModule", "tank", func(spec fields) { spec["faultTime"] = "20s" }},

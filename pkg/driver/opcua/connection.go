@@ -21,9 +21,9 @@ const (
 	// returning device must be Online within 15 s (P-16), so the delay must be shorter.
 	firstBackoff = time.Second
 	maxBackoff   = 8 * time.Second
-	// openBound is how many timeouts it may take to open a session, besides the time that the server computes in its slowSteps: two tokens,
-	// CreateSession and ActivateSession. Waiting calls still end with their own timeout.
+	// openBound is how many timeouts it may take to open a session, besides the slowSteps. Waiting calls still end with their own timeout.
 	openBound = 10
+	// slowSteps is the number of steps in which a server computes: two tokens, CreateSession and ActivateSession.
 	slowSteps = 4
 )
 
@@ -76,7 +76,8 @@ type connection struct {
 	unreachable bool
 	// tried is true after the first attempt that has dialed.
 	tried bool
-	// patience is that of the next attempt. It is short for a server that was quick, whose silence more likely is a gap of the network.
+	// patience is how long the server may compute for each step of the next attempt. It is short after a quick handshake: silence is then
+	// more likely a network failure.
 	patience time.Duration
 	// refusal is the last error. Until notBefore, it is returned without a new attempt.
 	refusal   error
@@ -366,13 +367,16 @@ func (c *connection) replace(s *session) {
 // reason. After two without any reply, the peer may have lost the connection.
 func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Duration) bool {
 	limit := max(timeout*19/10, c.holdTimeout())
-	if driver.OptionsOf(ctx).Hold {
-		// After a part of a reply, the next request would fail too.
-		return s.silentFor() >= limit || s.withinChunk.Load()
+	// A slow server may be busy with a handshake, also that of another client. A new connection would only add one more.
+	busyLimit := max(limit, timeout+min(s.handshake, slowHandshake))
+	if !driver.OptionsOf(ctx).Hold {
+		return s.silentFor() >= busyLimit && !s.renewalBlocks()
 	}
-	// A slow server may be busy with the handshake of another client. A new connection would only add our own.
-	limit = max(limit, timeout+min(s.handshake, slowHandshake))
-	return s.silentFor() >= limit && !s.renewalBlocks()
+	if s.renewalBlocks() {
+		limit = busyLimit
+	}
+	// After a part of a reply, the next request would fail too.
+	return s.silentFor() >= limit || s.withinChunk.Load()
 }
 
 // do calls f with the session, within timeout in total. The session may be outdated, or the server may have closed it. Only then, and only
@@ -426,14 +430,15 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 	}
 }
 
-// doDespiteRenewal is do for a repeatable f. It calls f again while it times out behind our own renewal. A hold repeats its calls itself.
+// doDespiteRenewal is do for a repeatable f. It retries f after each timeout that a token renewal causes. A hold retries by itself.
 func (c *connection) doDespiteRenewal(ctx context.Context, timeout time.Duration, f func(context.Context, *session) error) error {
 	for {
 		var blocked bool
 		err := c.do(ctx, timeout, true, func(ctx context.Context, s *session) error {
-			before := s.renewalBlocks()
+			renewing := s.renewalBlocks()
 			err := f(ctx, s)
-			blocked = errors.Is(err, context.DeadlineExceeded) && cmp.Or(before, s.renewalBlocks())
+			renewing = renewing || s.renewalBlocks()
+			blocked = renewing && errors.Is(err, context.DeadlineExceeded)
 			return err
 		})
 		mayRepeat := ctx.Err() == nil && !driver.OptionsOf(ctx).Hold

@@ -1,6 +1,7 @@
 package opcua
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -147,11 +148,14 @@ func (d *decoder) nodeID() nodeID { return nodeIDOf(decoded[ua.NodeID](d)) }
 type extensionObject struct {
 	encoding nodeID
 	body     []byte
+	// withoutLength is true if the length is -1. The body may then follow in the message.
+	withoutLength bool
 }
 
 func (d *decoder) extensionObject() (x extensionObject) {
 	x.encoding = d.nodeID()
 	if mask := d.u8(); mask != 0 {
+		x.withoutLength = bytes.HasPrefix(d.b, []byte{0xFF, 0xFF, 0xFF, 0xFF})
 		x.body = d.bytes()
 	}
 	return x

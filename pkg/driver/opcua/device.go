@@ -126,6 +126,14 @@ func (d *device) answer(s *session, state sample) (driver.Answer, error) {
 	return answer, nil
 }
 
+// LoggingIn reports whether the server has accepted the connection, and the handshake is still in progress.
+func (d *device) LoggingIn() bool {
+	c := d.connection
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.attempt != nil && c.attempt.acknowledged.Load()
+}
+
 // Certificate implements driver.Certified.
 func (d *device) Certificate() *driver.Certificate { return d.connection.presented.Load() }
 

@@ -20,6 +20,9 @@ import (
 // network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
 var network testnet.Network
 
+// fixtureChannel is the ID of each secure channel of a fixture.
+const fixtureChannel = 77
+
 // fixture is a server without security. It supports only what a session needs, and tests can change its replies. The interoperability tests
 // use real servers, but those do not send invalid replies.
 type fixture struct {
@@ -104,7 +107,6 @@ func (f *fixture) send(conn net.Conn, stage string, reply []byte) bool {
 }
 
 func (f *fixture) talk(conn net.Conn) {
-	const channelID = 77
 	token := uint32(0)
 	sequence := uint32(50)
 	for {
@@ -132,13 +134,13 @@ func (f *fixture) talk(conn net.Conn) {
 			d.bytes()
 			d.bytes()
 			d.bytes()
-			header = binary.LittleEndian.AppendUint32(header, channelID)
+			header = binary.LittleEndian.AppendUint32(header, fixtureChannel)
 			header = binary.LittleEndian.AppendUint32(header, uint32(len(PolicyNone.uri())))
 			header = append(header, PolicyNone.uri()...)
 			header = append(header, 255, 255, 255, 255, 255, 255, 255, 255)
 		} else {
 			used := d.u32()
-			header = binary.LittleEndian.AppendUint32(header, channelID)
+			header = binary.LittleEndian.AppendUint32(header, fixtureChannel)
 			header = binary.LittleEndian.AppendUint32(header, used)
 		}
 		d.u32()
@@ -156,7 +158,7 @@ func (f *fixture) talk(conn net.Conn) {
 			f.tokens.Add(1)
 			stage = "OPN"
 			reply = &ua.OpenSecureChannelResponse{ResponseHeader: ok(), SecurityToken: &ua.ChannelSecurityToken{
-				ChannelID: channelID, TokenID: token, RevisedLifetime: r.RequestedLifetime}}
+				ChannelID: fixtureChannel, TokenID: token, RevisedLifetime: r.RequestedLifetime}}
 		case *ua.CreateSessionRequest:
 			f.created.Add(1)
 			stage = "CreateSession"

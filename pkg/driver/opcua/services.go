@@ -178,6 +178,9 @@ func (d *decoder) message() (m message) {
 	for range n {
 		switch data := d.extensionObject(); data.encoding {
 		case numeric(uaid.DataChangeNotification_Encoding_DefaultBinary):
+			if data.withoutLength {
+				data.body = d.changesWithoutLength()
+			}
 			m.changes = append(m.changes, data.body)
 		case numeric(uaid.StatusChangeNotification_Encoding_DefaultBinary):
 			status := decoder{b: data.body}
@@ -191,6 +194,19 @@ func (d *decoder) message() (m message) {
 		}
 	}
 	return m
+}
+
+// changesWithoutLength reads a DataChangeNotification up to its end. Siemens panels send -1 as its length.
+func (d *decoder) changesWithoutLength() []byte {
+	start := d.b
+	for n := d.count(5); n > 0 && d.err == nil; n-- {
+		d.u32()
+		d.dataValue(0)
+	}
+	for n := d.count(1); n > 0 && d.err == nil; n-- {
+		d.decode(new(ua.DiagnosticInfo))
+	}
+	return start[:len(start)-len(d.b)]
 }
 
 // eachChange calls handle for each value of a DataChangeNotification, with its encoded DataValue.

@@ -218,7 +218,7 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 		s.end(o.config.Timeout)
 		return nil, o.explain(atStep(err, o.hostPort, "opening the session"), secured)
 	}
-	// The four round trips of a slow link are no work of the server.
+	// Subtract the four round trips, so that a slow link does not count as a slow server.
 	s.handshake = max(0, time.Since(c.acknowledgedAt)-4*s.latency)
 	if resumes && slices.Equal(lost.namespaces(), s.namespaces()) {
 		// The subscription goes on, and its changes were decoded with these locations.
@@ -367,7 +367,8 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 	s.certificate = certificate
 	s.nonce = response.ServerNonce
 	if secured.policy == PolicyNone {
-		if s.offer, err = o.choose(withOurTransport(response.ServerEndpoints)); err != nil {
+		offers := withOurTransport(response.ServerEndpoints)
+		if s.offer, err = o.choose(offers); err != nil {
 			// Some servers do not repeat their endpoints. Use the usual policy ID.
 			s.offer = &ua.EndpointDescription{Server: &ua.ApplicationDescription{}}
 		}
@@ -380,9 +381,14 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 			return nil
 		}
 		if len(s.certificate) == 0 {
-			if s.certificate = secrets.trust.storedCertificate(); s.certificate == nil {
-				return missingCertificate("the server presents no certificate")
-			}
+			s.certificate = secrets.trust.storedCertificate()
+		}
+		if len(s.certificate) == 0 {
+			s.certificate = firstCertificate(offers)
+			o.presented(s.certificate)
+		}
+		if len(s.certificate) == 0 {
+			return missingCertificate("the server presents no certificate")
 		}
 		_, err := secrets.trust.verify(s.certificate, time.Now())
 		return err
@@ -397,6 +403,16 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 	signed := slices.Concat(secured.local.certificate.Raw, request.ClientNonce)
 	if err := algorithm.VerifySignature(signed, response.ServerSignature.Signature); err != nil {
 		return unusable(certificate, "the server cannot prove that the certificate is its own")
+	}
+	return nil
+}
+
+// firstCertificate returns the first certificate of the endpoints, or nil. Some servers show it only in endpoints with security.
+func firstCertificate(endpoints []*ua.EndpointDescription) []byte {
+	for _, e := range endpoints {
+		if len(e.ServerCertificate) > 0 {
+			return bytes.Clone(leafOf(e.ServerCertificate))
+		}
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func (c *channel) renew(timeout time.Duration) {
 	}
 }
 
-// renewalBlocks reports whether the server's silence has begun with the pending renewal. A small PLC answers nothing while it computes.
+// renewalBlocks reports whether a pending renewal explains the server's silence. A small PLC answers nothing while it computes.
 func (c *channel) renewalBlocks() bool {
 	r := c.renewal.Load()
 	return r != nil && c.silentFor() <= time.Since(r.started)

@@ -83,6 +83,22 @@ func TestRenewalDelaysHoldOnlyInServer(t *testing.T) {
 }
 
 // Req: F-15
+func TestHoldKeepsConnectionDuringSlowRenewal(t *testing.T) {
+	for needed := 1500 * time.Millisecond; needed < slowHandshake; needed += time.Second {
+		inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+			p.SetHandshake(opcuatest.Handshake{Token: needed})
+			renewAt := p.session().currentToken().renewAt
+			time.Sleep(time.Until(renewAt) + time.Millisecond)
+			hold := driver.With(t.Context(), driver.Options{Hold: true})
+			for p.device.Write(hold, p.channels[0], int32(7)) != nil {
+				require.Less(t, time.Since(renewAt), needed)
+			}
+			assert.Equal(t, needed, time.Since(renewAt))
+		})
+	}
+}
+
+// Req: F-15
 func TestWriteAbandonedDuringRenewalIsNeverSent(t *testing.T) {
 	duringRenewal(t, smallPLC, func(t *testing.T, p *plant) {
 		ctx, cancel := context.WithTimeout(t.Context(), smallPLC.Token*2/3)

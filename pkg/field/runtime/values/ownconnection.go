@@ -28,6 +28,9 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 	if err != nil {
 		return false, err
 	}
+	if forHold {
+		defer p.keepLogin(own)
+	}
 	if p.turns.accepted(t) {
 		return false, call(own, true)
 	}
@@ -61,6 +64,13 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 		return refused, &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: cause}
 	default:
 		return refused, err
+	}
+}
+
+// keepLogin extends the turn for the next call of a hold. Otherwise a login that takes longer than one call would start again and again.
+func (p *sharedPath) keepLogin(own driver.Device) {
+	if session, ok := own.(interface{ LoggingIn() bool }); ok && session.LoggingIn() {
+		p.turns.extend(p.device.HoldCallTime(0))
 	}
 }
 

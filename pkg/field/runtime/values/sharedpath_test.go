@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/s7test"
 )
 
@@ -128,6 +129,37 @@ func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 				})
 			}
 			running.Wait()
+		})
+	}
+}
+
+// Req: F-15, S-22
+func TestHoldOutlastsSlowLoginWithoutTheProbe(t *testing.T) {
+	for login := 2 * time.Second; login < 10*time.Second; login += 2 * time.Second {
+		inPlant(t, login.String(), func(t *testing.T, p *plant) {
+			const token = 2500 * time.Millisecond
+			valve := driver.Channel{Address: opcuatest.NodeID("Valve"), DataType: driver.Int16}
+			plc, err := opcuatest.New(opcuatest.Options{
+				Address: deviceAddress, Variables: []opcuatest.Variable{{Path: "Valve", Value: int16(1), Writable: true}},
+			})
+			require.NoError(t, err)
+			plc.MaxClients(1)
+			p.start(plc, `"protocol":"opcua","opcua":{"endpoint":"opc.tcp://`+deviceAddress+`","securityPolicy":"None"}`)
+			p.share(true, "a")
+			u := p.newUnit(0)
+			u.apply([]string{"a"}, true, tagEntry("valve", "a", valve.Address, time.Second))
+			time.Sleep(5 * time.Second)
+			plc.SetHandshake(opcuatest.Handshake{Token: token, Login: login})
+			p.stopProbe()
+			time.Sleep(5 * time.Second)
+
+			d := u.device()
+			hold := driver.With(t.Context(), driver.Options{Hold: true})
+			closeValve := func(ctx context.Context) error { return d.Driver.Write(ctx, valve, int16(0)) }
+			for began := time.Now(); d.Try(hold, 0, closeValve) != nil; time.Sleep(time.Second) {
+				require.Less(t, time.Since(began), 2*(token+login))
+			}
+			assert.Equal(t, int16(0), plc.Value("Valve"))
 		})
 	}
 }

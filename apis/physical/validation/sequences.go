@@ -138,7 +138,7 @@ func ValidateStopTime(sequences *physical.Sequences, name physical.SequenceName,
 	case total > maxRunOnTime:
 		return tooLong(maxRunOnTime, "shorten them, or move slow work to the PLC")
 	case name == physical.SequenceStop && replacesOthers:
-		return tooLong(MaxStopTime, "faults and ABORT use stop too. To wait up to "+short(maxRunOnTime)+", declare hold and abort")
+		return tooLong(MaxStopTime, "faults and ABORT use stop too. To wait up to "+short(maxRunOnTime)+", give hold and abort steps")
 	default:
 		return nil
 	}

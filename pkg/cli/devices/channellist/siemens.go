@@ -35,7 +35,8 @@ var (
 	siemensString = regexp.MustCompile(`^(?i)string(?: ?\[(\d{1,3})\])?$`)
 	// siemensComposite matches the types that cannot be one channel. The names of the user's types are in quotes.
 	siemensComposite = regexp.MustCompile(
-		`^(?i)(array.* of )?(struct|".+"|dtl|dt|date_and_time|(iec_)?(timer|counter)|t(on|of|p)_time|wstring.*)$|^(?i)array.*(,| of string)`)
+		`^(?i)(array.* of )?(struct|".+"|dtl|dt|date_and_time|(iec_)?(timer|counter)|t(on|of|p)_time|wstring.*)$` +
+			`|^(?i)array.*(,| of string)`)
 	dataBlock   = regexp.MustCompile(`^(?i)DB[1-9]\d{0,4}$`)
 	blockOffset = regexp.MustCompile(`^(\d{1,7})(?:[.,]([0-7]))?$`)
 	// firstBit matches the address that a tag table has for a value with 64 bits.

@@ -44,7 +44,7 @@ func (u *upgradeCommand) printPlan(plan *v1alpha1.UpgradePlanStatus, machines []
 	for _, warning := range plan.Warnings {
 		text := "no machine begins now: " + warning.Message + "."
 		switch warning.Reason {
-		case v1alpha1.WarningTalosChanges:
+		case v1alpha1.WarningTalosChanges, v1alpha1.WarningNewerTalos:
 			text = "check before you start: " + warning.Message + "."
 		case v1alpha1.ReasonUpgradePaused:
 			text = withCommand(text, client.ResumeCommand(u.Namespace, u.cluster.Name))

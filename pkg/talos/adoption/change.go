@@ -38,7 +38,12 @@ type change struct {
 
 func (c change) name() string { return strings.Join(c.path, ".") }
 
-func (c change) public() bool { return setting.AllPublic(c.settings) }
+// public is false for all parts of the encryption, because they are valid only together.
+func (c change) public() bool { return setting.AllPublic(c.settings) && !c.isEncryption() }
+
+func (c change) isEncryption() bool {
+	return slices.ContainsFunc(c.settings, func(s setting.Setting) bool { return s.Field().Kind == "KubeEtcdEncryptionConfig" })
+}
 
 // changesBetween returns the changes that turn a generated configuration into the running one. Both are normalised.
 func changesBetween(generated, running []byte) ([]change, error) {

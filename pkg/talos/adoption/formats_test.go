@@ -162,6 +162,9 @@ func TestRefusalsNameDocument(t *testing.T) {
 	t.Run("unreadable encryption", func(t *testing.T) {
 		expectRefusal(t, adoptiontest.Machine(t, 14, 1, true, encryption+"{resources: [s3cr3t]}"))
 	})
+	t.Run("no encryption", func(t *testing.T) {
+		expectRefusal(t, adoptiontest.Machine(t, 14, 1, true, withEncryption(t, 14, "secrets", "{identity: {}}")...))
+	})
 	t.Run("old Talos", func(t *testing.T) {
 		first.TalosVersion = "v1.13.9"
 		expectRefusal(t, first)

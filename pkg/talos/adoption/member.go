@@ -22,10 +22,9 @@ import (
 )
 
 const (
-	adviceNewer = "This version of fieldplane renders the configurations of Talos up to 1.14. Keep using talosctl for this cluster."
-	// The name of a key is part of all data that it has encrypted.
-	adviceEncryption = "First write all Secrets again with one secretbox key named key2, or they become unreadable. " +
-		"Then use the encryption of talosctl gen config."
+	adviceNewer          = "This version of fieldplane renders the configurations of Talos up to 1.14. Keep using talosctl for this cluster."
+	adviceEncryption     = "Make secretbox the first provider for secrets. Keep the other providers, or their data become unreadable."
+	adviceSameEncryption = "Give all control planes the same encryption. Keep all keys and their names, or data become unreadable."
 )
 
 // member is a machine during planning.
@@ -191,11 +190,22 @@ func adviceForProtected(s setting.Setting) string {
 	case source != kinds.Bundle || s.NamesDocument():
 		return ""
 	case s.Field().Kind == "KubeEtcdEncryptionConfig":
-		return adviceEncryption
+		return adviceSameEncryption
 	case strings.Contains(s.Path, ".accepted"):
 		return "Finish the rotation of the CA or the key, and remove the field."
 	}
 	return "All machines need the same secrets in one format. Use talosctl gen config --with-secrets, or leave it out with --nodes."
+}
+
+// encryption returns the patches that give the machine its encryption.
+func (m *member) encryption() string {
+	var text strings.Builder
+	for _, c := range m.changes {
+		if c.isEncryption() {
+			text.WriteString(c.text)
+		}
+	}
+	return text.String()
 }
 
 // sharesHardware reports whether two machines have the same serial number or MAC address.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"go.yaml.in/yaml/v4"
 	corev1 "k8s.io/api/core/v1"
@@ -94,6 +95,9 @@ func NewPlan(machines []Machine, options Options) (Plan, error) {
 		if m.changes, err = p.changesOf(m); err != nil {
 			return Plan{}, err
 		}
+		if first := p.members[0]; m.object.Spec.Role == v1alpha1.RoleControlPlane && m.encryption() != first.encryption() {
+			return Plan{}, refuse(adviceSameEncryption, "KubeEtcdEncryptionConfig differs between machines %s and %s", first, m)
+		}
 		m.takeLabels()
 		m.takeInstall()
 	}
@@ -155,6 +159,14 @@ func (p *planner) takeCluster(from *member) (err error) {
 		// The cause may quote a key.
 		return refuse(adviceEncryption, "KubeEtcdEncryptionConfig of machine %s is not readable", from)
 	}
+	if from.provider.K8sEtcdEncryptionConfig() != nil {
+		secretbox, aescbc := render.EncryptionKeyOf(from.provider)
+		if secretbox == "" && aescbc == "" {
+			return refuse(adviceEncryption, "machine %s does not encrypt Secrets with secretbox or aescbc", from)
+		}
+		found.Secrets.SecretboxEncryptionSecret = secretbox
+		found.Secrets.AESCBCEncryptionSecret = aescbc
+	}
 	p.bundleText, _ = yaml.Marshal(found) // It cannot fail for strings and bytes.
 	if p.bundle, err = render.ParseBundle(p.bundleText); err != nil {
 		return refuse("The server needs the secrets that talosctl gen secrets creates, with exactly one encryption secret.",
@@ -185,6 +197,9 @@ func (p *planner) changesOf(m *member) ([]change, error) {
 		}
 	}
 	for _, c := range changes {
+		if c.isEncryption() && m.provider.K8sEtcdEncryptionConfig() != nil {
+			continue
+		}
 		for _, s := range c.settings {
 			if advice := adviceForProtected(s); advice != "" {
 				return nil, refuse(advice, "%s of machine %s differs from what the server renders in the format of Talos %s",
@@ -203,6 +218,9 @@ func (p *planner) assemble(chooseScope func(change, *member) scope) (Plan, error
 	for _, m := range p.members {
 		for _, c := range m.changes {
 			s := chooseScope(c, m)
+			if c.isEncryption() {
+				s = scope{role: v1alpha1.RoleControlPlane}
+			}
 			if !slices.ContainsFunc(byScope[s], func(other change) bool { return other.text == c.text }) {
 				byScope[s] = append(byScope[s], c)
 			}
@@ -262,6 +280,10 @@ func (p *Plan) addSecret(namespace, name, key string, content []byte) {
 
 func (p *planner) notes() []string {
 	var notes []string
+	versions := xslices.Map(p.members, func(m *member) string { return m.TalosVersion })
+	if warning := render.NewerTalosWarning(versions...); warning != "" {
+		notes = append(notes, warning+".")
+	}
 	for _, m := range p.members {
 		var pinned []string
 		for _, c := range m.changes {

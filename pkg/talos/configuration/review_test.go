@@ -390,3 +390,21 @@ func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
 		assert.Equal(t, hash, review.Of(in).Hash, "a write of a controller voids the review")
 	}
 }
+
+// Req: L-13
+func TestReviewWarnsOnceOfANewerTalos(t *testing.T) {
+	for _, tc := range []struct {
+		booted, image string
+		warnings      int
+	}{
+		{"v1.14.9", "", 0},
+		{"v1.15.0", "", 1},
+		{"v1.14.1", "r.example/installer:v1.15.2", 1},
+		{"v1.16.0-alpha.1", "r.example/installer:v1.15.2", 1},
+	} {
+		in := newInput()
+		in.Cluster.Spec.InstallImage = tc.image
+		in.Machine.Status.Hardware.BootMedium = &v1alpha1.BootMedium{TalosVersion: tc.booted, Platform: "metal", SecureBoot: new(false)}
+		assert.Equal(t, tc.warnings, strings.Count(encoded(t, review.Of(in)), v1alpha1.WarningNewerTalos), tc)
+	}
+}

@@ -99,6 +99,8 @@ type InstallerFit struct {
 	Blocker string
 	// Warning is how the installer differs from the medium, or "".
 	Warning string
+	// NewerTalos is the warning of NewerTalosWarning for the booted and the installed Talos.
+	NewerTalos string
 }
 
 // CheckInstaller checks that a machine gets a Talos that fits its boot medium and its cluster. installs is false if the machine already
@@ -118,7 +120,7 @@ func CheckInstaller(in Input, medium v1alpha1.BootMedium, installs bool) (Instal
 
 // fitOf does the checks of CheckInstaller. It uses image only if that is declared.
 func fitOf(cluster *v1alpha1.TalosClusterSpec, medium v1alpha1.BootMedium, image string, declared, installs bool) InstallerFit {
-	fit := InstallerFit{Declared: declared}
+	fit := InstallerFit{Declared: declared, NewerTalos: NewerTalosWarning(medium.TalosVersion, cluster.Upgrade.TalosVersion)}
 	var err error
 	// The booted Talos validates the configuration, also if it installs another version.
 	switch booted := medium.TalosVersion; {
@@ -134,6 +136,7 @@ func fitOf(cluster *v1alpha1.TalosClusterSpec, medium v1alpha1.BootMedium, image
 	case declared:
 		err = checkDeclared(image, medium, cluster)
 		fit.Warning = differenceOf(image, medium)
+		fit.NewerTalos = cmp.Or(fit.NewerTalos, NewerTalosWarning(ImageVersion(image)))
 	default:
 		err = checkDefault(medium, cluster)
 		if target := cluster.Upgrade.TalosVersion; target != "" && target != medium.TalosVersion {

@@ -38,6 +38,8 @@ type Patch struct {
 	v1alpha1.ConfigPatch
 	// Field shows where it is declared, for example "cluster spec.configPatches[0]".
 	Field string
+	// forWholeRole is true if all machines with the same role get the patch.
+	forWholeRole bool
 }
 
 // SecretPatches has the content of Secrets with patches.
@@ -56,7 +58,8 @@ func PatchesOf(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) [
 	var out []Patch
 	for i, patch := range cluster.Spec.ConfigPatches {
 		if Selects(patch, machine) {
-			out = append(out, Patch{ConfigPatch: patch, Field: fmt.Sprintf("cluster spec.configPatches[%d]", i)})
+			field := fmt.Sprintf("cluster spec.configPatches[%d]", i)
+			out = append(out, Patch{ConfigPatch: patch, Field: field, forWholeRole: patch.MachineSelector == nil})
 		}
 	}
 	for i, patch := range machine.Spec.ConfigPatches {

@@ -49,9 +49,10 @@ func availablePatches(in Input) []Patch {
 	})
 }
 
+const placeholder = "<from the bundle>"
+
 // placeholderBundle returns a bundle that protects nothing. Its values are well-formed, because the machinery validates them.
 func placeholderBundle() *secrets.Bundle {
-	const text = "<from the bundle>"
 	secret := base64.StdEncoding.EncodeToString(make([]byte, constants.DefaultClusterSecretSize))
 	// These calls cannot fail with a valid key.
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
@@ -66,9 +67,9 @@ func placeholderBundle() *secrets.Bundle {
 	}
 	return &secrets.Bundle{
 		Clock:      secrets.NewClock(),
-		Cluster:    &secrets.Cluster{ID: text, Secret: secret},
-		Secrets:    &secrets.Secrets{BootstrapToken: text, SecretboxEncryptionSecret: secret},
-		TrustdInfo: &secrets.TrustdInfo{Token: text},
+		Cluster:    &secrets.Cluster{ID: placeholder, Secret: secret},
+		Secrets:    &secrets.Secrets{BootstrapToken: placeholder, SecretboxEncryptionSecret: secret},
+		TrustdInfo: &secrets.TrustdInfo{Token: placeholder},
 		Certs: &secrets.Certs{
 			Etcd: pair(), K8s: pair(), K8sAggregator: pair(), OS: pair(), K8sServiceAccount: &x509.PEMEncodedKey{Key: pair().Key},
 		},

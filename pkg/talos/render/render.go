@@ -197,9 +197,10 @@ func (r *rendering) checkDecisions(in Input, contract *config.VersionContract, g
 	if err != nil {
 		return err
 	}
-	check := func(step []byte) error {
+	check := func(patches int) error {
+		step := r.steps[patches]
 		settings, err := setting.Locate(step)
-		err = cmp.Or(err, checkProtected(generated, settings, &in.Machine.Spec), checkKnown(settings, oldestTalos(in, contract)))
+		err = cmp.Or(err, r.checkProtectedStep(in, generated, settings, patches), checkKnown(settings, oldestTalos(in, contract)))
 		// Running machines with an older contract may have these settings.
 		if contract.MultidocKubernetesConfigSupported() || isNew(in.Machine) {
 			err = cmp.Or(err, checkKubelet(settings, &in.Machine.Spec))
@@ -213,11 +214,11 @@ func (r *rendering) checkDecisions(in Input, contract *config.VersionContract, g
 		}
 		return err
 	}
-	if check(r.steps[len(r.patches)]) == nil {
+	if check(len(r.patches)) == nil {
 		return nil
 	}
 	for i, patch := range r.patches {
-		if err := check(r.steps[i+1]); err != nil {
+		if err := check(i + 1); err != nil {
 			return unquotedError{fmt.Errorf("%s: %w", patch.Field, err)}
 		}
 	}

@@ -43,6 +43,18 @@ func IsOlder(talosVersion, than string) bool {
 	return err == nil && limitErr == nil && limit.Greater(have)
 }
 
+// NewerTalosWarning returns a warning if a version of Talos is newer than this release knows, and otherwise "". It quotes no version,
+// because that may come from a Secret.
+func NewerTalosWarning(talosVersions ...string) string {
+	for _, talosVersion := range talosVersions {
+		if IsOlder(newestContract.String(), talosVersion) {
+			return fmt.Sprintf("Talos is newer than %s, the last one that this release of fieldplane knows. "+
+				"Changes may have other effects than it expects. Upgrade fieldplane", &newestContract)
+		}
+	}
+	return ""
+}
+
 // ValidateContract checks that configurations can be rendered in the format of a Talos version.
 func ValidateContract(talosVersion string) error {
 	_, err := parseContract(talosVersion)

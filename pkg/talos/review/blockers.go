@@ -45,6 +45,9 @@ func checkInstaller(review *v1alpha1.MachineReview, in render.Input) {
 	if fit.Blocker != "" && (reported || fit.Declared) {
 		review.Blockers = append(review.Blockers, warning(v1alpha1.ReasonNoFittingInstaller, "%s", fit.Blocker))
 	}
+	if fit.NewerTalos != "" {
+		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningNewerTalos, "%s", fit.NewerTalos))
+	}
 	if fit.Warning != "" && reported {
 		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningOtherInstaller, "%s", fit.Warning))
 	}

@@ -1,0 +1,95 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+// The bundle has only the key that encrypts Secrets. The name of that key, older keys and other resources are a choice of the cluster.
+
+// EncryptionKeyOf returns the key with which a KubeEtcdEncryptionConfig writes Secrets. It is empty unless a bundle can hold that key.
+func EncryptionKeyOf(provider config.Provider) (secretbox, aescbc string) {
+	type cipher struct{ Keys []struct{ Secret string } }
+	var rules []struct {
+		Resources []string
+		Providers []struct{ Secretbox, AESCBC cipher }
+	}
+	encryption := provider.K8sEtcdEncryptionConfig()
+	if encryption == nil || len(encryption.EtcdEncryptionConfig()) != 1 {
+		return "", ""
+	}
+	text, err := yaml.Marshal(encryption.EtcdEncryptionConfig()["resources"])
+	if err != nil || yaml.Unmarshal(text, &rules) != nil {
+		return "", ""
+	}
+	firstKey := func(of cipher) string {
+		if len(of.Keys) == 0 {
+			return ""
+		}
+		return of.Keys[0].Secret
+	}
+	coversSecrets := func(resource string) bool { return slices.Contains([]string{"secrets", "*.", "*.*"}, resource) }
+	for _, rule := range rules {
+		if slices.ContainsFunc(rule.Resources, coversSecrets) && len(rule.Providers) > 0 {
+			return firstKey(rule.Providers[0].Secretbox), firstKey(rule.Providers[0].AESCBC)
+		}
+	}
+	return "", ""
+}
+
+// encryptsWithBundle reports whether a configuration has a KubeEtcdEncryptionConfig that writes Secrets with the key of a bundle. A preview
+// does not know that key.
+func encryptsWithBundle(text []byte, bundle *secrets.Bundle) bool {
+	provider, _, _, err := multidoc.Load(text)
+	if err != nil {
+		return false
+	}
+	key := cmp.Or(EncryptionKeyOf(provider))
+	isPreview := bundle.Secrets.BootstrapToken == placeholder
+	matches := isPreview || key == cmp.Or(bundle.Secrets.SecretboxEncryptionSecret, bundle.Secrets.AESCBCEncryptionSecret)
+	return key != "" && matches
+}
+
+// splitEncryption separates the settings of the encryption, in all spellings, from the other ones.
+func splitEncryption(settings []setting.Located) (encryption, others []setting.Located) {
+	for _, s := range settings {
+		if s.Field().Kind == k8s.KubeEtcdEncryptionConfig {
+			encryption = append(encryption, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	return encryption, others
+}
+
+// checkProtectedStep is checkProtected for the result of the first patches. It accepts another encryption with the key of the bundle, if
+// all control planes get it. Otherwise they could not read each other's data.
+func (r *rendering) checkProtectedStep(in Input, generated, settings []setting.Located, patches int) error {
+	machine := &in.Machine.Spec
+	if err := checkProtected(generated, settings, machine); err == nil || !encryptsWithBundle(r.steps[patches], in.Bundle) {
+		return err
+	}
+	before, generated := splitEncryption(generated)
+	for i, patch := range r.patches[:patches] {
+		step, err := setting.Locate(r.steps[i+1])
+		if err != nil {
+			return err
+		}
+		after, _ := splitEncryption(step)
+		if !patch.forWholeRole && checkProtected(before, after, machine) != nil {
+			return fmt.Errorf("must not change %s for only some control planes", k8s.KubeEtcdEncryptionConfig)
+		}
+		before = after
+	}
+	_, settings = splitEncryption(settings)
+	return checkProtected(generated, settings, machine)
+}

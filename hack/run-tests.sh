@@ -127,13 +127,13 @@ talos_tests() {
 	# A job in the background ignores Ctrl-C unless it resets that.
 	(
 		trap - INT
-		in_test -timeout 60m -tags extended -exec "$run programs 4" ./talos/acceptance -endpoint=https://10.5.0.1:6443 "$upgrade"
+		in_test -timeout 75m -tags extended -exec "$run programs 4" ./talos/acceptance -endpoint=https://10.5.0.1:6443 "$upgrade"
 	) &
 	in_test -timeout 40m -exec "$run programs 1" ./talos/quirks || failed=1
-	in_test -timeout 60m -tags extended -exec "$run programs 1" ./talos/acceptance -run ClusterLives "$upgrade" || failed=1
+	in_test -timeout 75m -tags extended -exec "$run programs 1" ./talos/acceptance -run ClusterLives "$upgrade" || failed=1
 	# The previous Talos gets only the checks that need no Kubernetes, and a few changes.
 	in_test -timeout 10m -exec "$run programs-1.13 1" ./talos/quirks -run 'Quirks/(medium|configuration|1.13|refuse)' || failed=1
-	in_test -timeout 30m -tags extended -exec "$run programs-1.13 1" ./talos/acceptance -run ClusterLives || failed=1
+	in_test -timeout 45m -tags extended -exec "$run programs-1.13 1" ./talos/acceptance -run ClusterLives || failed=1
 	wait $!
 }
 

@@ -86,7 +86,8 @@ func newUpgradeCommands(env connection.Environment) []*cobra.Command {
 		Use: "resume CLUSTER", Short: "Continue an upgrade that is paused or has failed",
 		Long: "Continue an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. The end of a pause also makes\n" +
 			"the server repeat a failed step. So after a failure, the command first sets that field.\n" +
-			"It also continues a change of the configuration whose first machine was removed before it was healthy.",
+			"It also repeats a change of the configuration that a machine has rolled back,\n" +
+			"and continues one whose first machine was removed before it was healthy.",
 		Example: "  # Continue the upgrade\n  kubectl fieldplane cluster resume plant",
 	}, u.check, u.resume)
 	for _, cmd := range []*cobra.Command{start, status, resume} {
@@ -263,7 +264,10 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 func (u *upgradeCommand) resume(ctx context.Context) error {
 	paused := u.cluster.Spec.Upgrade.PauseBeforeNextMachine
 	failed := slices.ContainsFunc(client.UpgradesOf(u.cluster), client.Upgrade.Failed)
-	stopped := u.cluster.Status.UnverifiedChange != nil && u.cluster.Status.Lock == nil
+	change := u.cluster.Status.UnverifiedChange
+	rolledBack := change != nil && change.RolledBack
+	abandoned := change != nil && u.cluster.Status.Lock == nil
+	stopped := rolledBack || abandoned
 	if !paused && !failed && !stopped {
 		if u.cluster.Spec.Paused {
 			return client.NewError("spec.paused stops all work on TalosCluster "+u.cluster.Name, "Set spec.paused to false.")
@@ -285,7 +289,9 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 		done = "continue. The server repeats the failed step"
 	}
 	fmt.Fprintf(u.Out, "Upgrades of cluster %s %s.\n", u.cluster.Name, done)
-	if stopped {
+	if rolledBack {
+		fmt.Fprintln(u.Out, "The server tries the change again that was rolled back.")
+	} else if stopped {
 		u.Warn("the next machine gets the change only when the first one is healthy or removed.")
 	}
 	return u.finish(ctx, unfinishedVersions(u.cluster))

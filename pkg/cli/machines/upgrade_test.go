@@ -209,6 +209,10 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 			"kubectl.kubernetes.io/last-applied-configuration": `{"spec":{"upgrade":{"pauseBeforeNextMachine":false}}}`,
 		}
 	}
+	rolledBack := func(c *v1alpha1.TalosCluster) {
+		c.Status.UnverifiedChange = &v1alpha1.UnverifiedChange{RolledBack: true}
+		c.Status.Lock = &v1alpha1.ClusterLock{}
+	}
 	failed := talosUpgrade(v1alpha1.UpgradeFailed, "")
 	for _, test := range []struct {
 		name, verb string
@@ -220,6 +224,7 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 		{"second pause", "pause", oldCluster(paused), nil},
 		{"resume", "resume", oldCluster(paused), []string{resume}},
 		{"second resume", "resume", oldCluster(), nil},
+		{"rolled back", "resume", oldCluster(rolledBack), []string{pause, resume}},
 		{"paused and failed", "resume", oldCluster(paused, failed), []string{resume}},
 		{"failed", "resume", oldCluster(failed), []string{pause, resume}},
 	} {

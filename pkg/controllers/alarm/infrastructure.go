@@ -78,6 +78,9 @@ func hasLostContact(phase talos.MachinePhase, readyReason string) bool {
 func instructionForOperation(machine *talos.TalosMachine) string {
 	switch kind := machine.Status.Operation.Type; kind {
 	case talos.OperationConfigure:
+		if machine.Status.Rollback != nil {
+			return "The machine has its previous configuration again. Correct the TalosMachine or its TalosCluster."
+		}
 		return "Correct the TalosMachine or its TalosCluster. The server then sends the correction."
 	case talos.OperationUpgrade:
 		return solveThen(machine.Namespace, "cluster resume "+machine.Spec.ClusterRef.Name)

@@ -514,6 +514,9 @@ func TestRecordsOfAMachine(t *testing.T) {
 	},
 		"Machine Ended Reboot status.operation.step:Waiting→ id=1",
 		"Machine Failed Upgrade status.operation.step:→Failed id=2 msg=no image")
+	l.step("", func(m machine) { m.Status.Trial = &talos.ConfigTrial{Message: "not ready"} })
+	l.step("", func(m machine) { m.Status.Trial.RolledBackAt = &metav1.Time{} }, "Machine RolledBack msg=not ready")
+	l.step("", func(m machine) { m.Status.Trial.HealthyAt = &metav1.Time{} })
 	l.step("ada", func(m machine) {
 		m.Spec.Approved = new(false)
 		m.Status.Approval = nil

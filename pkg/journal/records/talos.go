@@ -22,8 +22,13 @@ func (c Change) machine() []*record {
 	if from, to := old.Status.Phase, machine.Status.Phase; from != to && from != "" && to != "" {
 		found = append(found, &record{Type: physical.RecordMachine, Action: string(to), Changes: changeOf("status.phase", from, to)})
 	}
+	if trial := machine.Status.Trial; isRolledBack(trial) && !isRolledBack(old.Status.Trial) {
+		found = append(found, &record{Type: physical.RecordMachine, Action: talos.ReasonRolledBack, Message: trial.Message})
+	}
 	return append(found, c.operation(old.Status.Operation, machine.Status.Operation)...)
 }
+
+func isRolledBack(trial *talos.ConfigTrial) bool { return trial != nil && trial.RolledBackAt != nil }
 
 func (c Change) approval(old, machine *talos.TalosMachine) []*record {
 	r := &record{Type: physical.RecordApproval, Actor: c.Actor}

@@ -113,7 +113,7 @@ func derived(k kind, subresource, member string) bool {
 		}, member)
 	case k.gvk.Kind == "TalosCluster" && subresource == "":
 		// A new Kubernetes version holds the components at their previous one. The end of a pause resumes a stopped rollout.
-		return member == "status.upgrade" || member == "status.unverifiedChange"
+		return slices.Contains([]string{"status.upgrade", "status.unverifiedChange", "status.resumeCount"}, member)
 	case k.gvk.Kind == "Unit" && subresource == "":
 		// The change of an interlock ends its bypass.
 		return member == "status.timedOverrides"

@@ -19,6 +19,7 @@ func resumeUpgrades(cluster, stored *talos.TalosCluster) {
 	endsPause := stored != nil && stored.Spec.Upgrade.PauseBeforeNextMachine && !cluster.Spec.Upgrade.PauseBeforeNextMachine
 	if endsPause {
 		cluster.Status.UnverifiedChange = nil
+		cluster.Status.ResumeCount++
 	}
 	if !endsPause || cluster.Status.Upgrade == nil {
 		return

@@ -57,6 +57,7 @@ func TestOnlyTheEndOfAPauseResumes(t *testing.T) {
 		status := cluster.Status.Upgrade
 		assert.Equal(t, pauses[0] && !pauses[1], status.Talos.Phase == talos.UpgradeWaiting, pauses)
 		assert.Equal(t, pauses[0] && !pauses[1], cluster.Status.UnverifiedChange == nil, pauses)
+		assert.Equal(t, pauses[0] && !pauses[1], cluster.Status.ResumeCount == 1, pauses)
 		assert.Equal(t, "Failed", status.Talos.Step)
 		assert.Equal(t, talos.UpgradeComplete, status.Kubernetes.Phase)
 	}

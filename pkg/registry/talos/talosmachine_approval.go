@@ -90,6 +90,8 @@ func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1
 func resetConfiguration(status *v1alpha1.TalosMachineStatus) {
 	status.Configuration = nil
 	status.ConfigHash = ""
+	status.Trial = nil
+	status.Rollback = nil
 	status.PendingConfigHash = ""
 	status.Blockers = nil
 	status.Warnings = nil

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"time"
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/resource/protobuf"
@@ -13,6 +14,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
@@ -112,6 +114,18 @@ func (s *session) Apply(ctx context.Context, config []byte, mode Mode, dryRun bo
 	}
 	result.Warnings = apid.ScrubAll(result.Warnings, config)
 	return result, nil
+}
+
+func (s *session) ApplyOnTrial(ctx context.Context, config []byte, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := client.FilterMessages(s.machine.ApplyConfiguration(ctx, &machineapi.ApplyConfigurationRequest{
+		Data: config, Mode: machineapi.ApplyConfigurationRequest_TRY, TryModeTimeout: durationpb.New(timeout),
+	}))
+	if err != nil {
+		return s.applyError(ctx, OpApply, config, err)
+	}
+	return nil
 }
 
 // applyError classifies a failed apply. It does not keep the cause, because a node's message may contain the configuration.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/role"
@@ -99,6 +100,8 @@ type Client interface {
 	NextConfiguration(ctx context.Context) ([]byte, error)
 	// Apply sends a complete configuration. With dryRun, the node only checks it and returns what it would do. Needs RoleAdmin.
 	Apply(ctx context.Context, config []byte, mode Mode, dryRun bool) (maintenance.ApplyResult, error)
+	// ApplyOnTrial is Apply in ModeTry. Needs RoleAdmin.
+	ApplyOnTrial(ctx context.Context, config []byte, timeout time.Duration) error
 	// EtcdMembers reads the members from the etcd on this node. It returns nodeerror.NotBootstrapped if no etcd has ever run on the
 	// node. After any other error, this is unknown. Needs RoleReader.
 	EtcdMembers(ctx context.Context) ([]EtcdMember, error)
@@ -180,6 +183,9 @@ const (
 	ModeAuto Mode = "AUTO"
 	// ModeNoReboot applies the configuration immediately, or fails with nodeerror.Rejected.
 	ModeNoReboot Mode = "NO_REBOOT"
+	// ModeTry is like ModeNoReboot, but the node does not save the configuration, and returns to the running one after a timeout. Any
+	// other mode cancels that. Only ApplyOnTrial uses it.
+	ModeTry Mode = "TRY"
 	// ModeStaged applies the configuration at the next reboot.
 	ModeStaged Mode = "STAGED"
 	// ModeReboot exists only in responses. It means that a reboot is necessary.

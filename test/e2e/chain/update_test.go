@@ -129,8 +129,10 @@ func TestChangeRollsOutOneMachineAtATime(t *testing.T) {
 		m := f.waitForChange(t, name, "line: mixing")
 		assert.NotEqual(t, before[name], m.Status.ConfigHash, "the hash of %s is the same", name)
 		got := sent(f.node(name))
-		require.Len(t, got, 2, name)
-		assert.Equal(t, "NO_REBOOT", got[1].Mode, name)
+		require.Len(t, got, 3, name)
+		assert.Equal(t, "TRY", got[1].Mode, name)
+		assert.Equal(t, "NO_REBOOT", got[2].Mode, name)
+		assert.Equal(t, f.node(name).Configuration(), f.node(name).PersistentConfiguration(), name)
 		assert.True(t, got[1].Accepted, name)
 		assert.True(t, got[1].Authenticated, name)
 		// The dry run must come first.
@@ -344,7 +346,7 @@ func TestUnansweredChangeIsDetected(t *testing.T) {
 	f.edit(t, "worker", `{"nodeLabels":{"line":"mixing"}}`)
 	m := f.waitForChange(t, "worker", "line: mixing")
 	got := sent(f.node("worker"))
-	require.Len(t, got, 2)
+	require.Len(t, got, 3, "the installation, the trial and its confirmation")
 	assert.True(t, got[1].Accepted)
 	assert.Nil(t, m.Status.Operation)
 	harness.Within(onlineLimit).Until(t, func() string {

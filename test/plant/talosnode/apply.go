@@ -99,6 +99,8 @@ func (n *Node) changeConfiguration(change func(running config.Provider) (config.
 
 	n.active = configuration{Provider: changed, data: data}
 	n.persistent = n.active
+	n.system.saved = true
+	n.cancelRevertLocked()
 
 	n.logf("configuration patched from outside")
 
@@ -243,6 +245,7 @@ func (n *Node) applyMaintenance(
 	}
 
 	n.persistent = cfg
+	n.system.saved = true
 	n.beginInstallationLocked()
 
 	return response, nil
@@ -318,6 +321,7 @@ func (n *Node) applyRunning(
 	response.ModeDetails += reason
 
 	n.cancelRevertLocked()
+	n.system.saved = n.system.saved || response.Mode != modeTry
 
 	switch response.Mode {
 	case modeTry:
@@ -363,10 +367,19 @@ func (n *Node) revertLaterLocked(after time.Duration) {
 		n.active = before
 		n.revert = nil
 
+		n.logf("rolling back the configuration")
 		n.refreshLocked()
 	})
 
 	n.revert = timer
+}
+
+// ExpireTrial lets the timeout of a configuration in mode TRY pass at once. It reports whether the node has one.
+func (n *Node) ExpireTrial() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	return n.revert != nil && n.revert.Reset(0)
 }
 
 func (n *Node) cancelRevertLocked() {

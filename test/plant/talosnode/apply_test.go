@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/cosi-project/runtime/pkg/state"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
@@ -55,6 +56,10 @@ func configs(t *testing.T, c *client.Client) (active, persistent string) {
 
 	read := func(id string) string {
 		config, err := safe.StateGetByID[*talosconfig.MachineConfig](timeoutContext(t), c.COSI, id)
+		if state.IsNotFoundError(err) {
+			return ""
+		}
+
 		require.NoError(t, err)
 
 		data, err := config.Provider().Bytes()
@@ -150,7 +155,9 @@ func TestApplyModeDeterminesHowChangesTakeEffect(t *testing.T) {
 
 			patiently.For(t, "the reboot", func() bool { return node.Reboots() == tc.reboots && node.Stage() == talosnode.StageRunning })
 
-			active, persistent := configs(t, apidClient(t, node, bundle, role.Admin))
+			active, shown := configs(t, apidClient(t, node, bundle, role.Admin))
+			persistent := string(node.PersistentConfiguration())
+			assert.Equal(t, tc.persistent && node.Reboots() == 0, shown == persistent, "saved since the boot")
 			assert.Equal(t, tc.active, active == string(change), "changed")
 			assert.Equal(t, tc.persistent, persistent == string(change), "changed")
 

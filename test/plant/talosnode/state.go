@@ -172,7 +172,7 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		out = append(out, n.membersLocked()...)
 	}
 
-	if n.persistent.Provider != nil && n.running.since(10) {
+	if saved := n.system.saved && n.persistent.Provider != nil; saved && n.running.since(10) {
 		out = append(out, talosconfig.NewMachineConfigWithID(n.persistent.Provider, talosconfig.PersistentID))
 	}
 

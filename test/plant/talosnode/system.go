@@ -16,6 +16,8 @@ type system struct {
 	started, mounted, booted bool
 	// volumeErrors has the system volumes that have failed.
 	volumeErrors map[string]error
+	// saved is true if the node has saved a configuration since its boot. Only then does Talos show the persistent one.
+	saved bool
 	// clusterUp is true if the cluster has an etcd.
 	clusterUp bool
 	// unattended is true while a node without machine.install waits for its installation. install is its status.

@@ -36,10 +36,12 @@ func (s *site) changeLabels(t *testing.T) {
 	assert.Equal(t, boots, s.bootIDs(t), "a machine has rebooted")
 }
 
+const rolledBack = "RolledBack"
+
 // crashOfAPIServer matches a message that names the program and its end. A message that only waits for the program is not enough.
 var crashOfAPIServer = regexp.MustCompile(`kube-apiserver.*(exit code|unknown flag)`)
 
-// mistypeFlag gives the API servers a flag that they do not know, and then corrects it.
+// mistypeFlag gives the API servers a flag that they do not know, and corrects it after the rollback.
 func (s *site) mistypeFlag(t *testing.T) {
 	patches := s.retry(t, "kubectl get taloscluster plant -o", `go-template={{len .spec.configPatches}}`)
 	setFlag := func(operation, name string) {
@@ -52,6 +54,7 @@ func (s *site) mistypeFlag(t *testing.T) {
 	boots := s.bootIDs(t)
 	stop := s.watchAPIServers(t)
 
+	var broken *machine
 	setFlag("add", "event-tll")
 	s.awaitRollout(t, func() error {
 		down := withoutAPIServer(t.Context(), s.controlPlanes)
@@ -59,15 +62,20 @@ func (s *site) mistypeFlag(t *testing.T) {
 		if len(down) == 0 {
 			return errors.New("all API servers still answer")
 		}
+		broken = down[0]
 		messages, err := s.try(t, "kubectl get talosmachine "+down[0].uuid+" -o", "jsonpath={.status..message}")
 		if err == nil && !crashOfAPIServer.MatchString(messages) {
 			return fmt.Errorf("the status of %s does not name the cause:\n%s", down[0].hostname, messages)
 		}
 		return err
 	})
-	time.Sleep(s.quiet)
 	s.expectUnitsUndisturbed(t)
 	s.expectHoldWorks(t)
+	if settings.Simulated() {
+		require.True(t, broken.Node.ExpireTrial(), "the machine would keep the flag")
+	}
+	s.awaitUpToDate(t, broken, is(rolledBack))
+	time.Sleep(s.quiet)
 	require.Len(t, stop().hostnames, 1, "API servers that have got the flag")
 
 	stop = s.watchAPIServers(t)

@@ -101,7 +101,7 @@ func steps() []step {
 
 // After each step, all machines are in service, no output of a Unit has changed, and HOLD works.
 //
-// Req: L-01, L-02, L-03, L-06, L-07, L-08, L-10, L-11, L-13
+// Req: L-01, L-02, L-03, L-06, L-07, L-08, L-10, L-11, L-13, L-14
 func TestClusterLivesThroughEveryStep(t *testing.T) {
 	s := newSite(t)
 	passed := map[string]bool{"": true}

@@ -51,6 +51,7 @@ func stepsOfOneMachine(version string) []step {
 	noAdoption := cmp.Or(noReboot, testkit.Unless(hasDocuments(version), "the machine does not run Talos 1.14"))
 	return append(all,
 		step{name: "restart with consent", after: "Unit", run: (*site).restartWithConsent},
+		step{name: "rollback", after: "Unit", run: (*site).stopOnlyAPIServer},
 		step{name: "reboot with consent", after: "Unit", run: (*site).rebootWithConsent},
 		step{name: "adoption", blocker: noAdoption, run: (*site).adoptCurrentFormat},
 		step{name: "adoption in the format of 1.13", blocker: noAdoption, run: (*site).adoptPreviousFormat},
@@ -154,8 +155,34 @@ func (s *site) restartWithConsent(t *testing.T) {
 	before := s.containers(t, runtimeContainer)
 	waiting := s.addChanges(t, waitsForUnits)
 	s.run(t, "kubectl fieldplane machine consent "+s.named[0].uuid+" --reason=acceptance --yes")
+	began := time.Now()
 	s.expectInEffect(t, waiting)
+	t.Log("the trial is confirmed after", time.Since(began).Round(time.Second))
 	assert.Equal(t, before, s.containers(t, runtimeContainer), "the runtime has restarted")
+}
+
+// stopOnlyAPIServer mistypes a flag. No correction can reach the server then, so the machine must roll back by itself.
+func (s *site) stopOnlyAPIServer(t *testing.T) {
+	m := s.named[0]
+	boots := s.bootIDs(t)
+	const args = "extraArgs: {audit-log-max-age: '30'}"
+	s.run(t, s.patchMachine()+" --type=json -p", s.adding(t, s.inFormat("cluster: {apiServer: {"+args+"}}", "KubeAPIServerConfig", args)))
+	s.awaitUpToDate(t, m, is(waitsForUnits))
+	stop := s.watchAPIServers(t)
+	s.run(t, "kubectl fieldplane machine consent "+m.uuid+" --reason=acceptance --yes")
+	began := time.Now()
+
+	s.awaitUpToDate(t, m, is(rolledBack))
+	t.Log("the status shows the rollback after", time.Since(began).Round(time.Second))
+	assert.NotEmpty(t, stop().hostnames, "the flag has not stopped the API server")
+	assert.Equal(t, boots, s.bootIDs(t), "the machine has rebooted")
+	s.retry(t, "kubectl wait --for=condition=Drifted=False talosmachine "+m.uuid)
+
+	before := s.configVersion(t)
+	s.expectConfigStays(t, before)
+	s.retry(t, s.patchMachine()+" --type=json -p", `[{"op": "remove", "path": "/spec/configPatches/-1"}]`)
+	s.awaitUpToDate(t, m, is(applied))
+	s.expectConfigStays(t, before)
 }
 
 // rebootWithConsent applies all changes that need a reboot. The runtime cannot move, so the server holds the Unit first.

@@ -34,8 +34,8 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 	case v1alpha1.OperationReset, v1alpha1.OperationReplace:
 		return s.removalBlockers(m, op.Type)
 	case v1alpha1.OperationConfigure:
-		found = append(found,
-			cmp.Or(s.failedChangeBlocker(m), s.healthBlocker(m, op.Type), s.unverifiedChangeBlocker(m), s.workerBlocker(m)))
+		found = append(found, cmp.Or(s.rollbackBlocker(), s.trialBlocker(m), s.failedChangeBlocker(m),
+			s.healthBlocker(m, op.Type), s.unverifiedChangeBlocker(m), s.workerBlocker(m)))
 	default:
 		found = append(found, s.rebootBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
 	}
@@ -55,8 +55,11 @@ func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) 
 		return new(newBlocker(v1alpha1.ReasonUnreachable, m.BlockerObject(), "waits until the machine answers"))
 	case !m.isUp():
 		return new(newBlocker(v1alpha1.ReasonMachineBusy, m.BlockerObject(), "waits until the machine runs: its stage is "+m.stage()))
+	case s.inTrial(m) && m.Status.Trial.RolledBackAt == nil:
+		// A reboot would also roll back a good change.
+		return new(newBlocker(v1alpha1.ReasonUpdating, m.BlockerObject(), describeTrial(m.Status.Trial)))
 	case op.Change != nil:
-		return m.change.blocker
+		return cmp.Or(m.change.blocker, s.rollbackBlocker())
 	case m.foreignStagedHash() != "":
 		return new(newBlocker(v1alpha1.ReasonDriftNotAccepted, m.BlockerObject(),
 			"the machine would start a configuration that the server did not send. Add the difference to configPatches, or overwrite it: "+

@@ -29,6 +29,7 @@ type callKind string
 const (
 	callPrepare      callKind = "prepare a change"
 	callApply        callKind = "apply a change"
+	callConfirm      callKind = "confirm a change"
 	callInstall      callKind = "install Talos"
 	callMark         callKind = "mark a Node"
 	callEvict        callKind = "evict pods"
@@ -63,6 +64,7 @@ type call struct {
 
 	// The arguments of some kinds.
 
+	onTrial  bool
 	mark     nodeMark
 	pods     []*corev1.Pod
 	units    []types.NamespacedName

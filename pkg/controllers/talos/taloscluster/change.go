@@ -47,6 +47,8 @@ type changeCheck struct {
 func changeChecks() []changeCheck {
 	return []changeCheck{
 		{v1alpha1.ReasonRenderFailed, true, isRendered},
+		{v1alpha1.ReasonRolledBack, true, hasNoRollback},
+		{v1alpha1.ReasonUpdating, false, hasNoTrial},
 		{v1alpha1.ReasonBundleRotated, true, hasCurrentBundle},
 		{v1alpha1.ReasonUnreachable, false, isAnswering},
 		{v1alpha1.ReasonDriftNotAccepted, true, hasNoOpenDrift},
@@ -112,7 +114,9 @@ func (d *decision) recordConfiguration(m *member) {
 	d.recordComponents(m)
 	status.ClusterNetwork = cmp.Or(m.running.summary.Network, status.ClusterNetwork)
 	// A user may have applied the desired configuration, or its record was lost.
-	if m.running.hash != "" && (m.running.hash == m.desired.hash || m.running.hash == m.operation().ConfigHash()) {
+	wanted := m.running.hash == m.desired.hash || m.running.hash == m.operation().ConfigHash()
+	lasting := m.running.hash != "" && !m.isTrialOf(m.running.hash)
+	if wanted && lasting {
 		status.ConfigHash = m.running.hash
 	}
 	d.recordBundle(m)
@@ -138,7 +142,9 @@ func (d *decision) targetHash(m *member) string {
 // findChange decides whether a machine needs a change, and what blocks it.
 func (d *decision) findChange(m *member) {
 	status := &m.Status
-	m.change.needed = m.desired.problem != "" || status.Drift != "" || d.targetHash(m) != status.ConfigHash
+	differs := status.Drift != "" || d.targetHash(m) != status.ConfigHash
+	unsettled := m.desired.problem != "" || status.Trial != nil
+	m.change.needed = differs || unsettled
 	if m.change.needed {
 		// The status keeps the result of the dry run while the machine or the server restarts.
 		m.change.needsReboot = status.PendingConfigHash != "" && status.PendingConfigHash == m.desired.hash

@@ -79,9 +79,8 @@ func TestBadChangeReachesOneMachine(t *testing.T) {
 		assert.Equal(t, []int{1}, s.changes())
 		assert.Equal(t, v1alpha1.StepFailed, s.operation(1).Step)
 		assert.Nil(t, s.cluster().Status.Lock)
-		for n := 1; n <= 3; n++ {
-			assert.Contains(t, s.condition(n, v1alpha1.ConditionUpToDate), "kube-apiserver has failed: exit code 1")
-		}
+		assert.Regexp(t, "False RolledBack.*kube-apiserver has failed: exit code 1", s.condition(1, v1alpha1.ConditionUpToDate))
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False ChangeUnverified")
 
 		s.patch(goodFlag)
 		s.untilUpToDate()
@@ -96,7 +95,7 @@ func TestUnrenderedChangeReachesOneMachine(t *testing.T) {
 			s.patch(patches...)
 			s.pass(changeTime + time.Minute)
 			assert.NotContains(t, s.changes(), 2)
-			assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False OperationFailed")
+			assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False RolledBack")
 			assert.Contains(t, s.operation(1).Message, "has not rendered kube-apiserver")
 		}
 		s.patch(goodFlag)
@@ -233,7 +232,8 @@ func TestDeadOnlyAPIServerGetsTheCorrection(t *testing.T) {
 				}
 				s.pass(delay)
 				s.patch(goodFlag)
-				s.pass(2 * time.Minute)
+				// The API stays down after the rollback.
+				s.pass(max(2*controlPlaneTrialTime-delay, 0) + 2*time.Minute)
 				assert.Equal(t, []int{2, 1, 1}, s.changes())
 			})
 		}
@@ -509,11 +509,11 @@ func TestChangeWithoutAnAnswerIsRepeatedOnlyIfLost(t *testing.T) {
 			}
 			s.start()
 			s.label(2, "a")
-			s.pass(settleTime / 2)
+			s.pass(minHealthyTime / 2)
 			require.Len(t, s.node(2).Calls(machine.OpApply), 1)
 			s.node(2).Before(machine.OpApply, nil)
 			s.untilUpToDate()
-			assert.Equal(t, taken, len(s.node(2).Calls(machine.OpApply)) == 1)
+			assert.Equal(t, taken, s.modes(2) == "[TRY NO_REBOOT]")
 		})
 	}
 }

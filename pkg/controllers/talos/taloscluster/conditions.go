@@ -62,3 +62,11 @@ func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) str
 	}
 	return ""
 }
+
+// warn adds a warning to the status of the machine. A new one causes an Event.
+func (m *member) warn(reason, message string) {
+	m.Status.Warnings = append(m.Status.Warnings, newBlocker(reason, nil, message))
+	if v1alpha1.FindBlocker(m.stored.Status.Warnings, reason) == nil {
+		m.report(corev1.EventTypeWarning, reason, message)
+	}
+}

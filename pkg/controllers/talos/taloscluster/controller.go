@@ -1,5 +1,5 @@
 // Package taloscluster is the one reconciler of each TalosCluster. It reports the state of the configured machines, changes their
-// configuration, reboots, upgrades, resets and replaces them, bootstraps etcd, and keeps the taints of workers (L-01 to L-11).
+// configuration, reboots, upgrades, resets and replaces them, bootstraps etcd, and keeps the taints of workers (L-01 to L-14).
 //
 // A reconcile observes all machines once (observe.go), computes a plan with a pure function (plan.go), stores it (reconcile.go), and only
 // then starts the calls of the plan (calls.go). Calls and reconciles run concurrently, so a slow machine never stops the observation.

@@ -97,20 +97,49 @@ func (s *site) install(n int) {
 			require.NoError(s.t, s.kube.Tracker().Add(mirrorPod(program, n, nil)))
 		}
 	}
-	previous := config
+	s.followChanges(n, config)
+}
+
+// followChanges checks each change of a machine, and lets its API server follow changes and rollbacks.
+func (s *site) followChanges(n int, installed []byte) {
+	// These variables need the lock of the site.
+	var tried, beforeTrial []byte
+	current := installed
+	follow := func(config []byte) (stopsAPIServer bool) {
+		var previous []byte
+		s.locked(func() { previous, current = current, config })
+		switch {
+		case n > s.controlPlanes:
+		case bytes.Contains(config, []byte("rulez")):
+			s.node(n).SetPrograms(machine.Programs{PodVersions: podVersions(installed), Unrendered: []string{"kube-apiserver"}})
+		case podVersion(previous) != podVersion(config):
+			s.restartAPIServer(n, config)
+			return !crashes(previous)
+		case bytes.Contains(previous, []byte("rulez")):
+			s.runAPIServer(n, config)
+		}
+		return false
+	}
+	s.node(n).OnRollback(func() { follow(s.running(n)) })
 	s.node(n).After(machine.OpApply, func(_ context.Context, sent machinetest.Call) error {
 		defer s.effect()
-		if sent.Mode != machine.ModeNoReboot {
+		if sent.Mode == machine.ModeStaged {
 			return nil
 		}
-		restarts := n <= s.controlPlanes && podVersion(previous) != podVersion(sent.Config)
-		s.checkChange(n, restarts && !crashes(previous))
-		previous = sent.Config
-		switch {
-		case n <= s.controlPlanes && bytes.Contains(sent.Config, []byte("rulez")):
-			s.node(n).SetPrograms(machine.Programs{PodVersions: podVersions(config), Unrendered: []string{"kube-apiserver"}})
-		case restarts:
-			s.restartAPIServer(n, sent.Config)
+		var endsTrial bool
+		s.locked(func() {
+			if sent.Mode == machine.ModeTry {
+				tried, beforeTrial = sent.Config, current
+				return
+			}
+			endsTrial = bytes.Equal(sent.Config, tried) || bytes.Equal(sent.Config, beforeTrial)
+			endsTrial = endsTrial && bytes.Equal(current, tried)
+		})
+		if sent.Mode == machine.ModeTry {
+			assert.NotNil(s.t, s.machine(n).Status.Trial, "the trial is not stored")
+		}
+		if stopsAPIServer := follow(sent.Config); !endsTrial {
+			s.checkChange(n, stopsAPIServer)
 		}
 		return nil
 	})
@@ -175,7 +204,8 @@ func (s *site) untilUpToDate() {
 			m := s.machine(n)
 			desired, err := s.render(render.Input{Cluster: s.cluster(), Machine: m, Bundle: s.bundle})
 			require.NoError(s.t, err)
-			if m.Status.ConfigHash != render.HashOf(desired) || m.Status.Operation != nil {
+			busy := m.Status.Operation != nil || m.Status.Trial != nil
+			if m.Status.ConfigHash != render.HashOf(desired) || busy {
 				return false
 			}
 		}

@@ -26,7 +26,7 @@ func (d *decision) setDrift(m *member) {
 	switch {
 	case m.running.hash == "":
 		d.setUnknownDrift(m, withDetail(cannotRead, m.configProblem))
-	case m.running.hash != m.Status.ConfigHash:
+	case m.running.hash != m.Status.ConfigHash && !m.isTrialOf(m.running.hash):
 		d.setDrifted(m, "the machine runs a configuration that the server did not send", m.running.config)
 	case m.foreignStagedHash() != "":
 		d.setDrifted(m, "the machine has another configuration for its next boot", m.running.staged)
@@ -58,6 +58,9 @@ func (m *member) foreignStagedHash() string {
 		return ""
 	}
 	hash := render.HashOf(m.running.staged)
+	if m.isTrialOf(m.running.hash) && hash == m.Status.Trial.NextBootHash {
+		return ""
+	}
 	if hash == m.running.hash || hash == m.desired.hash || hash == m.operation().ConfigHash() {
 		return ""
 	}

@@ -202,6 +202,9 @@ func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
 		s.install(n)
 	}
 	t.Cleanup(func() {
+		for n := 1; n <= s.machines; n++ {
+			s.node(n).OnRollback(func() {})
+		}
 		s.timers.Wait()
 		s.stop()
 		s.timers.Wait()
@@ -805,14 +808,16 @@ func atEachEffect(t *testing.T, scenario func(t *testing.T, arm func(s *site, in
 }
 
 // restartOnKill starts a server, and returns a function that kills it. Another server starts some seconds later.
-func (s *site) restartOnKill() func() {
+func (s *site) restartOnKill() func() { return s.restartAfter(3 * time.Second) }
+
+func (s *site) restartAfter(absence time.Duration) func() {
 	kill := s.launch()
 	synctest.Wait()
 	return func() {
 		kill()
 		s.timers.Go(func() {
 			s.stop()
-			time.Sleep(3 * time.Second)
+			time.Sleep(absence)
 			s.launch()
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // Inspector answers what the controller would do with a cluster or a machine. It changes nothing, and works on every replica. Its errors
@@ -54,6 +55,9 @@ func (o Options) planTalos(ctx context.Context, key types.NamespacedName, target
 	s, err := o.inspect(ctx, key)
 	if err != nil {
 		return planned, err
+	}
+	if warning := render.NewerTalosWarning(target); warning != "" {
+		planned.Warnings = append(planned.Warnings, newBlocker(v1alpha1.WarningNewerTalos, nil, warning))
 	}
 	outdated := s.where(func(m *member) bool { return m.needs(target) })
 	for _, m := range outdated {

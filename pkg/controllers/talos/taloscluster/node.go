@@ -88,16 +88,11 @@ func (d *decision) releaseNode(m *member) {
 // bindNode sets status.nodeName to the Node of the host cluster that has the machine's UUID.
 func (d *decision) bindNode(m *member) {
 	m.Status.NodeName = ""
-	m.Status.Warnings = nil
 	switch names := m.hostNodeNames; {
 	case len(names) == 1:
 		m.Status.NodeName = names[0]
 	case len(names) > 1:
-		warning := newBlocker(v1alpha1.ReasonSeveralNodes, nil, machines.ExplainSeveralNodes(names))
-		m.Status.Warnings = append(m.Status.Warnings, warning)
-		if v1alpha1.FindBlocker(m.stored.Status.Warnings, warning.Reason) == nil {
-			m.report(corev1.EventTypeWarning, warning.Reason, warning.Message)
-		}
+		m.warn(v1alpha1.ReasonSeveralNodes, machines.ExplainSeveralNodes(names))
 	}
 }
 

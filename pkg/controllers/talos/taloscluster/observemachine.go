@@ -49,7 +49,7 @@ type observation struct {
 	// running is empty if there is a configProblem.
 	running       configurations
 	configProblem string
-	// bootID is read only for an operation.
+	// bootID is read only for an operation or a trial.
 	bootID string
 	// etcdMembers is empty unless the etcd on the machine answers.
 	etcdMembers []machine.EtcdMember
@@ -135,7 +135,7 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 		seen.configProblem = err.Error()
 	}
 	// The plan waits if one of these answers is missing.
-	if m.operation() != nil {
+	if m.operation() != nil || m.Status.Trial != nil {
 		seen.bootID, _ = session.BootID(ctx)
 	}
 	if m.controlPlane() {

@@ -68,6 +68,12 @@ func (d *decision) planOperation(m *member) {
 	switch target := d.cluster.Spec.Upgrade.TalosVersion; {
 	case m.operation() != nil:
 		return
+	case hasRolledBack(m):
+		// A request of a user has replaced the failed operation.
+		planned.Type = v1alpha1.OperationConfigure
+		planned.Change = &v1alpha1.MachineChange{ConfigHash: m.Status.Rollback.ConfigHash}
+		m.Status.Operation = planned
+		d.fail(m, m.Status.Rollback.Message)
 	case m.change.mayBeLive():
 		planned.Type = v1alpha1.OperationConfigure
 		planned.Change = &v1alpha1.MachineChange{ConfigHash: m.desired.hash}
@@ -91,6 +97,9 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 
 	if !v1alpha1.IsConfigured(m.TalosMachine) || (op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt)) {
 		return true // The machine was installed again.
+	}
+	if op.Is(v1alpha1.OperationConfigure) && hasRolledBack(m) {
+		return false
 	}
 	corrected := m.desired.hash != "" && m.desired.hash != op.ConfigHash()
 	approvedSince := m.Status.Approval != nil && op.CreatedAt.Before(&m.Status.Approval.ApprovedAt)
@@ -190,6 +199,9 @@ func (d *decision) fail(m *member, cause string) {
 		v1alpha1.OperationConfigure: ". Correct the configuration",
 		v1alpha1.OperationUpgrade:   ". To try again: " + d.command("cluster resume "+d.cluster.Name),
 		v1alpha1.OperationReset:     ". To try again: " + d.command("machine erase "+m.title()),
+	}
+	if m.Status.Rollback != nil {
+		advice[v1alpha1.OperationConfigure] = d.adviceAfterRollback()
 	}
 	d.step(m, v1alpha1.StepFailed, notice.Cut(cause, maxCause)+advice[m.operation().Type])
 }

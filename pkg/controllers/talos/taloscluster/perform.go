@@ -24,6 +24,8 @@ import (
 )
 
 const (
+	// sendTime is the time in which the request of a trial must arrive. It is shorter than settleTime.
+	sendTime = 20 * time.Second
 	// pullTimeout bounds the pull of the new images of a change.
 	pullTimeout = 3 * time.Minute
 	// evictionPause is the time until the server asks again for an eviction, as in kubectl drain.
@@ -42,10 +44,12 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 	case callPrepare:
 		return c.prepare(ctx, s, m)
 	case callApply:
-		return s.answerOfMachine(c.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
-			_, err := s.send(ctx, session, m, machine.ModeNoReboot)
-			return err
-		}))
+		if planned.onTrial {
+			return c.sendOnTrial(ctx, s, m)
+		}
+		return c.apply(ctx, s, m, m.desired.config)
+	case callConfirm:
+		return c.apply(ctx, s, m, m.running.config)
 	case callInstall:
 		return c.install(ctx, s, m)
 	case callMark:
@@ -117,16 +121,46 @@ func (o Options) inSameBoot(ctx context.Context, s *observedState, m *member, do
 	})
 }
 
-// send sends the desired configuration. ModeAuto is a dry run. It first reads the running configuration again on the same connection,
-// because the plan has checked only that one for drift, for its effect, and for the keys of a control plane.
-func (s *observedState) send(ctx context.Context, session machine.Client, m *member, mode machine.Mode) (machine.Mode, error) {
+// checkUnchanged reads the configurations again, on the connection that sends a new one. The plan has checked only the observed ones for
+// drift, for the effect, and for the keys of a control plane.
+func (s *observedState) checkUnchanged(ctx context.Context, session machine.Client, m *member) error {
 	now, err := readConfigurations(ctx, session, s.bundle, m.running)
 	unchanged := err == nil && slices.Equal(now.active, m.running.active) && slices.Equal(now.next, m.running.next)
 	if !unchanged || m.address.String() != m.Spec.Endpoint {
-		return "", errChangedOnMachine
+		return errChangedOnMachine
 	}
-	answer, err := session.Apply(ctx, render.WithUnknown(m.desired.config, m.running.unknownDocuments), mode, mode == machine.ModeAuto)
+	return nil
+}
+
+// send sends a configuration. ModeAuto is a dry run.
+func (s *observedState) send(
+	ctx context.Context, session machine.Client, m *member, config []byte, mode machine.Mode,
+) (machine.Mode, error) {
+	if err := s.checkUnchanged(ctx, session, m); err != nil {
+		return "", err
+	}
+	answer, err := session.Apply(ctx, render.WithUnknown(config, m.running.unknownDocuments), mode, mode == machine.ModeAuto)
 	return machine.Mode(answer.Mode), err
+}
+
+func (o Options) apply(ctx context.Context, s *observedState, m *member, config []byte) result {
+	return s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+		_, err := s.send(ctx, session, m, config, machine.ModeNoReboot)
+		return err
+	}))
+}
+
+// sendOnTrial gives up before a plan can conclude that the request was lost.
+func (o Options) sendOnTrial(ctx context.Context, s *observedState, m *member) result {
+	trial := m.Status.Trial
+	ctx, cancel := context.WithTimeout(ctx, sendTime-o.Clock.Since(trial.StartedAt.Time))
+	defer cancel()
+	return s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+		if err := s.checkUnchanged(ctx, session, m); err != nil {
+			return err
+		}
+		return session.ApplyOnTrial(ctx, render.WithUnknown(m.desired.config, m.running.unknownDocuments), timeoutOf(trial))
+	}))
 }
 
 // prepare finds the effect of a change, tries it as a dry run, and pulls its new images. Without them, Talos would stop a component and
@@ -142,7 +176,7 @@ func (o Options) prepare(ctx context.Context, s *observedState, m *member) resul
 
 	var mode machine.Mode
 	tried := s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) (err error) {
-		mode, err = s.send(ctx, session, m, machine.ModeAuto)
+		mode, err = s.send(ctx, session, m, m.desired.config, machine.ModeAuto)
 		return err
 	}))
 	switch {
@@ -223,7 +257,7 @@ func (o Options) reboot(ctx context.Context, s *observedState, m *member) result
 		case op.Upgrade != nil:
 			return session.PowerCycle(ctx)
 		case op.Change != nil:
-			if _, err := s.send(ctx, session, m, machine.ModeStaged); err != nil {
+			if _, err := s.send(ctx, session, m, m.desired.config, machine.ModeStaged); err != nil {
 				return err
 			}
 		}

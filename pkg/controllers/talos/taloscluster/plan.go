@@ -37,6 +37,7 @@ func newEvent(kind, reason, message string) event {
 func plan(observed *observedState) *decision {
 	d := newDecision(observed)
 	for _, m := range d.managed() {
+		m.Status.Warnings = nil
 		d.bindNode(m)
 		d.setReadiness(m)
 	}
@@ -55,8 +56,11 @@ func plan(observed *observedState) *decision {
 // operate plans the work on the machines. Each part uses what the parts before it have found for all machines.
 func (d *decision) operate() {
 	for _, m := range d.managed() {
+		d.recordTrial(m)
+		d.endRollback(m)
 		d.recordConfiguration(m)
 		d.setDrift(m)
+		d.advanceTrial(m)
 		d.findChange(m)
 		d.keepTaints(m)
 	}

@@ -46,6 +46,10 @@ func TestOperationsEndAfterAPowerCut(t *testing.T) {
 	}{
 		"a change": {func(s *site) { s.label(2, "a") }, func(s *site) {
 			s.pass(10 * time.Minute)
+			// The change may have caused the reboot, so only a user repeats it.
+			if s.machine(2).Status.Rollback != nil {
+				s.repeatChange()
+			}
 			s.untilUpToDate()
 		}},
 		"a reboot": {

@@ -64,12 +64,15 @@ func (d *decision) settleLock() {
 	}
 }
 
-// outlastsChange reports whether a lock stays although its change was superseded. The only API server still answers for a while after the
-// change, and no Unit may start just before it stops.
+// outlastsChange reports whether a lock stays although its change was superseded or rolled back. The only API server still answers for a
+// while after each of them, and no Unit may start just before it stops.
 func (d *decision) outlastsChange(lock *v1alpha1.ClusterLock) bool {
+	if lock.Outage == nil || !lock.Outage.HoldUnavailable {
+		return false
+	}
 	sent := d.cluster.Status.UnverifiedChange
 	isRecent := sent != nil && sent.MachineName == lock.MachineName && d.now.Sub(sent.SentAt.Time) < reactionTime
-	return isRecent && lock.Outage != nil && lock.Outage.HoldUnavailable
+	return isRecent || d.first(func(m *member) bool { return m.Name == lock.MachineName && d.inTrial(m) }) != nil
 }
 
 // passesLastCheck reports whether the operation that has the lock may stop its machine now. Call it when no Unit is in the way.

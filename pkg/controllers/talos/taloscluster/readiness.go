@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 const (
@@ -25,6 +26,9 @@ func (d *decision) setReadiness(m *member) {
 	status := &m.Status
 	status.ObservedGeneration = m.Generation
 	status.TalosVersion = m.version()
+	if warning := render.NewerTalosWarning(m.version()); warning != "" {
+		m.warn(v1alpha1.WarningNewerTalos, warning)
+	}
 	if d.cluster.Spec.Paused {
 		// No controller acts on the machine, so clients have nothing to wait for.
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionReady)

@@ -4,13 +4,15 @@ import (
 	"context"
 	"encoding/json"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // observeSources identifies the values that a cluster gives to configurations, whichever machines it has.
 func (o Options) observeSources(ctx context.Context, s *observedState) error {
-	changes := s.first(func(m *member) bool { return m.operation().Is(v1alpha1.OperationConfigure) }) != nil
+	changes := s.first(func(m *member) bool { return m.operation().Is(v1alpha1.OperationConfigure) || m.hasOpenChange() }) != nil
 	if !changes && s.cluster.Status.UnverifiedChange == nil {
 		return nil
 	}
@@ -39,13 +41,28 @@ func (d *decision) trackChange() {
 	if previous := status.UnverifiedChange; previous != nil && (previous.SourceHash != d.sourceHash || d.hasRecovered(previous)) {
 		status.UnverifiedChange = nil
 	}
-	m := d.first(func(m *member) bool { return m.triesChange() && m.operation().ConfigHash() == m.desired.hash })
-	if m != nil && status.UnverifiedChange == nil {
-		status.UnverifiedChange = &v1alpha1.UnverifiedChange{
-			MachineName: m.Name, SourceHash: d.sourceHash, SentAt: stepStart(m.operation()),
+	for _, m := range d.managed() {
+		if sentAt, unverified := d.unverifiedSince(m); unverified && status.UnverifiedChange == nil {
+			status.UnverifiedChange = &v1alpha1.UnverifiedChange{MachineName: m.Name, SourceHash: d.sourceHash, SentAt: sentAt}
 		}
 	}
+	if status.UnverifiedChange != nil {
+		status.UnverifiedChange.RolledBack = d.first(hasRolledBack) != nil
+	}
 }
+
+// unverifiedSince reports whether a machine has got a change that may be harmful, and that no user has corrected or repeated.
+func (d *decision) unverifiedSince(m *member) (metav1.Time, bool) {
+	switch trial := m.Status.Trial; {
+	case trial != nil && trial.RolledBackAt == nil:
+		return trial.StartedAt, true
+	case m.triesChange() && !hasRolledBack(m):
+		return stepStart(m.operation()), m.operation().ConfigHash() == m.desired.hash
+	}
+	return d.stamp(), hasRolledBack(m)
+}
+
+func (m *member) hasOpenChange() bool { return m.Status.Trial != nil || m.Status.Rollback != nil }
 
 // triesChange reports whether a machine may run a change with which it has not stayed healthy yet.
 func (m *member) triesChange() bool {
@@ -61,7 +78,11 @@ func (s *observedState) hasRecovered(change *v1alpha1.UnverifiedChange) bool {
 		return false
 	}
 	runsAsSent := m.running.hash != "" && m.Status.Drift == ""
-	return runsAsSent && !m.triesChange() && !m.operation().Requested() && s.fault(m) == ""
+	if !runsAsSent || m.hasOpenChange() {
+		return false
+	}
+	busy := m.triesChange() || m.operation().Requested()
+	return !busy && s.fault(m) == ""
 }
 
 // failedChangeBlocker stops the rollout after a change has broken a machine. Only the repair of a control plane may pass a worker.
@@ -69,7 +90,8 @@ func (s *observedState) failedChangeBlocker(target *member) *v1alpha1.Blocker {
 	repairsControlPlane := target.controlPlane() && s.needsRepair(target)
 	broken := s.first(func(m *member) bool {
 		op := m.operation()
-		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && m.hasTakenChange()
+		taken := m.hasTakenChange() || m.isTrialOf(op.ConfigHash())
+		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && taken
 		// A machine that was broken before shows nothing about the change, unless it has a fault that the target does not have yet.
 		mayCrashTarget := m.hasCrashedAPIServer() && target.controlPlane() && !target.hasCrashedAPIServer()
 		suspect := failed && (!op.Change.Repair || mayCrashTarget)

@@ -21,6 +21,8 @@ func (d *decision) setUpToDate(m *member) {
 	op := m.operation()
 	changes := op.ConfigHash() != ""
 	switch {
+	case hasRolledBack(m):
+		set(v1alpha1.ReasonRolledBack, m.Status.Rollback.Message+d.adviceAfterRollback())
 	case changes && op.Step == v1alpha1.StepFailed && !m.runsOtherConfig():
 		set(v1alpha1.ReasonOperationFailed, op.Message)
 	case changes && op.Step == v1alpha1.StepRebooting:

@@ -55,7 +55,9 @@ func (d *decision) check(m *member) {
 	op.Change.Repair = d.needsRepair(m)
 	op.Change.RestartsControlPlane = m.change.effect.Class == kinds.RestartsControlPlane
 	d.step(m, v1alpha1.StepApplying, fmt.Sprintf("the server sends the configuration to %s", m.address))
-	d.start(disturbing(callApply, m))
+	apply := disturbing(callApply, m)
+	apply.onTrial = d.beginTrial(m)
+	d.start(apply)
 }
 
 // verifyChange waits until a change is in effect.
@@ -64,11 +66,17 @@ func (d *decision) verifyChange(m *member) {
 	cannotArrive := !sent.running && m.running.hash != "" && d.stepAge(m) >= settleTime
 	// After another error than a rejection, the machine may have the configuration.
 	failed := isRefusal(sent.class) && m.runsOtherConfig()
+	onTrial := m.isTrialOf(m.operation().ConfigHash())
 	switch {
-	case m.hasTakenChange():
+	case m.hasTakenChange() && !onTrial:
 		d.awaitEffect(m, changeTime)
 	case sent.class == nodeerror.Rejected || failed:
+		if onTrial {
+			m.Status.Trial = nil
+		}
 		d.fail(m, "the machine refuses the configuration: "+sent.failure)
+	case onTrial:
+		d.awaitTrial(m)
 	case cannotArrive:
 		d.step(m, v1alpha1.StepWaiting, "the machine has not taken the configuration")
 	case m.running.hash == "":
@@ -154,16 +162,23 @@ func (d *decision) notInEffect(m *member) string {
 		missing = "the machine reports no version"
 	case reboots && m.bootID == "":
 		missing = "the machine reports no boot id"
+	default:
+		return d.unseenControlPlane(m)
+	}
+	return "TalosMachine " + m.title() + ": " + missing
+}
+
+// unseenControlPlane returns the part of a control plane that an operation must see even with consent, and does not see, or "".
+func (d *decision) unseenControlPlane(m *member) string {
+	var missing string
+	switch change := m.operation().Change; {
 	case !d.bootstrapped():
 	case m.controlPlane() && !d.votes(m, m.etcdMembers):
 		missing = "its etcd does not vote"
-	case op.Change != nil && op.Change.RestartsControlPlane:
+	case change != nil && change.RestartsControlPlane:
 		missing = m.unseenPod()
 	}
-	if missing == "" {
-		return ""
-	}
-	return "TalosMachine " + m.title() + ": " + missing
+	return unless(missing == "", "TalosMachine %s: %s", m.title(), missing)
 }
 
 // staysHealthy reports whether the goal of an operation is observed, and for a change also that it lasts. It sets HealthyAt.

@@ -3,7 +3,7 @@
 //
 // It has the same rules as real nodes: an operation needs its role, a session ends when its node reboots or disappears, a node of
 // another cluster is Untrusted, etcd can be bootstrapped only once, and a configuration that needs a reboot is not applied without
-// one. It does not simulate time: all changes are immediate.
+// one. All changes are immediate, except for the rollback of a trial.
 package machinetest
 
 import (
@@ -11,6 +11,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
@@ -130,6 +131,11 @@ type Node struct {
 	installed string
 	// erased is true after a reset.
 	erased bool
+	// saved is true if the node has saved a configuration since its boot. Only then does it report the one for its next boot.
+	saved bool
+	// rollback is the timer of a trial, or nil.
+	rollback   *time.Timer
+	onRollback func()
 
 	needsReboot func(running, next []byte) bool
 	before      map[machine.Op]func(context.Context, Call) error
@@ -146,6 +152,7 @@ func NewNode() *Node {
 	return &Node{
 		status:      machine.Status{Stage: machine.StageRunning, Ready: true, TalosVersion: "v1.13.9"},
 		needsReboot: func([]byte, []byte) bool { return false },
+		onRollback:  func() {},
 		before:      make(map[machine.Op]func(context.Context, Call) error),
 		after:       make(map[machine.Op]func(context.Context, Call) error),
 	}
@@ -179,7 +186,10 @@ func (n *Node) SetStatus(status machine.Status) *Node { return n.set(func() { n.
 
 // SetConfiguration sets the running configuration.
 func (n *Node) SetConfiguration(config []byte) *Node {
-	return n.set(func() { n.config = bytes.Clone(config) })
+	return n.set(func() {
+		n.cancelRollback()
+		n.config = bytes.Clone(config)
+	})
 }
 
 // SetEtcd sets the members of the node's etcd. Without members, the node has never had an etcd.
@@ -261,6 +271,8 @@ func (n *Node) Boots() int {
 func (n *Node) Reboot() *Node { return n.set(n.rebootLocked) }
 
 func (n *Node) rebootLocked() {
+	n.cancelRollback()
+	n.saved = false
 	if n.staged != nil {
 		n.config = n.staged
 		n.staged = nil

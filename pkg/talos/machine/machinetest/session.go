@@ -107,7 +107,9 @@ func (s *session) Configuration(ctx context.Context) (config []byte, err error) 
 
 func (s *session) NextConfiguration(ctx context.Context) (config []byte, err error) {
 	err = s.do(ctx, Call{Op: machine.OpNextConfiguration}, func() error {
-		config = bytes.Clone(s.node.staged)
+		if s.node.saved {
+			config = bytes.Clone(s.node.nextConfig())
+		}
 		return nil
 	})
 	if err != nil {
@@ -123,6 +125,7 @@ func (s *session) Apply(ctx context.Context, config []byte, mode machine.Mode, d
 	}
 	err = s.do(ctx, call, func() error {
 		n := s.node
+		n.cancelRollback() // Up to Talos 1.13, a dry run does that too.
 		reboots := n.needsReboot(bytes.Clone(n.config), bytes.Clone(config))
 		switch {
 		case mode == machine.ModeAuto && reboots:
@@ -138,6 +141,7 @@ func (s *session) Apply(ctx context.Context, config []byte, mode machine.Mode, d
 		if dryRun {
 			return nil
 		}
+		n.saved = true
 		switch mode {
 		case machine.ModeNoReboot:
 			n.config = bytes.Clone(config)

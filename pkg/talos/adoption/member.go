@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	adviceNewer          = "This version of fieldplane renders the configurations of Talos up to 1.14. Keep using talosctl for this cluster."
+	adviceNewer = "This version of fieldplane renders the configurations of Talos up to 1.14. Keep using talosctl for this cluster."
+
 	adviceEncryption     = "Make secretbox the first provider for secrets. Keep the other providers, or their data become unreadable."
 	adviceSameEncryption = "Give all control planes the same encryption. Keep all keys and their names, or data become unreadable."
 )

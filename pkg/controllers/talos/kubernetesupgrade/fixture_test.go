@@ -186,9 +186,23 @@ func (f *fixture) addMachine(role v1alpha1.MachineRole) {
 	m.Status.ConfigHash = render.HashOf(config)
 	before := render.Summarize(config)
 	node := f.node(n).OfCluster(f.bundle).SetHardware(maintenance.Hardware{UUID: name(n)}).SetConfiguration(config)
+	// A change that is rolled back does not count.
+	node.OnRollback(func() {
+		running, _ := node.Configuration()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		before = render.Summarize(running)
+		f.changes = f.changes[:len(f.changes)-1]
+	})
+	var last string
 	node.After(machine.OpApply, func(_ context.Context, call machinetest.Call) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
+		confirms := call.Mode == machine.ModeNoReboot && string(call.Config) == last
+		last = string(call.Config)
+		if confirms {
+			return nil
+		}
 		after := render.Summarize(call.Config)
 		line := strconv.Itoa(n)
 		for _, component := range render.Components() {
@@ -345,7 +359,11 @@ func (f *fixture) upgradeTo(version string) {
 
 // retry resumes a failed upgrade like the registry.
 func (f *fixture) retry() {
-	f.edit(func(c *v1alpha1.TalosCluster) { c.Status.Upgrade.Kubernetes.Phase = v1alpha1.UpgradeWaiting })
+	f.edit(func(c *v1alpha1.TalosCluster) {
+		c.Status.Upgrade.Kubernetes.Phase = v1alpha1.UpgradeWaiting
+		c.Status.UnverifiedChange = nil
+		c.Status.ResumeCount++
+	})
 }
 
 func (f *fixture) pause(paused bool) {

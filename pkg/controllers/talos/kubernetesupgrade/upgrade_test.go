@@ -131,7 +131,13 @@ func TestUpgradeSurvivesKillAtEveryStep(t *testing.T) {
 			steps = append(steps, f.progress().Step)
 			require.NotEqual(t, v1alpha1.UpgradeFailed, f.progress().Phase, f.progress().Message)
 			f.stop()
-			f.pass(time.Hour)
+			absence := time.Hour
+			for n := 1; n <= 3; n++ {
+				if f.machine(n).Status.Trial != nil {
+					absence = time.Minute // A trial that expires stops the upgrade.
+				}
+			}
+			f.pass(absence)
 			dead.Store(false)
 			f.run()
 			f.until("the next kill", dead.Load)
@@ -191,8 +197,8 @@ func TestComponentThatDoesNotStartStopsUpgrade(t *testing.T) {
 			assert.Contains(t, progress.Message, "TalosMachine "+progress.MachineName)
 			assert.Contains(t, progress.Message, "resume the upgrade")
 			sent := f.sent()
-			assert.NotContains(t, sent[:len(sent)-1], "1 "+string(crashing[i]))
-			assert.NotContains(t, sent[:len(sent)-1], "2 "+string(crashing[i]))
+			assert.NotContains(t, sent, "1 "+string(crashing[i]))
+			assert.NotContains(t, sent, "2 "+string(crashing[i]))
 
 			// The recovery of the machine does not continue the upgrade.
 			crash(crashing[i+1:])
@@ -276,7 +282,7 @@ func TestGoingBackRestoresOnlyTheAPIServer(t *testing.T) {
 		f.reach("APIServers", v1alpha1.UpgradeFailed)
 		f.upgradeTo(previous)
 		f.expectComplete(previous)
-		assert.Equal(t, []string{"1 kube-apiserver", "1 kube-apiserver"}, f.sent())
+		assert.Empty(t, f.sent(), "the machine has rolled back by itself")
 		assert.Empty(t, f.kubernetes.applied)
 	})
 }

@@ -596,3 +596,18 @@ func TestUnverifiedChangeReachesOnlyAReplacement(t *testing.T) {
 		})
 	}
 }
+
+// Req: L-14
+func TestRolledBackChangeReachesNoNewControlPlane(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stopped := cluster()
+		stopped.Status.UnverifiedChange = &v1alpha1.UnverifiedChange{MachineName: "0a", SentAt: metav1.Now(), RolledBack: true}
+		w := start(t, newNode(), stopped, secret(bundleYAML(t)), machine(func(m *v1alpha1.TalosMachine) {
+			m.Spec.Role = v1alpha1.RoleControlPlane
+			m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustFingerprint, Fingerprint: print}
+		}))
+		w.pass(time.Minute)
+		w.expect(v1alpha1.ReasonChangeUnverified)
+		w.expectSends(0)
+	})
+}

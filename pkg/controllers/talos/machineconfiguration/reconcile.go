@@ -110,7 +110,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		}
 		return stop(v1alpha1.ReasonChangeUnverified,
 			"the machine waits until TalosMachine %s is healthy with a change. If it has failed, correct the configuration. "+
-				"If it is removed, you can also continue: kubectl fieldplane -n %s cluster resume %s",
+				"After a rollback or its removal, you can also continue: kubectl fieldplane -n %s cluster resume %s",
 			changed, cluster.Namespace, cluster.Name)
 	}
 
@@ -172,13 +172,13 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 }
 
 // waitsForChange reports whether a machine would get a change with which another machine has not been healthy. A dead control plane must
-// be replaceable, so one control plane may have that change.
+// be replaceable, so one control plane may have that change, unless it was rolled back.
 func (c *Controller) waitsForChange(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) bool {
 	change := cluster.Status.UnverifiedChange
 	switch {
 	case change == nil || change.MachineName == machine.Name:
 		return false
-	case machine.Spec.Role != v1alpha1.RoleControlPlane:
+	case change.RolledBack || machine.Spec.Role != v1alpha1.RoleControlPlane:
 		return true
 	}
 	return slices.ContainsFunc(machines.Of(work.Key(cluster), c.Machines), func(other *v1alpha1.TalosMachine) bool {

@@ -55,7 +55,9 @@ func (d *decision) trackChange() {
 func (d *decision) unverifiedSince(m *member) (metav1.Time, bool) {
 	switch trial := m.Status.Trial; {
 	case trial != nil && trial.RolledBackAt == nil:
-		return trial.StartedAt, true
+		// The trial of a dead machine never ends.
+		corrected := m.desired.hash != "" && m.desired.sourceHash != trial.SourceHash
+		return trial.StartedAt, d.inTrial(m) || !corrected
 	case m.triesChange() && !hasRolledBack(m):
 		return stepStart(m.operation()), m.operation().ConfigHash() == m.desired.hash
 	}

@@ -94,8 +94,8 @@ func (d *decision) recordTrial(m *member) {
 	}
 }
 
-// keepsChange reports whether the machine has saved a configuration during its trial, which cancels the timer. Talos reports none after
-// a boot, or before version 1.10.
+// keepsChange reports whether the machine has saved a configuration during its trial, which cancels the timer. Talos reports no
+// saved configuration after a boot, or before version 1.10.
 func (d *decision) keepsChange(m *member) bool {
 	if m.running.next != nil {
 		return m.nextBootHash() != m.Status.Trial.NextBootHash
@@ -163,10 +163,21 @@ func (d *decision) cancelChange(m *member) {
 
 // trialProblem returns why a machine is not known to be healthy, or "". Consent to another operation does not count.
 func (d *decision) trialProblem(m *member) string {
+	// The change may have enabled the bootstrap, like a time server. The machine was not ready without it either.
+	if d.bootstrappedInTrial(m) && m.isUp() {
+		return ""
+	}
 	if m.operation().Is(v1alpha1.OperationConfigure) {
 		return cmp.Or(d.unhealthy(m), d.unseenControlPlane(m))
 	}
 	return cmp.Or(d.fault(m), d.unseen(m))
+}
+
+func (s *observedState) bootstrappedInTrial(m *member) bool {
+	if m.Status.Trial == nil || !s.bootstrapped() {
+		return false
+	}
+	return m.Status.Trial.StartedAt.Before(s.cluster.Status.Bootstrap.CompletedAt)
 }
 
 // advanceTrial confirms a change with which the machine stays healthy, and ends the recovery from a rollback.
@@ -179,8 +190,8 @@ func (d *decision) advanceTrial(m *member) {
 	cause := d.trialProblem(m)
 	recovers := trial.RolledBackAt != nil
 	runsChange := m.running.hash == trial.ConfigHash
-	counts := recovers || runsChange
-	if counts && cause == "" {
+	awaitsHealth := recovers || runsChange
+	if awaitsHealth && cause == "" {
 		trial.HealthyAt = cmp.Or(trial.HealthyAt, new(d.stamp()))
 	} else {
 		trial.HealthyAt = nil

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/siderolabs/gen/xslices"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -221,4 +223,39 @@ func TestChangeByHandDuringATrialIsDrift(t *testing.T) {
 			assert.Nil(t, s.cluster().Status.Lock)
 		})
 	}
+}
+
+// Req: L-14
+func TestChangeThatEnablesTheBootstrapStays(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 0, newTalos)
+		s.forgetEtcd()
+		s.node(1).Fail(machine.OpBootstrap, nodeerror.Busy)
+		s.setTalos(1, func(status *machine.Status) { status.Ready = false })
+		s.start()
+		s.patch("machine: {time: {servers: [192.0.2.123]}}")
+		s.untilChanged()
+		changed := s.running(1)
+		s.pass(minHealthyTime / 2)
+		s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) {
+			status.Bootstrap = &v1alpha1.ClusterBootstrap{CompletedAt: new(metav1.Now())}
+		})
+		s.pass(afterTrial)
+		assert.True(t, bytes.Equal(changed, s.running(1)), "the machine has lost its time server")
+	})
+}
+
+// Req: L-14
+func TestCorrectionFreesNewMachinesFromADeadOne(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.patch(harmless("10"))
+		s.untilChanged()
+		s.switchOff(2)
+		s.pass(afterTrial)
+		require.NotNil(t, s.cluster().Status.UnverifiedChange)
+		s.patch()
+		s.pass(time.Minute)
+		assert.Nil(t, s.cluster().Status.UnverifiedChange)
+	})
 }

@@ -290,7 +290,7 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 	}
 	fmt.Fprintf(u.Out, "Upgrades of cluster %s %s.\n", u.cluster.Name, done)
 	if rolledBack {
-		fmt.Fprintln(u.Out, "The server tries the change again that was rolled back.")
+		fmt.Fprintln(u.Out, "The server repeats the change that was rolled back.")
 	} else if stopped {
 		u.Warn("the next machine gets the change only when the first one is healthy or removed.")
 	}

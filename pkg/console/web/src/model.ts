@@ -818,9 +818,11 @@ export const WarningOtherAddress = 'OtherAddress'
 export const WarningAlreadyInstalled = 'AlreadyInstalled'
 export const WarningOtherInstaller = 'OtherInstaller'
 export const WarningTalosChanges = 'TalosChanges'
+export const WarningNewerTalos = 'NewerTalos'
 export type Warning =
   | typeof WarningMarkedSettings
   | typeof WarningOtherAddress
   | typeof WarningAlreadyInstalled
   | typeof WarningOtherInstaller
   | typeof WarningTalosChanges
+  | typeof WarningNewerTalos

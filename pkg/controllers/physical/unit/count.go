@@ -44,8 +44,9 @@ func (d *draft) countCauses() []v1alpha1.UnitHoldCause {
 	if count.Phase != v1alpha1.CountPaused || !count.Uncertain {
 		return nil
 	}
+	amount := v1alpha1.FormatNumber(count.Amount)
 	return []v1alpha1.UnitHoldCause{{
 		Cause: v1alpha1.HoldCauseInterlock, Object: v1alpha1.ObjectCompleteWhen,
-		Message: fmt.Sprintf("completeWhen: %s has fallen or jumped after it had counted %s", count.Tag, v1alpha1.FormatNumber(count.Amount)),
+		Message: fmt.Sprintf("completeWhen: %s has fallen or jumped after it had counted %s", count.Tag, amount),
 	}}
 }

@@ -60,8 +60,25 @@ func (s site) mayHaveRelapsed(hold history.Span) bool {
 	samples := s.Process.Trace[s.sampleAt(hold.From) : s.sampleAt(hold.To)+1]
 	rested := slices.IndexFunc(samples, showsSafe)
 	moved := rested >= 0 && !s.always(history.Span{From: samples[rested].At, To: hold.To}, showsSafe)
-	onProbation := s.troubled(hold) || s.lastClear(s.unit).After(hold.From)
+	paused := s.troubled(hold) || s.watchdogResumed(s.before(hold.To, s.unit.safeWithin()))
+	onProbation := paused || s.lastClear(s.unit).After(hold.From)
 	return moved && onProbation
+}
+
+// watchdogResumed reports whether the watchdog has got its first value after a pause during a span.
+func (s site) watchdogResumed(span history.Span) bool {
+	var previous time.Time
+	for _, e := range s.Devices[0].Record {
+		if e.Kind != devices.Write || e.Point != equipment.Watchdog {
+			continue
+		}
+		paused := !previous.IsZero() && e.At.Sub(previous) >= 2*inputPeriod
+		if paused && span.Overlaps(instant(e.At)) {
+			return true
+		}
+		previous = e.At
+	}
+	return false
 }
 
 // clearsProlongNoFailedStop finds a CLEAR that needs override, and has an effect without it.

@@ -82,6 +82,15 @@ func notSafeAfter(commands int) observed {
 
 func repeatedCommand(d *runtimeapi.DesiredState) { d.Command = fmt.Sprint("command-", d.Revision) }
 
+func TestStopSensorLeavesSharedSettingsUnchanged(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.commandMachine(stopsWith(write("command", "4")))
+		for _, tag := range s.Config().Tags {
+			assert.Nil(t, tag.Alarm, tag.Path())
+		}
+	})
+}
+
 // Req: E-05
 func TestStopCommandArrivesAfterAnyOutage(t *testing.T) {
 	busy := &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true}

@@ -116,9 +116,7 @@ func (l *List) Apply(c *config.Config) {
 	}
 	for _, condition := range c.Logic.SafeWhen {
 		if t := c.Tag(runtimeapi.ParseTagKey(condition.Tag)); t != nil && t.Alarm == nil {
-			sensor := *t
-			sensor.Alarm = &v1alpha1.TagAlarm{Priority: v1alpha1.AlarmMedium}
-			add(&sensor, false)
+			add(t.WithAlarm(&v1alpha1.TagAlarm{Priority: v1alpha1.AlarmMedium}), false)
 		}
 	}
 	l.byTag = byTag

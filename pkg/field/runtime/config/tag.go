@@ -38,6 +38,14 @@ type Tag struct {
 	*settings
 }
 
+// WithAlarm returns a copy of the tag with its own settings and another alarm.
+func (t *Tag) WithAlarm(alarm *v1alpha1.TagAlarm) *Tag {
+	changed := *t
+	changed.settings = new(*t.settings)
+	changed.Alarm = alarm
+	return &changed
+}
+
 // settings are the settings of a tag. Tags of equal devices share them, which saves memory.
 type settings struct {
 	// Point is how the value is read and converted.

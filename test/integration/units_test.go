@@ -169,10 +169,11 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	assert.Equal(t, "tank", refused.LastCommand.Blockers[0].Object)
 	assert.Equal(t, refused.LastCommand.Blockers, refused.Blockers)
 	assert.True(t, apierrors.HasStatusCause(err, metav1.CauseType(refused.Blockers[0].Reason)), "START: %#v", err)
-	// Repeating a refused command returns the same error without executing it.
+	// Repeating a refused command returns the same refusal without executing it. The advice follows the present state.
 	_, again := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "first", Command: v1alpha1.CommandStart})
 	assert.True(t, apierrors.IsConflict(again), "START again: %v", again)
-	assert.EqualError(t, again, err.Error(), "START again")
+	refusal, _, _ := strings.Cut(err.Error(), "; next: ")
+	assert.ErrorContains(t, again, refusal+"; next: ", "START again")
 	// The administrator has all rights, including override.
 	e.run(t)
 	version := e.unit(t).ResourceVersion

@@ -32,8 +32,8 @@ var allowedReaders = map[string]string{
 	"pkg/util/prose/prose.go WithFullStop":   anyWording + "adds a full stop",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",
-	"pkg/field/pod/configfile.go refuse":                    anyWording + "reports a change",
-	"pkg/field/runtime/values/store.go setSample":           anyWording + "reports a change",
+	"pkg/podapi/pod/configfile.go refuse":                   anyWording + "reports a change",
+	"pkg/unitruntime/values/store.go setSample":             anyWording + "reports a change",
 }
 
 const (

@@ -20,8 +20,8 @@ func writeMetrics(out *bytes.Buffer) error {
 	}{
 		{"All programs", []string{"pkg/version"}},
 		{"fieldplane-apiserver", []string{"cmd/fieldplane-apiserver", "pkg/apiserver", "pkg/controllers", "pkg/journal", "pkg/pki"}},
-		{"io-probe", []string{"cmd/io-probe", "pkg/field/pod", "pkg/field/probe"}},
-		{"unit-runtime", []string{"cmd/unit-runtime", "pkg/field/pod", "pkg/field/runtime"}},
+		{"io-probe", []string{"cmd/io-probe", "pkg/podapi/pod", "pkg/ioprobe"}},
+		{"unit-runtime", []string{"cmd/unit-runtime", "pkg/podapi/pod", "pkg/unitruntime"}},
 	} {
 		var rows []string
 		for _, root := range program.folders {

@@ -83,7 +83,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		{
 			name:    "controller imports clients, probe and certificates",
 			file:    "pkg/controllers/a/a.go",
-			imports: module + "/generated/clientset " + module + "/pkg/field/probeclient " + module + "/pkg/pki",
+			imports: module + "/generated/clientset " + module + "/pkg/podapi/probeclient " + module + "/pkg/pki",
 		},
 		{
 			name:    "io-probe imports a server package",
@@ -94,14 +94,14 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		{
 			name:    "server imports a package of the runtime",
 			file:    "pkg/apiserver/a.go",
-			imports: module + "/pkg/field/runtime/config",
-			want:    "pkg/field/runtime is only for cmd/unit-runtime",
+			imports: module + "/pkg/unitruntime/config",
+			want:    "pkg/unitruntime is only for cmd/unit-runtime",
 		},
 		{
 			name:    "runtime imports the probe",
-			file:    "pkg/field/runtime/a.go",
-			imports: module + "/pkg/field/probe",
-			want:    "pkg/field/probe is only for cmd/io-probe",
+			file:    "pkg/unitruntime/a.go",
+			imports: module + "/pkg/ioprobe",
+			want:    "pkg/ioprobe is only for cmd/io-probe",
 		},
 		{name: "io-probe imports the certificate authority", file: "cmd/io-probe/app/a.go", imports: module + "/pkg/pki/authority"},
 		{name: "folder without a rule", file: "pkg/newthing/a.go", imports: "fmt", want: "a folder that no rule knows"},

@@ -22,7 +22,7 @@ func rules() []rule {
 	const plugin = "pkg/cli"
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/util"}
-		types      = append([]string{"apis", "pkg/field/protocol", "pkg/isa18"}, foundation...)
+		types      = append([]string{"apis", "pkg/device/protocol", "pkg/isa18"}, foundation...)
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
 		plantFloor = except(field, "pkg/talos")
@@ -34,7 +34,7 @@ func rules() []rule {
 	views := append([]string{plugin + "/alarms", plugin + "/journal", plugin + "/machines", plugin + "/units", plugin + "/devices"},
 		commands...)
 	// The console is a network server. It links no command of the plugin, no terminal and no client of Talos.
-	console := append([]string{"pkg/field/effective", "pkg/field/explain", "pkg/field/wire/runtimeapi"}, clients...)
+	console := append([]string{"pkg/plantconfig", "pkg/device/explain", "pkg/podapi/runtimeapi"}, clients...)
 	notInConsole := []string{"github.com/siderolabs", "github.com/spf13", "github.com/xuri", "golang.org/x/term", "k8s.io/cli-runtime"}
 	return []rule{
 		{path: "pkg/backup", imports: []string{"pkg/util/panics"}},
@@ -48,7 +48,7 @@ func rules() []rule {
 		{path: "apis", imports: foundation, kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
-		{path: "pkg/field/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
+		{path: "pkg/device/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
 		{path: "apis/physical/validation", imports: types, kubernetes: true},
 		{path: "apis/talos/validation", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
 		{path: "generated", imports: []string{"apis"}, kubernetes: true},
@@ -62,23 +62,23 @@ func rules() []rule {
 		{path: "pkg/etcd", kubernetes: true},
 		{path: "pkg/pki", imports: []string{"pkg/pki/authority"}, kubernetes: true},
 		{path: "pkg/pki/authority", imports: []string{"pkg/util/times"}, kubernetes: true},
-		{path: "pkg/field/effective", imports: append([]string{"pkg/field/wire/runtimeapi"}, types...), kubernetes: true},
-		{path: "pkg/field/sharedindex", imports: append([]string{"pkg/field/effective"}, clients...), kubernetes: true},
-		{path: "pkg/field/lint", imports: append([]string{"pkg/field/effective", "pkg/field/wire/runtimeapi"}, types...), kubernetes: true},
-		{path: "pkg/field/explain", imports: types, kubernetes: true},
-		{path: "pkg/field/skewtest", kubernetes: true},
-		{path: "pkg/field/configfile", imports: types, kubernetes: true},
-		{path: "pkg/field/reading", imports: append([]string{"pkg/field/effective"}, types...), kubernetes: true},
-		{path: "pkg/field/device", imports: append([]string{"pkg/field/configfile", "pkg/field/effective"}, types...), kubernetes: true},
+		{path: "pkg/plantconfig", imports: append([]string{"pkg/podapi/runtimeapi"}, types...), kubernetes: true},
+		{path: "pkg/plantconfig/sharedindex", imports: append([]string{"pkg/plantconfig"}, clients...), kubernetes: true},
+		{path: "pkg/plantconfig/lint", imports: append([]string{"pkg/plantconfig", "pkg/podapi/runtimeapi"}, types...), kubernetes: true},
+		{path: "pkg/device/explain", imports: types, kubernetes: true},
+		{path: "pkg/podapi/skewtest", kubernetes: true},
+		{path: "pkg/plantconfig/configfile", imports: types, kubernetes: true},
+		{path: "pkg/device/reading", imports: append([]string{"pkg/plantconfig"}, types...), kubernetes: true},
+		{path: "pkg/device", imports: append([]string{"pkg/plantconfig/configfile", "pkg/plantconfig"}, types...), kubernetes: true},
 		{
-			path:    "pkg/field/pod",
-			imports: []string{"pkg/field/wire", "pkg/pki/authority", "pkg/util/wakeup", "pkg/version"}, kubernetes: true,
+			path:    "pkg/podapi/pod",
+			imports: []string{"pkg/podapi/wire", "pkg/pki/authority", "pkg/util/wakeup", "pkg/version"}, kubernetes: true,
 		},
-		{path: "pkg/field/wire", imports: append([]string{"pkg/pki/authority", "pkg/field/reading"}, types...), kubernetes: true},
-		{path: "pkg/field/probeclient", imports: plantFloor, kubernetes: true},
-		{path: "pkg/field/runtimeclient", imports: plantFloor, kubernetes: true},
-		{path: "pkg/field/probe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
-		{path: "pkg/field/runtime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
+		{path: "pkg/podapi/wire", imports: append([]string{"pkg/pki/authority", "pkg/device/reading"}, types...), kubernetes: true},
+		{path: "pkg/podapi/probeclient", imports: plantFloor, kubernetes: true},
+		{path: "pkg/podapi/runtimeclient", imports: plantFloor, kubernetes: true},
+		{path: "pkg/ioprobe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
+		{path: "pkg/unitruntime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
 		{path: "pkg/talos", imports: except(field, "pkg/field"), kubernetes: true},
 		// Nodes are spoken to without Kubernetes.
 		{

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/machinename"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -123,7 +123,7 @@ func (g *DeleteGuard) modulesOf(ctx context.Context, profile *physical.DevicePro
 	}
 	var users []string
 	for i := range modules.Items {
-		if effective.ProfileName(&modules.Items[i].Spec) == profile.Name {
+		if plantconfig.ProfileName(&modules.Items[i].Spec) == profile.Name {
 			users = append(users, modules.Items[i].Name)
 		}
 	}

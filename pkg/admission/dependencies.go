@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/lint"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 const ioModuleRulesName = "IOModuleRules"
@@ -57,7 +57,7 @@ func (r *IOModuleRules) validateIOModule(ctx context.Context, a admission.Attrib
 	}
 	stored, _ := a.GetOldObject().(*physical.IOModule)
 	// The profile may be created later.
-	profile, err := r.profile(ctx, a.GetNamespace(), effective.ProfileName(&module.Spec))
+	profile, err := r.profile(ctx, a.GetNamespace(), plantconfig.ProfileName(&module.Spec))
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (r *IOModuleRules) validateIOModule(ctx context.Context, a admission.Attrib
 	}
 	// The profile or a tag may be newer than the heartbeat. Users must still be able to remove a finalizer.
 	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec, module.Spec) {
-		errs = append(errs, r.checkHeartbeat(effective.WithProfile(module, profile))...)
+		errs = append(errs, r.checkHeartbeat(plantconfig.WithProfile(module, profile))...)
 	}
 	if len(errs) > 0 {
 		return apierrors.NewInvalid(physical.Kind("IOModule"), module.Name, errs)
@@ -83,7 +83,7 @@ func (r *IOModuleRules) checkHeartbeat(module *physical.IOModule) field.ErrorLis
 		return nil
 	}
 	path := field.NewPath("spec", "heartbeat")
-	channels := effective.ChannelsOf(&module.Spec)
+	channels := plantconfig.ChannelsOf(&module.Spec)
 	for _, user := range r.index.Users(types.NamespacedName{Namespace: module.Namespace, Name: module.Name}) {
 		for i := range user.Spec.Tags {
 			if tag := &user.Spec.Tags[i]; tag.IOModuleRef.Name == module.Name && channels.WritesHeartbeat(tag) {

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -30,7 +30,7 @@ func (r *IOModuleRules) validateReferences(ctx context.Context, a admission.Attr
 	if !exists {
 		before = &v1alpha1.Unit{}
 	}
-	sameLogic := equality.Semantic.DeepEqual(effective.LogicOf(&before.Spec), effective.LogicOf(&after.Spec))
+	sameLogic := equality.Semantic.DeepEqual(plantconfig.LogicOf(&before.Spec), plantconfig.LogicOf(&after.Spec))
 	if exists && sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues) {
 		return nil
 	}
@@ -52,9 +52,9 @@ func (r *IOModuleRules) validateReferences(ctx context.Context, a admission.Attr
 	return nil
 }
 
-func checkReferences(unit *v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, specOf effective.SpecLookup) field.ErrorList {
-	config := effective.Of(effective.Objects{Unit: unit, ControlModules: controlModules})
-	return config.CheckReferences(effective.ReferencesOf(&unit.Spec), specOf)
+func checkReferences(unit *v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup) field.ErrorList {
+	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: controlModules})
+	return config.CheckReferences(plantconfig.ReferencesOf(&unit.Spec), specOf)
 }
 
 // controlModulesOf reads the ControlModules of a Unit. It leaves out those that are being deleted, because new ones may follow.
@@ -78,8 +78,8 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader, created *v1alpha1.ControlModule) error {
 	// If a read fails, the Unit's condition ReferencesResolved reports the errors.
 	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, created.Spec.UnitRef.Name, metav1.GetOptions{})
-	namesIt := func(r effective.Reference) bool { return r.Tag.ControlModule == created.Name }
-	if err != nil || !slices.ContainsFunc(effective.LogicOf(&unit.Spec).References(), namesIt) {
+	namesIt := func(r plantconfig.Reference) bool { return r.Tag.ControlModule == created.Name }
+	if err != nil || !slices.ContainsFunc(plantconfig.LogicOf(&unit.Spec).References(), namesIt) {
 		return nil
 	}
 	var others []*v1alpha1.ControlModule
@@ -90,12 +90,12 @@ func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader,
 		}
 		others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == created.Name })
 	}
-	before := effective.Of(effective.Objects{Unit: unit, ControlModules: others})
-	after := effective.Of(effective.Objects{Unit: unit, ControlModules: append(others, created)})
+	before := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: others})
+	after := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: append(others, created)})
 	if unsafe := newErrors(before.CheckStop(modules.lookup(ctx)), after.CheckStop(modules.lookup(ctx))); len(unsafe) > 0 {
 		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), created.Name, field.ErrorList{field.Invalid(
 			field.NewPath("spec", "unitRef", "name"), unit.Name,
-			"correct the tags, or first this Unit: "+shortlist.JoinWith(effective.Messages(unsafe), 3, "; "))})
+			"correct the tags, or first this Unit: "+shortlist.JoinWith(plantconfig.Messages(unsafe), 3, "; "))})
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (r *IOModuleRules) validateParameters(ctx context.Context, a admission.Attr
 		return err
 	}
 	modules := r.newModuleReader(a.GetNamespace())
-	config := effective.Of(effective.Objects{Unit: unit, ControlModules: controlModules})
+	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: controlModules})
 	check := func(values []v1alpha1.ParameterValue) field.ErrorList {
 		return config.CheckReferences(config.Logic.With(values).References(), modules.lookup(ctx))
 	}

@@ -18,8 +18,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 // line is the Unit mixer, which has an interlock on tank/level, with its ControlModule and IOModule.
@@ -54,7 +54,7 @@ func newLine(t *testing.T) *line {
 }
 
 func newIOModuleRules(client versioned.Interface) *IOModuleRules {
-	return NewIOModuleRules(Dependencies{Client: client, Index: &sharedindex.Index{Index: effective.NewIndex()}})
+	return NewIOModuleRules(Dependencies{Client: client, Index: &sharedindex.Index{Index: plantconfig.NewIndex()}})
 }
 
 func (l *line) write(t *testing.T, resource string, stored, updated runtime.Object) error {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // profile returns a DeviceProfile, or nil if it does not exist or the name is empty.
@@ -42,7 +42,7 @@ func (r *IOModuleRules) newModuleReader(namespace string) *moduleReader {
 	return &moduleReader{rules: r, namespace: namespace, specs: map[string]*v1alpha1.IOModuleSpec{}}
 }
 
-func (m *moduleReader) lookup(ctx context.Context) effective.SpecLookup {
+func (m *moduleReader) lookup(ctx context.Context) plantconfig.SpecLookup {
 	return func(name string) *v1alpha1.IOModuleSpec {
 		if _, known := m.specs[name]; !known && m.err == nil {
 			m.specs[name], m.err = m.read(ctx, name)
@@ -60,11 +60,11 @@ func (m *moduleReader) read(ctx context.Context, name string) (*v1alpha1.IOModul
 	case err != nil:
 		return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("could not read IOModule %s to check its tags, try again: %v", name, err))
 	}
-	profile, err := m.rules.profile(ctx, m.namespace, effective.ProfileName(&module.Spec))
+	profile, err := m.rules.profile(ctx, m.namespace, plantconfig.ProfileName(&module.Spec))
 	if err != nil {
 		return nil, err
 	}
-	return &effective.WithProfile(module, profile).Spec, nil
+	return &plantconfig.WithProfile(module, profile).Spec, nil
 }
 
 // validateControlModule checks the tags of a ControlModule, and their effect on its Unit.
@@ -91,7 +91,7 @@ func (r *IOModuleRules) validateControlModule(ctx context.Context, a admission.A
 // does not exist yet, the ControlModule's status reports such tags later.
 func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.ControlModule) error {
 	specOf := modules.lookup(ctx)
-	channels := map[string]effective.Channels{}
+	channels := map[string]plantconfig.Channels{}
 	var errs field.ErrorList
 	for i := range module.Spec.Tags {
 		tag := &module.Spec.Tags[i]
@@ -99,7 +99,7 @@ func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.C
 		declared, known := channels[name]
 		if !known {
 			if spec := specOf(name); spec != nil {
-				declared = effective.ChannelsOf(spec)
+				declared = plantconfig.ChannelsOf(spec)
 			}
 			channels[name] = declared
 		}

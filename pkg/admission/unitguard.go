@@ -18,8 +18,8 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	listers "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -69,7 +69,7 @@ func NewUnitGuard(d Dependencies) *UnitGuard {
 		cachedUnits: d.Informers.Physical().V1alpha1().Units().Lister(),
 	}
 	guard.SetReadyFunc(d.Index.HasSynced)
-	d.Index.Subscribe(func(change *effective.Change) { guard.reservations.stored(change.Object) })
+	d.Index.Subscribe(func(change *plantconfig.Change) { guard.reservations.stored(change.Object) })
 	return guard
 }
 
@@ -111,7 +111,7 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	if err != nil {
 		return err
 	}
-	effective.AddConflicts(effects, conflicts)
+	plantconfig.AddConflicts(effects, conflicts)
 	pending, cancel := g.reservations.reserve(cmp.Or(e.after, e.before), effects, time.Now())
 	if err = g.validateTagCounts(a, e, effects, pending); err == nil {
 		err = g.validateEffects(ctx, a, e, effects)
@@ -156,11 +156,11 @@ func (g *UnitGuard) validateCommand(ctx context.Context, a admission.Attributes)
 
 // validateOutputs refuses an edit after which two tags write the same output of a Unit in use. No permission allows it, because the hold
 // value of the output would be random. If one of the tags is a watchdog, the state does not matter.
-func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit, conflicts []effective.Conflict) error {
+func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit, conflicts []plantconfig.Conflict) error {
 	if len(conflicts) == 0 {
 		return nil
 	}
-	if i := slices.IndexFunc(conflicts, func(c effective.Conflict) bool { return c.Watchdog }); i >= 0 {
+	if i := slices.IndexFunc(conflicts, func(c plantconfig.Conflict) bool { return c.Watchdog }); i >= 0 {
 		return e.forbidden(a, fmt.Errorf("%s. A watchdog is written in every state: give it an address of its own", conflicts[i]))
 	}
 	units, err := g.readUnits(ctx, a.GetNamespace(), unitsOf(conflicts))
@@ -179,7 +179,7 @@ func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes,
 }
 
 // effectsOf returns the effects of an edit by Unit. The deletion of a TalosMachine is like that of its Controllers, which lose their Node.
-func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*effective.Effects, error) {
+func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*plantconfig.Effects, error) {
 	machine, ok := e.before.(*talos.TalosMachine)
 	if !ok {
 		return g.index.EffectsOf(e.before, e.after), nil
@@ -188,7 +188,7 @@ func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*effecti
 	if err != nil {
 		return nil, readError(e, err)
 	}
-	effects := map[string]*effective.Effects{}
+	effects := map[string]*plantconfig.Effects{}
 	for _, controller := range controllers.Items {
 		if ref := controller.Spec.MachineRef; ref != nil && ref.Name == machine.Name {
 			maps.Copy(effects, g.index.EffectsOf(&controller, nil))
@@ -198,8 +198,8 @@ func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*effecti
 }
 
 // validateEffects requires an unlock or the verb for each Unit that the edit affects in its current state.
-func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
-	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool { return len(unitEffects.Active) == 0 })
+func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*plantconfig.Effects) error {
+	maps.DeleteFunc(effects, func(_ string, unitEffects *plantconfig.Effects) bool { return len(unitEffects.Active) == 0 })
 	if len(effects) == 0 {
 		return nil
 	}
@@ -217,7 +217,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 		current := unitOf(u)
 		current.effects = guardedEffects(u, e, effects[u.Name])
 		if len(current.effects) == 0 {
-			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && !effective.SendsNoStop(u) {
+			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && !plantconfig.SendsNoStop(u) {
 				e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
 			}
 			continue

@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // validateBroker refuses a broker and a device at one host and port, whichever comes second: a runtime would take the device's connections.
@@ -22,7 +22,7 @@ func (g *UnitGuard) validateBroker(e *edit) error {
 		}
 		units, _ := g.cachedUnits.Units(e.key.Namespace).List(labels.Everything()) // A cache does not fail.
 		for _, u := range units {
-			if u.Name != after.Name && effective.SameClientID(after, u) && !effective.SameClientID(before, u) {
+			if u.Name != after.Name && plantconfig.SameClientID(after, u) && !plantconfig.SameClientID(before, u) {
 				return fmt.Errorf("spec.publish.clientID is that of Unit %q: a broker accepts each ID only once; choose another", u.Name)
 			}
 		}
@@ -30,7 +30,7 @@ func (g *UnitGuard) validateBroker(e *edit) error {
 		before, _ := e.before.(*v1alpha1.IOModule)
 		units, _ := g.cachedUnits.Units(e.key.Namespace).List(labels.Everything()) // A cache does not fail.
 		for _, u := range units {
-			if effective.PublishesTo(u, after) && !effective.PublishesTo(u, before) {
+			if plantconfig.PublishesTo(u, after) && !plantconfig.PublishesTo(u, before) {
 				return fmt.Errorf("the endpoint is spec.publish.broker of Unit %q: %s", u.Name, rule)
 			}
 		}

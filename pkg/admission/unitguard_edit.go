@@ -17,7 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -86,7 +86,7 @@ func objectOfKind(kind string, object runtime.Object) (metav1.Object, error) {
 }
 
 // conflicts returns the outputs that have a second writer after the edit.
-func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
+func (e *edit) conflicts(index *plantconfig.Index) []plantconfig.Conflict {
 	if e.after == nil {
 		return nil
 	}
@@ -101,14 +101,14 @@ func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
 		return conflicts
 	}
 	type identity struct {
-		newer, older effective.Writer
+		newer, older plantconfig.Writer
 		watchdog     bool
 	}
 	known := map[identity]bool{}
 	for _, c := range index.Conflicts(e.before) {
 		known[identity{c.Newer, c.Older, c.Watchdog}] = true
 	}
-	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[identity{c.Newer, c.Older, c.Watchdog}] })
+	return slices.DeleteFunc(conflicts, func(c plantconfig.Conflict) bool { return known[identity{c.Newer, c.Older, c.Watchdog}] })
 }
 
 // collectsUnit reports whether the garbage collector deletes a Unit. The second name is that of a controller manager with one account.
@@ -155,14 +155,14 @@ func (e *edit) refuseLocked(a admission.Attributes, units []unit) error {
 	// The usual beginning would name the object a second time.
 	refusal.ErrStatus.Message = problem.Error()
 	for _, u := range units {
-		cause := metav1.StatusCause{Type: effective.CauseUnitLocked, Message: u.name}
+		cause := metav1.StatusCause{Type: plantconfig.CauseUnitLocked, Message: u.name}
 		refusal.ErrStatus.Details.Causes = append(refusal.ErrStatus.Details.Causes, cause)
 	}
 	return refusal
 }
 
 // unitsOf returns the names of all Units of conflicts, sorted.
-func unitsOf(conflicts []effective.Conflict) []string {
+func unitsOf(conflicts []plantconfig.Conflict) []string {
 	names := sets.New[string]()
 	for _, c := range conflicts {
 		names.Insert(c.Newer.Unit, c.Older.Unit)

@@ -12,8 +12,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 func always(isa88.State) bool    { return true }
@@ -42,7 +42,7 @@ func assertGuarded(
 		err := p.write(t, inState(before), inState(after), "eve", true)
 		assert.Equal(t, want, code(err), "in %s: %v", state, err)
 		assert.NoError(t, p.write(t, inState(before), inState(after), "ada", true), "in %s", state)
-		if state == isa88.Idle && !effective.AwaitsSafeWhen(unit) {
+		if state == isa88.Idle && !plantconfig.AwaitsSafeWhen(unit) {
 			p.may = []string{"mixer"}
 			assert.NoError(t, p.write(t, inState(before), inState(after), "flux", true), "in Idle, the verb is enough")
 		}
@@ -170,7 +170,7 @@ func TestSafeWhenFromTagsFromIsGuarded(t *testing.T) {
 			{Name: "many", Address: "input:1", DataType: "uint16", Count: ptr.To[int32](3)},
 		}
 	})
-	full := changed(press, func(m *physical.IOModule) { m.Spec.Channels[1].Count = ptr.To[int32](effective.MaxTags) })
+	full := changed(press, func(m *physical.IOModule) { m.Spec.Channels[1].Count = ptr.To[int32](plantconfig.MaxTags) })
 	source := physical.IOModuleReference{Name: "press"}
 	drive := changed(storedControlModule(), func(c *physical.ControlModule) {
 		c.Spec.Tags = nil

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // validateLeavingService refuses to take a device out of service while a run uses its equipment, unless the device has failed.
@@ -69,7 +69,7 @@ func (g *UnitGuard) useByRun(ctx context.Context, module types.NamespacedName) (
 
 // useOfTag returns how a run has started equipment with a tag, or is about to, or "".
 func useOfTag(u *v1alpha1.Unit, path string, tag *v1alpha1.Tag) string {
-	if sequence := u.Status.State.Sequence(); !sequence.Stops() && effective.WritesTag(u.Spec.Sequences.Declared(sequence), path) {
+	if sequence := u.Status.State.Sequence(); !sequence.Stops() && plantconfig.WritesTag(u.Spec.Sequences.Declared(sequence), path) {
 		return fmt.Sprintf("writes %s in its %s sequence", path, sequence)
 	}
 	for _, write := range u.Status.Writes {
@@ -78,7 +78,7 @@ func useOfTag(u *v1alpha1.Unit, path string, tag *v1alpha1.Tag) string {
 		case tag.Role == v1alpha1.TagRoleCommand:
 			return "has sent the Command " + path
 		case tag.HoldValue == nil:
-		case write.Outcome != v1alpha1.WriteDone, !effective.SameValue(write.Value, *tag.HoldValue):
+		case write.Outcome != v1alpha1.WriteDone, !plantconfig.SameValue(write.Value, *tag.HoldValue):
 			return "has switched " + path + " on"
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // reservationTime ends the reservation of an edit that was admitted but never stored.
@@ -20,7 +20,7 @@ const reservationTime = 10 * time.Second
 
 // validateTagCounts refuses growth beyond the limit of a Unit, even if the Unit does not exist yet. pending is the growth by other edits.
 func (g *UnitGuard) validateTagCounts(
-	a admission.Attributes, e *edit, effects map[string]*effective.Effects, pending map[string]int,
+	a admission.Attributes, e *edit, effects map[string]*plantconfig.Effects, pending map[string]int,
 ) error {
 	for _, name := range slices.Sorted(maps.Keys(effects)) {
 		unitEffects := effects[name]
@@ -28,10 +28,10 @@ func (g *UnitGuard) validateTagCounts(
 			continue
 		}
 		count := g.index.TagCount(types.NamespacedName{Namespace: e.key.Namespace, Name: name}) + pending[name] + unitEffects.Growth
-		if count > effective.MaxUnitTags {
+		if count > plantconfig.MaxUnitTags {
 			return e.forbidden(a, fmt.Errorf(
 				"it gives Unit %q %d tags, but a Unit has at most %d: select fewer channels in tagsFrom, or use several Units",
-				name, count, effective.MaxUnitTags))
+				name, count, plantconfig.MaxUnitTags))
 		}
 	}
 	return nil
@@ -60,7 +60,7 @@ func idOf(object metav1.Object) objectID {
 }
 
 // reserve records the growth by an edit, and returns the growth of each Unit by edits of other objects.
-func (r *reservations) reserve(object metav1.Object, effects map[string]*effective.Effects, now time.Time) (map[string]int, func()) {
+func (r *reservations) reserve(object metav1.Object, effects map[string]*plantconfig.Effects, now time.Time) (map[string]int, func()) {
 	added := &reservation{object: idOf(object), growth: map[string]int{}, until: now.Add(reservationTime)}
 	for name, unitEffects := range effects {
 		if unitEffects.Growth > 0 {

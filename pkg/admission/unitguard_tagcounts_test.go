@@ -15,7 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // inform does what an informer does for a new object.
@@ -34,7 +34,7 @@ func TestTagLimitHoldsInEveryOrder(t *testing.T) {
 	press.Spec.ProfileRef = &physical.DeviceProfileReference{Name: "meter"}
 	module := []runtime.Object{press}
 	var parts []runtime.Object
-	for i := range effective.MaxUnitTags/2000 + 1 {
+	for i := range plantconfig.MaxUnitTags/2000 + 1 {
 		parts = append(parts, &physical.ControlModule{ObjectMeta: objectMeta(fmt.Sprint("c", i)), Spec: physical.ControlModuleSpec{
 			UnitRef:  physical.UnitReference{Name: "mixer"},
 			TagsFrom: []physical.TagSource{{IOModuleRef: physical.IOModuleReference{Name: "press"}, Channels: []string{"*"}}},
@@ -78,7 +78,7 @@ func TestSimultaneousEditsCannotEvadeTagLimit(t *testing.T) {
 				}
 				return err
 			}
-			const fitting = effective.MaxUnitTags / 2000
+			const fitting = plantconfig.MaxUnitTags / 2000
 			for i := range fitting {
 				require.NoError(t, add(i))
 			}

@@ -30,9 +30,9 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -134,7 +134,7 @@ func (p *unitPlant) plugin(t *testing.T) *UnitGuard {
 		PendingRestore: func(context.Context) (string, error) { return p.restore, nil },
 		Client:         client,
 		Informers:      cached,
-		Index:          &sharedindex.Index{Index: effective.NewIndex()},
+		Index:          &sharedindex.Index{Index: plantconfig.NewIndex()},
 		Authorizer:     &p.reviewer,
 		Server:         NewServerIdentity(loopback),
 		Namespaces:     NewNamespaces(host, factory),
@@ -475,7 +475,7 @@ func TestEditsOfActiveUnitsNeedAnUnlock(t *testing.T) {
 						assert.Equal(t, err == nil, warned, tc.name)
 					}
 					assert.False(t, warned && (w.needs == "" || state == isa88.Idle), tc.name)
-					assert.Equal(t, locked && err != nil, apierrors.HasStatusCause(err, effective.CauseUnitLocked), tc.name)
+					assert.Equal(t, locked && err != nil, apierrors.HasStatusCause(err, plantconfig.CauseUnitLocked), tc.name)
 					if want == forbidden {
 						assert.ErrorContains(t, err, `Unit "mixer" is `+string(state))
 					}

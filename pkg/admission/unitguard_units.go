@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -25,7 +25,7 @@ type unit struct {
 }
 
 func unitOf(u *v1alpha1.Unit) unit {
-	return unit{name: u.Name, state: u.Status.State, notSafe: effective.NotSafe(u), owedStops: u.Status.OwedStops()}
+	return unit{name: u.Name, state: u.Status.State, notSafe: plantconfig.NotSafe(u), owedStops: u.Status.OwedStops()}
 }
 
 // String returns the Unit and its state.
@@ -78,22 +78,22 @@ func (g *UnitGuard) readUnits(ctx context.Context, namespace string, names []str
 // inUse reports whether a Unit is active, or at rest but not safe.
 // A Unit that is being deleted does not count: its runtime gets no new configuration, and its ControlModules are deleted with it.
 func inUse(u *v1alpha1.Unit) bool {
-	return u.DeletionTimestamp == nil && (isa88.Active(isa88.State(u.Status.State)) || effective.NotSafe(u))
+	return u.DeletionTimestamp == nil && (isa88.Active(isa88.State(u.Status.State)) || plantconfig.NotSafe(u))
 }
 
 // mayStillRun reports whether a Unit waits for safeWhen, and is not being deleted.
 func mayStillRun(u *v1alpha1.Unit) bool {
-	return u.DeletionTimestamp == nil && effective.AwaitsSafeWhen(u)
+	return u.DeletionTimestamp == nil && plantconfig.AwaitsSafeWhen(u)
 }
 
 // needsUnlock reports whether the verb is not enough for a guarded edit. Otherwise a commit that waits for a running Unit could switch an
 // output on, or hide a failed stop, as soon as the operator sends STOP.
-func needsUnlock(u *v1alpha1.Unit, effects *effective.Effects) bool {
+func needsUnlock(u *v1alpha1.Unit, effects *plantconfig.Effects) bool {
 	return inUse(u) || mayStillRun(u) || len(effects.Rewrites(u)) > 0
 }
 
 // guardedEffects returns the effects that need an unlock or the verb in the Unit's current state.
-func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []string {
+func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []string {
 	_, isUnit := e.before.(*v1alpha1.Unit)
 	active := isa88.Active(isa88.State(u.Status.State))
 	deletedAtRest := isUnit && e.after == nil && !active
@@ -118,7 +118,7 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 		return append([]string{"the deletion of an owner aborts the Unit in every state"}, effects.Owners...)
 	}
 	removedAfterAbort := u.DeletionTimestamp != nil && e.after == nil
-	if effective.SendsNoStop(u) || removedAfterAbort {
+	if plantconfig.SendsNoStop(u) || removedAfterAbort {
 		return nil
 	}
 	if len(effects.AtRest) > 0 {

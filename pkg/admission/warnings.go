@@ -19,7 +19,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/lint"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 func newOwnPlugins(t *testing.T) []fieldplaneadmission.Plugin {

@@ -9,7 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -47,7 +47,7 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 		// RESTART does not continue the sequence of that state.
 		return "it was held while " + OrUnknown(string(hold.PreviousState))
 	case unit.Status.Advice.Next().Command == physical.CommandStop:
-		return "RESTART would fail. " + effective.AdvisedSteps(unit)
+		return "RESTART would fail. " + plantconfig.AdvisedSteps(unit)
 	default:
 		return ""
 	}

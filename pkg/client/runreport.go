@@ -9,7 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // BatchSelectors select the first record of each run of a batch.

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // TagBoard has the last known tags of a Unit. While FollowTags runs, other goroutines may only call Tags.

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // RunID returns the id of a Unit's run, or "".
@@ -27,7 +27,7 @@ func Parameters(unit *physical.Unit) []physical.ParameterValue {
 
 // WithParameters returns a Unit whose conditions and steps have values instead of the names of parameters. It is only for display.
 func WithParameters(unit *physical.Unit, values []physical.ParameterValue) *physical.Unit {
-	logic := effective.LogicOf(&unit.Spec).With(values)
+	logic := plantconfig.LogicOf(&unit.Spec).With(values)
 	shown := *unit
 	shown.Spec.Interlocks = logic.Interlocks
 	shown.Spec.CompleteWhen = logic.CompleteWhen
@@ -60,7 +60,7 @@ func DescribeParameters(unit *physical.Unit) string {
 	}
 	var texts []string
 	for i, value := range Parameters(unit) {
-		texts = append(texts, value.Name+" = "+effective.DescribeParameter(unit.Spec.Parameters[i], value.Value))
+		texts = append(texts, value.Name+" = "+plantconfig.DescribeParameter(unit.Spec.Parameters[i], value.Value))
 	}
 	return strings.Join(texts, ", ")
 }
@@ -79,7 +79,7 @@ func WritableRoles(state physical.UnitState) []physical.TagRole {
 
 // ReservedTags returns the tags that belong to the steps of an automatic run now. Of these, users can write only Setpoints.
 func ReservedTags(unit *physical.Unit) []string {
-	if unit.Status.State != physical.UnitRunning || effective.ManualRun(&unit.Status) != nil {
+	if unit.Status.State != physical.UnitRunning || plantconfig.ManualRun(&unit.Status) != nil {
 		return nil
 	}
 	var tags []string

@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // FindCondition returns a condition with this status, or nil. The Unit may be nil.
@@ -54,7 +54,7 @@ func SafeState(unit *physical.Unit) *metav1.Condition {
 // Unsafe returns the condition SafeState if a user must act: it is False, or no runtime can confirm it.
 func Unsafe(unit *physical.Unit) *metav1.Condition {
 	safe := SafeState(unit)
-	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == physical.ReasonPending || effective.NotSupervised(safe) {
+	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == physical.ReasonPending || plantconfig.NotSupervised(safe) {
 		return nil
 	}
 	return safe
@@ -69,7 +69,7 @@ func SafeStateLabel(unit *physical.Unit) string {
 		return "NOT SAFE"
 	case safe.Reason == physical.ReasonBypassed:
 		return "not confirmed"
-	case effective.NotSupervised(safe):
+	case plantconfig.NotSupervised(safe):
 		return "not supervised"
 	case safe.Status != metav1.ConditionTrue:
 		return "not confirmed"
@@ -88,19 +88,19 @@ const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. 
 // DescribeFailedStop returns what a failed stop or a pause of the watchdogs has shown, or "" if the Unit has neither.
 func DescribeFailedStop(unit *physical.Unit) string {
 	needs := ""
-	if stop := effective.StopOf(unit); stop.Clear == physical.ClearNeedsOverride {
+	if stop := plantconfig.StopOf(unit); stop.Clear == physical.ClearNeedsOverride {
 		needs = " CLEAR needs override, because " + stop.Message + "."
 	}
 	switch failed := unit.Status.FailedStop; {
 	case failed.Latched():
 		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped until CLEAR.") + needs
-	case effective.Clearable(unit):
+	case plantconfig.Clearable(unit):
 		return "Watchdogs pause until the equipment is safe." + needs
 	case failed == nil:
 		return ""
 	default:
 		return fmt.Sprintf("CLEAR was sent. RESET and RESTART wait until the equipment has stood still for %s.",
-			effective.LogicOf(&unit.Spec).TimeToStop())
+			plantconfig.LogicOf(&unit.Spec).TimeToStop())
 	}
 }
 
@@ -133,7 +133,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 	status := &unit.Status
 	observed := meta.IsStatusConditionTrue(status.Conditions, physical.ConditionRuntimeReady) && UnresolvedReferences(unit) == nil
 	running := status.State == physical.UnitRunning
-	manual := effective.ManualRun(&unit.Status)
+	manual := plantconfig.ManualRun(&unit.Status)
 	var all []Interlock
 	for _, declared := range unit.Spec.Interlocks {
 		interlock := Interlock{Interlock: declared, State: InterlockClear, Bypass: unit.BypassAt(declared.Name, now)}
@@ -168,8 +168,8 @@ func UnresolvedReferences(unit *physical.Unit) *metav1.Condition {
 type Texts map[runtimeapi.TagKey]map[string]string
 
 // NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.
-func NamedValues(unit *physical.Unit) []effective.Reference {
-	return slices.DeleteFunc(effective.LogicOf(&unit.Spec).References(), func(r effective.Reference) bool {
+func NamedValues(unit *physical.Unit) []plantconfig.Reference {
+	return slices.DeleteFunc(plantconfig.LogicOf(&unit.Spec).References(), func(r plantconfig.Reference) bool {
 		return r.Write == nil && (r.Condition == nil || len(r.Condition.In) == 0)
 	})
 }

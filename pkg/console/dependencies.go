@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // dependencies has the devices that each Unit needs, and the declarations of its tags.
@@ -56,7 +56,7 @@ func newDependencies(
 	for _, name := range slices.Sorted(maps.Keys(controlModules)) {
 		unit := controlModules[name].Spec.UnitRef.Name
 		d.parts[unit] = append(d.parts[unit], controlModules[name])
-		d.needs[unit] = append(d.needs[unit], effective.ModulesOf(controlModules[name])...)
+		d.needs[unit] = append(d.needs[unit], plantconfig.ModulesOf(controlModules[name])...)
 	}
 	for _, unit := range slices.Sorted(maps.Keys(d.needs)) {
 		slices.Sort(d.needs[unit])
@@ -66,7 +66,7 @@ func newDependencies(
 		}
 	}
 	for name, module := range modules {
-		d.specs[name] = &effective.WithProfile(module, profiles[effective.ProfileName(&module.Spec)]).Spec
+		d.specs[name] = &plantconfig.WithProfile(module, profiles[plantconfig.ProfileName(&module.Spec)]).Spec
 	}
 	return d
 }
@@ -78,14 +78,14 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 	if known, ok := d.tags[unit]; ok {
 		return known
 	}
-	channels := map[string]effective.Channels{}
-	channelsOf := func(module string) effective.Channels {
+	channels := map[string]plantconfig.Channels{}
+	channelsOf := func(module string) plantconfig.Channels {
 		if _, ok := channels[module]; !ok && d.specs[module] != nil {
-			channels[module] = effective.ChannelsOf(d.specs[module])
+			channels[module] = plantconfig.ChannelsOf(d.specs[module])
 		}
 		return channels[module]
 	}
-	config := effective.Of(effective.Objects{
+	config := plantconfig.Of(plantconfig.Objects{
 		Unit: &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: unit}}, ControlModules: d.parts[unit],
 	})
 	declared := map[physical.TagReference]declaration{}
@@ -93,7 +93,7 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 	descriptions := map[string]func(tag string) string{}
 	for _, part := range d.parts[unit] {
 		parts[part.Name] = part
-		descriptions[part.Name] = effective.Descriptions(part, func(module string) *physical.IOModuleSpec { return d.specs[module] })
+		descriptions[part.Name] = plantconfig.Descriptions(part, func(module string) *physical.IOModuleSpec { return d.specs[module] })
 	}
 	for tag := range config.AllTags(d.specs) {
 		resolved, problem := channelsOf(tag.IOModule).Resolve(&tag)
@@ -134,8 +134,8 @@ func (d *dependencies) excerpt(unit *physical.Unit, count int) []physical.TagRef
 }
 
 // rangeOf returns the values that are in all declared ranges of a tag, in the units of the tag.
-func rangeOf(tag effective.Resolved) (low, high *float64) {
-	scaling := effective.ScalingOf(tag.Scaling)
+func rangeOf(tag plantconfig.Resolved) (low, high *float64) {
+	scaling := plantconfig.ScalingOf(tag.Scaling)
 	from := math.Inf(-1)
 	to := math.Inf(1)
 	for _, limit := range tag.Limits {

@@ -10,7 +10,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/explain"
+	"github.com/fieldplane/fieldplane/pkg/device/explain"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // stream follows the tags of a Unit. It implements client.TagView.

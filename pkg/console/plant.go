@@ -10,9 +10,9 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/explain"
+	"github.com/fieldplane/fieldplane/pkg/device/explain"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -144,7 +144,7 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 			return name, "is out of service: " + prose.Sentence(out.Reason)
 		case module.Status.State != physical.ModuleOnline:
 			text := explain.Module(module).What + "."
-			canHold := slices.Contains(effective.RequiredBy(unit, s.parts[unit.Name]), name)
+			canHold := slices.Contains(plantconfig.RequiredBy(unit, s.parts[unit.Name]), name)
 			waits := canHold && module.Status.State != physical.ModuleFault
 			if after := unknownHoldAfter(unit); waits && after > 0 {
 				text += fmt.Sprintf(" The Unit is held if this lasts longer than %s.", formatDuration(after))
@@ -232,13 +232,13 @@ func nextCommand(unit *physical.Unit) (_ physical.UnitCommandName, manual bool) 
 	advised := unit.Status.Advice.Next()
 	endsRun := state == physical.UnitCompleting || state == physical.UnitResetting
 	switch unsafe := client.Unsafe(unit); {
-	case isa88.Holdable(isa88.State(state)), endsRun && effective.HasSteps(unit, state):
+	case isa88.Holdable(isa88.State(state)), endsRun && plantconfig.HasSteps(unit, state):
 		return physical.CommandHold, false
 	case unsafe == nil, advised.Command == physical.CommandClear:
 		return advised.Command, advised.Manual
 	case unsafe.Reason == physical.ReasonHoldPlanOutdated, unsafe.Reason == physical.ReasonHoldValuesSkipped:
 		return "", false // only an edit helps
 	default:
-		return effective.RepeatedStop(state), false
+		return plantconfig.RepeatedStop(state), false
 	}
 }

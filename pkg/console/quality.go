@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/explain"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/explain"
 )
 
 // LostDevice is a device with a problem that affects all its tags. The page shows it once.

@@ -5,7 +5,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -36,7 +36,7 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	}
 	for _, when := range unit.Spec.SafeWhen {
 		state.When = append(state.When, Condition{Tag: when.Tag, Condition: when.Describe()})
-		state.Within = formatDuration(effective.LogicOf(&unit.Spec).TimeToStop())
+		state.Within = formatDuration(plantconfig.LogicOf(&unit.Spec).TimeToStop())
 	}
 	return state
 }
@@ -46,7 +46,7 @@ func describeSafeState(unit *physical.Unit) string {
 	switch safe := client.SafeState(unit); {
 	case safe.Status == metav1.ConditionFalse:
 		return prose.Sentence(client.SafeStateLabel(unit) + ": " + safe.Message)
-	case safe.Status == metav1.ConditionUnknown && !effective.NotSupervised(safe):
+	case safe.Status == metav1.ConditionUnknown && !plantconfig.NotSupervised(safe):
 		return prose.Sentence("safe state not confirmed: " + safe.Message)
 	default:
 		return prose.Sentence(safe.Message)

@@ -9,7 +9,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // namedInBanner is the largest number of abnormal Units that the banner names.
@@ -40,7 +40,7 @@ type AbnormalUnits struct {
 }
 
 func standingOf(s *snapshot, a *alarms, unit *physical.Unit) Standing {
-	standing := Standing{Name: unit.Name, State: effective.DisplayState(unit), Mark: markOfUnit(s, unit)}
+	standing := Standing{Name: unit.Name, State: plantconfig.DisplayState(unit), Mark: markOfUnit(s, unit)}
 	// After each edit, the hold plan is outdated for a moment. If that lasts, the alarm below marks the Unit.
 	if safe := client.SafeState(unit); safe != nil && safe.Reason != physical.ReasonHoldPlanOutdated {
 		standing.NotSafe = safe.Status == metav1.ConditionFalse
@@ -50,7 +50,7 @@ func standingOf(s *snapshot, a *alarms, unit *physical.Unit) Standing {
 		standing.Unacknowledged = standing.Unacknowledged || alarm.State == physical.AlarmUnacknowledged
 		standing.NotSafe = standing.NotSafe || alarm.NotSafe
 	}
-	if manual := effective.ManualRun(&unit.Status); manual != nil {
+	if manual := plantconfig.ManualRun(&unit.Status); manual != nil {
 		standing.ManualUntil = milliseconds(&manual.Until)
 	}
 	switch unit.Status.State {

@@ -11,9 +11,9 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/explain"
+	"github.com/fieldplane/fieldplane/pkg/device/explain"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // UnitHead is the page of a Unit, without its tags.
@@ -173,18 +173,18 @@ func parametersOf(unit *physical.Unit) []Parameter {
 
 // commandsOf returns the commands that a Unit allows, the safest first. A repetition is offered if it can help.
 func commandsOf(unit *physical.Unit) []AllowedCommand {
-	if effective.Monitoring(unit) {
+	if plantconfig.Monitoring(unit) {
 		return nil
 	}
 	state := unit.Status.State
 	safe := client.SafeState(unit)
 	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
-	if effective.StopOf(unit).Clear == physical.ClearAllowed {
+	if plantconfig.StopOf(unit).Clear == physical.ClearAllowed {
 		name := string(isa88.Clear)
 		out = append(out, AllowedCommand{Name: name, Label: name, To: string(state), Warning: client.ClearWarning})
 	}
-	for _, name := range effective.AllowedCommands(state, nil) {
+	for _, name := range plantconfig.AllowedCommands(state, nil) {
 		next, _ := isa88.Next(isa88.State(state), name)
 		if string(next) == string(state) && !repeat {
 			continue
@@ -192,7 +192,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 		var steps []Step
 		// A repeated command sends only the stop commands of the sequence.
 		if string(next) != string(state) {
-			steps = stepsOf(effective.StepsIn(unit, next))
+			steps = stepsOf(plantconfig.StepsIn(unit, next))
 		}
 		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) {
 			next = done
@@ -219,7 +219,7 @@ func manualCommandsOf(unit *physical.Unit) []AllowedCommand {
 	var all []AllowedCommand
 	for _, available := range ptr.Deref(unit.Status.Advice, physical.UnitAdvice{}).Commands {
 		resets := available.Command == physical.CommandReset
-		sameAsAutomatic := resets && !effective.HasSteps(unit, isa88.Resetting)
+		sameAsAutomatic := resets && !plantconfig.HasSteps(unit, isa88.Resetting)
 		if !available.Manual || sameAsAutomatic {
 			continue
 		}

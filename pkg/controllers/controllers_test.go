@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 // Req: I-09

@@ -14,10 +14,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 

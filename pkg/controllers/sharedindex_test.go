@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 func reads(module string) *v1alpha1.ControlModule {
@@ -31,10 +31,10 @@ func TestSubscribersFindEachChangeInTheIndex(t *testing.T) {
 		t.Cleanup(factory.Shutdown)
 		x, err := sharedindex.New(factory)
 		require.NoError(t, err)
-		x.Subscribe(func(*effective.Change) { panic("bug") })
+		x.Subscribe(func(*plantconfig.Change) { panic("bug") })
 		var seen [][]string
 		proceed := make(chan struct{})
-		stop := x.Subscribe(func(*effective.Change) {
+		stop := x.Subscribe(func(*plantconfig.Change) {
 			<-proceed
 			seen = append(seen, x.ModulesOf(types.NamespacedName{Namespace: "north", Name: "mixer"}))
 		})

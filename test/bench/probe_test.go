@@ -17,9 +17,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )

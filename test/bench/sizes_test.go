@@ -20,9 +20,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
 
@@ -101,7 +101,7 @@ func (p *loadedProgram) load() fieldpod.Load {
 	for _, module := range p.modules {
 		specs[module.Name] = module.Spec
 		if !p.explicit {
-			specs[module.Name] = effective.SpecWithProfile(module.Spec, &p.profile)
+			specs[module.Name] = plantconfig.SpecWithProfile(module.Spec, &p.profile)
 		}
 	}
 	if p.probe != nil {

@@ -21,12 +21,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 	"github.com/fieldplane/fieldplane/test/bench/result"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
@@ -178,7 +178,7 @@ func startRuntime(b *testing.B, profile v1alpha1.DeviceProfileSpec, devices []me
 		spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: "meter"}
 		config.Modules = append(config.Modules, encode(configfile.Module{Name: name, UID: name, Generation: 1, Spec: &spec}))
 		// It replaces the read-only tag of the same name.
-		config.Tags = append(config.Tags, encode(effective.Tag{
+		config.Tags = append(config.Tags, encode(plantconfig.Tag{
 			TagKey:   runtimeapi.TagKey{ControlModule: name, Name: setpoint},
 			IOModule: name,
 			Channel:  setpoint,
@@ -186,7 +186,7 @@ func startRuntime(b *testing.B, profile v1alpha1.DeviceProfileSpec, devices []me
 			Role:     v1alpha1.TagRoleSetpoint,
 			Scaling:  &v1alpha1.Scaling{},
 		}))
-		config.TagsFrom = append(config.TagsFrom, encode(effective.Source{ControlModule: name, IOModule: name, Channels: []string{"*"}}))
+		config.TagsFrom = append(config.TagsFrom, encode(plantconfig.Source{ControlModule: name, IOModule: name, Channels: []string{"*"}}))
 	}
 	text := encode(config)
 	dir := b.TempDir()

@@ -22,12 +22,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/s7test"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
@@ -51,7 +51,7 @@ type loadedProgram struct {
 	modules     []configfile.Module
 	profile     v1alpha1.DeviceProfileSpec
 	// configured has the tags of a runtime.
-	configured effective.Config
+	configured plantconfig.Config
 	// servers are the devices of an OPC UA workload.
 	servers []*opcuatest.Server
 	// text is the size of the config file in bytes.
@@ -125,8 +125,8 @@ func (p *loadedProgram) startDevice(b *testing.B) *v1alpha1.IOModuleSpec {
 
 func (p *loadedProgram) addTags(module string, spec *v1alpha1.IOModuleSpec) {
 	period := &metav1.Duration{Duration: p.period}
-	tag := func(name, address string) effective.Tag {
-		return effective.Tag{
+	tag := func(name, address string) plantconfig.Tag {
+		return plantconfig.Tag{
 			TagKey:   runtimeapi.TagKey{ControlModule: module, Name: name},
 			IOModule: module, Address: address, DataType: v1alpha1.DataTypeInt16, Period: period,
 		}
@@ -139,7 +139,7 @@ func (p *loadedProgram) addTags(module string, spec *v1alpha1.IOModuleSpec) {
 	}
 	if !p.explicit {
 		spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: "model"}
-		source := effective.Source{ControlModule: module, IOModule: module, Channels: []string{"*"}, Period: period}
+		source := plantconfig.Source{ControlModule: module, IOModule: module, Channels: []string{"*"}, Period: period}
 		p.configured.Sources = append(p.configured.Sources, source)
 		return
 	}
@@ -196,7 +196,7 @@ func (p *loadedProgram) writeConfig(b *testing.B, generation int64) {
 	}
 	if p.runtime != nil {
 		file["unit"] = configfile.Unit{Name: "mixer", UID: "mixer", Generation: generation}
-		file["tags"] = append([]effective.Tag{}, p.configured.Tags...)
+		file["tags"] = append([]plantconfig.Tag{}, p.configured.Tags...)
 		file["tagsFrom"] = p.configured.Sources
 	}
 	text, err := json.Marshal(file)

@@ -15,7 +15,7 @@ const (
 	ReasonControllerDisabled = "ControllerDisabled"
 )
 
-// Reasons of an IOModule that the server finds. The probe reports all others, see pkg/driver and pkg/field/wire/probeapi.
+// Reasons of an IOModule that the server finds. The probe reports all others, see pkg/driver and pkg/podapi/probeapi.
 const (
 	// ReasonProbePending: the pod of the probe starts, or has not loaded the IOModule yet.
 	ReasonProbePending = "ProbePending"

@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
 // ValidateDeviceProfile checks a new DeviceProfile. Its channels have the same rules as those of an IOModule.

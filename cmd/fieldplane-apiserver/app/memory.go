@@ -8,7 +8,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
 const (

@@ -25,11 +25,11 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient/channels"
-	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient/channels"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/version"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"

@@ -14,11 +14,11 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/pod"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"
 )
 
@@ -66,7 +66,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		log.Error(err, "New certificate files are invalid; the previous ones stay in use")
 	})
 	registry.MustRegister(pod.NewExpirationMetric(credentials))
-	p := probe.New(probe.Options{
+	p := ioprobe.New(ioprobe.Options{
 		Open:     devices.Open,
 		Clock:    clock.RealClock{},
 		Seed:     binary.BigEndian.Uint64(random[8:]),
@@ -78,8 +78,8 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 
 	// Streams still read from the supervisors, so they stop last.
 	defer p.Stop()
-	file := pod.ConfigFile[*probe.Config]{
-		Path: o.Config, Clock: clock.RealClock{}, Log: log, Parse: probe.ParseConfig, Apply: p.Apply, Refuse: p.Refuse,
+	file := pod.ConfigFile[*ioprobe.Config]{
+		Path: o.Config, Clock: clock.RealClock{}, Log: log, Parse: ioprobe.ParseConfig, Apply: p.Apply, Refuse: p.Refuse,
 	}
 	return server.Serve(ctx, pod.Program{
 		Namespace: o.Namespace, Credentials: credentials, Log: log,

@@ -22,11 +22,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
-	"github.com/fieldplane/fieldplane/pkg/field/pod"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 

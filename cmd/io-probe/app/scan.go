@@ -12,12 +12,12 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/pod"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/scan"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/scan"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/field/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 

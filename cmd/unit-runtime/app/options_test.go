@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/fieldplane/fieldplane/pkg/field/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
 )
 
 func TestValidateNamesInvalidFlags(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 )
 
 // probes are the clients of probes, by address. IOModules whose devices allow too few connections are read through them.

@@ -15,14 +15,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/pod"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"
 )
 
@@ -59,7 +59,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		name:   bootID,
 		opened: map[string]*sharedProbe{},
 	}
-	r := runtime.New(runtime.Options{
+	r := unitruntime.New(unitruntime.Options{
 		Open: func(m config.Module) (driver.Device, error) {
 			if m.Shared {
 				return viaProbes.open(m.Probe, m.UID, &m.Spec), nil

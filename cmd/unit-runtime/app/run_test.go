@@ -23,16 +23,16 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/pod"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -327,14 +327,14 @@ func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
 	plc := newDevice(t)
 	plc.MaxClients(1)
 	ca := probetest.NewAuthority(t)
-	shared := probe.New(probe.Options{
+	shared := ioprobe.New(ioprobe.Options{
 		Open:  device.NewDrivers(device.DialAll((&net.Dialer{}).DialContext), driver.NewConnectLimit(4), "", 1).Open,
 		Clock: clock.RealClock{}, Seed: 1, BootID: "boot", Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})
 	t.Cleanup(shared.Stop)
 	spec := fmt.Sprintf(`"name":"io","uid":"io-1","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":%q,"maxConnections":1}}`,
 		plc.Endpoint())
-	supervised, err := probe.ParseConfig([]byte(`{"modules":[{` + spec + `}]}`))
+	supervised, err := ioprobe.ParseConfig([]byte(`{"modules":[{` + spec + `}]}`))
 	require.NoError(t, err)
 	shared.Apply(supervised)
 	server := httptest.NewUnstartedServer(shared.Handler())

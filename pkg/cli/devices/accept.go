@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 const acceptLong = `Show the device that answers at the address of an IOModule and the expected ones, and ask whether to accept it.
@@ -50,18 +50,18 @@ func (c *acceptCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	allowed := effective.IdentitiesOf(&module.Spec, module.Status.Baseline)
+	allowed := plantconfig.IdentitiesOf(&module.Spec, module.Status.Baseline)
 	if allowed.Allow(identity) {
-		fmt.Fprintf(c.Out, "%s already accepts %s.\n", client.Clean(c.module), effective.DescribeIdentity(identity))
+		fmt.Fprintf(c.Out, "%s already accepts %s.\n", client.Clean(c.module), plantconfig.DescribeIdentity(identity))
 		fmt.Fprintln(c.Out, "If another device has just replaced it, run the command again in 10 seconds.")
 		return nil
 	}
 	preview := c.Preview(c.yes)
 	fmt.Fprintf(preview, "Endpoint: %s\n", client.Clean(client.Endpoint(module)))
 	for _, expected := range allowed {
-		fmt.Fprintf(preview, "Expected: %s\n", effective.DescribeIdentity(expected))
+		fmt.Fprintf(preview, "Expected: %s\n", plantconfig.DescribeIdentity(expected))
 	}
-	fmt.Fprintf(preview, "Found:    %s\n", effective.DescribeIdentity(identity))
+	fmt.Fprintf(preview, "Found:    %s\n", plantconfig.DescribeIdentity(identity))
 	if err := c.ConfirmUnless(c.yes, "Units that hold will write to this device at once. Accept it?", "changed"); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *acceptCommand) awaitExchange(ctx context.Context) (*v1alpha1.IOModule, 
 	deadline := time.Now().Add(identityWait)
 	for {
 		module, identity, err := c.read(ctx)
-		if err != nil || !effective.IdentitiesOf(&module.Spec, module.Status.Baseline).Allow(identity) ||
+		if err != nil || !plantconfig.IdentitiesOf(&module.Spec, module.Status.Baseline).Allow(identity) ||
 			time.Now().After(deadline) || !c.unitReportsExchange(ctx) {
 			return module, identity, err
 		}
@@ -100,14 +100,14 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 		return err
 	}
 	if identity != shown {
-		return client.NewError("nothing was changed: now "+effective.DescribeIdentity(identity)+" answers",
+		return client.NewError("nothing was changed: now "+plantconfig.DescribeIdentity(identity)+" answers",
 			"Check that only one device has this address, and run the command again.")
 	}
 	spec := map[string]any{"allowedIdentities": append(module.Spec.AllowedIdentities, identity)}
 	if err := c.patchSpec(ctx, module, spec); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s now accepts %s.\n", client.Clean(c.module), effective.DescribeIdentity(identity))
+	fmt.Fprintf(c.Out, "%s now accepts %s.\n", client.Clean(c.module), plantconfig.DescribeIdentity(identity))
 	return nil
 }
 
@@ -122,5 +122,5 @@ func (c *acceptCommand) read(ctx context.Context) (module *v1alpha1.IOModule, id
 		return nil, identity, client.NewError("the device of "+name+" has not reported an identity",
 			"Check its connection with: kubectl fieldplane device doctor "+name)
 	}
-	return module, effective.NormalIdentity(*module.Status.Identity), nil
+	return module, plantconfig.NormalIdentity(*module.Status.Identity), nil
 }

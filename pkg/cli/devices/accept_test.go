@@ -15,7 +15,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -49,7 +49,7 @@ func TestAcceptUnlocksTheUnitsOfItsDevice(t *testing.T) {
 		s.Client.PrependReactor("patch", "iomodules", func(clienttesting.Action) (bool, runtime.Object, error) {
 			refusal := apierrors.NewForbidden(v1alpha1.Resource("iomodules"), "plc-1", errors.New("locked"))
 			for _, name := range sets.List(locked) {
-				cause := metav1.StatusCause{Type: effective.CauseUnitLocked, Message: name}
+				cause := metav1.StatusCause{Type: plantconfig.CauseUnitLocked, Message: name}
 				refusal.ErrStatus.Details.Causes = append(refusal.ErrStatus.Details.Causes, cause)
 			}
 			return len(locked) > 0, nil, refusal

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // adviceFor returns what an engineer can do about the reason of a device. It does not ask for a setting that the IOModule already has, or

@@ -18,10 +18,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // engineer has an OPC UA server and its IOModule, and does what doctor advises.

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
 const clientCertificateLong = `Print the certificate with which the probes and runtimes of a namespace connect to OPC UA servers.

@@ -13,9 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // check is one of the checks of a device, in their order.
@@ -194,12 +194,12 @@ func describe(module *v1alpha1.IOModule, c check) string {
 			return detail
 		}
 	case checkIdentity:
-		return fmt.Sprintf("%s answers instead of %s", effective.DescribeIdentity(*status.Identity),
-			effective.IdentitiesOf(spec, status.Baseline))
+		return fmt.Sprintf("%s answers instead of %s", plantconfig.DescribeIdentity(*status.Identity),
+			plantconfig.IdentitiesOf(spec, status.Baseline))
 	case checkNamespaces:
 		return meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionNamespacesChanged).Message
 	case checkTiming:
-		return fmt.Sprintf("a gap of less than %s holds no Unit", effective.FaultTime(spec))
+		return fmt.Sprintf("a gap of less than %s holds no Unit", plantconfig.FaultTime(spec))
 	}
 	return ""
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 const doctorLong = `Check the connection to a field device step by step: probe, address, port, protocol, unit id, security, first value and
@@ -82,10 +82,10 @@ func examine(ctx context.Context, target client.Target, name string) (*examinati
 	if err != nil {
 		return nil, err
 	}
-	if profileName := effective.ProfileName(&module.Spec); profileName != "" {
+	if profileName := plantconfig.ProfileName(&module.Spec); profileName != "" {
 		// Without the profile, the other checks still work. The IOModule's status reports a missing one.
 		if profile, err := readProfile(ctx, target, profileName); err == nil {
-			module = effective.WithProfile(module, profile)
+			module = plantconfig.WithProfile(module, profile)
 		}
 	}
 	var channels *v1alpha1.IOModuleChannels

@@ -22,8 +22,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/devices/channellist"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 const importLong = `Convert a list of channels to a DeviceProfile. With --endpoint, convert it to an IOModule for one device.
@@ -328,12 +328,12 @@ func channelsOfModule(ctx context.Context, env connection.Environment, target cl
 	if err != nil {
 		return nil, err
 	}
-	if profile := effective.ProfileName(&module.Spec); profile != "" {
+	if profile := plantconfig.ProfileName(&module.Spec); profile != "" {
 		shared, err := readProfile(ctx, target, profile)
 		if err != nil {
 			return nil, err
 		}
-		module = effective.WithProfile(module, shared)
+		module = plantconfig.WithProfile(module, shared)
 	}
 	if module.Spec.Modbus != nil {
 		return withWordOrder(module.Spec.Channels, module.Spec.Modbus.WordOrder), nil

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // unlockTime is the longest time that a Unit is unlocked for one edit of its device.
@@ -62,7 +62,7 @@ func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule
 	}
 	modules := c.Client.PhysicalV1alpha1().IOModules(c.Namespace)
 	_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
-	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.HasStatusCause(err, effective.CauseUnitLocked) {
+	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.HasStatusCause(err, plantconfig.CauseUnitLocked) {
 		for _, unit := range refusal.Status().Details.Causes {
 			lock, err := c.unlock(ctx, unit.Message)
 			if err != nil {

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/explain"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/explain"
 )
 
 // remedy is what the command doctor knows about the reason of an IOModule.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // runtimeHints returns what the Units of an IOModule report about their subscriptions. The probe does not see their sessions.
@@ -38,6 +38,6 @@ func mayUse(ctx context.Context, target client.Target, unit, module string) bool
 	options := metav1.ListOptions{FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit}
 	list, err := target.Client.PhysicalV1alpha1().ControlModules(target.Namespace).List(ctx, options)
 	return err != nil || slices.ContainsFunc(list.Items, func(c v1alpha1.ControlModule) bool {
-		return slices.Contains(effective.ModulesOf(&c), module)
+		return slices.Contains(plantconfig.ModulesOf(&c), module)
 	})
 }

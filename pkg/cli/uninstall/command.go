@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -151,7 +151,7 @@ func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, 
 		for _, unit := range units.Items {
 			if state := unit.Status.State; state != "" && isa88.Active(isa88.State(state)) {
 				active = append(active, fmt.Sprintf("%s/%s (%s)", unit.Namespace, unit.Name, state))
-			} else if effective.NotSafe(&unit) || effective.AwaitsSafeWhen(&unit) {
+			} else if plantconfig.NotSafe(&unit) || plantconfig.AwaitsSafeWhen(&unit) {
 				active = append(active, fmt.Sprintf("%s/%s (%s, not safe)", unit.Namespace, unit.Name, state))
 			}
 		}
@@ -209,7 +209,7 @@ func (u uninstallCommand) printRest(served bool) {
 // explain returns the error for a request that failed.
 func explain(err error, exitCode int) error {
 	advice := "Run the command again. It continues where it stopped."
-	if apierrors.IsForbidden(err) && !apierrors.HasStatusCause(err, effective.CauseUnitLocked) {
+	if apierrors.IsForbidden(err) && !apierrors.HasStatusCause(err, plantconfig.CauseUnitLocked) {
 		advice = "You need the rights of a cluster administrator."
 	}
 	return &client.Error{Cause: err, Problem: client.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished}

@@ -14,7 +14,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
 const (

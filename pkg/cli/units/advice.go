@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // AdviceDetails returns the advice of the server, with the command lines for its next step and for its fallback.
@@ -28,7 +28,7 @@ func AdviceDetails(unit *v1alpha1.Unit) []Detail {
 			all = append(all, newDetail("Command", line, terminal.Plain))
 		}
 	}
-	add("Next", effective.AdvisedSteps(unit), advice.Next())
+	add("Next", plantconfig.AdvisedSteps(unit), advice.Next())
 	if fallback := advice.Fallback; fallback != nil {
 		add("Last resort", fallback.Message, *fallback)
 	}
@@ -96,7 +96,7 @@ func (c *unitCommand) withCommandLines(ctx context.Context, err error) error {
 	if !ok || !apierrors.IsConflict(refusal.Cause) {
 		return err
 	}
-	problem, _, advised := strings.Cut(refusal.Problem, "; "+effective.AdvicePrefix)
+	problem, _, advised := strings.Cut(refusal.Problem, "; "+plantconfig.AdvicePrefix)
 	if !advised {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // confirmClear shows the failed stop, warns that equipment may move, and asks the user.
@@ -20,7 +20,7 @@ func (c *unitCommand) confirmClear(ctx context.Context) error {
 	if unit != nil && unit.Status.FailedStop != nil {
 		fmt.Fprintln(c.Preview(c.yes), "The stop has failed: "+client.Clean(unit.Status.FailedStop.Message))
 	}
-	if stop := effective.StopOf(unit); stop.Clear == v1alpha1.ClearNeedsOverride {
+	if stop := plantconfig.StopOf(unit); stop.Clear == v1alpha1.ClearNeedsOverride {
 		if !c.override {
 			return client.NewError("CLEAR is refused: "+client.Clean(stop.Message), c.adviceIfUnsafe(unit))
 		}
@@ -40,14 +40,14 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 			return c.unconfirmed(err)
 		case err != nil:
 			c.progress.Show(0, 0, "no answer from the server; trying again")
-		case unit.Status.FailedStop == nil && !effective.StopOf(unit).ClearUnconfirmed:
+		case unit.Status.FailedStop == nil && !plantconfig.StopOf(unit).ClearUnconfirmed:
 			return nil
 		case unit.Status.FailedStop.Latched():
 			return client.NewUnfinished("the stop has failed again: "+client.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
-		case effective.StopOf(unit).Clear == v1alpha1.ClearNeedsOverride:
+		case plantconfig.StopOf(unit).Clear == v1alpha1.ClearNeedsOverride:
 			return client.NewUnfinished("the watchdogs pause again: "+client.Clean(unit.Status.Stop.Message), c.adviceIfUnsafe(unit))
 		default:
-			safeWithin := effective.LogicOf(&unit.Spec).TimeToStop()
+			safeWithin := plantconfig.LogicOf(&unit.Spec).TimeToStop()
 			if !c.timeoutGiven {
 				// The equipment has this time to stop, and must then stand still as long.
 				limit = c.timeout + 2*safeWithin
@@ -66,8 +66,8 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 // adviceIfUnsafe returns what a user must do about equipment that is not safe.
 func (c *unitCommand) adviceIfUnsafe(unit *v1alpha1.Unit) string {
 	next := c.nextSteps(unit)
-	if strings.Contains(next, effective.MakeSafeLocally) {
+	if strings.Contains(next, plantconfig.MakeSafeLocally) {
 		return next
 	}
-	return effective.MakeSafeLocally + "\n" + next
+	return plantconfig.MakeSafeLocally + "\n" + next
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // unitVerb describes a command to a Unit.
@@ -242,7 +242,7 @@ func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete str
 		if c.manual {
 			return unit.Status.Advice.Available(c.command, true) != nil
 		}
-		allowed := effective.AllowedCommands(unit.Status.State, unit)
+		allowed := plantconfig.AllowedCommands(unit.Status.State, unit)
 		return !slices.Contains(args, unit.Name) && slices.Contains(allowed, isa88.Command(c.command))
 	})
 }

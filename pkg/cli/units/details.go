@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // Detail is a named fact about a Unit.
@@ -36,7 +36,7 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		}
 	}
 	for i, declared := range unit.Spec.Parameters {
-		text := fmt.Sprintf("%s (%s)", effective.DescribeParameter(declared, parameters[i].Value), effective.DescribeRange(declared))
+		text := fmt.Sprintf("%s (%s)", plantconfig.DescribeParameter(declared, parameters[i].Value), plantconfig.DescribeRange(declared))
 		add("Parameter "+declared.Name, text, terminal.Plain)
 	}
 	if cause := firstCause(unit); cause != "" {

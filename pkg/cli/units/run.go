@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // runOptions has the flags of start and restart that define a run.
@@ -73,7 +73,7 @@ func (c *unitCommand) completeParameters(cmd *cobra.Command, args []string, pref
 		}
 		for _, declared := range unit.Spec.Parameters {
 			if strings.HasPrefix(declared.Name, prefix) {
-				out = append(out, cobra.CompletionWithDesc(declared.Name+"=", client.Clean(effective.DescribeRange(declared))))
+				out = append(out, cobra.CompletionWithDesc(declared.Name+"=", client.Clean(plantconfig.DescribeRange(declared))))
 			}
 		}
 		return out, nil
@@ -92,7 +92,7 @@ func (c *unitCommand) printManualRun(ctx context.Context) {
 
 // manualDetails returns the end of a manual run and what it tolerates.
 func manualDetails(unit *v1alpha1.Unit, now time.Time) []Detail {
-	manual := effective.ManualRun(&unit.Status)
+	manual := plantconfig.ManualRun(&unit.Status)
 	if manual == nil {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // StopLocally is the advice after every HOLD, STOP or ABORT whose result is unknown.
@@ -56,7 +56,7 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) err
 			if safe == nil {
 				return c.unconfirmed(fmt.Errorf("the Unit is %s now", unit.Status.State))
 			}
-			if safe.Status != metav1.ConditionUnknown || effective.NotSupervised(safe) {
+			if safe.Status != metav1.ConditionUnknown || plantconfig.NotSupervised(safe) {
 				c.progress.End()
 				return c.checkSafeState(unit, safe)
 			}
@@ -79,7 +79,7 @@ func (c *unitCommand) warnIfUnsafe(unit *v1alpha1.Unit) {
 		c.warnedOf = unsafe.Reason
 		c.progress.End()
 		c.Warn("%s", describeSafeState(unit))
-		c.Warn("%s This command still waits.", effective.MakeSafeLocally)
+		c.Warn("%s This command still waits.", plantconfig.MakeSafeLocally)
 	}
 }
 

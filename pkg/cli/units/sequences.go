@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // FailedSequence returns the last hold, stop, abort or complete sequence if it has failed. Other failures are causes of a hold.
@@ -51,7 +51,7 @@ func (c *unitCommand) waitLimit(unit *v1alpha1.Unit) time.Duration {
 			limit += unit.Spec.Sequences.TotalWait(name)
 		}
 		if c.endsSafe() {
-			limit += effective.LogicOf(&unit.Spec).TimeToStop()
+			limit += plantconfig.LogicOf(&unit.Spec).TimeToStop()
 		}
 	}
 	return limit

@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // Ranks of a Unit, most urgent first.
@@ -33,13 +33,13 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	status := &unit.Status
 	notes, alarm := unitNotes(unit, active, now)
 	rank, emphasis := unitRank(status.State)
-	state := effective.DisplayState(unit)
-	if effective.ManualRun(&unit.Status) != nil {
+	state := plantconfig.DisplayState(unit)
+	if plantconfig.ManualRun(&unit.Status) != nil {
 		state += " (MANUAL)"
 		rank = rankUnderWay
 		emphasis = terminal.Warning
 	}
-	inUse := isa88.Active(isa88.State(status.State)) || effective.Monitoring(unit)
+	inUse := isa88.Active(isa88.State(status.State)) || plantconfig.Monitoring(unit)
 	if alarm && inUse {
 		rank = min(rank, RankUnhealthy)
 	}
@@ -122,7 +122,7 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 
 // unitNotes returns the entries of the column NOTES, and true if one is urgent.
 func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (notes []string, urgent bool) {
-	if manual := effective.ManualRun(&unit.Status); manual != nil {
+	if manual := plantconfig.ManualRun(&unit.Status); manual != nil {
 		notes = append(notes, "manual until "+endOf(manual, now))
 	}
 	if unit.Status.FailedStop.Latched() {
@@ -152,7 +152,7 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 		}
 		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil
 	}
-	for _, tag := range effective.BypassedSensors(unit, now) {
+	for _, tag := range plantconfig.BypassedSensors(unit, now) {
 		notes = append(notes, tag+" bypassed")
 		urgent = true
 	}

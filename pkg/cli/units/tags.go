@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 const tagsLong = `Show the tags of a Unit with value, quality and age. Name ControlModules or tags to show only these.
@@ -132,7 +132,7 @@ func (c *tagsCommand) readDeclarations(ctx context.Context) {
 	specOf := specLookup(ctx, c.Target, c.Namespace)
 	for _, controlModule := range controlModules {
 		if c.output.Wide() {
-			c.descriptions[controlModule.Name] = effective.Descriptions(&controlModule, specOf)
+			c.descriptions[controlModule.Name] = plantconfig.Descriptions(&controlModule, specOf)
 		}
 		for _, tag := range controlModule.Spec.Tags {
 			if role := v1alpha1.RoleOf(tag.Role, tag.HoldValue); role != "" {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // textsTimeout is short, because a command works without texts.
@@ -29,15 +29,15 @@ func ReadTexts(ctx context.Context, t client.Target, unit *v1alpha1.Unit) client
 	if err != nil {
 		return texts
 	}
-	objects := effective.Objects{Unit: unit}
+	objects := plantconfig.Objects{Unit: unit}
 	for i := range list.Items {
 		objects.ControlModules = append(objects.ControlModules, &list.Items[i])
 	}
-	return effective.Of(objects).TextsOf(references, specLookup(ctx, t, unit.Namespace))
+	return plantconfig.Of(objects).TextsOf(references, specLookup(ctx, t, unit.Namespace))
 }
 
 // specLookup reads IOModules with their profiles. It leaves out what it cannot read.
-func specLookup(ctx context.Context, t client.Target, namespace string) effective.SpecLookup {
+func specLookup(ctx context.Context, t client.Target, namespace string) plantconfig.SpecLookup {
 	physical := t.Client.PhysicalV1alpha1()
 	moduleOf := func(name string) *v1alpha1.IOModule {
 		ctx, cancel := context.WithTimeout(ctx, textsTimeout)
@@ -52,7 +52,7 @@ func specLookup(ctx context.Context, t client.Target, namespace string) effectiv
 		defer cancel()
 		return ifRead(physical.DeviceProfiles(namespace).Get(ctx, name, metav1.GetOptions{}))
 	}
-	return effective.NewSpecLookup(moduleOf, profileOf)
+	return plantconfig.NewSpecLookup(moduleOf, profileOf)
 }
 
 // ifRead returns nil after an error. The client returns an empty object then.

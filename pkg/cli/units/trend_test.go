@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // trendOf returns a trend whose last interval began 3 s ago. NaN is a gap.

@@ -13,7 +13,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/lint"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/talos/configcheck"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )

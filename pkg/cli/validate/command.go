@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/lint"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 )
 
 const long = `Check manifests as the server does, and against each other. This needs no cluster.

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	kubeyaml "sigs.k8s.io/yaml"
 
-	"github.com/fieldplane/fieldplane/pkg/field/lint"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 )
 
 // maxDepth is far above the depth of any object of Kubernetes.

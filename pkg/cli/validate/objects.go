@@ -16,8 +16,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
-	"github.com/fieldplane/fieldplane/pkg/field/lint"
 	"github.com/fieldplane/fieldplane/pkg/manifest"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 

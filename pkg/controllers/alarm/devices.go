@@ -9,11 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/explain"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/explain"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // A device has one source for what its probe and all runtimes report. So the order of their reports does not matter.

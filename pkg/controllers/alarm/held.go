@@ -10,9 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -42,13 +42,13 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		// After a repair, the status no longer shows that an interlock was blind.
 		f.keepsSummary = true
 		f.immediate = true
-		f.instruction = cmp.Or(effective.AdvisedSteps(unit), "Check that the equipment stops.")
+		f.instruction = cmp.Or(plantconfig.AdvisedSteps(unit), "Check that the equipment stops.")
 		if hold.Cause() == v1alpha1.HoldCauseManual && later.Name == "" {
 			f.priority = v1alpha1.AlarmLow
 		}
 	case len(trips) > 0:
 		f.summary = summarizeTrip(unit, trips[0])
-		f.instruction = cmp.Or(effective.AdvisedSteps(unit), "Remove the cause.")
+		f.instruction = cmp.Or(plantconfig.AdvisedSteps(unit), "Remove the cause.")
 		var causes []v1alpha1.UnitHoldCause
 		for _, trip := range trips {
 			causes = append(causes, v1alpha1.UnitHoldCause{Message: runtimeapi.CauseOfTrip(trip).Message, Simultaneous: trip.Simultaneous})

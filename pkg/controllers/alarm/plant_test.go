@@ -28,8 +28,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 func noon() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }

@@ -12,9 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -52,7 +52,7 @@ func inRun(unit *v1alpha1.Unit) bool {
 // addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. Nothing suppresses it.
 func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
-	if safe == nil || effective.NotSupervised(safe) {
+	if safe == nil || plantconfig.NotSupervised(safe) {
 		s.addOverdueStop(unit)
 		return
 	}
@@ -92,9 +92,9 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	switch safe.Reason {
 	case v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonHoldValuesSkipped, v1alpha1.ReasonHoldPlanOutdated:
-		return effective.MakeSafeLocally + " " + instructionFor(safe.Reason)
+		return plantconfig.MakeSafeLocally + " " + instructionFor(safe.Reason)
 	default:
-		return cmp.Or(effective.AdvisedSteps(unit), effective.MakeSafeLocally)
+		return cmp.Or(plantconfig.AdvisedSteps(unit), plantconfig.MakeSafeLocally)
 	}
 }
 
@@ -105,7 +105,7 @@ func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
 			s.raise(ofUnit(unit, v1alpha1.ReasonNotSafe), finding{
 				priority: v1alpha1.AlarmHigh, summary: summarize(title(unit), "NOT SAFE: NAME may not have stopped"),
 				details:     "The device " + device.Name + " answers, but does not take the stop that it has missed.",
-				instruction: effective.MakeSafeLocally + " Then put the device back into service, and send STOP.",
+				instruction: plantconfig.MakeSafeLocally + " Then put the device back into service, and send STOP.",
 			})
 			return
 		}
@@ -148,7 +148,7 @@ func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 		}
 	}
 	var sensors []string
-	for _, tag := range effective.BypassedSensors(unit, s.now) {
+	for _, tag := range plantconfig.BypassedSensors(unit, s.now) {
 		until := unit.BypassAt(tag, s.now).Until
 		s.recheckIn(until.Sub(s.now))
 		sensors = append(sensors, tag+" is bypassed until "+until.UTC().Format(time.RFC3339))

@@ -13,8 +13,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // units updates the status of every Unit after a restore. It returns the number of changed Units.
@@ -108,7 +108,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 
 	switch state := isa88.State(status.State); {
 	case status.State == "", !isa88.Active(state), state == isa88.Completing, state == isa88.Stopping, state == isa88.Aborting,
-		state == isa88.Resetting && !effective.HasSteps(unit, state):
+		state == isa88.Resetting && !plantconfig.HasSteps(unit, state):
 		return "", false
 	case state == isa88.Holding, state == isa88.Held:
 		if status.RestoreID == mark.ID {

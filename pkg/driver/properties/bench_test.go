@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/reading"
 )
 
 // The times of a bench. After each event, the driver has settleTime to reach its steady state.

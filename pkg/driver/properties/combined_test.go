@@ -8,10 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
-	"github.com/fieldplane/fieldplane/pkg/field/reading"
 )
 
 func combinedValues() protocol {

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/s7"
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/s7test"
-	"github.com/fieldplane/fieldplane/pkg/field/reading"
 )
 
 func s7Protocol() protocol {

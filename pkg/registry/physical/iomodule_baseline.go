@@ -6,13 +6,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // resetBaseline removes the reports of the previous device if the spec names another one. That happens in the write of the spec, so no
 // reader sees the new address with the previous baseline.
 func resetBaseline(_ context.Context, module, stored *v1alpha1.IOModule) {
-	if stored == nil || effective.SameAddress(&module.Spec, &stored.Spec) {
+	if stored == nil || plantconfig.SameAddress(&module.Spec, &stored.Spec) {
 		return
 	}
 	module.Status.Baseline = nil

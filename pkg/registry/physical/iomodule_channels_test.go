@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
 type modules map[string]*physical.IOModule

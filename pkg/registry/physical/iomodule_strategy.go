@@ -7,7 +7,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -29,7 +29,7 @@ func ioModuleParts() object.SpecStatus[*physical.IOModule, physical.IOModuleSpec
 func ioModuleFields(module *physical.IOModule) fields.Set {
 	return fields.Set{
 		physical.IOModuleProtocol:      string(module.Spec.Protocol),
-		physical.IOModuleControllerRef: effective.ControllerOf(module),
+		physical.IOModuleControllerRef: plantconfig.ControllerOf(module),
 		physical.IOModuleState:         string(module.Status.State),
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -43,7 +43,7 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 			Name:        "Controller",
 			Description: "Controller that the IOModule belongs to.",
 			Wide:        true,
-			Cell:        func(m *physical.IOModule) any { return effective.ControllerOf(m) },
+			Cell:        func(m *physical.IOModule) any { return plantconfig.ControllerOf(m) },
 		},
 		{
 			Name:        "Health",

@@ -21,9 +21,9 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
@@ -244,7 +244,7 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 				last.Command, userName(last.Actor), spec.Command)
 		}
 		// The controller may be executing the last command now, so its target state counts too.
-		if next, ok := effective.NextState(isa88.State(status.State), last); ok {
+		if next, ok := plantconfig.NextState(isa88.State(status.State), last); ok {
 			states = append(states, next)
 		}
 	}
@@ -269,7 +269,7 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 // checkCommand returns why a Unit refuses a command in each of the states, or nil. The controller checks it again.
 func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, states []isa88.State) error {
 	allowed := slices.ContainsFunc(states, func(state isa88.State) bool {
-		_, ok := effective.NextState(state, command)
+		_, ok := plantconfig.NextState(state, command)
 		return ok
 	})
 	switch name := command.Command; {
@@ -278,10 +278,10 @@ func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, stat
 			"and RESTART in Held", name, unit.Status.State)
 	case !allowed:
 		return refuseCommand(unit, "%s is not allowed in state %s; %s", name, unit.Status.State, advice(unit, name))
-	case name == physical.CommandClear && !effective.Clearable(unit):
+	case name == physical.CommandClear && !plantconfig.Clearable(unit):
 		return refuseCommand(unit, "CLEAR has nothing to clear: no failed stop, and no paused watchdog; %s", allowedCommands(unit))
 	case name == physical.CommandStart, name == physical.CommandRestart:
-		if errs := effective.CheckRunParameters(unit, command); len(errs) > 0 {
+		if errs := plantconfig.CheckRunParameters(unit, command); len(errs) > 0 {
 			return apierrors.NewInvalid(physical.Kind("UnitCommand"), unit.Name, errs)
 		}
 	}
@@ -366,7 +366,7 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	next := unit.Status.Advice.Next()
 	outdated := next.Command == refused && !next.Manual
 	if next.Action != "" && !outdated {
-		return effective.AdvicePrefix + unit.Status.Advice.Describe()
+		return plantconfig.AdvicePrefix + unit.Status.Advice.Describe()
 	}
 	return allowedCommands(unit, refused)
 }
@@ -375,7 +375,7 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) string {
 	state := unit.Status.State
 	var commands []string
-	for _, command := range effective.AllowedCommands(state, unit) {
+	for _, command := range plantconfig.AllowedCommands(state, unit) {
 		if !slices.Contains(refused, physical.UnitCommandName(command)) {
 			commands = append(commands, string(command))
 		}

@@ -14,7 +14,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -79,7 +79,7 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 // stateText returns a text such as "Held" or "Running(Bypass,Manual)".
 func stateText(u *physical.Unit, now time.Time) string {
 	details := sets.New[string]()
-	if effective.ManualRun(&u.Status) != nil {
+	if plantconfig.ManualRun(&u.Status) != nil {
 		details.Insert(physical.ReasonManual)
 	}
 	for _, override := range u.Status.TimedOverrides {
@@ -87,7 +87,7 @@ func stateText(u *physical.Unit, now time.Time) string {
 			details.Insert(string(override.Type))
 		}
 	}
-	return withDetail(effective.DisplayState(u), strings.Join(sets.List(details), ","))
+	return withDetail(plantconfig.DisplayState(u), strings.Join(sets.List(details), ","))
 }
 
 // conditionText returns "True", a text such as "False(ModuleMissing)", or "" if the Unit does not have the condition.

@@ -27,12 +27,12 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/tagwatch"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
-// runtimes is one fake runtime without a network. pkg/field/runtimeclient tests real ones.
+// runtimes is one fake runtime without a network. pkg/podapi/runtimeclient tests real ones.
 type runtimes struct {
 	tags []runtimeapi.TagValue
 	err  error

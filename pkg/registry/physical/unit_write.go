@@ -17,8 +17,8 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 const (
@@ -157,7 +157,7 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 
 // writtenDevice is what a write needs to know about its IOModule.
 type writtenDevice struct {
-	channels     effective.Channels
+	channels     plantconfig.Channels
 	outOfService bool
 }
 
@@ -174,12 +174,12 @@ func (t *Tags) deviceOf(ctx context.Context, name string, known map[string]writt
 		return writtenDevice{}, err
 	default:
 		module := obj.(*physical.IOModule)
-		profile, err := t.profile(ctx, effective.ProfileName(&module.Spec))
+		profile, err := t.profile(ctx, plantconfig.ProfileName(&module.Spec))
 		if err != nil {
 			return writtenDevice{}, err
 		}
 		known[name] = writtenDevice{
-			channels:     effective.ChannelsOf(effective.SpecWithProfile(&module.Spec, profile)),
+			channels:     plantconfig.ChannelsOf(plantconfig.SpecWithProfile(&module.Spec, profile)),
 			outOfService: module.OutOfServiceAt(t.clock.Now()) != nil,
 		}
 	}
@@ -284,7 +284,7 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Tim
 			Tag: write.Tag, Value: write.Value, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending,
 		})
 	}
-	unit.Status.Writes = effective.KeptWrites(append(added, earlier...))
+	unit.Status.Writes = plantconfig.KeptWrites(append(added, earlier...))
 	return stamp, nil
 }
 
@@ -352,7 +352,7 @@ func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutc
 			}
 		}
 	}
-	unit.Status.Writes = effective.KeptWrites(unit.Status.Writes)
+	unit.Status.Writes = plantconfig.KeptWrites(unit.Status.Writes)
 }
 
 // recordParameters gives the run the parameters that one request has set. before is the Unit when the request was accepted. Call it after
@@ -366,7 +366,7 @@ func recordParameters(unit, before *physical.Unit, at metav1.MicroTime) {
 		if !at.Equal(record.RequestedAt) {
 			continue
 		}
-		parameter, _ := effective.ParameterSetBy(before, physical.TagWrite{Tag: record.Tag, Value: record.Value})
+		parameter, _ := plantconfig.ParameterSetBy(before, physical.TagWrite{Tag: record.Tag, Value: record.Value})
 		if parameter != nil && before.Status.Run.ID == run.ID {
 			run.Parameters = physical.ParameterValues(unit.Spec.Parameters, run.Parameters, []physical.ParameterValue{*parameter})
 		}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // declaredWrite is a user's write with the declaration of its tag.
@@ -40,17 +40,17 @@ func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string 
 	state := unit.Status.State
 	switch {
 	case write.role == physical.TagRoleSetpoint:
-		_, rule := effective.ParameterSetBy(unit, write.TagWrite)
+		_, rule := plantconfig.ParameterSetBy(unit, write.TagWrite)
 		return rule
 	case state == physical.UnitIdle:
 		return "is not a Setpoint, so it can only be written in state Running. To move equipment by hand, use start --manual"
 	case state == physical.UnitHeld:
 		return "is not a Setpoint, so it can only be written in state Running. To move equipment by hand, use restart --manual"
-	case effective.ManualRun(&unit.Status) != nil:
+	case plantconfig.ManualRun(&unit.Status) != nil:
 		return toleranceRule(unit, write, now)
 	}
 	for _, name := range physical.SequenceNames() {
-		if effective.WritesTag(unit.Spec.Sequences.Declared(name), write.Tag) {
+		if plantconfig.WritesTag(unit.Spec.Sequences.Declared(name), write.Tag) {
 			return fmt.Sprintf("is written by the %s sequence, so you can write it only in a manual run. Use hold, then restart --manual",
 				name)
 		}
@@ -77,12 +77,12 @@ func toleranceRule(unit *physical.Unit, write declaredWrite, now time.Time) stri
 func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {
 	switch {
 	case w.holdValue != nil:
-		return effective.SameValue(w.Value, *w.holdValue)
-	case effective.SameValue(w.Value, "0"):
+		return plantconfig.SameValue(w.Value, *w.holdValue)
+	case plantconfig.SameValue(w.Value, "0"):
 		return true
 	}
 	isWrite := func(step physical.Step) bool {
-		return step.Write != nil && step.Write.Tag == w.Tag && effective.SameValue(step.Write.Value, w.Value)
+		return step.Write != nil && step.Write.Tag == w.Tag && plantconfig.SameValue(step.Write.Value, w.Value)
 	}
 	return slices.ContainsFunc(physical.SequenceNames(), func(name physical.SequenceName) bool {
 		return name.Stops() && slices.ContainsFunc(sequences.Declared(name), isWrite)

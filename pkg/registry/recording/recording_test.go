@@ -21,7 +21,7 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // collected is a journal in memory.
@@ -88,7 +88,7 @@ func newFixture() *fixture {
 	f := &fixture{}
 	f.unit = &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Status: physical.UnitStatus{State: physical.UnitIdle}}
 	f.store = store{&f.faultyStore, &Stores{
-		Journal: &f.journal, Index: effective.NewIndex(), Clock: clock.RealClock{},
+		Journal: &f.journal, Index: plantconfig.NewIndex(), Clock: clock.RealClock{},
 		IsServer: func(u user.Info) bool { return u.GetName() == "server" },
 	}}
 	return f

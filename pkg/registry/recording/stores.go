@@ -22,9 +22,9 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -36,7 +36,7 @@ const answerTimeout = time.Second
 type Stores struct {
 	generic.RESTOptionsGetter
 	Journal journal.Recorder
-	Index   *effective.Index
+	Index   *plantconfig.Index
 	Clock   clock.PassiveClock
 	// IsServer reports whether a user is the server itself.
 	IsServer func(user.Info) bool

@@ -23,8 +23,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )

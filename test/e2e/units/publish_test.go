@@ -17,9 +17,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/hack/docs"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/test/deploy"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant"

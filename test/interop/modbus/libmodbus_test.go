@@ -17,15 +17,15 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime"
-	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
 // libmodbus compiles and starts a server that uses libmodbus.
@@ -144,7 +144,7 @@ func hold(t *testing.T, address string) {
 		}, ","))))
 	require.NoError(t, err)
 	drivers := device.NewDrivers(device.DialAll((&net.Dialer{}).DialContext), driver.NewConnectLimit(20), "", 1)
-	r := runtime.New(runtime.Options{
+	r := unitruntime.New(unitruntime.Options{
 		Open:  func(m runtimeconfig.Module) (driver.Device, error) { return drivers.Open(m.Spec) },
 		Clock: clock.RealClock{}, BootID: "boot", NewID: func() string { return "id" },
 		StateFile: filepath.Join(t.TempDir(), "state.json"), Log: logr.Discard(), Registry: prometheus.NewRegistry(),

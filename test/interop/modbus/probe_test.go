@@ -19,11 +19,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
 )
@@ -39,7 +39,7 @@ const (
 // site is a probe with the same configuration as in io-probe.
 type site struct {
 	*testing.T
-	*probe.Probe
+	*ioprobe.Probe
 }
 
 // supervise starts a probe for these units behind one endpoint. Unit 1 becomes IOModule u1, and so on.
@@ -52,9 +52,9 @@ func supervise(t *testing.T, endpoint string, units ...int) *site {
 			"channels":[{"name":"a","address":"holding:0","dataType":"uint16"},
 			{"name":"b","address":"holding:29","dataType":"uint16"}]}}`, u, u, endpoint, u))
 	}
-	c, err := probe.ParseConfig([]byte(`{"modules":[` + strings.Join(entries, ",") + `]}`))
+	c, err := ioprobe.ParseConfig([]byte(`{"modules":[` + strings.Join(entries, ",") + `]}`))
 	require.NoError(t, err)
-	s := &site{t, probe.New(probe.Options{
+	s := &site{t, ioprobe.New(ioprobe.Options{
 		Open:  device.NewDrivers(device.DialAll((&net.Dialer{}).DialContext), driver.NewConnectLimit(20), "", 1).Open,
 		Clock: clock.RealClock{}, Seed: 1, BootID: "boot", Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})}

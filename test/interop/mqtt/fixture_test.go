@@ -21,16 +21,16 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
 	"github.com/fieldplane/fieldplane/test/interop/npm"
 )
@@ -219,8 +219,8 @@ func (s *site) config(tags ...string) *config.Config {
 }
 
 // startRuntime runs the active runtime of a running Unit. It gets only one desired state.
-func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ...string) *runtime.Runtime {
-	r := runtime.New(runtime.Options{
+func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ...string) *unitruntime.Runtime {
+	r := unitruntime.New(unitruntime.Options{
 		Open:  func(config.Module) (driver.Device, error) { return fakeDevice{read: read}, nil },
 		Clock: clock.RealClock{}, NewID: func() string { return "id" }, StateFile: filepath.Join(s.t.TempDir(), "state.json"),
 		Namespace: "site-a", Brokers: publish.Network{Dial: (&net.Dialer{}).DialContext, Credentials: device.CredentialFiles(s.dir).Read},
@@ -236,7 +236,7 @@ func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ..
 	return r
 }
 
-func waitForReason(t *testing.T, r *runtime.Runtime, reason string) {
+func waitForReason(t *testing.T, r *unitruntime.Runtime, reason string) {
 	t.Helper()
 	patiently.Until(t, func() string {
 		status := r.ReportedState().Publishing

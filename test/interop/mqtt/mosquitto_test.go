@@ -20,8 +20,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
 var cut = flag.Duration("cut", 25*time.Second, "the duration of the silent cut; at least 20s")

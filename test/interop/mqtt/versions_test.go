@@ -19,7 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
 // refuseVersion5 puts a front before Mosquitto that passes only MQTT 3.1.1. It sends refusal to other clients, and closes.

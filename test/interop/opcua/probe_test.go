@@ -16,18 +16,18 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // site is a probe for one IOModule, with the same configuration as in io-probe and a directory for credentials.
 type site struct {
 	*testing.T
-	*probe.Probe
+	*ioprobe.Probe
 	credentials string
 }
 
@@ -35,11 +35,11 @@ func supervise(t *testing.T, spec string) *site {
 	t.Helper()
 	s := &site{T: t, credentials: t.TempDir()}
 	devices := device.NewDrivers(device.DialAll((&net.Dialer{}).DialContext), driver.NewConnectLimit(20), s.credentials, 1)
-	s.Probe = probe.New(probe.Options{
+	s.Probe = ioprobe.New(ioprobe.Options{
 		Open: devices.Open, Clock: clock.RealClock{}, Seed: 1, BootID: "boot", Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})
 	t.Cleanup(s.Stop)
-	c, err := probe.ParseConfig(
+	c, err := ioprobe.ParseConfig(
 		[]byte(`{"modules":[{"name":"plant","uid":"u","generation":1,"spec":{"protocol":"opcua","opcua":` + spec + `}}]}`))
 	require.NoError(t, err)
 	s.Apply(c)

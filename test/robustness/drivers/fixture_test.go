@@ -20,14 +20,14 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe/probetest"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
 
@@ -98,7 +98,7 @@ func withTimeout(spec v1alpha1.IOModuleSpec, timeout time.Duration) v1alpha1.IOM
 func (s site) open(specs ...v1alpha1.IOModuleSpec) (clients []driver.Device) {
 	dial := func(v1alpha1.Protocol) func(context.Context, string, string) (net.Conn, error) { return s.network.Dial }
 	drivers := device.NewDrivers(dial, driver.NewConnectLimit(4), s.TempDir(), 1)
-	config := &probe.Config{}
+	config := &ioprobe.Config{}
 	for i, spec := range specs {
 		entry, err := json.Marshal(configfile.Module{Name: fmt.Sprint(i), UID: fmt.Sprint(i), Spec: &spec})
 		require.NoError(s, err)
@@ -118,8 +118,8 @@ func (s site) open(specs ...v1alpha1.IOModuleSpec) (clients []driver.Device) {
 	return clients
 }
 
-func (s site) startProbe(drivers device.Drivers, config *probe.Config) *probeclient.Remote {
-	p := probe.New(probe.Options{Open: drivers.Open, Clock: clock.RealClock{}, Log: logr.Discard(), Registry: prometheus.NewRegistry()})
+func (s site) startProbe(drivers device.Drivers, config *ioprobe.Config) *probeclient.Remote {
+	p := ioprobe.New(ioprobe.Options{Open: drivers.Open, Clock: clock.RealClock{}, Log: logr.Discard(), Registry: prometheus.NewRegistry()})
 	s.Cleanup(p.Stop)
 	p.Apply(config)
 	ca := probetest.NewAuthority(s.T)

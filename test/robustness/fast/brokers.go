@@ -5,7 +5,7 @@ import (
 
 	"github.com/eclipse/paho.golang/packets"
 
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 

@@ -23,16 +23,16 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/device"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime"
-	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
 )
 
 const maxConnects = 20
@@ -68,7 +68,7 @@ func (c *Cluster) startProgram(pod *corev1.Pod, ip string) *program {
 
 func (p *program) startProbe() {
 	metrics := prometheus.NewRegistry()
-	instance := probe.New(probe.Options{
+	instance := ioprobe.New(ioprobe.Options{
 		Open:     p.drivers.Open,
 		Clock:    clock.RealClock{},
 		BootID:   p.cluster.ids.next(),
@@ -76,7 +76,7 @@ func (p *program) startProbe() {
 		Registry: metrics,
 	})
 	load := func(data []byte, hash string) {
-		config, err := probe.ParseConfig(data)
+		config, err := ioprobe.ParseConfig(data)
 		if err != nil {
 			instance.Refuse(err)
 			return
@@ -94,7 +94,7 @@ func (p *program) startProbe() {
 
 func (p *program) startRuntime() {
 	metrics := prometheus.NewRegistry()
-	instance := runtime.New(runtime.Options{
+	instance := unitruntime.New(unitruntime.Options{
 		Open:      p.open,
 		Clock:     processClock{process: p.process},
 		BootID:    p.cluster.ids.next(),

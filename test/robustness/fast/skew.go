@@ -11,7 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/field/skewtest"
+	"github.com/fieldplane/fieldplane/pkg/podapi/skewtest"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 

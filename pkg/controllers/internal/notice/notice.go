@@ -9,7 +9,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
@@ -70,7 +70,7 @@ func Sentence(text string) string { return prose.Capitalize(text) }
 // Nameplate limits an identity to printable characters and the length that drivers use. A pod in the namespace of a tenant reports it.
 func Nameplate(identity v1alpha1.DeviceIdentity) *v1alpha1.DeviceIdentity {
 	for _, text := range []*string{&identity.Vendor, &identity.Product, &identity.Serial, &identity.Revision} {
-		*text = Printable(*text, effective.MaxIdentityField)
+		*text = Printable(*text, plantconfig.MaxIdentityField)
 	}
 	return &identity
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -87,7 +87,7 @@ func entryOf(object metav1.Object) string {
 		return ""
 	case isa88.Active(isa88.State(unit.Status.State)):
 		return unit.Name
-	case effective.NotSafe(unit):
+	case plantconfig.NotSafe(unit):
 		return unit.Name + " (not safe)"
 	default:
 		return ""

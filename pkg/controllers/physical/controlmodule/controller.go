@@ -13,8 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -79,7 +79,7 @@ func (c *Controller) controlModuleChanged(_, after *v1alpha1.ControlModule) {
 	}
 }
 
-func (c *Controller) indexChanged(change *effective.Change) {
+func (c *Controller) indexChanged(change *plantconfig.Change) {
 	for _, key := range change.ControlModules {
 		c.queue.AddAfter(key, windowOf(change.Deleted))
 	}

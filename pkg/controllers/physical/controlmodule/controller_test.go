@@ -19,8 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -260,9 +260,9 @@ func TestConditionFollowsItsReferences(t *testing.T) {
 func TestUnitWithTooManyTagsIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		module := modbus("flow")
-		module.Spec.Channels = []v1alpha1.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](effective.MaxTags)}}
+		module.Spec.Channels = []v1alpha1.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](plantconfig.MaxTags)}}
 		objects := []runtime.Object{module, &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "mixer"}}}
-		for i := range effective.MaxUnitTags/effective.MaxTags + 1 {
+		for i := range plantconfig.MaxUnitTags/plantconfig.MaxTags + 1 {
 			c := inlet()
 			c.Name = string(rune('a' + i))
 			c.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: v1alpha1.IOModuleReference{Name: "flow"}, Channels: []string{"*"}}}

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // reconcile updates the conditions of a ControlModule.
@@ -28,10 +28,10 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	})
 	var again work.Again
 	unit := types.NamespacedName{Namespace: key.Namespace, Name: controlModule.Spec.UnitRef.Name}
-	if unitExists && c.Index.TagCount(unit) > effective.MaxUnitTags {
+	if unitExists && c.Index.TagCount(unit) > plantconfig.MaxUnitTags {
 		reason = v1alpha1.ReasonTagInvalid
 		message = fmt.Sprintf("Unit %s has more than %d tags, so its runtime omits tags of tagsFrom: move ControlModules to another Unit",
-			unit.Name, effective.MaxUnitTags)
+			unit.Name, plantconfig.MaxUnitTags)
 		again = work.After(recountDelay)
 	}
 	references := metav1.Condition{

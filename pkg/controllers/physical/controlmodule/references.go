@@ -7,14 +7,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // outputConflicts names the tags of a ControlModule that write an output of an older tag.
-func outputConflicts(controlModule string, conflicts []effective.Conflict) string {
+func outputConflicts(controlModule string, conflicts []plantconfig.Conflict) string {
 	var texts []string
-	named := map[effective.Writer]bool{}
+	named := map[plantconfig.Writer]bool{}
 	for _, conflict := range conflicts {
 		if conflict.Newer.ControlModule == controlModule && !named[conflict.Newer] {
 			named[conflict.Newer] = true
@@ -33,12 +33,12 @@ func resolve(
 	controlModule *v1alpha1.ControlModule, unitExists bool, module func(name string) *v1alpha1.IOModule,
 ) (reason, message string, tags int) {
 	var missing, invalid []string
-	channels := map[string]effective.Channels{}
-	for _, name := range effective.ModulesOf(controlModule) {
+	channels := map[string]plantconfig.Channels{}
+	for _, name := range plantconfig.ModulesOf(controlModule) {
 		if target := module(name); target != nil {
-			channels[name] = effective.ChannelsOf(&target.Spec)
+			channels[name] = plantconfig.ChannelsOf(&target.Spec)
 			// Admission cannot check a heartbeat whose profile comes later.
-			invalid = append(invalid, effective.Messages(channels[name].CheckHeartbeat(field.NewPath("IOModule "+name, "heartbeat")))...)
+			invalid = append(invalid, plantconfig.Messages(channels[name].CheckHeartbeat(field.NewPath("IOModule "+name, "heartbeat")))...)
 		} else {
 			missing = append(missing, "there is no IOModule "+name)
 		}
@@ -51,7 +51,7 @@ func resolve(
 			}
 		}
 	}
-	fromPatterns, wrong := effective.CheckSources(controlModule, func(name string) effective.Channels { return channels[name] })
+	fromPatterns, wrong := plantconfig.CheckSources(controlModule, func(name string) plantconfig.Channels { return channels[name] })
 	for _, err := range wrong {
 		invalid = append(invalid, strings.TrimPrefix(err.Field, "spec.")+": "+err.Detail)
 	}

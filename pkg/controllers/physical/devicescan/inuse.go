@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 

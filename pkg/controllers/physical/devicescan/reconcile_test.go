@@ -28,7 +28,7 @@ import (
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
 const ns = "site-north"

@@ -14,10 +14,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
 const (
@@ -209,7 +209,7 @@ func (f facts) canSwitchOver(active, standby runtimelink.Contact) bool {
 	}
 	sequence := f.unit.Status.Sequence
 	hasResult := sequence != nil && sequence.Name == f.unit.Status.State.Sequence() && sequence.Phase != v1alpha1.SequenceRunning
-	return len(effective.StepsIn(f.unit, state)) == 0 || (isa88.Holds(state) && hasResult)
+	return len(plantconfig.StepsIn(f.unit, state)) == 0 || (isa88.Holds(state) && hasResult)
 }
 
 // isWatched reports whether the server or a runtime has watched the run all the time. If both were lost, as in a power cut, the devices may

@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 func unitIn(state isa88.State, active types.UID) *v1alpha1.Unit {

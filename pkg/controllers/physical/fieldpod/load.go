@@ -6,15 +6,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // requestsPerRefresh counts the read and the write of a refreshed tag. It shares them with no other tag.
 const requestsPerRefresh = 2
 
 // RuntimeLoad returns the load of a Unit's runtime. specs has the existing IOModules by name, with their profiles.
-func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpec, configBytes int) Load {
+func RuntimeLoad(config plantconfig.Config, specs map[string]*v1alpha1.IOModuleSpec, configBytes int) Load {
 	load := Load{Devices: len(specs), ConfigBytes: configBytes}
 	if config.Unit != nil && config.Unit.Publish != nil {
 		load.QueueBytes = v1alpha1.PublishQueueBytes(config.Unit.Publish.QueueSize)
@@ -61,7 +61,7 @@ func ProbeLoad(specs []*v1alpha1.IOModuleSpec, configBytes int) Load {
 // periodOf returns a period, or the default if it is missing or impossible.
 func periodOf(period *metav1.Duration) time.Duration {
 	if period == nil || period.Duration < time.Millisecond {
-		return effective.DefaultPeriod
+		return plantconfig.DefaultPeriod
 	}
 	return period.Duration
 }

@@ -14,12 +14,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // runtimeLoad returns the load of devices whose tags come from an array.
 func runtimeLoad(protocol v1alpha1.Protocol, devices int, tags int32, period time.Duration, queue string) Load {
-	config := effective.Config{Unit: &v1alpha1.UnitSpec{}}
+	config := plantconfig.Config{Unit: &v1alpha1.UnitSpec{}}
 	if queue != "" {
 		config.Unit.Publish = &v1alpha1.UnitPublish{QueueSize: queue}
 	}
@@ -27,7 +27,7 @@ func runtimeLoad(protocol v1alpha1.Protocol, devices int, tags int32, period tim
 	for i := range devices {
 		name := fmt.Sprint("device", i)
 		specs[name] = &v1alpha1.IOModuleSpec{Protocol: protocol, Channels: []v1alpha1.Channel{{Name: "values", Count: &tags}}}
-		config.Sources = append(config.Sources, effective.Source{
+		config.Sources = append(config.Sources, plantconfig.Source{
 			ControlModule: name, IOModule: name, Channels: []string{"*"}, Period: &metav1.Duration{Duration: period},
 		})
 	}
@@ -36,9 +36,9 @@ func runtimeLoad(protocol v1alpha1.Protocol, devices int, tags int32, period tim
 
 // Req: F-13
 func TestRefreshesCountAsLoad(t *testing.T) {
-	tag := effective.Tag{IOModule: "io", Access: v1alpha1.AccessWrite, RefreshPeriod: &metav1.Duration{Duration: 2 * time.Second}}
+	tag := plantconfig.Tag{IOModule: "io", Access: v1alpha1.AccessWrite, RefreshPeriod: &metav1.Duration{Duration: 2 * time.Second}}
 	specs := map[string]*v1alpha1.IOModuleSpec{"io": {Protocol: v1alpha1.ProtocolModbus}}
-	load := RuntimeLoad(effective.Config{Tags: []effective.Tag{tag, tag, tag}}, specs, 0)
+	load := RuntimeLoad(plantconfig.Config{Tags: []plantconfig.Tag{tag, tag, tag}}, specs, 0)
 	assert.InDelta(t, 3, load.ReadsPerSecond, 0.01)
 }
 

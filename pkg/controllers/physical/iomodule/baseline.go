@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // compareWithBaseline completes the baseline in a new status, and sets the conditions that show differences from it.
@@ -28,7 +28,7 @@ func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOMod
 	}
 	if v.state == v1alpha1.ModuleOnline {
 		identity := ptr.Deref(v.identity, v1alpha1.DeviceIdentity{})
-		status.Baseline = effective.NextBaseline(&module.Spec, status.Baseline, identity, v.namespaces)
+		status.Baseline = plantconfig.NextBaseline(&module.Spec, status.Baseline, identity, v.namespaces)
 	}
 	reason, message := identityDifference(module, status)
 	set(v1alpha1.ConditionDeviceExchanged, reason, message)
@@ -40,13 +40,13 @@ func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOMod
 
 // identityDifference explains an identity that is not allowed. Otherwise the reason is empty.
 func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStatus) (reason, message string) {
-	allowed := effective.IdentitiesOf(&module.Spec, status.Baseline)
+	allowed := plantconfig.IdentitiesOf(&module.Spec, status.Baseline)
 	if status.Identity == nil || allowed.Allow(*status.Identity) {
 		return "", ""
 	}
 	return v1alpha1.ReasonDeviceExchanged, fmt.Sprintf(
 		"%s answers instead of %s, and gets no writes. To use it: kubectl fieldplane device accept %s -n %s",
-		effective.DescribeIdentity(*status.Identity), allowed, module.Name, module.Namespace)
+		plantconfig.DescribeIdentity(*status.Identity), allowed, module.Name, module.Namespace)
 }
 
 // namespaceDifference explains a namespace that is gone, or else one that has moved. Without either, the reason is empty.

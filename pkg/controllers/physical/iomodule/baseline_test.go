@@ -15,8 +15,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
 // Req: S-15
@@ -60,13 +60,13 @@ func TestBaselineGrowsWithinLimitsAndNeverChanges(t *testing.T) {
 			entry := probeapi.ModuleState{Namespaces: &namespaces}
 			entry.Identity = &driver.Identity{Vendor: raw.Vendor, Product: raw.Product, Serial: raw.Serial}
 			e := []evidence{connected, disconnected, probeSilent}[random.IntN(3)]
-			if e == connected && first == nil && effective.NormalIdentity(raw) != (v1alpha1.DeviceIdentity{}) {
+			if e == connected && first == nil && plantconfig.NormalIdentity(raw) != (v1alpha1.DeviceIdentity{}) {
 				first = &raw
 			}
 			before := module.Status.Baseline
 			module.Status = nextStatus(module, conclude(e, &entry), metav1.Now())
 			after := module.Status.Baseline
-			if allowed := effective.IdentitiesOf(&module.Spec, after); first != nil {
+			if allowed := plantconfig.IdentitiesOf(&module.Spec, after); first != nil {
 				require.Len(t, allowed, 1)
 				require.True(t, allowed.Allow(*first), "%v, %+v", allowed, first)
 			}

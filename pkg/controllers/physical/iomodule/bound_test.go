@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
 // edgeProbe is the name of the probe of Controller edge in these tests.

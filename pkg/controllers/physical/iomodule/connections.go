@@ -7,7 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // connections records the first generation with the current connection settings of each IOModule. It treats unknown settings as changed, so
@@ -37,7 +37,7 @@ func (c *connections) observe(before, after *v1alpha1.IOModule) {
 		return
 	}
 	known, ok := c.modules[work.Key(after)]
-	if ok && before != nil && known.uid == after.UID && effective.SameDevice(&before.Spec, &after.Spec) {
+	if ok && before != nil && known.uid == after.UID && plantconfig.SameDevice(&before.Spec, &after.Spec) {
 		return
 	}
 	c.modules[work.Key(after)] = connection{after.UID, after.Generation, &after.Spec}
@@ -49,7 +49,7 @@ func (c *connections) since(module *v1alpha1.IOModule) int64 {
 	defer c.mu.Unlock()
 	known, ok := c.modules[work.Key(module)]
 	// The cache has a new version before its event arrives.
-	if !ok || known.uid != module.UID || (module.Generation > known.since && !effective.SameDevice(known.spec, &module.Spec)) {
+	if !ok || known.uid != module.UID || (module.Generation > known.since && !plantconfig.SameDevice(known.spec, &module.Spec)) {
 		return module.Generation
 	}
 	return known.since

@@ -38,9 +38,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )

@@ -5,9 +5,9 @@ import (
 
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
 // FollowProbes follows probes over mutual TLS with the controllers' certificate. It verifies that a probe belongs to its namespace.

@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
 // pipes is a listener without sockets.

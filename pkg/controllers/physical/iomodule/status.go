@@ -9,9 +9,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
 // assessment is the input of nextStatus.
@@ -57,7 +57,7 @@ func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 	}
 	v.identity = probeIdentity(entry.Identity)
 	v.reportsMode = entry.ReportsMode
-	v.namespaces = effective.StorableNamespaces(entry.NamespaceURIs())
+	v.namespaces = plantconfig.StorableNamespaces(entry.NamespaceURIs())
 	v.certificate = probeCertificate(entry.Certificate)
 	v.channels = probeChannels(entry.Channels)
 	return v

@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 )
 
 func encodeEntry(module *v1alpha1.IOModule) ([]byte, error) {

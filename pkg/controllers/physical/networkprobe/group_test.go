@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
 )
 
 // Req: P-06
@@ -79,7 +79,7 @@ func TestConfigIsDeterministicAndReadable(t *testing.T) {
 	}
 	config, err := encodeConfig(lines, nil)
 	require.NoError(t, err)
-	read, err := probe.ParseConfig(config)
+	read, err := ioprobe.ParseConfig(config)
 	require.NoError(t, err)
 	assert.Equal(t, configHash(config), read.Hash)
 	require.Len(t, read.Modules, 2)
@@ -95,7 +95,7 @@ func TestConfigIsDeterministicAndReadable(t *testing.T) {
 	assert.Nil(t, ListedModules(&corev1.ConfigMap{Data: map[string]string{fieldpod.ConfigKey: "{"}}), "invalid ConfigMap")
 	config, err = encodeConfig(nil, nil)
 	require.NoError(t, err)
-	_, err = probe.ParseConfig(config)
+	_, err = ioprobe.ParseConfig(config)
 	assert.NoError(t, err)
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/probe"
+	"github.com/fieldplane/fieldplane/pkg/ioprobe"
 )
 
 // profileOf returns a profile whose channels have about size bytes in a config file.
@@ -47,7 +47,7 @@ func TestProbeHasEachProfileOnce(t *testing.T) {
 		configMap, err := p.host.CoreV1().ConfigMaps(ns).Get(t.Context(), name, metav1.GetOptions{})
 		require.NoError(t, err)
 		text := configMap.Data[fieldpod.ConfigKey]
-		config, err := probe.ParseConfig([]byte(text))
+		config, err := ioprobe.ParseConfig([]byte(text))
 		require.NoError(t, err, name)
 		require.LessOrEqual(t, len(text), MaxConfigBytes, name)
 		for _, module := range config.Modules {

@@ -19,8 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -164,7 +164,7 @@ func (c *Controller) plan(
 			if err != nil {
 				return nil, err
 			}
-			i := item{name: module.Name, size: len(encoded) + entryOverhead, profile: effective.ProfileName(&module.Spec)}
+			i := item{name: module.Name, size: len(encoded) + entryOverhead, profile: plantconfig.ProfileName(&module.Spec)}
 			if profile := profiles[i.profile]; profile != nil {
 				i.profileSize = len(profile) + len(i.profile) + len(`"":,`)
 			}
@@ -176,7 +176,7 @@ func (c *Controller) plan(
 			}
 			entries[module.Name] = encoded
 			profileOf[module.Name] = i.profile
-			specs[module.Name] = &effective.WithProfile(module, c.Profiles.Get(module.Namespace, i.profile)).Spec
+			specs[module.Name] = &plantconfig.WithProfile(module, c.Profiles.Get(module.Namespace, i.profile)).Spec
 			items = append(items, i)
 		}
 		byShard := map[int][]string{}

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
 // PlanMove returns what the next node of a shared probe must reach. It returns false if the probe cannot be away now without a hold or an

@@ -28,8 +28,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // site has the drained node "old" and the node "new". At first, Unit mixer runs, its runtime is on "new", and its probe is on "old".
@@ -86,7 +86,7 @@ func (s *site) plant(t *testing.T) *Plant {
 	host := func() informers.SharedInformerFactory {
 		return informers.NewSharedInformerFactory(kubefake.NewSimpleClientset(), 0)
 	}
-	index := syncedIndex{effective.NewIndex()}
+	index := syncedIndex{plantconfig.NewIndex()}
 	p := &Plant{
 		Units: caches.Of(ours.Units()), Index: index, Modules: caches.Of(ours.IOModules()),
 		Profiles: caches.Of(ours.DeviceProfiles()), Controllers: caches.Of(ours.Controllers()),
@@ -133,7 +133,7 @@ type synced struct{ cache.SharedIndexInformer }
 
 func (synced) HasSynced() bool { return true }
 
-type syncedIndex struct{ *effective.Index }
+type syncedIndex struct{ *plantconfig.Index }
 
 func (syncedIndex) HasSynced() bool { return true }
 

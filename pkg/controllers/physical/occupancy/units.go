@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // activeUnit is a Unit that is not at rest, with what it needs.
@@ -52,8 +52,8 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 		for _, name := range p.Index.RequiredBy(unit) {
 			module := p.Modules.Get(namespace, name)
 			if module != nil && module.Spec.Protocol != v1alpha1.ProtocolSimulation {
-				profile := p.Profiles.Get(namespace, effective.ProfileName(&module.Spec))
-				u.modules = append(u.modules, effective.WithProfile(module, profile))
+				profile := p.Profiles.Get(namespace, plantconfig.ProfileName(&module.Spec))
+				u.modules = append(u.modules, plantconfig.WithProfile(module, profile))
 			}
 		}
 		active = append(active, u)

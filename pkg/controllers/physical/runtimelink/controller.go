@@ -20,10 +20,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
-	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
 // Name identifies the controller in flags, logs and metrics.

@@ -31,8 +31,8 @@ import (
 	fieldplaneinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 

@@ -19,10 +19,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // fakeJournal stores each UID once, unless its database is away.

@@ -6,8 +6,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // adviceRule returns the steps and the fallback for one situation, or nil if the Unit is in another.
@@ -81,7 +81,7 @@ func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 			advice.Steps = append(a.checkOfBypasses(advice.Next()), advice.Steps...)
 			finishMessages(advice)
 			if a.notSafe() {
-				advice.Steps = slices.Insert(advice.Steps, 0, checkStep("", effective.MakeSafeLocally))
+				advice.Steps = slices.Insert(advice.Steps, 0, checkStep("", plantconfig.MakeSafeLocally))
 			}
 			return a.blocked, advice
 		}

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -248,7 +248,7 @@ func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
 		return adviseWait("Wait until the operation of the machine has ended.")
 	case v1alpha1.ReasonStopOwed:
 		advice := adviseWait("Wait until " + blocker.Object + " has taken its stop.")
-		advice.Fallback = onlyIf("that lasts", commandStep(effective.RepeatedStop(a.status.State), ""))
+		advice.Fallback = onlyIf("that lasts", commandStep(plantconfig.RepeatedStop(a.status.State), ""))
 		return advice
 	default:
 		return adviseRepair(blocker.Object, "Correct this problem: "+blocker.Message, cmp.Or(a.manualFallback(), a.overrideFallback()))

@@ -8,8 +8,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // These rules of the advice decide whether a run goes on, and how the next one begins.
@@ -33,7 +33,7 @@ func (a advisor) skipResetSequence() *v1alpha1.UnitAdvice {
 	skip := manualStep(v1alpha1.CommandReset)
 	stoppedFromIdle := a.heldIn(v1alpha1.UnitIdle)
 	switch {
-	case !effective.HasSteps(a.unit, isa88.Resetting):
+	case !plantconfig.HasSteps(a.unit, isa88.Resetting):
 		return nil
 	case a.state() != isa88.Held && !a.acceptsManual(v1alpha1.CommandReset):
 		return nil
@@ -125,7 +125,7 @@ func (a advisor) clearCompletion() *v1alpha1.UnitAdvice {
 		return nil
 	case blind != "":
 		return a.adviseOnSensor(blind, a.manualFallback())
-	case !effective.HasSteps(a.unit, isa88.Resetting):
+	case !plantconfig.HasSteps(a.unit, isa88.Resetting):
 		return adviseRepair(v1alpha1.ObjectCompleteWhen, "Clear the condition of completeWhen at its device.", a.manualFallback())
 	}
 	advice := a.newRun(a.resetStep(), checkStep(v1alpha1.ObjectCompleteWhen, "Make sure that the reset sequence can clear completeWhen."))
@@ -156,7 +156,7 @@ func (a advisor) reviewFailedRestart() *v1alpha1.UnitAdvice {
 	advice := adviceOf(append(checks, commandStep(v1alpha1.CommandRestart, ", but not before the cause has gone"))...)
 	interlock := a.unverifiedInterlock()
 	deviceMayBeTripped := interlock == nil || a.isTrue(interlock.Name)
-	if deviceMayBeTripped && effective.HasSteps(a.unit, isa88.Resetting) {
+	if deviceMayBeTripped && plantconfig.HasSteps(a.unit, isa88.Resetting) {
 		advice = a.newRun(a.resetStep(), checks...)
 	}
 	if interlock != nil {

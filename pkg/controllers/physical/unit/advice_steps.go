@@ -5,8 +5,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -80,7 +80,7 @@ func (a advisor) manualFallback() *v1alpha1.AdviceStep {
 		return nil
 	}
 	fallback := onlyIf("that is not possible", manualStep(a.command))
-	if a.command == v1alpha1.CommandReset && effective.HasSteps(a.unit, isa88.Resetting) {
+	if a.command == v1alpha1.CommandReset && plantconfig.HasSteps(a.unit, isa88.Resetting) {
 		fallback.Message += ". Before START, do the work of the reset sequence by hand."
 	}
 	return fallback

@@ -7,9 +7,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // These rules of the advice lead to equipment that has stopped.
@@ -34,7 +34,7 @@ func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
 		return adviceOf(commandStep(v1alpha1.CommandStop, ""))
 	case !a.blockedBy(v1alpha1.ReasonOutputDiffers):
 		return nil
-	case a.needsResetSequence(), !effective.HasSteps(a.unit, isa88.Resetting):
+	case a.needsResetSequence(), !plantconfig.HasSteps(a.unit, isa88.Resetting):
 		return a.newRun(a.resetStep())
 	default:
 		return a.newRun(manualStep(v1alpha1.CommandReset))
@@ -77,7 +77,7 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 		return nil
 	}
 	const why = "Find out why it does not stop."
-	stop := effective.RepeatedStop(a.status.State)
+	stop := plantconfig.RepeatedStop(a.status.State)
 	if repeated := a.status.LastTransitionTime.Before(storedTime(holdCommand(&a.status).RequestedAt)); repeated {
 		return adviseRepair("", why+" "+string(stop)+" repeats the stop.", a.stopFallback())
 	}
@@ -108,7 +108,7 @@ func (a advisor) stopFallback() *v1alpha1.AdviceStep {
 func (a advisor) awaitSafeState() *v1alpha1.UnitAdvice {
 	switch {
 	case a.status.FailedStop != nil:
-		return adviseWait(fmt.Sprintf("Wait until the equipment has stood still for %s.", effective.LogicOf(&a.unit.Spec).TimeToStop()))
+		return adviseWait(fmt.Sprintf("Wait until the equipment has stood still for %s.", plantconfig.LogicOf(&a.unit.Spec).TimeToStop()))
 	case a.blockedBy(v1alpha1.ReasonSafeStateUnknown):
 		advice := adviseWait("Wait until the equipment shows its safe state.")
 		advice.Fallback = a.overrideFallback()

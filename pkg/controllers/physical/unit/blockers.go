@@ -11,9 +11,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // blockerPause is the least time between two writes that change only the blockers or the advice. Flapping must not flood the store.
@@ -100,7 +100,7 @@ func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) 
 // excusedInManual reports whether a manual run can begin despite the trip of an interlock, by the last readings.
 func (d *draft) excusedInManual(name string) bool {
 	interlock := d.interlock(name)
-	return effective.ExcusedInManual(interlock, d.blindTagOfInterlock(interlock) != "")
+	return plantconfig.ExcusedInManual(interlock, d.blindTagOfInterlock(interlock) != "")
 }
 
 // setBlockers sets status.blockers and status.advice. Call it last.
@@ -250,7 +250,7 @@ func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 	}
 	if reason != "" {
 		// Only a runtime with the Unit's hold plan can check interlocks and execute steps.
-		withoutLogic := !effective.LogicOf(&d.unit.Spec).HasConditions() && d.unit.Spec.Sequences == nil
+		withoutLogic := !plantconfig.LogicOf(&d.unit.Spec).HasConditions() && d.unit.Spec.Sequences == nil
 		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: d.runtime.pod, Overridable: withoutLogic, Message: message})
 	}
 	if d.runtime.reportsOn(d.unit) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // commandLifetime is the time in which a command that moves equipment must be executed. A later start would surprise people at the
@@ -46,7 +46,7 @@ func (d *draft) executeAlways() {
 		}
 	case before == isa88.Idle:
 		d.stopFromIdle(c, next)
-	case c.Command == v1alpha1.CommandHold && effective.StoppedFromIdle(d.unit):
+	case c.Command == v1alpha1.CommandHold && plantconfig.StoppedFromIdle(d.unit):
 		// A hold would also write the outputs that the stop has skipped.
 		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:
@@ -87,12 +87,12 @@ func (d *draft) executeIfReady() {
 	if !ok {
 		return
 	}
-	if errs := effective.CheckRunParameters(d.unit, c); len(errs) > 0 && beginsRun(c.Command) {
+	if errs := plantconfig.CheckRunParameters(d.unit, c); len(errs) > 0 && beginsRun(c.Command) {
 		// The spec has changed since the server accepted the command.
-		d.refuseCommand(c, "%s", joinSome(effective.Messages(errs)))
+		d.refuseCommand(c, "%s", joinSome(plantconfig.Messages(errs)))
 		return
 	}
-	if next == isa88.Starting && !effective.HasSteps(d.unit, next) {
+	if next == isa88.Starting && !plantconfig.HasSteps(d.unit, next) {
 		next = isa88.Running
 	}
 	// A Unit that is not supervised is refused anyway, and the store may be the cause.
@@ -192,7 +192,7 @@ func (d *draft) overrides() []v1alpha1.OverriddenObject {
 
 // nextState returns the state that a command leads to. If the state does not allow the command, it finishes the command and returns false.
 func (d *draft) nextState(c *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
-	next, ok := effective.NextState(d.state(), c)
+	next, ok := plantconfig.NextState(d.state(), c)
 	if ok {
 		return next, true
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // setCondition sets a condition. It returns the previous one, nil if there was none, and whether status or reason changed.
@@ -284,9 +284,9 @@ func (d *draft) checkTimeout() {
 	}
 	limit := transientTimeout + d.declaredWaits()
 	if isa88.Holds(state) {
-		limit += effective.LogicOf(&d.unit.Spec).TimeToStop()
+		limit += plantconfig.LogicOf(&d.unit.Spec).TimeToStop()
 	}
-	if d.status.Sequence == nil && effective.HasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
+	if d.status.Sequence == nil && plantconfig.HasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
 		// The desired state must expire on time.
 		d.recheckIn(confirmationPause)
 	}

@@ -18,10 +18,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -171,7 +171,7 @@ func (c *Controller) outageChanged(types.NamespacedName) {
 }
 
 // indexChanged queues the Units whose IOModules, hold plan or conflicts may have changed.
-func (c *Controller) indexChanged(change *effective.Change) {
+func (c *Controller) indexChanged(change *plantconfig.Change) {
 	for _, unit := range change.Units {
 		c.configChanged(unit)
 	}

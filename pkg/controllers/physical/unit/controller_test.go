@@ -21,8 +21,8 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 

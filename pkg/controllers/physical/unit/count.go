@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // setCount stores what the active runtime has counted in the run.

@@ -11,10 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 )
 
 // desiredStateOf returns the desired state for the runtime of a stored Unit. Its revision is the resourceVersion, which grows with every
@@ -27,18 +27,18 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit), OutOfService: unit.Status.OutOfService,
 		RunFinished: meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRunFinished),
 	}
-	desired.WrittenIncomplete = effective.WritesIncomplete(unit.Status.Writes)
+	desired.WrittenIncomplete = plantconfig.WritesIncomplete(unit.Status.Writes)
 	if desired.RunFinished {
 		desired.RunFinishedAt = meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRunFinished).LastTransitionTime.UTC()
 	}
-	if effective.StoppedFromIdle(unit) {
+	if plantconfig.StoppedFromIdle(unit) {
 		desired.Skipped = r.skipped
 	}
 	if isa88.Holds(desired.State) {
 		command := holdCommand(&unit.Status)
 		desired.Command = command.ID
 		desired.Clear = command.Command == v1alpha1.CommandClear
-		desired.Stop = effective.StopOf(unit).State
+		desired.Stop = plantconfig.StopOf(unit).State
 	}
 	if hold := unit.Status.Hold; isa88.HoldOf(desired.State) == isa88.Held && hold != nil {
 		desired.Episode = hold.Episode
@@ -88,7 +88,7 @@ func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 	case isa88.Holding, isa88.Held:
 		return listsLatch(unit.Status.Hold, latch)
 	case isa88.Completing, isa88.Resetting:
-		return !latch.Holds() || !effective.HasSteps(unit, state)
+		return !latch.Holds() || !plantconfig.HasSteps(unit, state)
 	default:
 		return !isa88.Holdable(state)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // The runtime latches a stop that has failed. The server stores the latch, so that it outlives the runtime, and ends it in two steps:
@@ -143,7 +143,7 @@ func (d *draft) failedStopBlockers() []v1alpha1.UnitBlocker {
 	default:
 		return []v1alpha1.UnitBlocker{{
 			Reason: v1alpha1.ReasonStopUnproven, Object: stop.Tag, Overridable: true,
-			Message: fmt.Sprintf("after CLEAR, the equipment must stay stopped for %s", effective.LogicOf(&d.unit.Spec).TimeToStop()),
+			Message: fmt.Sprintf("after CLEAR, the equipment must stay stopped for %s", plantconfig.LogicOf(&d.unit.Spec).TimeToStop()),
 		}}
 	}
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // STOP and ABORT from Idle write hold values although no START has checked the outputs. So they skip outputs that belong to other tags.
@@ -48,13 +48,13 @@ func stopsFromIdle(unit *v1alpha1.Unit) bool {
 
 // wasStarted reports whether the Unit has left Idle by START. The Unit may be nil.
 func wasStarted(unit *v1alpha1.Unit) bool {
-	return unit != nil && stateOf(unit) != isa88.Idle && !effective.StoppedFromIdle(unit)
+	return unit != nil && stateOf(unit) != isa88.Idle && !plantconfig.StoppedFromIdle(unit)
 }
 
 // skippedOf returns the tags that get no hold value.
 func (c *Controller) skippedOf(unit *v1alpha1.Unit) []runtimeapi.TagKey {
 	key := work.Key(unit)
-	if !effective.StoppedFromIdle(unit) && !stopsFromIdle(unit) {
+	if !plantconfig.StoppedFromIdle(unit) && !stopsFromIdle(unit) {
 		c.skipped.forget(key)
 		return nil
 	}

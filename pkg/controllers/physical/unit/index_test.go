@@ -7,14 +7,14 @@ import (
 	"testing/synctest"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // slowIndex makes the index wait after each change, until the test sends a value or closes the channel.
 func slowIndex(l *leader) chan<- struct{} {
 	proceed := make(chan struct{})
-	l.index.Subscribe(func(*effective.Change) { <-proceed })
+	l.index.Subscribe(func(*plantconfig.Change) { <-proceed })
 	return proceed
 }
 

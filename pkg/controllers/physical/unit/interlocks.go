@@ -6,9 +6,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // The runtime decides whether an interlock is tripped. The server stores that, and refuses commands.
@@ -89,11 +89,11 @@ func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 	if c == nil || c.Outcome != v1alpha1.CommandAccepted || !beginsRun(c.Command) {
 		return nil
 	}
-	if !effective.LogicOf(&unit.Spec).HasConditions() && len(unit.Status.Writes) == 0 {
+	if !plantconfig.LogicOf(&unit.Spec).HasConditions() && len(unit.Status.Writes) == 0 {
 		return nil
 	}
 	return &runtimeapi.Check{
-		ID: c.ID, Command: c.Command, Manual: c.ManualFor != nil, Parameters: effective.RunParameters(unit, c),
+		ID: c.ID, Command: c.Command, Manual: c.ManualFor != nil, Parameters: plantconfig.RunParameters(unit, c),
 	}
 }
 

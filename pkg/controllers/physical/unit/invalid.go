@@ -11,8 +11,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // needsInvalid reports whether a decision can use facts.invalid: the state has blockers, or is about to end in one that has.
@@ -31,14 +31,14 @@ func (f facts) stopPending() bool {
 
 // findInvalid returns a blocker for each tag, condition and step of a Unit that cannot work.
 func (c *Controller) findInvalid(
-	unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, specOf effective.SpecLookup,
+	unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup,
 ) []v1alpha1.UnitBlocker {
 	// Cache and store must have the same result.
 	members = slices.SortedFunc(slices.Values(members), func(a, b *v1alpha1.ControlModule) int { return strings.Compare(a.Name, b.Name) })
 	var all []v1alpha1.UnitBlocker
-	seen := map[effective.Conflict]bool{}
+	seen := map[plantconfig.Conflict]bool{}
 	for _, member := range members {
-		if effective.IsMonitorOnly(unit, member) {
+		if plantconfig.IsMonitorOnly(unit, member) {
 			continue
 		}
 		resolved := meta.FindStatusCondition(member.Status.Conditions, v1alpha1.ConditionReferencesResolved)
@@ -59,7 +59,7 @@ func (c *Controller) findInvalid(
 			}
 		}
 	}
-	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
+	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: members})
 	errs := config.CheckReferences(config.Logic.References(), specOf)
 	if len(errs) == 0 {
 		errs = config.CheckRanges(specOf)

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // Links from the runtime to the device flow.

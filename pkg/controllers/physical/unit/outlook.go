@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // The runtime reads the permissive only for a command. This file predicts its result from the last readings, for the status.
@@ -101,10 +101,10 @@ func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
 	for _, interlock := range d.unit.Spec.Interlocks {
 		name := interlock.Name
 		blind := d.blindTag(&interlock.TagCondition)
-		reading := effective.InterlockReading{Blind: blind != "", True: d.isTrue(name)}
+		reading := plantconfig.InterlockReading{Blind: blind != "", True: d.isTrue(name)}
 		switch {
 		case !d.inEffect(name), indexOfTrip(trips, name) >= 0:
-		case !effective.RefusesStart(&interlock, reading, manual):
+		case !plantconfig.RefusesStart(&interlock, reading, manual):
 		case reading.Blind:
 			add(name, "interlock "+name+": "+blind+noValue)
 		default:

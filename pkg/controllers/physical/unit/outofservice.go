@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // The runtime decides whether a device that leaves service is owed a stop. The server stores that, and refuses commands.
@@ -19,7 +19,7 @@ func (d *draft) setOutOfService() {
 		known = d.runtime.reported.OutOfService
 	}
 	// A command with override can end the hold before any runtime has seen it.
-	unconfirmed := isa88.Holds(d.state()) && effective.StopOf(d.unit).State != v1alpha1.StopConfirmed
+	unconfirmed := isa88.Holds(d.state()) && plantconfig.StopOf(d.unit).State != v1alpha1.StopConfirmed
 	var all []v1alpha1.DeviceOutOfService
 	for _, m := range d.modules {
 		entry, listed := findDevice(known, m.name)
@@ -116,7 +116,7 @@ func (d *draft) startedBy(sequence v1alpha1.SequenceName, module string) string 
 // stops reports whether a write is a hold value, or a step of the stop sequence too.
 func (d *draft) stops(write *v1alpha1.WriteStep) bool {
 	if holdValue := d.tagOf(write.Tag).HoldValue; holdValue != nil {
-		return effective.SameValue(write.Value, *holdValue)
+		return plantconfig.SameValue(write.Value, *holdValue)
 	}
 	return slices.ContainsFunc(d.unit.Spec.Sequences.Declared(v1alpha1.SequenceStop), func(step v1alpha1.Step) bool {
 		return step.Write != nil && *step.Write == *write

@@ -19,9 +19,9 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 // Req: P-16b
@@ -87,7 +87,7 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 			UnstoredChanges: unstored,
 			Outages:         &p.outages,
 			OutageChanges:   &p.outages.changes,
-			Index:           &sharedindex.Index{Index: effective.NewIndex()},
+			Index:           &sharedindex.Index{Index: plantconfig.NewIndex()},
 			Client:          hangingModules{p.fake.PhysicalV1alpha1()},
 			Units:           caches.Of(informs.Units()),
 			ControlModules:  caches.Of(informs.ControlModules()),

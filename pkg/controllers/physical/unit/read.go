@@ -13,8 +13,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // fewModules is the number of IOModules up to which each one is read. For more, one list of the namespace is faster.
@@ -71,7 +71,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		}
 		members = append(members, controlModule)
 	}
-	names := effective.RequiredBy(unit, members)
+	names := plantconfig.RequiredBy(unit, members)
 	stored, err := c.readModules(ctx, key.Namespace, names)
 	if err != nil {
 		return facts{}, fmt.Errorf("IOModules of Unit %s: %w", key, err)
@@ -89,8 +89,8 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	}
 	f := c.factsOf(unit, modules)
 	f.live = true
-	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
-	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
+	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: members})
+	specOf := plantconfig.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last) {
 		f.writtenElsewhere = c.Index.WrittenElsewhere(key)
 		if f.outages, err = c.Outages.LiveBlockers(ctx, key); err != nil {
@@ -166,7 +166,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		stored := observedState{uid: unit.UID, state: fmt.Sprint(status.Blockers, status.BlockerCount, advice.Describe(), advice.Commands)}
 		f.blockersPausedFor = blockerPause - c.timers.blockerAges.age(work.Key(unit), stored)
 	}
-	f.monitorOnly = effective.AllMonitorOnly(unit, c.Index.ControlModulesOf(work.Key(unit)))
+	f.monitorOnly = plantconfig.AllMonitorOnly(unit, c.Index.ControlModulesOf(work.Key(unit)))
 	f.moduleAtBroker = c.Index.ModuleAtBroker(unit)
 	f.unsupervised = c.checkSupervision(unit, modules)
 	return f
@@ -174,7 +174,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 
 // cachedHoldPlan returns the digest of a Unit's hold plan from the caches.
 func (c *Controller) cachedHoldPlan(unit *v1alpha1.Unit) string {
-	config := effective.Of(effective.Objects{Unit: unit, ControlModules: c.cachedMembers(unit)})
+	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: c.cachedMembers(unit)})
 	return config.HoldPlan(c.cachedSpecs(unit.Namespace)).Digest
 }
 
@@ -189,8 +189,8 @@ func (c *Controller) cachedMembers(unit *v1alpha1.Unit) []*v1alpha1.ControlModul
 	return members
 }
 
-func (c *Controller) cachedSpecs(namespace string) effective.SpecLookup {
-	return effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return c.Modules.Get(namespace, name) }, c.Profiles.Get)
+func (c *Controller) cachedSpecs(namespace string) plantconfig.SpecLookup {
+	return plantconfig.NewSpecLookup(func(name string) *v1alpha1.IOModule { return c.Modules.Get(namespace, name) }, c.Profiles.Get)
 }
 
 func seconds(t *metav1.Time) int64 {

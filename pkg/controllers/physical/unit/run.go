@@ -14,10 +14,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // beginsRun reports whether a command begins or continues a run.
@@ -31,7 +31,7 @@ func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 	if c.Command == v1alpha1.CommandStart || records.OpenRun(d.unit) == "" {
 		run = &v1alpha1.UnitRun{ID: d.newRunID(), BatchID: c.BatchID, StartedAt: d.now}
 	}
-	run.Parameters = effective.RunParameters(d.unit, c)
+	run.Parameters = plantconfig.RunParameters(d.unit, c)
 	if permissive := d.permissive(); permissive != nil && permissive.Count != nil {
 		d.storeCount(run, runtimeapi.Count{RunCount: *permissive.Count})
 	}
@@ -109,7 +109,7 @@ func (d *draft) toleratedBy(c *v1alpha1.UnitCommandRecord) []string {
 }
 
 // manual returns the manual run while the Unit is Running in one, and otherwise nil.
-func (d *draft) manual() *v1alpha1.ManualRun { return effective.ManualRun(&d.status) }
+func (d *draft) manual() *v1alpha1.ManualRun { return plantconfig.ManualRun(&d.status) }
 
 // withoutExcused returns the trips that also count in a manual run. The runtime holds the Unit if a tolerated interlock goes blind.
 func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []string) []v1alpha1.TrippedInterlock {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // setSafeState sets the condition to what the runtime observes now, or removes it if the Unit neither holds nor has failed to stop.
@@ -49,7 +49,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	equipment.Message = notice.Printable(equipment.Message, notice.Max)
 	// Wait until each output was tried, so that the first result names all failures.
 	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
-	bypassed := effective.BypassedSensors(d.unit, d.now.Time)
+	bypassed := plantconfig.BypassedSensors(d.unit, d.now.Time)
 	switch observed := reported.SafeState(); {
 	case d.status.FailedStop.Latched():
 		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed,

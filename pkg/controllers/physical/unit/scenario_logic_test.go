@@ -9,9 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // logicEvents returns the phrases for interlocks, sequences and completeWhen.

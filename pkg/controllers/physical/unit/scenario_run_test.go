@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // latchOf returns a hold of the runtime with one cause for each object.
@@ -130,10 +130,10 @@ func runExpectations() []phrase[expectationFunc] {
 			}
 		}},
 		{"stop: TEXT", func(s *scene, _ []string) string {
-			return "stop: " + cmp.Or(string(effective.StopOf(s.unit).State), "none")
+			return "stop: " + cmp.Or(string(plantconfig.StopOf(s.unit).State), "none")
 		}},
 		{"clear: TEXT", func(s *scene, _ []string) string {
-			return "clear: " + cmp.Or(string(effective.StopOf(s.unit).Clear), "none")
+			return "clear: " + cmp.Or(string(plantconfig.StopOf(s.unit).Clear), "none")
 		}},
 		{"size: TEXT", func(s *scene, _ []string) string {
 			return fmt.Sprint("size: ", s.runtime().Reported.Desired.Run.Parameters[0].Value)

@@ -24,9 +24,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 )
 
 // The scenarios in testdata/scenarios describe the rules for Units in plain words. README.md there explains the format. Each line changes

@@ -10,15 +10,15 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
 func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
 	if c.Command == v1alpha1.CommandReset {
-		return !c.Manual && effective.HasSteps(unit, isa88.Resetting)
+		return !c.Manual && plantconfig.HasSteps(unit, isa88.Resetting)
 	}
 	return beginsRun(c.Command)
 }
@@ -30,12 +30,12 @@ func (d *draft) holdable() bool {
 		return isa88.Holdable(state)
 	}
 	ended := d.status.Sequence != nil && d.status.Sequence.Phase != v1alpha1.SequenceRunning
-	return effective.HasSteps(d.unit, state) && (!ended || d.runtime.latch(d.unit).Holds())
+	return plantconfig.HasSteps(d.unit, state) && (!ended || d.runtime.latch(d.unit).Holds())
 }
 
 // awaitsSteps reports whether a start, restart or reset sequence has not begun yet, as far as the server knows.
 func awaitsSteps(unit *v1alpha1.Unit) bool {
-	return effective.HasSteps(unit, stateOf(unit)) && !isa88.Holds(stateOf(unit)) && unit.Status.Sequence == nil
+	return plantconfig.HasSteps(unit, stateOf(unit)) && !isa88.Holds(stateOf(unit)) && unit.Status.Sequence == nil
 }
 
 // stepPolicyOf returns the limits for the sequence of the stored state.
@@ -44,7 +44,7 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	switch {
 	case unit.Status.State.Sequence() == "":
 		return ""
-	case effective.StoppedFromIdle(unit), !isa88.Holds(state) && !effective.HasSteps(unit, state):
+	case plantconfig.StoppedFromIdle(unit), !isa88.Holds(state) && !plantconfig.HasSteps(unit, state):
 		return runtimeapi.StepsNone
 	case r.stepsExpired && awaitsSteps(unit):
 		return runtimeapi.StepsExpired
@@ -155,6 +155,6 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	reported := d.runtime.reported
 	// A runtime whose pod is being deleted may end before the last step.
 	mayExecute := reported.IsActiveRuntime && reported.Desired != nil && reported.Desired.Phase.GrantsLease() && !d.runtime.terminating
-	stepsMustWait := effective.HasSteps(d.unit, next) && !mayExecute
+	stepsMustWait := plantconfig.HasSteps(d.unit, next) && !mayExecute
 	return d.awaitsPlan() || slices.ContainsFunc(reported.UndecidedInterlocks, d.inEffect) || stepsMustWait
 }

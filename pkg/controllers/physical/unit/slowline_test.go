@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // Req: F-12

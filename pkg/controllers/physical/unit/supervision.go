@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -90,7 +90,7 @@ func (c *Controller) dependencies(unit *v1alpha1.Unit, modules []module) []failu
 			continue // A missing IOModule holds the Unit.
 		}
 		add(failure.IOModule, m.name)
-		add(failure.DeviceProfile, effective.ProfileName(&stored.Spec))
+		add(failure.DeviceProfile, plantconfig.ProfileName(&stored.Spec))
 		add(failure.Pod, stored.Status.ProbePodName)
 		add(failure.ConfigMap, stored.Status.ProbePodName)
 		if ref := stored.Spec.ControllerRef; ref != nil {

@@ -9,9 +9,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // The registry adds the writes of users to status.writes. This file adds those of steps, and removes what a new runtime must not expect.
@@ -20,7 +20,7 @@ import (
 func (d *draft) setWrites() {
 	writes := d.withSteps(d.status.Writes)
 	outputsHaveNoValue := isa88.Holds(d.state()) || d.state() == isa88.Idle
-	d.status.Writes = effective.KeptWrites(slices.DeleteFunc(writes, func(write v1alpha1.TagWriteRecord) bool {
+	d.status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(writes, func(write v1alpha1.TagWriteRecord) bool {
 		switch tag := d.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.HoldValue) {
 		case v1alpha1.TagRoleSetpoint:
 			return false
@@ -42,13 +42,13 @@ func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteR
 	name := d.status.State.Sequence()
 	sequence := d.status.Sequence
 	// A runtime that has held the Unit by itself already reports its next sequence.
-	if name.Stops() || !effective.HasSteps(d.unit, d.status.State) || (sequence != nil && sequence.Name != name) {
+	if name.Stops() || !plantconfig.HasSteps(d.unit, d.status.State) || (sequence != nil && sequence.Name != name) {
 		return writes
 	}
 	parameters := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Parameters
-	steps := effective.LogicOf(&d.unit.Spec).With(parameters).Sequences.Steps(name)
+	steps := plantconfig.LogicOf(&d.unit.Spec).With(parameters).Sequences.Steps(name)
 	for i, step := range steps {
-		if step.Write == nil || effective.WritesTag(steps[i+1:], step.Write.Tag) {
+		if step.Write == nil || plantconfig.WritesTag(steps[i+1:], step.Write.Tag) {
 			continue
 		}
 		ofTag := func(write v1alpha1.TagWriteRecord) bool { return write.Tag == step.Write.Tag }
@@ -74,7 +74,7 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 	restart := d.unit.Spec.Sequences.Steps(v1alpha1.SequenceRestart)
 	var all []v1alpha1.UnitBlocker
 	for i, step := range start {
-		if step.Write == nil || effective.WritesTag(slices.Concat(start[i+1:], restart), step.Write.Tag) {
+		if step.Write == nil || plantconfig.WritesTag(slices.Concat(start[i+1:], restart), step.Write.Tag) {
 			continue
 		}
 		path := step.Write.Tag

@@ -20,8 +20,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 )
 
 const (
@@ -52,9 +52,9 @@ type content struct {
 	Unit     configfile.Unit            `json:"unit"`
 	Profiles configfile.Profiles        `json:"profiles"`
 	Modules  []configfile.RuntimeModule `json:"modules"`
-	Tags     []effective.Tag            `json:"tags"`
-	TagsFrom []effective.Source         `json:"tagsFrom"`
-	Logic    effective.Logic            `json:"logic"`
+	Tags     []plantconfig.Tag          `json:"tags"`
+	TagsFrom []plantconfig.Source       `json:"tagsFrom"`
+	Logic    plantconfig.Logic          `json:"logic"`
 }
 
 // configOf returns the config of a Unit: its tags and the existing IOModules that they refer to. The result is deterministic. previous is
@@ -109,12 +109,12 @@ func (c *Controller) publishOf(unit *v1alpha1.Unit) []byte {
 // contentOf returns the present tags and IOModules of a Unit, without the paths to their devices.
 func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	objects := c.objectsOf(unit)
-	configured := effective.Of(objects)
+	configured := plantconfig.Of(objects)
 	moduleOf := func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }
-	configured.DescribeAlarms(objects.ControlModules, effective.NewSpecLookup(moduleOf, c.Profiles.Get))
+	configured.DescribeAlarms(objects.ControlModules, plantconfig.NewSpecLookup(moduleOf, c.Profiles.Get))
 	// Admission refuses such a watchdog, but it can miss an object that is stored at the same moment.
 	conflicting := c.Index.ConflictingWatchdogs(work.Key(unit))
-	configured.Tags = slices.DeleteFunc(configured.Tags, func(tag effective.Tag) bool {
+	configured.Tags = slices.DeleteFunc(configured.Tags, func(tag plantconfig.Tag) bool {
 		return tag.Role == v1alpha1.TagRoleWatchdog && conflicting.Has(tag.TagKey)
 	})
 	result := content{Tags: configured.Tags, TagsFrom: configured.Sources, Logic: configured.Logic}
@@ -181,11 +181,11 @@ func (c *Controller) outOfServiceUntil(namespace string, m configfile.Module) ti
 }
 
 // objectsOf reads the objects for the configuration of a Unit. The tags of a missing IOModule are Bad.
-func (c *Controller) objectsOf(unit *v1alpha1.Unit) effective.Objects {
+func (c *Controller) objectsOf(unit *v1alpha1.Unit) plantconfig.Objects {
 	key := work.Key(unit)
-	objects := effective.Objects{Unit: unit, ControlModules: c.Index.ControlModulesOf(key), IOModules: map[string]*v1alpha1.IOModule{}}
+	objects := plantconfig.Objects{Unit: unit, ControlModules: c.Index.ControlModulesOf(key), IOModules: map[string]*v1alpha1.IOModule{}}
 	for _, controlModule := range objects.ControlModules {
-		for _, name := range effective.ModulesOf(controlModule) {
+		for _, name := range plantconfig.ModulesOf(controlModule) {
 			if module := c.Modules.Get(unit.Namespace, name); module != nil {
 				objects.IOModules[name] = module
 			}
@@ -254,7 +254,7 @@ func writeLines[T any](file *bytes.Buffer, member string, entries []T) error {
 func (c *Controller) withPaths(namespace string, m configfile.Module, previously func() content, second bool) configfile.RuntimeModule {
 	entry := configfile.RuntimeModule{Module: m}
 	module := c.Modules.Get(namespace, m.Name)
-	if module == nil || string(module.UID) != m.UID || !effective.SameDevice(&module.Spec, m.Spec) ||
+	if module == nil || string(module.UID) != m.UID || !plantconfig.SameDevice(&module.Spec, m.Spec) ||
 		m.Spec.Protocol == v1alpha1.ProtocolSimulation {
 		return entry
 	}

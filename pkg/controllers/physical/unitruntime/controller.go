@@ -26,8 +26,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -158,7 +158,7 @@ func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
 	}
 }
 
-func (c *Controller) indexChanged(change *effective.Change) {
+func (c *Controller) indexChanged(change *plantconfig.Change) {
 	c.wake(change.Units...)
 	c.wake(change.Sharers...)
 	c.wake(change.WatchdogOwners...)

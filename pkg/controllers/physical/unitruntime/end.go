@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // endCheck is the interval of the checks while a runtime writes its last hold values.
@@ -49,7 +49,7 @@ func (c *Controller) end(
 		return true, nil
 	}
 	// A Unit in Resetting without steps may be Idle by now, and ABORT would write its hold values.
-	almostIdle := unit.Status.State == v1alpha1.UnitResetting && !effective.HasSteps(unit, v1alpha1.UnitResetting)
+	almostIdle := unit.Status.State == v1alpha1.UnitResetting && !plantconfig.HasSteps(unit, v1alpha1.UnitResetting)
 	if unit.Status.State == v1alpha1.UnitAborting || almostIdle {
 		return false, nil
 	}

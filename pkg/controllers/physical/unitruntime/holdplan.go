@@ -12,8 +12,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -66,7 +66,7 @@ func triedOutputs(unit *v1alpha1.Unit) bool {
 		// This result does not wait for the outputs.
 		return !isa88.Transient(isa88.State(unit.Status.State))
 	default:
-		return result.Status != metav1.ConditionUnknown || effective.NotSupervised(result)
+		return result.Status != metav1.ConditionUnknown || plantconfig.NotSupervised(result)
 	}
 }
 
@@ -79,9 +79,9 @@ func untouched(configMap *corev1.ConfigMap) bool {
 	return configMap.Annotations[fieldpod.ConfigHashAnnotation] == configHash(fileIn(configMap))
 }
 
-func (c content) holdPlan() effective.HoldPlan {
+func (c content) holdPlan() plantconfig.HoldPlan {
 	specs := c.specs()
-	planned := effective.Config{Tags: c.Tags, Sources: c.TagsFrom, Logic: c.Logic}
+	planned := plantconfig.Config{Tags: c.Tags, Sources: c.TagsFrom, Logic: c.Logic}
 	return planned.HoldPlan(func(name string) *v1alpha1.IOModuleSpec { return specs[name] })
 }
 
@@ -96,7 +96,7 @@ func (c content) specs() map[string]*v1alpha1.IOModuleSpec {
 	}
 	specs := map[string]*v1alpha1.IOModuleSpec{}
 	for _, m := range c.Modules {
-		specs[m.Name] = effective.SpecWithProfile(m.Spec, profiles[effective.ProfileName(m.Spec)])
+		specs[m.Name] = plantconfig.SpecWithProfile(m.Spec, profiles[plantconfig.ProfileName(m.Spec)])
 	}
 	return specs
 }

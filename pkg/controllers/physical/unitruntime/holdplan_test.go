@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
 // Req: S-16

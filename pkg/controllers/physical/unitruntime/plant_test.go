@@ -31,8 +31,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
-	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 

@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
 // Req: F-05, F-06. The config file has each profile and pattern once, however many IOModules and tags they stand for.

@@ -22,8 +22,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -199,7 +199,7 @@ func (w *world) newPodHasItsSize(unit string) {
 	configMap, err := w.p.host.Tracker().Get(corev1.SchemeGroupVersion.WithResource("configmaps"), ns, fieldpod.RuntimeName(unit))
 	require.NoError(w.p.t, err)
 	file := contentIn(configMap.(*corev1.ConfigMap))
-	load := fieldpod.RuntimeLoad(effective.Config{Tags: file.Tags}, file.specs(), len(textIn(configMap.(*corev1.ConfigMap))))
+	load := fieldpod.RuntimeLoad(plantconfig.Config{Tags: file.Tags}, file.specs(), len(textIn(configMap.(*corev1.ConfigMap))))
 	assert.Equal(w.p.t, load.Size(), fieldpod.SizeOf(pod.(*corev1.Pod)), "Unit %s", unit)
 }
 
@@ -242,7 +242,7 @@ func (w *world) isRight() {
 func (w *world) has(unit string) map[string]string {
 	var file struct {
 		Modules []configfile.RuntimeModule
-		Tags    []effective.Tag
+		Tags    []plantconfig.Tag
 	}
 	require.NoError(w.p.t, json.Unmarshal([]byte(w.p.config(unit)), &file))
 	has := map[string]string{}

@@ -24,8 +24,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
-	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
 // Req: P-14, P-15

@@ -6,16 +6,16 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit has no conditions, steps or Commands.
 func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
-	references := effective.LogicOf(&unit.Spec).References()
+	references := plantconfig.LogicOf(&unit.Spec).References()
 	objects := c.objectsOf(unit)
-	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }, c.Profiles.Get)
-	errs := effective.Of(objects).CheckReferences(references, specOf)
+	specOf := plantconfig.NewSpecLookup(func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }, c.Profiles.Get)
+	errs := plantconfig.Of(objects).CheckReferences(references, specOf)
 	if len(references) == 0 && len(errs) == 0 {
 		return nil
 	}
@@ -31,6 +31,6 @@ func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 	if errs[0].Type == field.ErrorTypeNotFound {
 		condition.Reason = v1alpha1.ReasonReferenceNotFound
 	}
-	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(effective.Messages(errs), 3, "; "))
+	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(plantconfig.Messages(errs), 3, "; "))
 	return condition
 }

@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
 func withInterlock(state v1alpha1.UnitState) *v1alpha1.Unit {
@@ -61,7 +61,7 @@ func TestInterlockKeepsItsTagUntilIdle(t *testing.T) {
 		module := modbusModule("drive", "tcp://192.0.2.1", 0)
 		tank := controlModule("tank", "mixer", "drive")
 		p.put(unit, module, tank)
-		config := effective.Of(effective.Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{tank}})
+		config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{tank}})
 		expected := config.HoldPlan(func(string) *v1alpha1.IOModuleSpec { return &module.Spec }).Digest
 		require.Equal(t, expected, loaded().HoldPlan)
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // mayGrow reports whether a runtime that is too small may move to a larger pod. Such a move begins only in Idle: an edit must not disturb a
@@ -26,7 +26,7 @@ func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) fieldpod
 	if c.tooLarge() && configMap != nil {
 		c = config{content: contentIn(configMap), text: len(textIn(configMap))}
 	}
-	configured := effective.Config{Unit: &unit.Spec, Tags: c.content.Tags, Sources: c.content.TagsFrom}
+	configured := plantconfig.Config{Unit: &unit.Spec, Tags: c.content.Tags, Sources: c.content.TagsFrom}
 	return fieldpod.RuntimeLoad(configured, c.content.specs(), c.text)
 }
 

@@ -22,7 +22,7 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // snapshotTimeout limits the wait for the first values of a runtime.

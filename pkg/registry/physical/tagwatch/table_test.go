@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 func TestChangeReusesNameOfItsTag(t *testing.T) {

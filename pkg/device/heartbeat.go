@@ -1,0 +1,255 @@
+package device
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+const (
+	// A value that changes can be the same in many readings. The chance that this halts a device is 2 to the power of -certainty.
+	certainty = 30
+	// maxValues is the number of different values that a heartbeat remembers. More of them would save few readings.
+	maxValues = 16
+	// Two readings leave a gap if they are further apart than the timeout divided by gapShare.
+	gapShare = 8
+
+	// The mean pause between two readings is usually a quarter of the timeout, up to maxPause.
+	// It is hurriedPause while a proof of life is wanted, for at most hurryFor.
+	minPause     = 10 * time.Millisecond
+	maxPause     = time.Second
+	hurriedPause = 150 * time.Millisecond
+	hurryFor     = 2 * time.Second
+	// The pause is also at least the duration of the last reading times one of these factors. That leaves a slow line to the tags.
+	usualRest   = 4
+	hurriedRest = 2
+)
+
+// Program is what a heartbeat shows about the program of a device. Without a heartbeat, it is the zero value.
+type Program struct {
+	// Stopped is why the device is halted, or empty. Only a change of the heartbeat ends that.
+	Stopped string
+	// StoodStill is true if readings have shown that. Otherwise the heartbeat could not be read.
+	StoodStill bool
+	// Unproven is true until the heartbeat has changed once.
+	Unproven bool
+}
+
+// AwaitedHeartbeat describes an unproven Program.
+const AwaitedHeartbeat = "its heartbeat has not changed yet"
+
+// Apply adds the state of the program to the answer of a check. A halt that the device reports itself has priority.
+func (p Program) Apply(answer driver.Answer) driver.Answer {
+	switch {
+	case answer.Halted():
+	case p.Stopped != "":
+		answer.Mode = driver.ModeStop
+		answer.Health = driver.HealthFunctionCheck
+		answer.Reason = driver.ReasonProgramStopped
+		answer.Message = p.Stopped
+	case p.Unproven:
+		answer.Reason = driver.ReasonNotMeasured
+		answer.Message = "the device answers, but " + AwaitedHeartbeat
+	}
+	return answer
+}
+
+// heartbeatSource is where a heartbeat is. Values from different sources cannot be compared.
+type heartbeatSource struct {
+	channel driver.Channel
+	layout  protocol.Layout
+}
+
+// heartbeat decides from readings whether a program runs, and when the next reading is due.
+//
+// A bit that toggles as fast as it is read looks constant. So the readings are irregular, and the timeout is not enough:
+//
+//	readings   |     |    |      |  | || | |||| ||
+//	           ^ last change     ^ timeout/2      ^ halted: the timeout has passed, and enough readings agree
+//
+// After a gap, the readings must go on for as long as it has lasted. A line may be too slow for that. Then many gaps are enough.
+type heartbeat struct {
+	source    heartbeatSource
+	timeout   time.Duration
+	tolerance Tolerance
+	// invalid is why the heartbeat has no channel, or nil.
+	invalid error
+
+	Program
+	// aliveAt is the start of the reading before the last change. wantedAt is the time for which a proof of life is wanted.
+	aliveAt, wantedAt time.Time
+
+	// value is from the last usable reading, which began at readAt. values has different ones.
+	value  string
+	readAt time.Time
+	values []string
+	// changedAt is the end of the first reading with this value. A pulse that a gap has hidden would show again before coveredAt.
+	changedAt, coveredAt time.Time
+	// readings and gaps count from changedAt.
+	readings, gaps int
+	// unreadable is open while the readings fail.
+	unreadable Gap
+
+	// The last attempt began at started and ended at ended. jitter is a random number from 0 to 1 for the pause after it.
+	started, ended time.Time
+	jitter         float64
+}
+
+// heartbeatOf returns the heartbeat of an IOModule before its first reading, or nil.
+func heartbeatOf(spec *v1alpha1.IOModuleSpec) *heartbeat {
+	declared := spec.Heartbeat
+	if declared == nil {
+		return nil
+	}
+	h := &heartbeat{timeout: declared.Timeout.Duration, tolerance: toleranceOf(spec), Program: Program{Unproven: true}}
+	tag := plantconfig.Tag{Address: declared.Address, Channel: declared.Channel, DataType: declared.DataType}
+	resolved, problem := plantconfig.ChannelsOf(spec).ForHeartbeat().Resolve(&tag)
+	if problem != nil {
+		h.invalid = problem
+	}
+	h.source = heartbeatSource{protocol.DriverChannel(&resolved.Channel), protocol.SettingsOf(spec).Layout}
+	h.source.channel.Name = "heartbeat"
+	return h
+}
+
+// inherit continues the heartbeat of the same device with previous settings. An edit does not end a halt.
+func (h *heartbeat) inherit(previous heartbeat) {
+	if previous.source == h.source {
+		previous.timeout = h.timeout
+		previous.tolerance = h.tolerance
+		previous.invalid = h.invalid
+		previous.values = slices.Clone(previous.values)
+		*h = previous
+	}
+	h.Stopped = previous.Stopped
+	h.StoodStill = previous.StoodStill
+	h.aliveAt = previous.aliveAt
+}
+
+// heartbeatValue returns the value in the result of a read. It is a text, because NaN would differ from itself.
+func heartbeatValue(samples []driver.Sample, err error) (string, error) {
+	switch {
+	case err != nil:
+		return "", err
+	case len(samples) != 1:
+		return "", errors.New("the driver returned no value")
+	case samples[0].Err != nil:
+		return "", samples[0].Err
+	case samples[0].Value == nil || !samples[0].Status.Good():
+		return "", fmt.Errorf("its status is %s", samples[0].Status)
+	}
+	return fmt.Sprint(samples[0].Value), nil
+}
+
+// record records an attempt to read the heartbeat.
+func (h *heartbeat) record(value string, err error, started, ended time.Time) {
+	h.started = started
+	h.ended = ended
+	switch {
+	case err == nil:
+		h.unreadable = Gap{}
+		h.recordValue(value)
+	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
+		h.recordFailure(err)
+	}
+}
+
+func (h *heartbeat) recordFailure(err error) {
+	h.unreadable.Record(Failure{Started: h.started, Ended: h.ended, Err: err}, h.tolerance)
+	if h.unreadable.Exceeded {
+		h.Stopped = "the program counts as stopped, because spec.heartbeat cannot be read: " + driver.CauseOf(err)
+	}
+}
+
+func (h *heartbeat) recordValue(value string) {
+	first := h.readAt.IsZero()
+	switch distance := h.ended.Sub(h.readAt); {
+	case first || value != h.value:
+		if !first {
+			h.Program = Program{}
+			// Readings on two paths may overlap.
+			h.aliveAt = times.Later(h.aliveAt, times.Earlier(h.readAt, h.started))
+		}
+		if len(h.values) < maxValues && !slices.Contains(h.values, value) {
+			h.values = append(h.values, value)
+		}
+		h.changedAt = h.ended
+		h.coveredAt = h.ended
+		h.readings = 0
+		h.gaps = 0
+	case distance > h.timeout/gapShare:
+		// The value may have changed twice.
+		h.coveredAt = times.Later(h.coveredAt, h.ended.Add(min(distance, h.timeout)))
+		h.readings++
+		h.gaps++
+	default:
+		h.readings++
+	}
+	h.value = value
+	h.readAt = h.started
+	agreed := h.readings >= h.needed()
+	covered := !h.started.Before(h.coveredAt) || h.gaps >= h.needed()
+	if agreed && covered && h.started.Sub(h.changedAt) >= h.timeout {
+		h.Stopped = fmt.Sprintf("the program is stopped (its heartbeat has stood still for %s)", h.timeout)
+		h.StoodStill = true
+	}
+}
+
+// needed returns how many readings must agree: 30 for a bit, and 8 for a counter.
+func (h *heartbeat) needed() int {
+	return int(math.Ceil(certainty / math.Log2(float64(max(2, len(h.values))))))
+}
+
+// followed reports whether the last reading has succeeded, and the device is not halted.
+func (h *heartbeat) followed() bool { return h.Stopped == "" && !h.unreadable.Open() }
+
+// stillFor reports whether the readings have shown the same value for a duration, although the device is not halted.
+func (h *heartbeat) stillFor(d time.Duration) bool {
+	return h.followed() && !h.changedAt.IsZero() && h.ended.Sub(h.changedAt) >= d
+}
+
+func (h *heartbeat) inDoubt() bool { return h.stillFor(h.timeout / 2) }
+
+// overdue reports whether only gaps or too few readings keep the device from being halted. Its readings then go first on the line.
+func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
+
+// hurried reports whether a proof of life is wanted.
+func (h *heartbeat) hurried() bool {
+	return h.followed() && h.aliveAt.Before(h.wantedAt) && h.ended.Sub(h.wantedAt) < hurryFor
+}
+
+// usualPause returns the mean pause while nothing is in doubt.
+func (h *heartbeat) usualPause() time.Duration { return min(max(h.timeout/4, minPause), maxPause) }
+
+// due returns the time of the next reading. paced is the period of checks on an overloaded line, or 0.
+func (h *heartbeat) due(paced time.Duration) time.Time {
+	if h.Stopped == "" && h.unreadable.Open() {
+		// After a longer pause, two gaps could look like one.
+		return h.ended.Add(h.usualPause())
+	}
+	took := h.ended.Sub(h.started)
+	pause := max(h.usualPause(), usualRest*took, paced)
+	if h.hurried() {
+		pause = min(pause, max(hurriedPause, hurriedRest*took))
+	}
+	if h.inDoubt() {
+		// The readings that are needed take a third of the timeout.
+		pause = min(pause, max(h.timeout/3/time.Duration(h.needed()), minPause, took))
+		// On a slow line, only a wide spread makes the readings independent of each other.
+		return h.ended.Add(time.Duration(2 * h.jitter * float64(pause)))
+	}
+	due := h.ended.Add(time.Duration((0.5 + h.jitter) * float64(pause)))
+	if h.stillFor(0) {
+		// Otherwise the frequent readings would begin late, and so would the halt.
+		return times.Earlier(due, h.changedAt.Add(h.timeout/2))
+	}
+	return due
+}

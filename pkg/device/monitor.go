@@ -1,0 +1,453 @@
+package device
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
+)
+
+const (
+	// lostBackoff multiplies the time between checks of a lost device: a silent device delays others on its line. It must be below 3,
+	// because a probe's measurement is stale after three periods.
+	lostBackoff = 2
+	// maxUndecidedInterval is the longest time between checks of a new device, and during a gap.
+	maxUndecidedInterval = time.Second
+	// stalledAfter is how late a call of the driver may return before the device counts as lost.
+	stalledAfter = 5 * time.Second
+	// pausedShare is the part of a request timeout for which this process may be paused. If it was paused longer, a timeout does not count.
+	pausedShare = 0.5
+	// EndWait is how long a device may take to close. After that the monitor abandons it.
+	EndWait = 2 * time.Second
+)
+
+// ErrStalled means that a call of the driver does not return.
+var ErrStalled = &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("the driver hangs in a call to the device")}
+
+// Stalls detects pauses of this process. pod.StallDetector implements it.
+type Stalls interface {
+	Watch() (end func())
+	LongestStall(since time.Time) time.Duration
+}
+
+// Options are the dependencies of a Monitor.
+type Options struct {
+	Clock clock.Clock
+	// Rand spreads the checks of all devices over time.
+	Rand *rand.Rand
+	Log  logr.Logger
+	// Stalls detects pauses of this process. Nil: it has none.
+	Stalls Stalls
+	// UnmeasuredLimit is how long a device may go unmeasured before that counts as a failure. Causes are a busy line, probe or program.
+	// Zero: no limit.
+	UnmeasuredLimit time.Duration
+	// Pace returns how often the device's line has time for a check (driver.PaceOf). Nil: no limit.
+	Pace func(period time.Duration, lost bool) driver.Pace
+	// ProgramChanged is called when the heartbeat has changed the result of Monitor.Program.
+	ProgramChanged func()
+}
+
+// Monitor decides whether one device answers and when to check it next. A panic or a hanging call in the driver does not stop the program.
+// Only one goroutine may call Call, Record and CheckAfter. All methods that only read are safe for concurrent use.
+type Monitor struct {
+	options Options
+	name    string
+	// settings have all defaults.
+	settings  v1alpha1.ProbeSettings
+	tolerance Tolerance
+	// connectDelay is how long the device accepts no request after a connect.
+	connectDelay time.Duration
+	// requestDelay is the pause before each request.
+	requestDelay time.Duration
+	// heartbeat is nil if the device has none. mu guards what it has recorded.
+	heartbeat       *heartbeat
+	heartbeatWakeup chan struct{}
+
+	mu sync.Mutex
+	history
+	pace driver.Pace
+	// lastCallStalled is true if the last call returned later than stalledAfter.
+	lastCallStalled bool
+	// concurrentTimeout is the end of a concurrent call that got no response: the first one after an exchange.
+	concurrentTimeout time.Time
+
+	// finish stops the polling after the current exchange. cancel stops everything at once.
+	finish, cancel context.CancelFunc
+	// finished is closed when the polling has stopped.
+	finished chan struct{}
+	running  sync.WaitGroup
+}
+
+// history is what a Monitor knows about its device. A new Monitor of the same device inherits it.
+type history struct {
+	debounce debounce
+	// See State.
+	failing         bool
+	reason, message string
+	// lastMeasurement is the end of the last exchange that measured the device.
+	lastMeasurement time.Time
+	// lastObservation is the start of the last successful exchange that debounce has counted.
+	lastObservation time.Time
+	// nextCheck is the time of the next check.
+	nextCheck time.Time
+	// callDeadline is the deadline of the current call, or zero. If the call of an earlier Monitor hangs, its deadline stays until another
+	// call returns.
+	callDeadline time.Time
+}
+
+// State is the state of a device.
+type State struct {
+	// Known is true once enough exchanges have shown whether the device is Connected.
+	Known, Connected bool
+	// Failing is true if the last exchange failed.
+	Failing bool
+	// Reason and Message are those of the last failure. They are empty once the device is connected.
+	Reason, Message string
+}
+
+// Lost reports whether the device is known to be disconnected.
+func (s State) Lost() bool { return s.Known && !s.Connected }
+
+// Change describes the effect of an exchange.
+type Change struct {
+	// Measured is true if the exchange shows whether the device answers, or if the device stays lost.
+	Measured bool
+	// Connectivity is true if the device is now connected or lost, and was not before.
+	Connectivity bool
+	// Returned is true if the device answers after a failure or a stalled call.
+	Returned bool
+}
+
+// NewMonitor returns a Monitor for a device of unknown state.
+func NewMonitor(m Module, o Options) *Monitor {
+	monitor := &Monitor{options: o, name: m.Name, settings: *m.Spec.Probe, connectDelay: protocol.SettingsOf(&m.Spec).ConnectDelay}
+	monitor.requestDelay = protocol.SettingsOf(&m.Spec).RequestDelay
+	monitor.heartbeat = heartbeatOf(&m.Spec)
+	monitor.heartbeatWakeup = make(chan struct{}, 1)
+	monitor.tolerance = toleranceOf(&m.Spec)
+	return monitor
+}
+
+// Tolerance returns the settings that decide whether a gap of the device is too long.
+func (m *Monitor) Tolerance() Tolerance { return m.tolerance }
+
+// Inherit copies the history of an earlier Monitor of the same device, which must have stopped.
+func (m *Monitor) Inherit(previous *Monitor) {
+	previous.mu.Lock()
+	inherited := previous.history
+	previous.mu.Unlock()
+	previousHeartbeat := previous.currentHeartbeat()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.history = inherited
+	if m.heartbeat != nil {
+		m.heartbeat.inherit(*previousHeartbeat)
+	}
+}
+
+// State returns the state of the device. A device whose driver hangs is lost.
+func (m *Monitor) State() State {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.stalled() {
+		return State{Known: true, Failing: true, Reason: string(ErrStalled.Reason), Message: driver.CauseOf(ErrStalled)}
+	}
+	current := m.debounce.connectivity
+	return State{Known: current != undetermined, Connected: current == connected, Failing: m.failing, Reason: m.reason, Message: m.message}
+}
+
+// Stalled reports whether the driver hangs in a call.
+func (m *Monitor) Stalled() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.stalled()
+}
+
+func (m *Monitor) stalled() bool {
+	if m.callDeadline.IsZero() {
+		return false
+	}
+	late := m.options.Clock.Since(m.callDeadline)
+	return late > stalledAfter && late-m.paused(m.callDeadline) > stalledAfter
+}
+
+// paused returns the longest time since a given time for which this process was paused.
+func (m *Monitor) paused(since time.Time) time.Duration {
+	if m.options.Stalls == nil {
+		return 0
+	}
+	return m.options.Stalls.LongestStall(since)
+}
+
+// Interval returns the time from the start of one check to the next.
+func (m *Monitor) Interval() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.interval()
+}
+
+func (m *Monitor) interval() time.Duration {
+	period := m.settings.Period.Duration
+	switch {
+	case m.debounce.connectivity == undetermined, m.debounce.connectivity == connected && m.failing:
+		return min(period, maxUndecidedInterval)
+	case m.failing:
+		return max(lostBackoff*period, m.pace.Period)
+	default:
+		return max(period, m.pace.Period)
+	}
+}
+
+// Due returns the time of the next check.
+func (m *Monitor) Due() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.nextCheck
+}
+
+// CheckAfter schedules the next check one interval after started.
+func (m *Monitor) CheckAfter(started time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.nextCheck = started.Add(m.interval())
+}
+
+// Record records the result of an exchange. NotMeasured changes no state unless it lasts for Options.UnmeasuredLimit.
+func (m *Monitor) Record(started time.Time, err error) Change {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	// An exchange that found the line busy needs the new pace most.
+	defer m.updatePace()
+	now := m.options.Clock.Now()
+	limit := m.unmeasuredLimit()
+	switch {
+	case err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured:
+		m.lastMeasurement = now
+	case m.debounce.connectivity == disconnected:
+		// A dead device can keep its own line busy. Only a response ends its fault.
+		m.lastMeasurement = now
+		return Change{Measured: true}
+	case limit == 0 || now.Sub(m.lastMeasurement) < limit+m.interval():
+		return Change{}
+	default:
+		err = &driver.Error{Reason: driver.ReasonTimeout, Err: fmt.Errorf("not measured for %s: %s", limit, driver.CauseOf(err))}
+	}
+	change := Change{Measured: true, Returned: err == nil && (m.failing || m.lastCallStalled)}
+	if change.Returned {
+		// Only a reading ends the gap of the heartbeat, and the next gap may be near.
+		wakeup.Send(m.heartbeatWakeup)
+	}
+	before := m.debounce.connectivity
+	if err == nil && !started.Before(m.concurrentTimeout) {
+		m.concurrentTimeout = time.Time{}
+	}
+	// Exchanges may come faster than checks. They must not connect the device sooner.
+	checkDue := started.Sub(m.lastObservation) >= m.interval()*9/10
+	if err != nil {
+		m.recordFailure(Failure{Started: started, Ended: now, Err: err})
+	} else if m.failing || checkDue {
+		m.debounce.recordSuccess(now, int(*m.settings.SuccessThreshold))
+		m.lastObservation = started
+	}
+	current := m.debounce.connectivity
+	m.failing = err != nil
+	switch {
+	case err != nil:
+		m.reason = string(driver.ReasonOf(err))
+		m.message = driver.CauseOf(err)
+	case current != disconnected:
+		m.reason = ""
+		m.message = ""
+	}
+	if change.Connectivity = current != before; change.Connectivity {
+		m.options.Log.Info("Device connectivity changed", "module", m.name, "connected", current == connected, "reason", m.reason,
+			"message", m.message)
+	}
+	return change
+}
+
+// recordFailure records a failed exchange. If it has waited for a concurrent call without a response, the gap begins with that call.
+func (m *Monitor) recordFailure(f Failure) {
+	// A check may have ended between the two. It succeeds even if its last request, for the state of the device, times out.
+	waited := f.Started.Sub(m.concurrentTimeout) < m.tolerance.Timeout*11/10
+	if waited {
+		m.debounce.recordFailure(Failure{Started: m.lastObservation, Ended: m.concurrentTimeout}, m.tolerance)
+	}
+	m.debounce.recordFailure(f, m.tolerance)
+}
+
+// RecordConcurrent records the result of a call that runs concurrently with the exchanges. Its timeout counts only if the next exchange
+// fails too. That exchange has waited for the line, and the device must not be lost later because of it.
+func (m *Monitor) RecordConcurrent(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	first := !m.concurrentTimeout.After(m.lastMeasurement)
+	if first && driver.ReasonOf(err) == driver.ReasonTimeout {
+		m.concurrentTimeout = m.options.Clock.Now()
+	}
+}
+
+// CallConcurrently is Call for another goroutine. The device is not lost if this call hangs.
+func (m *Monitor) CallConcurrently(ctx context.Context, channels int, call func(context.Context) error) error {
+	if m.options.Stalls != nil {
+		defer m.options.Stalls.Watch()()
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.CallTime(channels))
+	defer cancel()
+	started := m.options.Clock.Now()
+	return m.excusePause(started, m.protected(ctx, call))
+}
+
+// protected returns a panic of the driver as an error.
+func (m *Monitor) protected(ctx context.Context, call func(context.Context) error) (err error) {
+	defer m.Recover(&err)
+	return call(ctx)
+}
+
+// Call makes one call of the driver, within CallTime. It returns a panic of the driver as an error.
+func (m *Monitor) Call(ctx context.Context, channels int, call func(context.Context) error) error {
+	if m.options.Stalls != nil {
+		defer m.options.Stalls.Watch()()
+	}
+	bound := m.CallTime(channels)
+	ctx, cancel := context.WithTimeout(ctx, bound)
+	defer cancel()
+	started := m.options.Clock.Now()
+	m.mu.Lock()
+	if until := started.Add(bound); m.callDeadline.IsZero() || until.Before(m.callDeadline) {
+		m.callDeadline = until
+	}
+	m.mu.Unlock()
+	err := m.protected(ctx, call)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lastCallStalled = m.stalled()
+	m.callDeadline = time.Time{}
+	return m.excusePause(started, err)
+}
+
+// excusePause turns a timeout into NotMeasured if this process was paused: the response may have arrived meanwhile.
+func (m *Monitor) excusePause(started time.Time, err error) error {
+	if err == nil || driver.ReasonOf(err) != driver.ReasonTimeout {
+		return err
+	}
+	paused := m.paused(started)
+	if float64(paused) < pausedShare*float64(m.settings.Timeout.Duration) {
+		return err
+	}
+	return &driver.Error{
+		Reason: driver.ReasonNotMeasured,
+		Err:    fmt.Errorf("this program was paused for %s while it waited: %w", paused.Round(time.Millisecond), err),
+	}
+}
+
+// Start runs poll until polling ends; poll uses ctx for its exchanges. The others run until ctx ends.
+func (m *Monitor) Start(poll func(ctx, polling context.Context), others ...func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	polling, finish := context.WithCancel(ctx)
+	m.cancel = cancel
+	m.finish = finish
+	m.finished = make(chan struct{})
+	m.spread()
+	m.running.Go(func() {
+		defer close(m.finished)
+		poll(ctx, polling)
+	})
+	for _, other := range others {
+		m.running.Go(func() { other(ctx) })
+	}
+}
+
+// spread sets the time of the first check. A random delay spreads the checks of all devices over the period.
+func (m *Monitor) spread() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.options.Clock.Now()
+	spread := m.interval()
+	if m.debounce.connectivity != undetermined {
+		// An inherited measurement may be two periods old already. It must not become older than three.
+		spread = max(1, m.settings.Period.Duration/2)
+	}
+	first := now.Add(time.Duration(m.options.Rand.Int64N(int64(spread))))
+	if m.nextCheck.IsZero() || first.Before(m.nextCheck) {
+		m.nextCheck = first
+	}
+	if m.lastMeasurement.IsZero() {
+		m.lastMeasurement = now
+	}
+}
+
+// Finish stops the polling of several Monitors and waits for their current exchanges, for at most EndWait longer than a check may take.
+// Otherwise, frequent edits of an IOModule would hide that its device is lost.
+func Finish(c clock.Clock, monitors []*Monitor) {
+	wait := EndWait
+	for _, m := range monitors {
+		m.finish()
+		m.mu.Lock()
+		wait = max(wait, EndWait+min(m.callTime(0), m.callDeadline.Sub(c.Now())))
+		m.mu.Unlock()
+	}
+	timer := c.NewTimer(wait)
+	defer timer.Stop()
+	for _, m := range monitors {
+		select {
+		case <-m.finished:
+		case <-timer.C():
+			return
+		}
+	}
+}
+
+// Stop stops everything, then calls last, which closes the device. After EndWait it returns anyway: one device must not stop the program.
+func (m *Monitor) Stop(last func()) {
+	m.cancel()
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		m.running.Wait()
+		last()
+	}()
+	timer := m.options.Clock.NewTimer(EndWait)
+	defer timer.Stop()
+	select {
+	case <-stopped:
+	case <-timer.C():
+		m.options.Log.Info("The driver hangs in a call to the device; the device is abandoned", "module", m.name)
+	}
+}
+
+// Close closes a device.
+func (m *Monitor) Close(d driver.Device) {
+	err := func() (err error) {
+		defer m.Recover(&err)
+		return d.Close()
+	}()
+	if err != nil {
+		m.options.Log.Error(err, "Could not close the device", "module", m.name)
+	}
+}
+
+// Recover must be deferred around each call of the driver. It turns a panic, for example about unexpected bytes, into an error.
+func (m *Monitor) Recover(err *error) { recovered(recover(), err, m.options.Log, m.name) }
+
+// Recover is Monitor.Recover for a device that has no Monitor yet.
+func Recover(err *error, log logr.Logger, module string) { recovered(recover(), err, log, module) }
+
+func recovered(panicked any, err *error, log logr.Logger, module string) {
+	if panicked == nil {
+		return
+	}
+	log.Error(nil, "The driver panicked", "module", module, "panic", fmt.Sprint(panicked), "stack", string(debug.Stack()))
+	*err = &driver.Error{Reason: driver.ReasonProtocolError, Err: fmt.Errorf("the driver failed on the device's response: %v", panicked)}
+}

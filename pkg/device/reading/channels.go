@@ -1,0 +1,122 @@
+package reading
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+)
+
+const (
+	// Portion is the usual number of channels in one read. Between two portions, checks of the device and other clients get the line.
+	Portion = 25
+	// readTime is the time after which no new portion starts.
+	readTime = 10 * time.Second
+)
+
+// Result is the value of a channel in engineering units, as text, with its status.
+type Result struct {
+	// Value is nil if the device has no usable value. Message is the reason.
+	Value *string `json:"value,omitempty"`
+	// Text is the channel's text for the value.
+	Text    string            `json:"text,omitempty"`
+	Status  driver.StatusCode `json:"status"`
+	Message string            `json:"message,omitempty"`
+}
+
+// Read reads channels like driver.Device.
+type Read func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error)
+
+// Channels reads the values of listed channels of an IOModule once, and returns one result for each. A declared channel has its declared
+// settings. Write-only channels, and those that the device refused at its discovery, are not read.
+func Channels(
+	ctx context.Context, c clock.PassiveClock, module *v1alpha1.IOModuleSpec, list []driver.ChannelInfo, portion int, read Read,
+) []Result {
+	results := make([]Result, len(list))
+	declared := plantconfig.ChannelsOf(module)
+	var points []*Point
+	var indices []int
+	for i, info := range list {
+		point, refused := pointOf(declared, info)
+		if refused != nil {
+			results[i] = *refused
+			continue
+		}
+		points = append(points, &point)
+		indices = append(indices, i)
+	}
+	started := c.Now()
+	if protocol.Subscribes(module) && len(points) > portion {
+		// The subscriptions of all portions begin together. The next read reports an error again.
+		_, _ = read(driver.With(ctx, driver.Options{WithoutWaiting: true}), NewBatch(points).Channels)
+	}
+	failed := (*Result)(nil)
+	for from := 0; from < len(points); from += portion {
+		to := min(from+portion, len(points))
+		if failed == nil && c.Since(started) >= readTime {
+			failed = &Result{
+				Status:  driver.StatusBadWaitingForInitialData,
+				Message: fmt.Sprintf("not read: the device needs more than %s for all these channels. Select fewer", readTime),
+			}
+		}
+		var samples []driver.Sample
+		if failed == nil {
+			var err error
+			if samples, err = NewBatch(points[from:to]).Read(ctx, read); err != nil {
+				// Do not ask a silent device again: each request would wait for its timeout.
+				failed = &Result{Status: driver.StatusBadNoCommunication, Message: driver.CauseOf(err)}
+			}
+		}
+		if failed != nil {
+			for _, i := range indices[from:] {
+				results[i] = *failed
+			}
+			break
+		}
+		for n, sample := range samples[:to-from] {
+			results[indices[from+n]] = points[from+n].result(sample)
+		}
+	}
+	return results
+}
+
+func (p *Point) result(sample driver.Sample) Result {
+	value, status, message := p.Convert(sample)
+	r := Result{Status: status, Message: message}
+	if value.Exists() {
+		text := value.Text()
+		r.Value = &text
+		r.Text = p.TextFor(text)
+	}
+	return r
+}
+
+// pointOf returns how a listed channel is read, or the result of a channel that is not read.
+func pointOf(declared plantconfig.Channels, info driver.ChannelInfo) (Point, *Result) {
+	switch {
+	case info.Access == driver.AccessWrite:
+		return Point{}, &Result{Status: driver.StatusBadNotReadable, Message: "the channel is write-only"}
+	case info.Problem != "":
+		return Point{}, &Result{Status: driver.StatusOf(&driver.Error{Reason: info.Problem, Answered: true}), Message: info.Message}
+	}
+	tag := plantconfig.Tag{Channel: info.Name}
+	if !info.Declared {
+		tag = plantconfig.Tag{Address: info.Address, DataType: v1alpha1.DataType(info.DataType)}
+		if info.Count > 1 {
+			tag.Count = ptr.To(int32(info.Count))
+		}
+	}
+	resolved, problem := declared.Resolve(&tag)
+	if problem != nil {
+		return Point{}, &Result{Status: driver.StatusBadConfigurationError, Message: problem.Error()}
+	}
+	resolved.Name = info.Name
+	return PointOf(&resolved), nil
+}

@@ -1,0 +1,280 @@
+package ioprobe
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"hash/maphash"
+	"net/http"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
+)
+
+const (
+	// maxCatalogue limits the size of all lists, and maxList the size of one list. Longer lists are truncated. The texts come from devices,
+	// and the pod has 512 MiB of memory.
+	maxCatalogue = 96 << 20
+	maxList      = 8 << 20
+	// maxPageSize limits the size of one page.
+	maxPageSize = 4 << 20
+	// maxText and maxAddress limit one text. OPC UA allows 4,096 characters in a NodeId.
+	maxText    = 512
+	maxAddress = 4 * 4096
+)
+
+// catalogue has the discovered channels of all IOModules.
+type catalogue struct {
+	bootID string
+
+	mu       sync.Mutex
+	lists    map[string]*listing
+	size     int
+	revision uint64
+	// items has the lists by their hash, so that devices of one model keep one list.
+	items driver.Shared[uint64, channelItems]
+	seed  maphash.Seed
+}
+
+// channelItems are the channels of equal devices.
+type channelItems []driver.ChannelInfo
+
+// Shutdown does nothing: a list only takes memory.
+func (channelItems) Shutdown() {}
+
+// listing is the result of one discovery.
+type listing struct {
+	uid          string
+	generation   int64
+	revision     string
+	discoveredAt time.Time
+	list         driver.ChannelList
+	refused      int
+	size         int
+	// release ends the sharing of the list.
+	release func()
+}
+
+func newCatalogue(bootID string) *catalogue {
+	return &catalogue{bootID: bootID, lists: map[string]*listing{}, seed: maphash.MakeSeed()}
+}
+
+// put stores the channels of an IOModule and returns their summary. An unchanged list keeps its revision, so that clients can continue to
+// read its pages.
+func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelList, now time.Time) probeapi.ChannelSummary {
+	complete(&list, m.Spec.Channels)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	previous := c.lists[m.Name]
+	if previous != nil {
+		c.size -= previous.size
+		previous.release()
+	}
+	l := &listing{uid: m.UID, generation: generation, discoveredAt: now}
+	available := min(maxList, maxCatalogue-c.size)
+	for i := range list.Items {
+		size := sizeOf(&list.Items[i])
+		if i == driver.MaxChannels || l.size+size > available {
+			list.Items = list.Items[:i:i]
+			list.Truncated = true
+			break
+		}
+		l.size += size
+		if list.Items[i].Problem != "" {
+			l.refused++
+		}
+	}
+	list.Items, l.release = c.share(list.Items)
+	l.list = list
+	if previous != nil && previous.uid == l.uid && reflect.DeepEqual(previous.list, list) {
+		l.revision = previous.revision
+	} else {
+		c.revision++
+		l.revision = fmt.Sprintf("%s-%d", c.bootID, c.revision)
+	}
+	c.lists[m.Name] = l
+	c.size += l.size
+	return probeapi.ChannelSummary{Revision: l.revision, Count: len(list.Items), Refused: l.refused, Truncated: list.Truncated}
+}
+
+// share returns the equal list of another IOModule, if there is one.
+func (c *catalogue) share(items []driver.ChannelInfo) (_ []driver.ChannelInfo, release func()) {
+	var hash maphash.Hash
+	hash.SetSeed(c.seed)
+	for _, item := range items {
+		if item.Range != nil {
+			maphash.WriteComparable(&hash, *item.Range)
+			item.Range = nil
+		}
+		maphash.WriteComparable(&hash, item)
+	}
+	shared, release := c.items.Acquire(hash.Sum64(), func() channelItems { return items })
+	if !reflect.DeepEqual(shared, channelItems(items)) {
+		return items, release
+	}
+	return shared, release
+}
+
+// remove removes the channels of an IOModule.
+func (c *catalogue) remove(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.lists[name]; l != nil {
+		c.size -= l.size
+		l.release()
+		delete(c.lists, name)
+	}
+}
+
+// page returns a page of an IOModule's channels.
+func (c *catalogue) page(name string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, *wire.Error) {
+	c.mu.Lock()
+	l := c.lists[name]
+	c.mu.Unlock()
+	token := query.Continue
+	if l == nil {
+		if token != "" {
+			return nil, expiredToken
+		}
+		return nil, &wire.Error{Code: http.StatusConflict, Reason: wire.ErrorNotDiscovered, Message: "the channels were not discovered yet"}
+	}
+	from := 0
+	if token != "" {
+		revision, offset, ok := parseToken(token)
+		switch {
+		case !ok:
+			return nil, wire.Invalid("continue must be the value from an earlier page")
+		case revision != l.revision || offset > len(l.list.Items):
+			return nil, expiredToken
+		}
+		from = offset
+	}
+	matches := func(string) bool { return true }
+	if query.Filter != "" {
+		matches = wildcard.Patterns{query.Filter}.Match
+	}
+	// The list must not be null in JSON.
+	items := []driver.ChannelInfo{}
+	next := 0
+	remaining := 0
+	size := 0
+	for i := from; i < len(l.list.Items); i++ {
+		item := &l.list.Items[i]
+		if !matches(item.Name) && !matches(item.Address) {
+			continue
+		}
+		if size += sizeOf(item); remaining == 0 && len(items) < query.Limit && (size <= maxPageSize || len(items) == 0) {
+			items = append(items, *item)
+			continue
+		}
+		if remaining++; remaining == 1 {
+			next = i
+		}
+	}
+	page := &probeapi.ChannelPage{
+		Module: name, UID: l.uid, Generation: l.generation, Revision: l.revision, DiscoveredAt: l.discoveredAt,
+		Total: len(l.list.Items), Truncated: l.list.Truncated, Items: items, Remaining: remaining,
+	}
+	if remaining > 0 {
+		page.Continue = tokenOf(l.revision, next)
+	}
+	return page, nil
+}
+
+// expiredToken is the error for a token of an earlier list.
+var expiredToken = &wire.Error{
+	Code: http.StatusGone, Reason: wire.ErrorExpired,
+	Message: "the channels were discovered again since the first page; start again without continue",
+}
+
+// tokenOf returns the token for a position in a list.
+func tokenOf(revision string, offset int) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(revision + ":" + strconv.Itoa(offset)))
+}
+
+func parseToken(token string) (revision string, offset int, ok bool) {
+	raw, err := base64.RawURLEncoding.DecodeString(token)
+	if err != nil {
+		return "", 0, false
+	}
+	revision, number, ok := strings.Cut(string(raw), ":")
+	offset, err = strconv.Atoi(number)
+	return revision, offset, ok && err == nil && offset >= 0
+}
+
+// complete adds the specification's settings of declared channels. It also makes all texts from the device safe to store, send and show.
+func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
+	byName := make(map[string]*v1alpha1.Channel, len(declared))
+	for i := range declared {
+		byName[declared[i].Name] = &declared[i]
+	}
+	kept := slices.Grow(list.Items[:0:0], len(list.Items))
+	for _, item := range list.Items {
+		if len(item.Address) > maxAddress || !utf8.ValidString(item.Address) {
+			// A shortened address would not work.
+			list.Truncated = true
+			continue
+		}
+		if d := byName[item.Name]; item.Declared && d != nil {
+			item.Unit = cmp.Or(d.EngineeringUnit, item.Unit)
+			if d.Access != "" {
+				item.Access = driver.Access(d.Access)
+			}
+			if d.Count != nil {
+				item.Count = int(*d.Count)
+			}
+			if r := d.Range; r != nil && r.Low != nil && r.High != nil {
+				item.Range = &driver.Range{Low: *r.Low, High: *r.High}
+			}
+		}
+		if r := item.Range; r != nil && !(driver.Finite(r.Low) && driver.Finite(r.High)) {
+			// JSON has no such numbers.
+			item.Range = nil
+		}
+		item.Name = printable(item.Name)
+		item.DeviceType = printable(item.DeviceType)
+		item.Unit = printable(item.Unit)
+		item.Message = printable(item.Message)
+		kept = append(kept, item)
+	}
+	list.Items = kept
+}
+
+// printable returns a text without control characters, with at most maxText bytes.
+func printable(text string) string {
+	ok := len(text) <= maxText
+	for _, r := range text {
+		ok = ok && r != utf8.RuneError && unicode.IsGraphic(r)
+	}
+	if ok {
+		return text
+	}
+	var b strings.Builder
+	for _, r := range text {
+		if b.Len()+utf8.RuneLen(r) > maxText {
+			break
+		}
+		if unicode.IsGraphic(r) {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// sizeOf returns the approximate memory size of a channel.
+func sizeOf(c *driver.ChannelInfo) int {
+	const fixed = 160
+	return fixed + len(c.Name) + len(c.Address) + len(c.DeviceType) + len(c.Unit) + len(c.Message)
+}

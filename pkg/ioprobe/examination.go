@@ -1,0 +1,103 @@
+package ioprobe
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+)
+
+// maxExamination is the maximum size of a request for an examination in bytes.
+const maxExamination = 16 << 20
+
+// recoveryPoll is how often an examination looks whether a device answers its checks again.
+const recoveryPoll = 700 * time.Millisecond
+
+// serveExamination returns a page with the quirks of a device. The body has the groups of channels to examine.
+func (p *Probe) serveExamination(w http.ResponseWriter, r *http.Request) (*probeapi.ChannelPage, *wire.Error) {
+	body, refusal := wire.ReadRequestUpTo(w, r, maxExamination)
+	if refusal != nil {
+		return nil, refusal
+	}
+	var groups []quirk.Group
+	if err := json.Unmarshal(body, &groups); err != nil {
+		return nil, wire.Invalid("the body: " + err.Error())
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), probeapi.MaxDeviceTime)
+	defer cancel()
+	findings, err := p.examine(ctx, r.PathValue("uid"), groups)
+	if err != nil {
+		return nil, wire.Busy(err.Error())
+	}
+	return &probeapi.ChannelPage{Quirks: findings}, nil
+}
+
+// examine returns what an examination finds, and what the driver has observed.
+func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (findings []quirk.Finding, err error) {
+	s, ctx, leave, err := p.share(ctx, probeapi.Target{UID: uid})
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	defer s.Recover(&err)
+	spec := &s.module.Spec
+	line, _ := protocol.Connection(spec)
+	if _, busy := p.examinedLines.LoadOrStore(line, true); busy {
+		return nil, errors.New("a device at " + line + " is being examined")
+	}
+	defer p.examinedLines.Delete(line)
+
+	state := s.State()
+	examiner := quirk.Examiner{Device: s.device, Lost: state.Lost() && state.Failing, HasChannels: len(spec.Channels) > 0, Turn: s.takeTurn}
+	if blocks := protocol.Of(spec).Blocks; blocks != nil {
+		examiner.Blocks = blocks(spec)
+	}
+	if examiner.Lost {
+		// The device has no other readers, and precedence would let none start.
+		examiner.Turn = s.alone
+	}
+	findings = examiner.Examine(ctx, groups)
+	if observer, ok := s.device.(quirk.Observer); ok {
+		for _, observed := range slices.Backward(observer.Quirks()) {
+			if !slices.ContainsFunc(findings, func(f quirk.Finding) bool { return f.Remedy == observed.Remedy }) {
+				findings = slices.Insert(findings, 0, observed)
+			}
+		}
+	}
+	return findings, nil
+}
+
+// alone makes checks take turns with the calls that examine a lost device. Over Modbus RTU, a series of ignored checks would make each
+// reply ambiguous.
+func (s *supervisor) alone(ctx context.Context, use func(context.Context) error) error {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+		return use(ctx)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// takeTurn calls use as a reader. After a missed check it waits for an answered one: more failures would make the device Fault.
+func (s *supervisor) takeTurn(ctx context.Context, use func(context.Context) error) error {
+	for {
+		if !s.State().Failing {
+			used, err := asReader(ctx, s, func(ctx context.Context, _ *supervisor) (bool, error) { return true, use(ctx) })
+			if used || !driver.IsSilence(err) {
+				return err
+			}
+		}
+		if s.State().Lost() || !wire.Sleep(ctx, s.clock, recoveryPoll) {
+			return errors.New("the device no longer answers its checks")
+		}
+	}
+}

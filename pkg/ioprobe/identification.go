@@ -1,0 +1,107 @@
+package ioprobe
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+)
+
+const (
+	// identifyPeriod is how often a device is asked for its identity. It may have been replaced between two checks.
+	identifyPeriod = 10 * time.Second
+	// checksPerIdentity makes that time longer on a line that has no time for all checks.
+	checksPerIdentity = 20
+	// Each failure multiplies the time by identifyBackoff, up to maxIdentifyDelay. Many devices never report an identity.
+	identifyBackoff  = 4
+	maxIdentifyDelay = time.Hour
+)
+
+// identification is the schedule of the requests for a device's identity. Only the supervisor's goroutine uses it.
+type identification struct {
+	// asked is true after the first request.
+	asked bool
+	// current is true if the device was not lost since the last result.
+	current bool
+	// due is the time of the next request, and delay its distance from the last one.
+	due   time.Time
+	delay time.Duration
+	// namespaces are those at the last request.
+	namespaces []string
+}
+
+// identifyIfDue reads the identity and the namespaces of a connected device, and publishes them.
+func (s *supervisor) identifyIfDue(ctx context.Context, now time.Time) {
+	schedule := &s.identification
+	if now.Before(schedule.due) && slices.Equal(schedule.namespaces, device.Namespaces(s.device)) {
+		return
+	}
+	var identity driver.Identity
+	err := s.Call(ctx, 0, func(ctx context.Context) (err error) {
+		identity, err = s.device.Identify(ctx)
+		return err
+	})
+	if ctx.Err() != nil {
+		return
+	}
+	if !schedule.asked {
+		// The first report must not be stale because it has waited.
+		s.state.MeasuredAt = s.clock.Now()
+	}
+	schedule.asked = true
+	s.recordNamespaces()
+	measured := err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured
+	if measured {
+		s.recordIdentity(identity)
+	}
+	delay := max(identifyPeriod, checksPerIdentity*s.Pace().Period)
+	if err != nil && measured && s.state.Identity == nil {
+		delay = max(delay, identifyBackoff*schedule.delay)
+	}
+	schedule.delay = min(delay, maxIdentifyDelay)
+	schedule.due = now.Add(schedule.delay)
+	s.publish()
+}
+
+func (s *supervisor) recordNamespaces() {
+	namespaces := device.Namespaces(s.device)
+	if !slices.Equal(namespaces, s.identification.namespaces) {
+		s.identification.namespaces = namespaces
+		s.state.Namespaces = ptr.To(plantconfig.StorableNamespaces(namespaces))
+		s.discovery.request()
+	}
+}
+
+// recordIdentity records the result of a request, which is empty after a failure.
+func (s *supervisor) recordIdentity(identity driver.Identity) {
+	if previous := s.state.Identity; previous != nil && s.identification.current {
+		if fillIdentity(identity, *previous) == fillIdentity(*previous, identity) {
+			// No field differs and the device was never lost, so fields that it did not report this time stay.
+			identity = fillIdentity(identity, *previous)
+		} else {
+			s.log.Info("The identity of the device has changed", "module", s.module.Name, "before", *previous, "now", identity)
+			s.discovery.request()
+		}
+	}
+	s.identification.current = true
+	s.state.Identity = nil
+	if identity != (driver.Identity{}) {
+		s.state.Identity = &identity
+	}
+}
+
+// fillIdentity fills the empty fields of an identity from another one.
+func fillIdentity(identity, from driver.Identity) driver.Identity {
+	return driver.Identity{
+		Vendor:   cmp.Or(identity.Vendor, from.Vendor),
+		Product:  cmp.Or(identity.Product, from.Product),
+		Serial:   cmp.Or(identity.Serial, from.Serial),
+		Revision: cmp.Or(identity.Revision, from.Revision),
+	}
+}

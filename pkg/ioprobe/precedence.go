@@ -1,0 +1,154 @@
+package ioprobe
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
+)
+
+// precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
+// its connection for a whole timeout, and the device would become Fault too late (P-16). The rules are:
+//   - readers run one at a time, and none starts while a check waits or runs;
+//   - readers of conditions have their own queue. They also start while a check waits, because that may be long;
+//   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
+//   - while checks get no response, readers fail with the next check. An older result would make a gap look longer to them;
+//   - once the device is lost, they fail at once.
+//
+// Writes and the calls of a hold do not wait here: a hold value is always sent.
+type precedence struct {
+	// checkNow has one element if the next check should start at once.
+	checkNow chan struct{}
+
+	mu                   sync.Mutex
+	ordinary, conditions readers
+	// suspect is true if the last reader or check got no response.
+	suspect bool
+	// silence is the error of the last check if a lost device did not respond.
+	silence error
+}
+
+// readers is a queue of readers that run one at a time.
+type readers struct {
+	// waiting is sorted by age. Each receives nil when it may start, or an error.
+	waiting []chan error
+	// done is closed when the current reader has finished. It is nil without one.
+	done chan struct{}
+	// blocked is true while a check keeps the readers waiting.
+	blocked bool
+}
+
+func newPrecedence() *precedence { return &precedence{checkNow: make(chan struct{}, 1)} }
+
+func (p *precedence) readersOf(ctx context.Context) *readers {
+	if driver.OptionsOf(ctx).Condition {
+		return &p.conditions
+	}
+	return &p.ordinary
+}
+
+// update calls change, then starts the next readers if they may start, or all readers if the device is silent.
+func (p *precedence) update(change func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change()
+	for _, r := range []*readers{&p.conditions, &p.ordinary} {
+		mayRead := func() bool { return r.done == nil && !r.blocked && !p.suspect }
+		for len(r.waiting) > 0 && (p.silence != nil || mayRead()) {
+			if p.silence == nil {
+				r.done = make(chan struct{})
+			}
+			r.waiting[0] <- p.silence
+			r.waiting = slices.Delete(r.waiting, 0, 1)
+		}
+	}
+}
+
+// beginCheck keeps new readers waiting and waits for the current ones, but not longer than maxWait. A reader may request much data from a
+// healthy device, and the driver lets checks in between.
+func (p *precedence) beginCheck(ctx context.Context, c clock.Clock, maxWait time.Duration) {
+	select {
+	case <-p.checkNow:
+	default:
+	}
+	deadline := c.Now().Add(maxWait)
+	for _, r := range []*readers{&p.ordinary, &p.conditions} {
+		var done chan struct{}
+		p.update(func() {
+			r.blocked = true
+			done = r.done
+		})
+		if done == nil {
+			continue
+		}
+		timer := c.NewTimer(deadline.Sub(c.Now()))
+		select {
+		case <-done:
+		case <-timer.C():
+		case <-ctx.Done():
+		}
+		timer.Stop()
+	}
+}
+
+// endCheck starts the next reader, or returns the device's silence to all of them.
+func (p *precedence) endCheck(err error, lost bool) {
+	p.update(func() {
+		p.ordinary.blocked = false
+		p.conditions.blocked = false
+		p.suspect = driver.IsSilence(err)
+		if err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured {
+			p.silence = nil
+		}
+		if p.suspect {
+			p.silence = err
+		}
+	})
+	if !lost {
+		p.update(func() { p.silence = nil })
+	}
+}
+
+// beginRead waits until a reader may start. It returns the device's error if the device is known to be silent.
+func (p *precedence) beginRead(ctx context.Context) error {
+	r := p.readersOf(ctx)
+	admitted := make(chan error, 1)
+	p.update(func() { r.waiting = append(r.waiting, admitted) })
+	select {
+	case err := <-admitted:
+		return err
+	case <-ctx.Done():
+	}
+	waits := false
+	p.update(func() {
+		i := slices.Index(r.waiting, admitted)
+		if waits = i >= 0; waits {
+			r.waiting = slices.Delete(r.waiting, i, i+1)
+		}
+	})
+	if !waits && <-admitted == nil {
+		// It was admitted at the same moment: let the next one start.
+		p.endRead(ctx, nil)
+	}
+	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("not read: other readers took all the time")}
+}
+
+// endRead starts the next reader. If this one got no response, a check comes first.
+func (p *precedence) endRead(ctx context.Context, err error) {
+	r := p.readersOf(ctx)
+	silent := driver.IsSilence(err)
+	p.update(func() {
+		close(r.done)
+		r.done = nil
+		p.suspect = p.suspect || silent
+	})
+	if silent {
+		wakeup.Send(p.checkNow)
+	}
+}

@@ -1,0 +1,354 @@
+package ioprobe
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
+)
+
+// Options are the dependencies of a Probe.
+type Options struct {
+	Open  device.Open
+	Clock clock.WithTicker
+	// Seed is the seed of the jitter.
+	Seed uint64
+	// BootID is different after each start.
+	BootID   string
+	Log      logr.Logger
+	Registry *prometheus.Registry
+	// Stalls detects pauses of this process. Nil: it has none.
+	Stalls device.Stalls
+}
+
+// Probe supervises the IOModules of the current config.
+type Probe struct {
+	options   Options
+	states    *states
+	catalogue *catalogue
+	// discoveries has one element for each running discovery.
+	discoveries chan struct{}
+	metrics     *metrics
+	modules     *modulesMetrics
+	episodes    atomic.Int64
+	// examinedLines has the host:port of each running examination.
+	examinedLines sync.Map
+
+	// applyMu serializes Apply and Stop.
+	applyMu     sync.Mutex
+	supervisors map[string]*supervisor
+	// broken are the IOModules that cannot be supervised, by name.
+	broken  map[string]device.Module
+	started uint64
+
+	mu          sync.Mutex
+	configHash  string
+	configError string
+	// shared are the supervisors whose devices clients may use. refused are the errors of broken IOModules. Both are by UID.
+	shared  map[string]*supervisor
+	refused map[string]*driver.Error
+	// writes has the order of writes to each IOModule, by name.
+	writes map[string]*writeOrder
+}
+
+// New returns a probe without IOModules.
+func New(o Options) *Probe {
+	p := &Probe{
+		options:     o,
+		states:      newStates(o.Clock),
+		catalogue:   newCatalogue(o.BootID),
+		discoveries: make(chan struct{}, maxDiscoveries),
+		modules:     newModulesMetrics(),
+		supervisors: map[string]*supervisor{},
+		broken:      map[string]device.Module{},
+		shared:      map[string]*supervisor{},
+		refused:     map[string]*driver.Error{},
+		writes:      map[string]*writeOrder{},
+	}
+	p.metrics = newMetrics(o.Registry, p)
+	return p
+}
+
+// Apply activates a config. Unchanged IOModules are not touched. A changed IOModule opens its new device before it closes the old one, so
+// that both can share the connection. The state of a device stays as long as the IOModule names the same device: an edit of its channels
+// neither clears a fault nor makes an Online device Unknown.
+func (p *Probe) Apply(c *Config) {
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
+
+	wanted := map[string]device.Module{}
+	for _, m := range c.Modules {
+		wanted[m.Name] = m
+	}
+	var stopping []*supervisor
+	for name, s := range p.supervisors {
+		if m, ok := wanted[name]; !ok || (m.Err != nil && m.UID != s.module.UID) {
+			stopping = append(stopping, s)
+			delete(p.supervisors, name)
+		}
+	}
+	p.stopSupervisors(stopping)
+	for _, s := range stopping {
+		p.forget(s.module.Name)
+	}
+	for name, m := range p.broken {
+		if _, ok := wanted[name]; !ok {
+			p.removeBroken(m)
+			p.forget(name)
+		}
+	}
+	var replacements []replacement
+	for _, m := range c.Modules {
+		if e, changed := p.prepare(m); changed {
+			replacements = append(replacements, e)
+		}
+	}
+	// Each IOModule starts as soon as its own old supervisor has ended. It does not wait for others.
+	stopped := make(chan replacement)
+	for _, e := range replacements {
+		go func() {
+			if e.old != nil {
+				device.Finish(p.options.Clock, []*device.Monitor{e.old.Monitor})
+				p.stopSupervisors([]*supervisor{e.old})
+			}
+			stopped <- e
+		}()
+	}
+	for range replacements {
+		p.startSupervisor(<-stopped)
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.configHash = c.Hash
+	p.configError = ""
+	if c.Unnamed > 0 {
+		p.configError = fmt.Sprintf("config file: %d entries have no name and are ignored", c.Unnamed)
+	}
+}
+
+// forget removes all data of an IOModule.
+func (p *Probe) forget(name string) {
+	p.states.remove(name)
+	p.catalogue.remove(name)
+	p.modules.remove(name)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.writes, name)
+}
+
+// removeBroken removes an IOModule from the broken ones.
+func (p *Probe) removeBroken(m device.Module) {
+	delete(p.broken, m.Name)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.refused, m.UID)
+}
+
+// replacement is a new or changed IOModule.
+type replacement struct {
+	module device.Module
+	// device is the new device; err is set if there is none. With both, the device is that of the last valid entry.
+	device driver.Device
+	err    error
+	// old is nil if the device was not supervised.
+	old *supervisor
+}
+
+// prepare opens the device of an IOModule that is new or changed.
+func (p *Probe) prepare(m device.Module) (e replacement, changed bool) {
+	e = replacement{module: m, old: p.supervisors[m.Name]}
+	broken, wasBroken := p.broken[m.Name]
+	if e.old != nil && e.old.module.Same(m) && m.Err == nil && !wasBroken {
+		device.SetBaseline(e.old.device, m.Baseline)
+		e.old.baseline = m.Baseline
+		e.old.generation.Store(m.Generation)
+		p.states.setGeneration(m.Name, m.Generation)
+		return e, false
+	}
+	if wasBroken && broken.Same(m) {
+		p.broken[m.Name] = m
+		p.states.setGeneration(m.Name, m.Generation)
+		return e, false
+	}
+	if m.Err != nil {
+		e.err = m.Err
+		e.device = p.reopen(e.old)
+	} else {
+		e.device, e.err = p.open(m)
+		device.SetBaseline(e.device, m.Baseline)
+	}
+	return e, true
+}
+
+// reopen opens the device of a supervisor again, or returns nil.
+func (p *Probe) reopen(s *supervisor) driver.Device {
+	if s == nil {
+		return nil
+	}
+	d, err := p.open(s.module)
+	if err != nil {
+		return nil
+	}
+	device.SetBaseline(d, s.baseline)
+	return d
+}
+
+// startSupervisor starts to supervise a device whose old supervisor has ended.
+func (p *Probe) startSupervisor(e replacement) {
+	m := e.module
+	old := e.old
+	delete(p.supervisors, m.Name)
+	if broken, ok := p.broken[m.Name]; ok {
+		p.removeBroken(broken)
+	}
+	states := p.states
+	catalogue := p.catalogue
+	if e.err != nil {
+		p.reportBroken(m, e.err)
+		if m.Err == nil || e.device == nil {
+			return
+		}
+		// The probe may have the device's only connection, which holds need. So it serves the last valid entry, but does not report on it.
+		m = old.module
+		m.Baseline = old.baseline
+		states = newStates(p.options.Clock)
+		catalogue = newCatalogue(p.options.BootID)
+	}
+	precedence := newPrecedence()
+	s := &supervisor{
+		Monitor: device.NewMonitor(m, device.Options{
+			Clock: p.options.Clock, Rand: rand.New(rand.NewPCG(p.options.Seed, p.started)), Log: p.options.Log, Stalls: p.options.Stalls,
+			Pace:           func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(e.device, period, lost) },
+			ProgramChanged: func() { wakeup.Send(precedence.checkNow) },
+		}),
+		module:        m,
+		baseline:      m.Baseline,
+		device:        e.device,
+		clock:         p.options.Clock,
+		states:        states,
+		metrics:       p.metrics,
+		moduleMetrics: &moduleMetrics{},
+		log:           p.options.Log,
+		episode:       p.nextEpisode,
+		discovery:     discovery{slots: p.discoveries, catalogue: catalogue, results: make(chan discoveryResult, 1)},
+		sharing:       newSharing(),
+		precedence:    precedence,
+		turn:          make(chan struct{}, 1),
+	}
+	s.generation.Store(m.Generation)
+	s.state = unmeasuredState(m, p.options.Clock.Now())
+	if old != nil && old.module.SameDevice(m) {
+		s.inherit(old)
+	} else {
+		p.catalogue.remove(m.Name)
+	}
+	if e.err == nil {
+		p.modules.put(m.Name, s.moduleMetrics)
+	}
+	p.started++
+	p.supervisors[m.Name] = s
+	p.mu.Lock()
+	if p.writes[m.Name] == nil {
+		p.writes[m.Name] = &writeOrder{lock: make(chan struct{}, 1), newest: map[string]uint64{}}
+	}
+	s.writes = p.writes[m.Name]
+	p.shared[m.UID] = s
+	p.mu.Unlock()
+	s.publish()
+	s.Start(s.run, s.followHeartbeat)
+}
+
+// reportBroken reports a device that cannot be supervised. Its state is Unknown (P-07).
+func (p *Probe) reportBroken(m device.Module, err error) {
+	p.broken[m.Name] = m
+	p.catalogue.remove(m.Name)
+	p.modules.remove(m.Name)
+	state := unmeasuredState(m, p.options.Clock.Now())
+	state.Reason = string(driver.ReasonOf(err))
+	state.Message = printable(driver.CauseOf(err))
+	p.states.set(state, 0)
+	p.mu.Lock()
+	p.refused[m.UID] = &driver.Error{Reason: driver.ReasonOf(err), Err: errors.New(driver.CauseOf(err))}
+	p.mu.Unlock()
+	p.options.Log.Info("IOModule cannot be supervised", "module", m.Name, "reason", state.Reason, "message", state.Message)
+}
+
+// open opens an IOModule's device. It returns a panic of the driver as an error.
+func (p *Probe) open(m device.Module) (d driver.Device, err error) {
+	defer device.Recover(&err, p.options.Log, m.Name)
+	return p.options.Open(m.Spec)
+}
+
+// nextEpisode returns a unique identifier for a fault, also after restarts.
+func (p *Probe) nextEpisode() string {
+	return fmt.Sprintf("%s-%d", p.options.BootID, p.episodes.Add(1))
+}
+
+// stopSupervisors stops supervisors and closes their devices. It does so concurrently, because each device may take a second.
+func (p *Probe) stopSupervisors(supervisors []*supervisor) {
+	var closing sync.WaitGroup
+	for _, s := range supervisors {
+		p.mu.Lock()
+		if p.shared[s.module.UID] == s {
+			delete(p.shared, s.module.UID)
+		}
+		p.mu.Unlock()
+		closing.Go(func() {
+			s.Stop(func() {
+				s.sharing.end()
+				s.Close(s.device)
+			})
+		})
+	}
+	closing.Wait()
+}
+
+// Stop stops all supervisors and closes their connections. The states stay as they are.
+func (p *Probe) Stop() {
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
+	var all []*supervisor
+	for name, s := range p.supervisors {
+		all = append(all, s)
+		delete(p.supervisors, name)
+	}
+	p.stopSupervisors(all)
+}
+
+// Refuse reports the error of a new config file. The current config stays active.
+func (p *Probe) Refuse(err error) {
+	p.metrics.configErrors.Inc()
+	p.options.Log.Error(err, "The config file is invalid; the previous config stays active")
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.configError = err.Error()
+}
+
+// Info returns the probe's description of itself.
+func (p *Probe) Info() probeapi.ProbeInfo {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return probeapi.ProbeInfo{
+		BootID:      p.options.BootID,
+		ConfigHash:  p.configHash,
+		ConfigError: p.configError,
+		Time:        p.options.Clock.Now(),
+	}
+}
+
+// List returns the states of all IOModules.
+func (p *Probe) List() probeapi.List {
+	return probeapi.List{Probe: p.Info(), Modules: p.states.list()}
+}

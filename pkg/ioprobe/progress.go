@@ -1,0 +1,58 @@
+package ioprobe
+
+import (
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+)
+
+// progress shows a client that the probe still works on its request. It uses the real time, like the deadlines of the connection.
+type progress struct {
+	mu sync.Mutex
+	// lastSign is the start of the request, or the time of the last sign. It no longer changes after a gap.
+	lastSign time.Time
+}
+
+// awaited reports whether the client still waits. It gives up after a gap between two signs, for example while the probe was paused.
+func (p *progress) awaited() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.withoutGap(time.Now())
+}
+
+func (p *progress) withoutGap(now time.Time) bool {
+	return now.Sub(p.lastSign) < probeapi.MaxSilence-probeapi.ProgressPeriod
+}
+
+func (p *progress) record(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.withoutGap(now) {
+		p.lastSign = now
+	}
+}
+
+// show sends "102 Processing" regularly. The caller must not use w until it has called stop.
+func (p *progress) show(w http.ResponseWriter) (stop func()) {
+	done := make(chan struct{})
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(probeapi.ProgressPeriod):
+				p.record(time.Now())
+				_ = wire.LimitWrite(w)
+				w.WriteHeader(http.StatusProcessing)
+			}
+		}
+	})
+	return func() {
+		close(done)
+		sending.Wait()
+	}
+}

@@ -1,0 +1,74 @@
+package plantconfig
+
+import (
+	"cmp"
+	"strings"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
+)
+
+// maxNamespaceBytes limits the namespaces in a baseline, which is part of a status and of config files.
+const maxNamespaceBytes = 8 << 10
+
+// NextBaseline returns a baseline with the parts of a device's report that it does not have yet. It never changes other parts. The
+// baseline and the result are nil if they are empty.
+func NextBaseline(
+	spec *v1alpha1.IOModuleSpec, baseline *v1alpha1.DeviceBaseline, identity v1alpha1.DeviceIdentity, namespaces []string,
+) *v1alpha1.DeviceBaseline {
+	next := ptr.Deref(baseline, v1alpha1.DeviceBaseline{})
+	first := ptr.Deref(next.Identity, v1alpha1.DeviceIdentity{})
+	identity = NormalIdentity(identity)
+	if identity != (v1alpha1.DeviceIdentity{}) && (Identities{first}).Allow(identity) {
+		next.Identity = &v1alpha1.DeviceIdentity{
+			Vendor:  cmp.Or(first.Vendor, identity.Vendor),
+			Product: cmp.Or(first.Product, identity.Product),
+			Serial:  cmp.Or(first.Serial, identity.Serial),
+		}
+	}
+	if spec.Protocol == v1alpha1.ProtocolOPCUA && IdentitiesOf(spec, &next).Allow(identity) {
+		if bound := address.Bind(next.Namespaces, StorableNamespaces(namespaces)); len(StorableNamespaces(bound)) == len(bound) {
+			next.Namespaces = bound
+		}
+	}
+	if next.Identity == nil && len(next.Namespaces) == 0 {
+		return nil
+	}
+	return &next
+}
+
+// StorableNamespaces returns the first namespaces that fit into a baseline. A URI that is not printable becomes "": a changed URI would
+// name another namespace.
+func StorableNamespaces(namespaces []string) []string {
+	var storable []string
+	size := 0
+	for _, uri := range namespaces {
+		if size += len(uri) + len(`"",`); size > maxNamespaceBytes {
+			break
+		}
+		if strings.ContainsFunc(uri, unprintable) {
+			uri = ""
+		}
+		storable = append(storable, uri)
+	}
+	return storable
+}
+
+// SameAddress reports whether two specifications of an IOModule reach the same device, so that its baseline stays valid. Unlike SameDevice,
+// it ignores how they connect: a user who trusts a new certificate has not accepted another device.
+func SameAddress(a, b *v1alpha1.IOModuleSpec) bool {
+	return a.Protocol == b.Protocol && identifiedAt(a) == identifiedAt(b)
+}
+
+// identifiedAt returns the address from which an IOModule reads the identity.
+func identifiedAt(spec *v1alpha1.IOModuleSpec) string {
+	network := protocol.NetworkOf(spec)
+	if network == nil {
+		return ""
+	}
+	hostPort, _ := protocol.Connection(spec)
+	return hostPort + " " + network.IdentityDevice(spec)
+}

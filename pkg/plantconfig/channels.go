@@ -1,0 +1,128 @@
+package plantconfig
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
+)
+
+// Channels are the channels that an IOModule declares. The zero value is for an unknown IOModule.
+type Channels struct {
+	module     *v1alpha1.IOModuleSpec
+	byLocation map[string]*v1alpha1.Channel
+	byName     map[string]*v1alpha1.Channel
+	// memory and registers are nil if the protocol has none.
+	memory    *protocol.Memory
+	registers protocol.Registers
+	// changesOnly is true if the meaning of values does not matter.
+	changesOnly bool
+}
+
+// ChannelsOf returns the channels of an IOModule. If two have the same address, the first one is used.
+func ChannelsOf(module *v1alpha1.IOModuleSpec) Channels {
+	c := unindexedChannels(module)
+	c.byLocation = make(map[string]*v1alpha1.Channel, len(module.Channels))
+	c.byName = make(map[string]*v1alpha1.Channel, len(module.Channels))
+	for i := range module.Channels {
+		channel := &module.Channels[i]
+		if location := locationOf(channel.Address, module); c.byLocation[location] == nil {
+			c.byLocation[location] = channel
+		}
+		c.byName[channel.Name] = channel
+	}
+	return c
+}
+
+// unindexedChannels returns channels that can be listed, but not looked up. module may be nil.
+func unindexedChannels(module *v1alpha1.IOModuleSpec) Channels {
+	c := Channels{module: module}
+	if module == nil {
+		return c
+	}
+	row := protocol.Of(module)
+	c.memory = row.Memory
+	if row.Registers != nil {
+		c.registers = row.Registers(module)
+	}
+	return c
+}
+
+// ChannelsKey identifies the channels of an IOModule. IOModules with equal keys have the same Channels: they have one profile, and no
+// channels of their own.
+type ChannelsKey struct {
+	protocol v1alpha1.Protocol
+	first    *v1alpha1.Channel
+	count    int
+	layout   protocol.Layout
+}
+
+// ChannelsKeyOf returns the ChannelsKey of an IOModule.
+func ChannelsKeyOf(module *v1alpha1.IOModuleSpec) ChannelsKey {
+	key := ChannelsKey{protocol: module.Protocol, count: len(module.Channels), layout: protocol.SettingsOf(module).Layout}
+	if key.count > 0 {
+		key.first = &module.Channels[0]
+	}
+	return key
+}
+
+// at returns the channel at an address in any notation, or nil.
+func (c Channels) at(address string) *v1alpha1.Channel {
+	if len(c.byLocation) == 0 {
+		return nil
+	}
+	return c.byLocation[locationOf(address, c.module)]
+}
+
+// arrayAt returns the array that contains the element at a tag's address, and the part of the address after the array's address. The
+// data type of the array decides where its elements are, so a tag with another type has no array.
+func (c Channels) arrayAt(tag *Tag) (channel *v1alpha1.Channel, part string) {
+	start := strings.LastIndexByte(tag.Address, '[')
+	if c.memory == nil || start < 0 {
+		return nil, ""
+	}
+	part = tag.Address[start:]
+	array := c.at(tag.Address[:start])
+	if array == nil || ptr.Deref(array.Count, 1) == 1 {
+		return nil, ""
+	}
+	partOfElement := strings.Contains(part, ".")
+	if tag.DataType != "" && tag.DataType != array.DataType && !partOfElement {
+		return nil, ""
+	}
+	return array, part
+}
+
+// named returns the channel with a name and the part after it: "[3]", ".5" or ".Speed". The longest matching name is used.
+func (c Channels) named(text string) (channel *v1alpha1.Channel, part string) {
+	for end := len(text); end > 0; end = strings.LastIndexAny(text[:end], "[.") {
+		if channel := c.byName[text[:end]]; channel != nil {
+			return channel, text[end:]
+		}
+	}
+	return nil, ""
+}
+
+// nearest returns up to three channel names with the longest common prefix and suffix.
+func (c Channels) nearest(name string) []string {
+	type candidate struct {
+		name       string
+		similarity int
+	}
+	candidates := make([]candidate, 0, len(c.module.Channels))
+	for i := range c.module.Channels {
+		declared := c.module.Channels[i].Name
+		candidates = append(candidates, candidate{declared, typo.Similarity(declared, name)})
+	}
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Or(b.similarity-a.similarity, len(a.name)-len(b.name)) })
+	var names []string
+	for _, candidate := range candidates[:min(len(candidates), 3)] {
+		names = append(names, candidate.name)
+	}
+	return names
+}

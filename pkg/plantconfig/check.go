@@ -1,0 +1,242 @@
+package plantconfig
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Check returns why a tag does not work on its IOModule. The result is for the ControlModule's status, because a ControlModule may be
+// stored before its IOModules.
+func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
+	t := tagOf("", tag)
+	r, problem := c.Resolve(&t)
+	if problem != nil {
+		unknownChannel := problem.Field == "channel" && r.Declared == nil
+		unknownExponent := problem.Field == "scaleFrom" && r.Exponent == nil
+		if unknownChannel || unknownExponent {
+			if names := c.nearest(fmt.Sprint(problem.BadValue)); len(names) > 0 {
+				problem.Detail += "; similar names: " + strings.Join(names, ", ")
+			}
+		}
+		problem.Field = path.Child(problem.Field).String()
+		return field.ErrorList{problem}
+	}
+	declared := r.Declared
+	writesReadOnly := declared != nil && declared.Access == v1alpha1.AccessRead && t.writes()
+	readsWriteOnly := declared != nil && declared.Access == v1alpha1.AccessWrite && t.reads()
+	switch {
+	case declared == nil && c.module.Protocol == v1alpha1.ProtocolSimulation:
+		return field.ErrorList{
+			field.Invalid(path.Child("address"), tag.Address,
+				"must be the address of a channel that the IOModule declares: a simulation has no others"),
+		}
+	case declared != nil && (writesReadOnly || readsWriteOnly):
+		return field.ErrorList{
+			field.Invalid(path.Child("access"), r.Access,
+				fmt.Sprintf("must be %s, because the IOModule declares channel %s so", declared.Access, declared.Name)),
+		}
+	case ptr.Deref(r.Count, 1) > 1 && !c.isSizedText(r.DataType):
+		return arrayError(&t, *r.Count, path)
+	case t.Role == v1alpha1.TagRoleWatchdog && r.DataType != v1alpha1.DataTypeBool && !driver.DataType(r.DataType).Integer():
+		return field.ErrorList{field.Invalid(path.Child("dataType"), r.DataType, "must be bool or an integer type for a watchdog")}
+	case t.Role == v1alpha1.TagRoleWatchdog && c.fieldLimits(&r) != nil:
+		return field.ErrorList{
+			field.Forbidden(path.Child("role"), "must not be Watchdog for a bit field. Use a bit, a byte or a register"),
+		}
+	case t.RefreshPeriod != nil && t.RefreshPeriod.Duration < minRefreshPeriod(c.module):
+		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
+			"must be at least %s: raise it, or lower the IOModule's probe.timeout or delays", minRefreshPeriod(c.module)))}
+	}
+	if errs := validation.ValidateChannel(&r.Channel, c.module, path); len(errs) > 0 {
+		return errs
+	}
+	if errs := c.CheckAlarm(tag, path); len(errs) > 0 {
+		return errs
+	}
+	if errs := c.checkSecondLimits(t.Alarm, &r, path.Child("alarm")); len(errs) > 0 {
+		return errs
+	}
+	if t.writes() && c.registers != nil {
+		if overlapped := c.registers.PartlyWritten(protocol.DriverChannel(&r.Channel)); overlapped != nil {
+			name, text := t.reference()
+			return field.ErrorList{
+				field.Invalid(path.Child(name), text, fmt.Sprintf(
+					"cannot be written: it is only a part of channel %s at %s. Write the whole channel, or correct its dataType",
+					overlapped.Name, overlapped.Address)),
+			}
+		}
+		if rule := c.registers.CheckRewrite(protocol.DriverChannel(&r.Channel)); rule != "" {
+			name, text := t.reference()
+			return field.ErrorList{field.Invalid(path.Child(name), text, "cannot be written: "+rule)}
+		}
+	}
+	return c.CheckWritten(tag, path)
+}
+
+// minRefreshPeriod returns the time of one refresh that loses a request. A refresh identifies the device, reads and writes.
+func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
+	const requests = 3
+	connection := protocol.SettingsOf(spec)
+	timeout := RequestTimeout(spec)
+	return timeout + connection.LostReplyWait(timeout) + connection.ConnectDelay + requests*connection.RequestDelay
+}
+
+// CheckAddress returns why a tag can never be read or written. It leaves out channels that are not declared yet. Of registers, it checks
+// only type and size, because their addresses depend on settings of the IOModule: the same apply may change both.
+func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
+	if c.module == nil || protocol.Of(c.module).Network == nil {
+		return nil
+	}
+	t := tagOf("", tag)
+	r, problem := c.Resolve(&t)
+	member, _ := t.reference()
+	untyped := problem != nil && problem.Field == "dataType"
+	switch {
+	case untyped && c.module.ProfileRef == nil:
+		return field.ErrorList{field.Required(path.Child("dataType"), problem.Detail)}
+	case c.registers != nil && tag.Count != nil:
+		otherField := func(err *field.Error) bool { return err.Field != path.Child("count").String() }
+		return slices.DeleteFunc(validation.ValidateChannel(&r.Channel, c.module, path), otherField)
+	case c.registers != nil:
+		return nil
+	case problem != nil && problem.Field == member && r.Declared != nil:
+		return field.ErrorList{field.Invalid(path.Child(member), problem.BadValue, problem.Detail)}
+	case problem != nil:
+		return nil
+	case ptr.Deref(r.Count, 1) > 1 && !c.isSizedText(r.DataType):
+		return arrayError(&t, *r.Count, path)
+	}
+	errs := validation.ValidateChannel(&r.Channel, c.module, path)
+	for _, err := range errs {
+		if err.Field == path.Child("address").String() {
+			err.Field = path.Child(member).String()
+		}
+	}
+	return errs
+}
+
+func arrayError(t *Tag, count int32, path *field.Path) field.ErrorList {
+	name, text := t.reference()
+	return field.ErrorList{field.Invalid(path.Child(name), text,
+		fmt.Sprintf("is an array of %d elements, but a tag has one value: write %s[0] for the first one", count, text))}
+}
+
+// CheckAlarm returns errors of an alarm that does not fit the type of its tag. A tag that cannot be resolved has no such errors.
+func (c Channels) CheckAlarm(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
+	if tag.Alarm == nil {
+		return nil
+	}
+	r, problem := c.Resolve(new(tagOf("", tag)))
+	if problem != nil {
+		return nil
+	}
+	path = path.Child("alarm")
+	return append(validation.ValidateAlarmType(tag.Alarm, r.DataType, path), c.checkIn(tag.Alarm.In, r, path)...)
+}
+
+// CheckAdmitted returns the errors for which the server refuses a tag. The IOModule may be missing.
+func (c Channels) CheckAdmitted(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
+	return slices.Concat(c.CheckAddress(tag, path), c.CheckWritten(tag, path), c.CheckAlarm(tag, path))
+}
+
+// CheckWritten returns errors of the hold value, the pulse and the range of a tag, so that HOLD does not fail on them later. It also
+// refuses a tag that writes the heartbeat. A tag that cannot be resolved has no such errors.
+func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
+	t := tagOf("", tag)
+	r, problem := c.Resolve(&t)
+	if problem != nil {
+		return nil
+	}
+	var errs field.ErrorList
+	if tag.HoldValue != nil {
+		errs = append(errs, c.checkValue(&r, *tag.HoldValue, path.Child("holdValue"))...)
+	}
+	if tag.Pulse != nil && (r.DataType == v1alpha1.DataTypeString || len(c.checkValue(&r, "0", path)) > 0) {
+		errs = append(errs, field.Forbidden(path.Child("pulse"), "ends with 0 or false, which must fit the tag's dataType and range"))
+	}
+	if c.WritesHeartbeat(tag) {
+		member, text := t.reference()
+		errs = append(errs, field.Invalid(path.Child(member), text,
+			"is the heartbeat of the IOModule, which only the program of the device may change: set access to Read"))
+	}
+	if tag.Range == nil {
+		return errs
+	}
+	for _, end := range []struct {
+		name  string
+		value *float64
+	}{{"low", tag.Range.Low}, {"high", tag.Range.High}} {
+		if end.value == nil {
+			continue
+		}
+		text := strconv.FormatFloat(*end.value, 'g', -1, 64)
+		for _, limit := range r.Limits[1:] {
+			if limit.In(ScalingOf(r.Scaling)).Excludes(text) {
+				errs = append(errs, field.Invalid(path.Child("range", end.name), text,
+					fmt.Sprintf("must not widen the range of %s: %s", limit.Owner, limit.Range)))
+			}
+		}
+	}
+	return errs
+}
+
+// CheckValue returns errors of a value that a user wants to write to a tag, in engineering units.
+func (c Channels) CheckValue(tag *v1alpha1.Tag, text string, path *field.Path) field.ErrorList {
+	t := tagOf("", tag)
+	r, problem := c.Resolve(&t)
+	if problem != nil {
+		return field.ErrorList{field.Invalid(path, validation.Cut(text), "cannot be written: "+problem.Error())}
+	}
+	return c.checkValue(&r, text, path)
+}
+
+// isSizedText reports whether a data type is a text whose count is its size.
+func (c Channels) isSizedText(dataType v1alpha1.DataType) bool {
+	return c.memory != nil && dataType == v1alpha1.DataTypeString
+}
+
+func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.ErrorList {
+	scaling := ScalingOf(r.Scaling)
+	dataType := driver.DataType(r.DataType)
+	_, err := scaling.Raw(text, dataType)
+	_, notNumber := strconv.ParseFloat(text, 64)
+	rule := ""
+	if err != nil {
+		rule = err.Error()
+	}
+	untypedText := dataType == "" && notNumber != nil
+	if err != nil || untypedText {
+		for _, number := range slices.Sorted(maps.Keys(r.Texts)) {
+			if strings.EqualFold(r.Texts[number], text) {
+				rule = fmt.Sprintf("is the text for %s: write %s", number, number)
+			}
+		}
+	}
+	if rule == "" && notNumber == nil && dataType != driver.Bool && dataType != driver.String {
+		for _, limit := range r.Limits {
+			if limit.In(scaling).Excludes(text) {
+				rule = fmt.Sprintf("must be in the range of %s: %s", limit.Owner, limit.Range)
+				break
+			}
+		}
+	}
+	if rule == "" && c.isSizedText(r.DataType) && r.Count != nil {
+		rule = c.memory.CheckText(text, int(*r.Count))
+	}
+	if rule == "" {
+		return nil
+	}
+	return field.ErrorList{field.Invalid(path, validation.Cut(text), rule)}
+}

@@ -1,0 +1,58 @@
+package plantconfig
+
+import (
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// Descriptions returns a function that returns the description of a ControlModule's tag, or else that of its channel, or "". It also
+// knows the tags of tagsFrom. The function must not be called concurrently.
+func Descriptions(controlModule *v1alpha1.ControlModule, specOf SpecLookup) func(tag string) string {
+	listed := make(map[string]*v1alpha1.Tag, len(controlModule.Spec.Tags))
+	for i := range controlModule.Spec.Tags {
+		listed[controlModule.Spec.Tags[i].Name] = &controlModule.Spec.Tags[i]
+	}
+	sources := SourcesOf(controlModule)
+	channelsOf := specOf.Channels()
+	ofChannel := func(tag Tag) string {
+		// A tag with an invalid setting still has its channel.
+		if r, _ := channelsOf(tag.IOModule).Resolve(&tag); r.Declared != nil {
+			return r.Declared.Description
+		}
+		return ""
+	}
+	return func(name string) string {
+		switch tag := listed[name]; {
+		case tag != nil && tag.Description != "":
+			return tag.Description
+		case tag != nil:
+			return ofChannel(tagOf(controlModule.Name, tag))
+		}
+		key := runtimeapi.TagKey{ControlModule: controlModule.Name, Name: name}
+		for _, source := range sources {
+			if tag, found := channelsOf(source.IOModule).tagFrom(source, key); found {
+				return ofChannel(tag)
+			}
+		}
+		return ""
+	}
+}
+
+// DescribeAlarms gives the tags with an alarm their descriptions. The runtime needs them for its summaries.
+func (c Config) DescribeAlarms(controlModules []*v1alpha1.ControlModule, specOf SpecLookup) {
+	byKey := map[runtimeapi.TagKey]string{}
+	for _, controlModule := range controlModules {
+		describe := Descriptions(controlModule, specOf)
+		for i := range controlModule.Spec.Tags {
+			// The description of a status word does not fit one of its bits.
+			if tag := &controlModule.Spec.Tags[i]; tag.Alarm != nil && (tag.Description != "" || !strings.Contains(tag.Channel, ".")) {
+				byKey[runtimeapi.TagKey{ControlModule: controlModule.Name, Name: tag.Name}] = describe(tag.Name)
+			}
+		}
+	}
+	for i := range c.Tags {
+		c.Tags[i].Description = byKey[c.Tags[i].TagKey]
+	}
+}

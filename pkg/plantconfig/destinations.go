@@ -1,0 +1,128 @@
+package plantconfig
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// with returns a lookup in which some IOModules are replaced.
+func (stored moduleLookup) with(edited map[string]*v1alpha1.IOModule) moduleLookup {
+	return func(name string) *v1alpha1.IOModule {
+		if module, ok := edited[name]; ok {
+			return module
+		}
+		return stored(name)
+	}
+}
+
+// resolver finds where tags write. It parses the channels of each IOModule once.
+type resolver struct {
+	modules  moduleLookup
+	channels map[string]Channels
+	devices  map[string]string
+}
+
+func newResolver(modules moduleLookup) resolver {
+	return resolver{modules: modules, channels: map[string]Channels{}, devices: map[string]string{}}
+}
+
+func (r resolver) channelsOf(name string) Channels {
+	if _, known := r.channels[name]; !known {
+		if module := r.modules(name); module != nil {
+			r.channels[name] = ChannelsOf(&module.Spec)
+			r.devices[name] = deviceOf(module)
+		}
+	}
+	return r.channels[name]
+}
+
+// destinations have the names of tags by a text that identifies where they write.
+type destinations struct {
+	holdValues, watchdogs map[string]string
+	// The texts of these two also identify how a tag writes. atRest has the tags that need no step for that, and inSteps the others.
+	atRest, inSteps map[string]string
+	// unresolved are the tags with a hold value that have no address on their IOModule. The runtime keeps their previous outputs.
+	unresolved []string
+}
+
+func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations {
+	d := destinations{
+		holdValues: map[string]string{}, watchdogs: map[string]string{}, atRest: map[string]string{}, inSteps: map[string]string{},
+	}
+	for _, declared := range controlModule.Spec.Tags {
+		tag := tagOf(controlModule.Name, &declared)
+		if writtenAtRest(declared) {
+			d.atRest[r.writeOf(&tag, &declared)] = nameOf(&tag)
+		} else if tag.writes() {
+			d.inSteps[r.writeOf(&tag, &declared)] = nameOf(&tag)
+		}
+		if declared.HoldValue == nil && declared.Role != v1alpha1.TagRoleWatchdog {
+			continue
+		}
+		channels := r.channelsOf(tag.IOModule)
+		if channels.module == nil {
+			if tag.Role == v1alpha1.TagRoleWatchdog {
+				d.watchdogs[fmt.Sprintf("%s %q %q", tag.IOModule, tag.Address, tag.Channel)] = nameOf(&tag)
+			}
+			continue
+		}
+		device := r.devices[tag.IOModule]
+		if tag.Role == v1alpha1.TagRoleWatchdog {
+			resolved, _ := channels.Resolve(&tag)
+			location := locationOf(resolved.Address, channels.module)
+			order := cmp.Or(resolved.WordOrder, v1alpha1.WordOrderABCD)
+			valid := len(channels.Check(&declared, nil)) == 0
+			d.watchdogs[fmt.Sprintln(device, location, resolved.DataType, order, valid)] = nameOf(&tag)
+			continue
+		}
+		outputs := outputsAt(&tag, channels)
+		if len(outputs) == 0 {
+			d.unresolved = append(d.unresolved, nameOf(&tag))
+		}
+		for _, written := range outputs {
+			d.holdValues[fmt.Sprintln(device, written)] = nameOf(&tag)
+		}
+	}
+	return d
+}
+
+// writeOf returns a text that changes if a tag writes another value, or to another place, or becomes valid.
+func (r resolver) writeOf(tag *Tag, declared *v1alpha1.Tag) string {
+	write := []any{tag.TagKey, tag.role(), tag.HoldValue, tag.Pulse != nil, tag.RefreshPeriod != nil}
+	if channels := r.channelsOf(tag.IOModule); channels.module != nil {
+		resolved, _ := channels.Resolve(tag)
+		write = append(write, r.devices[tag.IOModule], locationOf(resolved.Address, channels.module),
+			resolved.DataType, resolved.Count, resolved.WordOrder, resolved.Scaling, len(channels.Check(declared, nil)) == 0)
+	}
+	text, _ := json.Marshal(write) // It fails only for numbers that the API refuses.
+	return string(text)
+}
+
+// compareOutputs adds the outputs that lose their hold value, those that get a watchdog, and those that are written differently.
+// Unlike HoldPlan.Missing, it counts the outputs of a deleted IOModule as lost, and resolves addresses while a profile is missing.
+func (e *Effects) compareOutputs(before, after destinations) {
+	for _, name := range onlyIn(before.holdValues, after.holdValues) {
+		if !slices.Contains(after.unresolved, name) {
+			e.Leaving = append(e.Leaving, name)
+		}
+	}
+	e.Watchdogs = append(e.Watchdogs, onlyIn(after.watchdogs, before.watchdogs)...)
+	e.rewritten = append(e.rewritten, onlyIn(after.atRest, before.atRest)...)
+	e.rewrittenInSteps = append(e.rewrittenInSteps, onlyIn(after.inSteps, before.inSteps)...)
+}
+
+// onlyIn returns the sorted names of the tags of a whose destination is not in b.
+func onlyIn(a, b map[string]string) []string {
+	var names []string
+	for destination, name := range a {
+		if b[destination] == "" {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

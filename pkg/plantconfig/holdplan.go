@@ -1,0 +1,124 @@
+package plantconfig
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// HoldPlan is all that HOLD needs: connection settings, addresses and values in the order of the writes, and the Unit's logic.
+type HoldPlan struct {
+	// Digest is equal for plans that do the same. It is empty if no tag has a hold value and the logic is empty.
+	Digest string
+	writes []holdWrite
+	// resolved has the tags of the logic. It is false if the tag, or its IOModule, profile or channel, is missing.
+	resolved map[runtimeapi.TagKey]bool
+}
+
+// holdWrite is the write of one hold value.
+type holdWrite struct {
+	tag    runtimeapi.TagKey
+	device string
+	// outputs is empty if the plan is incomplete: the tag's IOModule, profile or channel is missing, or its address is invalid.
+	outputs []driver.Output
+}
+
+// HoldPlan returns the plan of the tags and the logic.
+func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
+	plan := HoldPlan{resolved: map[runtimeapi.TagKey]bool{}}
+	hash := sha256.New()
+	// Encoding fails only for numbers that the API refuses.
+	encoder := json.NewEncoder(hash)
+	channelsOf := specOf.Channels()
+	// encode adds how a tag is read and written. It reports whether that is known.
+	encode := func(tag *Tag) bool {
+		channels := channelsOf(tag.IOModule)
+		if channels.module == nil {
+			return false
+		}
+		r, problem := channels.Resolve(tag)
+		_ = encoder.Encode([]any{
+			tag.IOModule, accessOf(specOf(tag.IOModule)), r.Address, r.DataType, r.Count, r.WordOrder, r.Access, r.Scaling, r.ScaleFrom,
+		})
+		if channels.registers != nil {
+			hash.Write([]byte(channels.registers.WriteSettings()))
+		}
+		return problem == nil
+	}
+	for i := range c.Tags {
+		tag := &c.Tags[i]
+		if tag.HoldValue == nil {
+			continue
+		}
+		write := holdWrite{tag: tag.TagKey}
+		if encode(tag) {
+			write.device = deviceOf(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *specOf(tag.IOModule)})
+			write.outputs = outputsAt(tag, channelsOf(tag.IOModule))
+		}
+		onDifference := cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite)
+		_ = encoder.Encode([]any{tag.TagKey, tag.HoldValue, onDifference, tag.RefreshPeriod, write.outputs})
+		plan.writes = append(plan.writes, write)
+	}
+	references := c.Logic.References()
+	tags := c.FindTags(references, channelsOf)
+	for _, r := range references {
+		if _, seen := plan.resolved[r.Tag]; seen {
+			continue
+		}
+		tag := tags[r.Tag]
+		plan.resolved[r.Tag] = tag != nil && encode(tag)
+		if tag != nil {
+			_ = encoder.Encode([]any{tag.Period, tag.Role, tag.Pulse, strings.Join(tag.NoValue, " ")})
+		}
+	}
+	if !c.Logic.Empty() {
+		_ = encoder.Encode(c.Logic)
+	}
+	if len(plan.writes) > 0 || !c.Logic.Empty() {
+		plan.Digest = hex.EncodeToString(hash.Sum(nil))
+	}
+	return plan
+}
+
+// Missing returns the tags of p whose outputs the next plan does not write. The next plan still declares the unresolved ones, but is
+// incomplete. The removed ones were deleted, have no hold value any longer, or write somewhere else. A tag is also unresolved if the next
+// plan's logic needs it and lacks it, unless p lacks it too.
+func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
+	type place struct {
+		device string
+		driver.Output
+	}
+	written := map[place]bool{}
+	incomplete := map[runtimeapi.TagKey]bool{}
+	for _, write := range next.writes {
+		incomplete[write.tag] = len(write.outputs) == 0
+		for _, output := range write.outputs {
+			written[place{write.device, output}] = true
+		}
+	}
+	for _, write := range p.writes {
+		switch {
+		case !slices.ContainsFunc(write.outputs, func(o driver.Output) bool { return !written[place{write.device, o}] }):
+		case incomplete[write.tag]:
+			unresolved = append(unresolved, write.tag.Path())
+		default:
+			removed = append(removed, write.tag.Path())
+		}
+	}
+	for _, tag := range slices.SortedFunc(maps.Keys(next.resolved), runtimeapi.TagKey.Compare) {
+		if resolved, used := p.resolved[tag]; !next.resolved[tag] && (resolved || !used) {
+			unresolved = append(unresolved, tag.Path())
+		}
+	}
+	return removed, unresolved
+}

@@ -1,0 +1,317 @@
+package plantconfig
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
+)
+
+// Index knows which Unit needs which IOModule, which IOModules share a line, and which tags write an output. Do not change the objects that
+// it returns. Their status may be old.
+type Index struct {
+	// outputsMu protects outputs. A change holds it from beginning to end, so its holder sees outputs that match the references.
+	outputsMu sync.Mutex
+	outputs   outputTable
+
+	// mu protects the references below. It is never held while tags are resolved, so large objects do not delay a hold.
+	mu             sync.RWMutex
+	controlModules map[types.NamespacedName]*member
+	// members are the ControlModules of each Unit, and users those of each IOModule.
+	members, users map[types.NamespacedName][]*member
+	// modules are the IOModules by namespace and name.
+	modules  map[string]map[string]storedModule
+	profiles map[types.NamespacedName]*v1alpha1.DeviceProfile
+	lines    map[line][]lineMember
+}
+
+// member is a ControlModule of a Unit.
+type member struct {
+	*v1alpha1.ControlModule
+	// modules are the sorted names of the IOModules that it uses.
+	modules []string
+	// tagCount counts its tags at the first call. The caller must not hold mu.
+	tagCount func() int
+}
+
+// storedModule is an IOModule without its profile.
+type storedModule struct {
+	object *v1alpha1.IOModule
+	// hostPort is that of its line, or "".
+	hostPort string
+}
+
+// Change is the creation, edit or deletion of a ControlModule, IOModule or DeviceProfile, with the objects that it affects.
+type Change struct {
+	// Object is the last version of the object.
+	Object  metav1.Object
+	Deleted bool
+	// Units use the object, or used it before. Some of them might not exist.
+	Units []types.NamespacedName
+	// ModulesChanged is true if these Units might require other IOModules than before.
+	ModulesChanged bool
+	// Sharers are the Units for which SharesConnection may have changed.
+	Sharers []types.NamespacedName
+	// ControlModules are those whose IOModules or conflicts may have changed.
+	ControlModules []types.NamespacedName
+	// WatchdogOwners are the Units for which ConflictingWatchdogs may have changed.
+	WatchdogOwners []types.NamespacedName
+	// Err has the panics of drivers. The index may then lack outputs, but no required IOModules. Conflicts runs the same code, so its
+	// caller gets the panic too.
+	Err error
+}
+
+// NewIndex returns an empty index.
+func NewIndex() *Index {
+	return &Index{
+		outputs:        newOutputTable(),
+		controlModules: map[types.NamespacedName]*member{},
+		members:        map[types.NamespacedName][]*member{},
+		users:          map[types.NamespacedName][]*member{},
+		modules:        map[string]map[string]storedModule{},
+		profiles:       map[types.NamespacedName]*v1alpha1.DeviceProfile{},
+		lines:          map[line][]lineMember{},
+	}
+}
+
+// Update handles an informer's event for a ControlModule, IOModule or DeviceProfile. before is nil for a new object, after for a deleted
+// one. It returns nil if only the status or the metadata changed.
+func (x *Index) Update(before, after metav1.Object) *Change {
+	if sameSpec(before, after) {
+		if module, ok := after.(*v1alpha1.IOModule); ok {
+			x.releasePreviousVersion(module)
+		}
+		return nil
+	}
+	x.outputsMu.Lock()
+	defer x.outputsMu.Unlock()
+	change := &Change{Object: cmp.Or(after, before), Deleted: after == nil}
+	key := keyOf(change.Object)
+	switch change.Object.(type) {
+	case *v1alpha1.ControlModule:
+		controlModule, _ := after.(*v1alpha1.ControlModule)
+		x.updateControlModule(change, key, controlModule)
+	case *v1alpha1.IOModule:
+		module, _ := after.(*v1alpha1.IOModule)
+		x.updateModules(change, map[string]*v1alpha1.IOModule{key.Name: module})
+	case *v1alpha1.DeviceProfile:
+		profile, _ := after.(*v1alpha1.DeviceProfile)
+		x.setProfile(key, profile)
+		x.updateModules(change, x.modulesWhere(key.Namespace, hasProfile(key.Name)))
+	}
+	return change
+}
+
+func sameSpec(before, after metav1.Object) bool {
+	if before == nil || after == nil {
+		return false
+	}
+	resync := before.GetResourceVersion() == after.GetResourceVersion()
+	return !resync && before.GetUID() == after.GetUID() && before.GetGeneration() == after.GetGeneration()
+}
+
+// updateControlModule replaces a ControlModule; nil removes it.
+func (x *Index) updateControlModule(change *Change, key types.NamespacedName, controlModule *v1alpha1.ControlModule) {
+	var added *member
+	if controlModule != nil {
+		added = &member{controlModule, ModulesOf(controlModule), x.tagCounter(controlModule)}
+	}
+	removed := x.setMember(key, added)
+	var units, modules []string
+	for _, version := range []*member{removed, added} {
+		if version != nil {
+			units = append(units, version.Spec.UnitRef.Name)
+			modules = append(modules, version.modules...)
+		}
+	}
+	change.Units = keysIn(key.Namespace, units)
+	sameModules := removed != nil && added != nil && slices.Equal(removed.modules, added.modules)
+	change.ModulesChanged = !sameModules || len(change.Units) > 1
+	if change.ModulesChanged {
+		change.Sharers = keysIn(key.Namespace, x.sharersOf(key.Namespace, modules))
+	}
+	affected := x.updateOutputs(change, map[types.NamespacedName]*v1alpha1.ControlModule{key: controlModule})
+	if controlModule != nil {
+		affected = append(affected, key.Name)
+	}
+	change.ControlModules = keysIn(key.Namespace, affected)
+}
+
+// updateModules replaces IOModules by name; nil removes one.
+func (x *Index) updateModules(change *Change, modules map[string]*v1alpha1.IOModule) {
+	namespace := change.Object.GetNamespace()
+	names := slices.Collect(maps.Keys(modules))
+	previousSharers := x.sharersOf(namespace, names)
+	for name, module := range modules {
+		var onLine lineMember
+		var at line
+		change.Err = errors.Join(change.Err, panics.Try(func() { at, onLine = placeOnLine(x.withProfile(module)) }))
+		x.setModule(types.NamespacedName{Namespace: namespace, Name: name}, storedModule{module, at.hostPort}, onLine)
+	}
+	change.Sharers = keysIn(namespace, slices.Concat(previousSharers, x.sharersOf(namespace, names)))
+
+	writesToModules := func(tag v1alpha1.Tag) bool {
+		_, changed := modules[tag.IOModuleRef.Name]
+		return changed && writes(&tag)
+	}
+	var units, users []string
+	writers := map[types.NamespacedName]*v1alpha1.ControlModule{}
+	for _, user := range x.UsersOf(namespace, names...) {
+		units = append(units, user.Spec.UnitRef.Name)
+		users = append(users, user.Name)
+		// Most IOModules have only inputs, and a ControlModule may have thousands of tags.
+		if slices.ContainsFunc(user.Spec.Tags, writesToModules) {
+			writers[keyOf(user)] = user
+		}
+	}
+	change.Units = keysIn(namespace, units)
+	change.ControlModules = keysIn(namespace, slices.Concat(users, x.updateOutputs(change, writers)))
+}
+
+func writes(tag *v1alpha1.Tag) bool {
+	t := Tag{Access: tag.Access, HoldValue: tag.HoldValue}
+	return t.writes()
+}
+
+// updateOutputs resolves the outputs of ControlModules again; nil removes them. It returns the names of all ControlModules that write at
+// the previous or the new locations.
+func (x *Index) updateOutputs(change *Change, controlModules map[types.NamespacedName]*v1alpha1.ControlModule) []string {
+	resolver := newResolver(x.modulesIn(change.Object.GetNamespace()))
+	touched := sets.New[location]()
+	for key, controlModule := range controlModules {
+		var outputs []*output
+		if controlModule != nil {
+			change.Err = errors.Join(change.Err, panics.Try(func() { outputs = resolver.writtenBy(controlModule) }))
+		}
+		for _, o := range slices.Concat(x.outputs.written[key], outputs) {
+			touched.Insert(o.location)
+		}
+		x.outputs.set(key, outputs)
+	}
+	names := sets.New[string]()
+	for at := range touched {
+		for _, o := range x.outputs.writers[at] {
+			names.Insert(o.controlModule.Name)
+			if o.watchdog {
+				change.WatchdogOwners = append(change.WatchdogOwners, unitOf(o.controlModule))
+			}
+		}
+	}
+	return names.UnsortedList()
+}
+
+// setMember replaces a ControlModule in the references, and returns the previous version. Both may be nil.
+func (x *Index) setMember(key types.NamespacedName, added *member) (removed *member) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	removed = x.controlModules[key]
+	if removed != nil {
+		delete(x.controlModules, key)
+		isRemoved := func(m *member) bool { return m == removed }
+		removeFromList(x.members, unitOf(removed.ControlModule), isRemoved)
+		for _, module := range keysIn(key.Namespace, removed.modules) {
+			removeFromList(x.users, module, isRemoved)
+		}
+	}
+	if added != nil {
+		x.controlModules[key] = added
+		unit := unitOf(added.ControlModule)
+		x.members[unit] = append(x.members[unit], added)
+		for _, module := range keysIn(key.Namespace, added.modules) {
+			x.users[module] = append(x.users[module], added)
+		}
+	}
+	return removed
+}
+
+// setModule replaces an IOModule in the references. An IOModule without an object is removed.
+func (x *Index) setModule(key types.NamespacedName, module storedModule, onLine lineMember) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	inNamespace := x.modules[key.Namespace]
+	previousLine := line{key.Namespace, inNamespace[key.Name].hostPort}
+	removeFromList(x.lines, previousLine, func(m lineMember) bool { return m.name == key.Name })
+	if module.hostPort != "" {
+		at := line{key.Namespace, module.hostPort}
+		x.lines[at] = append(x.lines[at], onLine)
+	}
+	switch {
+	case module.object == nil:
+		delete(inNamespace, key.Name)
+		if len(inNamespace) == 0 {
+			delete(x.modules, key.Namespace)
+		}
+	case inNamespace == nil:
+		x.modules[key.Namespace] = map[string]storedModule{key.Name: module}
+	default:
+		inNamespace[key.Name] = module
+	}
+	for _, user := range x.users[key] {
+		user.tagCount = x.tagCounter(user.ControlModule)
+	}
+}
+
+// releasePreviousVersion replaces an IOModule by one with the same spec. Otherwise the index would keep two versions of each in memory.
+func (x *Index) releasePreviousVersion(module *v1alpha1.IOModule) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if stored, exists := x.modules[module.Namespace][module.Name]; exists {
+		stored.object = module
+		x.modules[module.Namespace][module.Name] = stored
+	}
+}
+
+// setProfile replaces a DeviceProfile; nil removes it.
+func (x *Index) setProfile(key types.NamespacedName, profile *v1alpha1.DeviceProfile) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.profiles, key)
+	if profile != nil {
+		x.profiles[key] = profile
+	}
+}
+
+func (x *Index) tagCounter(controlModule *v1alpha1.ControlModule) func() int {
+	return sync.OnceValue(func() int { return countTags(controlModule, x.modulesIn(controlModule.Namespace)) })
+}
+
+// setList stores a list, or removes an empty one. Most lists have one entry, for which a map would take 400 bytes.
+func setList[K comparable, V any](lists map[K][]V, key K, list []V) {
+	if len(list) == 0 {
+		delete(lists, key)
+	} else {
+		lists[key] = list
+	}
+}
+
+func removeFromList[K comparable, V any](lists map[K][]V, key K, matches func(V) bool) {
+	setList(lists, key, slices.DeleteFunc(lists[key], matches))
+}
+
+// keysIn returns the sorted keys for names in a namespace, without duplicates.
+func keysIn(namespace string, names []string) []types.NamespacedName {
+	var keys []types.NamespacedName
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		keys = append(keys, types.NamespacedName{Namespace: namespace, Name: name})
+	}
+	return keys
+}
+
+func unitOf(controlModule *v1alpha1.ControlModule) types.NamespacedName {
+	return types.NamespacedName{Namespace: controlModule.Namespace, Name: controlModule.Spec.UnitRef.Name}
+}
+
+func byName(a, b types.NamespacedName) int { return strings.Compare(a.Name, b.Name) }
+
+func keyOf(object metav1.Object) types.NamespacedName {
+	return types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}
+}

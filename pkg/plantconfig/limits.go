@@ -1,0 +1,182 @@
+package plantconfig
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// checkLimit refuses a limit that the tag can never pass, also if only one value of a parameter is such a limit. In safeWhen it also
+// refuses one that every value passes.
+func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field.ErrorList {
+	low, high, known := c.ReadableRange(resolved)
+	if !known {
+		return nil
+	}
+	comparison := r.Condition.Comparisons()[0]
+	member, limits := logic.LimitsOf(comparison)
+	values := fmt.Sprintf("tag %s has values from %.15g to %.15g", r.Tag.Path(), low, high)
+	const fix = "or the tag's dataType or scaling"
+	for _, limit := range limits {
+		outcome := ConstantOutcome(comparison, limit, driver.Range{Low: low, High: high})
+		switch path := r.Parent.Child(member); {
+		case outcome == "never" && comparison.Parameter() != "":
+			return field.ErrorList{field.Invalid(path, comparison.Parameter(),
+				fmt.Sprintf("is never true for %.15g: %s. Correct the range of the parameter, %s", limit, values, fix))}
+		case outcome == "never":
+			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is never true: %s. Correct the limit, %s", values, fix))}
+		case outcome == "always" && r.inSafeWhen:
+			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is always true: %s. Correct the limit, %s", values, fix))}
+		}
+	}
+	return nil
+}
+
+// CheckRanges returns an error for each condition whose limit is outside the declared range of its tag. That blocks a start, but no edit:
+// the limit and the range are in different objects, and either can come first.
+func (c Config) CheckRanges(specOf SpecLookup) field.ErrorList {
+	references := c.Logic.References()
+	channelsOf := specOf.Channels()
+	tags := c.FindTags(references, channelsOf)
+	var errs field.ErrorList
+	for _, r := range references {
+		tag := tags[r.Tag]
+		if tag == nil || r.Condition == nil {
+			continue
+		}
+		resolved, problem := channelsOf(tag.IOModule).Resolve(tag)
+		if problem != nil {
+			continue
+		}
+		if err := c.Logic.CheckRange(r, &resolved); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	return errs
+}
+
+// CheckRange returns the error of CheckRanges for one condition, or nil.
+func (l Logic) CheckRange(r Reference, tag *Resolved) *field.Error {
+	member, limits := l.LimitsOf(r.Condition.Comparisons()[0])
+	for _, declared := range tag.Limits {
+		values := declared.In(ScalingOf(tag.Scaling))
+		for _, limit := range limits {
+			if limit < values.Low || limit > values.High {
+				return field.Invalid(r.Parent.Child(member), limit, fmt.Sprintf(
+					"is outside the range of tag %s, %s, so the Unit cannot start: correct the limit or the range", r.Tag.Path(), values))
+			}
+		}
+	}
+	return nil
+}
+
+// LimitsOf returns the field that has the limit of a comparison, and the limit or the samples of its parameter.
+func (l Logic) LimitsOf(comparison v1alpha1.TagComparison) (member string, limits []float64) {
+	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
+		return SideOf(comparison), []float64{*fixed}
+	}
+	return SideOf(comparison) + "Parameter", l.samplesOf(comparison.Parameter())
+}
+
+// ConstantOutcome returns "never" or "always" if a comparison with a limit has one result for all values. Otherwise it returns "".
+func ConstantOutcome(comparison v1alpha1.TagComparison, limit float64, values driver.Range) string {
+	if !comparison.IsAbove() {
+		limit = -limit
+		values = driver.Range{Low: -values.High, High: -values.Low}
+	}
+	switch {
+	case values.High <= limit:
+		return "never"
+	case values.Low > limit:
+		return "always"
+	}
+	return ""
+}
+
+// bounded reports whether the ranges of a tag and its channel have both a low and a high end.
+func (r *Resolved) bounded() bool {
+	var hasLow, hasHigh bool
+	for _, limit := range r.Limits {
+		ends := limit.In(ScalingOf(r.Scaling))
+		hasLow = hasLow || driver.Finite(ends.Low)
+		hasHigh = hasHigh || driver.Finite(ends.High)
+	}
+	return hasLow && hasHigh
+}
+
+// checkSecondLimits refuses a lowLow or highHigh that the tag can never pass. low and high may be at the ends of the range: they also
+// describe the normal values. alarm may be nil.
+func (c Channels) checkSecondLimits(alarm *v1alpha1.TagAlarm, resolved *Resolved, path *field.Path) field.ErrorList {
+	if alarm == nil {
+		return nil
+	}
+	low, high, known := c.ReadableRange(resolved)
+	rule := fmt.Sprintf("is never passed: the tag has values from %.15g to %.15g. Correct the limit, or the dataType or scaling", low, high)
+	var errs field.ErrorList
+	if known && alarm.LowLow != nil && *alarm.LowLow <= low {
+		errs = append(errs, field.Invalid(path.Child("lowLow"), *alarm.LowLow, rule))
+	}
+	if known && alarm.HighHigh != nil && *alarm.HighHigh >= high {
+		errs = append(errs, field.Invalid(path.Child("highHigh"), *alarm.HighHigh, rule))
+	}
+	return errs
+}
+
+// ReadableRange returns the lowest and the highest Good value of a tag, in engineering units. It ignores declared ranges, because devices
+// report values outside them. Without the IOModule nothing is known: its channel may add a scaling.
+func (c Channels) ReadableRange(r *Resolved) (low, high float64, known bool) {
+	scaling := ScalingOf(r.Scaling)
+	dataType := driver.DataType(r.DataType)
+	switch {
+	case c.module == nil:
+		return 0, 0, false
+	case dataType == driver.Float32 && r.ScaleFrom == "":
+		low = scaling.ScaleFloat(-math.MaxFloat32, 32, 0)
+		high = scaling.ScaleFloat(math.MaxFloat32, 32, 0)
+	case dataType.Integer():
+		rawLow, rawHigh := c.rawRange(r)
+		low, _ = scaling.ScaleInt(rawLow, 0)
+		high, _ = scaling.ScaleUint(rawHigh, 0)
+		if r.ScaleFrom != "" {
+			// The device chooses the power of ten, so only the sign is known.
+			low, _ = scaling.ScaleInt(0, 0)
+			high = scaling.ScaleFloat(math.Inf(1), 64, 0)
+			return min(low, high), max(low, high), rawLow >= 0
+		}
+	default:
+		return 0, 0, false
+	}
+	// A negative factor swaps the ends.
+	return min(low, high), max(low, high), true
+}
+
+// rawRange returns the lowest and the highest raw value of an integer that is not one of its noValue.
+func (c Channels) rawRange(r *Resolved) (low int64, high uint64) {
+	dataType := driver.DataType(r.DataType)
+	low, high = dataType.Limits()
+	if c.registers != nil {
+		if fieldMax := c.registers.FieldMax(protocol.DriverChannel(&r.Channel)); fieldMax > 0 {
+			low = 0
+			high = uint64(fieldMax)
+		}
+	}
+	isNoValue := func(bits uint64) bool {
+		raw, _ := driver.FromBits(dataType, bits)
+		return driver.IsNoValue(raw, r.NoValue)
+	}
+	for range r.NoValue {
+		if isNoValue(uint64(low)) {
+			low++
+		}
+		if high > 0 && isNoValue(high) {
+			high--
+		}
+	}
+	return low, high
+}

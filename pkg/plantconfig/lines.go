@@ -1,0 +1,219 @@
+package plantconfig
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+)
+
+// line is a host and port. Its IOModules share the connections and the time of one device or gateway.
+type line struct{ namespace, hostPort string }
+
+// lineOf returns the line of an IOModule, or the zero line.
+func lineOf(module *v1alpha1.IOModule) line {
+	if module == nil {
+		return line{}
+	}
+	hostPort := canonicalHostPort(&module.Spec)
+	if hostPort == "" {
+		return line{}
+	}
+	return line{module.Namespace, hostPort}
+}
+
+// brokerOf returns the host and port of a Unit's broker as a line, or the zero line.
+func brokerOf(unit *v1alpha1.Unit) line {
+	if unit.Spec.Publish == nil {
+		return line{}
+	}
+	broker, _ := protocol.ParseBroker(unit.Spec.Publish.Broker) // The API refuses other texts.
+	return line{unit.Namespace, canonical(broker.HostPort)}
+}
+
+// PublishesTo reports whether the broker of a Unit has the host and port of an IOModule. The IOModule may be nil.
+func PublishesTo(unit *v1alpha1.Unit, module *v1alpha1.IOModule) bool {
+	return unit.Spec.Publish != nil && brokerOf(unit) == lineOf(module)
+}
+
+// SameClientID reports whether two Units set the same client ID for the same broker. The first one may be nil.
+func SameClientID(a, b *v1alpha1.Unit) bool {
+	if a == nil || a.Spec.Publish == nil || b.Spec.Publish == nil {
+		return false
+	}
+	return a.Spec.Publish.ClientID != "" && a.Spec.Publish.ClientID == b.Spec.Publish.ClientID && brokerOf(a) == brokerOf(b)
+}
+
+// ModuleAtBroker returns the name of an IOModule that has the host and port of a Unit's broker, or "".
+func (x *Index) ModuleAtBroker(unit *v1alpha1.Unit) string {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if members := x.lines[brokerOf(unit)]; len(members) > 0 {
+		return members[0].name
+	}
+	return ""
+}
+
+// lineMember is an IOModule on a line.
+type lineMember struct {
+	name string
+	// probe is equal for IOModules with the same probe.
+	probe string
+	// maxConnections is the limit of the device, or 0 if unknown.
+	maxConnections int
+	// unitID is the Modbus unit id. Other protocols have none.
+	unitID int32
+}
+
+// placeOnLine returns the line of an IOModule with its profile, and what it means for that line. The IOModule may be nil.
+func placeOnLine(module *v1alpha1.IOModule) (line, lineMember) {
+	if module == nil {
+		return line{}, lineMember{}
+	}
+	spec := &module.Spec
+	m := lineMember{name: module.Name, unitID: protocol.SettingsOf(spec).UnitID}
+	_, m.maxConnections = protocol.Connection(spec)
+	switch {
+	case spec.ControllerRef != nil:
+		m.probe = "controller " + spec.ControllerRef.Name
+	case spec.ProbePlacement != nil:
+		m.probe = labels.Set(spec.ProbePlacement.NodeSelector).String()
+	}
+	return lineOf(module), m
+}
+
+// connectionLimit returns the number of connections that a line takes, or 0 without a limit. Several Modbus units at one host:port are a
+// serial line behind a gateway. Then the default is 1, because two clients cannot share the line.
+func connectionLimit(members []lineMember) int {
+	var limits []int
+	serial := false
+	for _, m := range members {
+		if m.maxConnections > 0 {
+			limits = append(limits, m.maxConnections)
+		}
+		serial = serial || m.unitID != members[0].unitID
+	}
+	switch {
+	case len(limits) > 0:
+		return slices.Min(limits)
+	case serial:
+		return 1
+	default:
+		return 0
+	}
+}
+
+// lineClients are the programs that connect to a line with a limit.
+type lineClients struct {
+	limit int
+	// Some of the units might not exist.
+	probes, units sets.Set[string]
+}
+
+// clientsOf returns the clients of a line. A line without a limit has none.
+func (x *Index) clientsOf(at line) lineClients {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	limit := connectionLimit(x.lines[at])
+	if limit == 0 {
+		return lineClients{}
+	}
+	clients := lineClients{limit: limit, probes: sets.New[string](), units: sets.New[string]()}
+	for _, m := range x.lines[at] {
+		clients.probes.Insert(m.probe)
+		for _, user := range x.users[types.NamespacedName{Namespace: at.namespace, Name: m.name}] {
+			clients.units.Insert(user.Spec.UnitRef.Name)
+		}
+	}
+	return clients
+}
+
+// SharesConnection reports whether the device of an IOModule has more clients than connections. Its clients are its probes, the existing
+// Units that use it, and optionally one more runtime.
+func (x *Index) SharesConnection(module types.NamespacedName, unitExists func(name string) bool, oneMore bool) bool {
+	clients := x.clientsOf(line{module.Namespace, x.storedModule(module).hostPort})
+	count := len(clients.probes)
+	for unit := range clients.units {
+		if unitExists(unit) {
+			count++
+		}
+	}
+	if oneMore {
+		count++
+	}
+	return clients.limit > 0 && count > clients.limit
+}
+
+// SharersOf returns the Units for which SharesConnection may change if a Unit is created or deleted.
+func (x *Index) SharersOf(unit types.NamespacedName) []types.NamespacedName {
+	return keysIn(unit.Namespace, x.sharersOf(unit.Namespace, x.ModulesOf(unit)))
+}
+
+// sharersOf returns the names of the Units that use the line of one of the IOModules, if that line has a limit.
+func (x *Index) sharersOf(namespace string, modules []string) []string {
+	lines := sets.New[line]()
+	for _, name := range modules {
+		lines.Insert(line{namespace, x.storedModule(types.NamespacedName{Namespace: namespace, Name: name}).hostPort})
+	}
+	var units []string
+	for at := range lines {
+		units = append(units, x.clientsOf(at).units.UnsortedList()...)
+	}
+	return units
+}
+
+// onLinesOf returns the names of the IOModules, and of the others on their lines that a ControlModule uses.
+func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
+	names := map[string]bool{}
+	lines := sets.New[line]()
+	for _, module := range modules {
+		if module != nil {
+			names[module.Name] = true
+			lines.Insert(lineOf(module))
+		}
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for at := range lines {
+		for _, m := range x.lines[at] {
+			if len(x.users[types.NamespacedName{Namespace: at.namespace, Name: m.name}]) > 0 {
+				names[m.name] = true
+			}
+		}
+	}
+	return names
+}
+
+// OnLineOf returns the specifications of an IOModule and of the used ones on its line, by name, and the sorted Units that use them.
+func (x *Index) OnLineOf(module *v1alpha1.IOModule) (map[string]*v1alpha1.IOModuleSpec, []types.NamespacedName) {
+	specs := map[string]*v1alpha1.IOModuleSpec{}
+	var units []string
+	for name := range x.onLinesOf([]*v1alpha1.IOModule{module}) {
+		if other := x.modulesIn(module.Namespace)(name); other != nil {
+			specs[name] = &other.Spec
+		}
+		for _, user := range x.UsersOf(module.Namespace, name) {
+			units = append(units, user.Spec.UnitRef.Name)
+		}
+	}
+	return specs, keysIn(module.Namespace, units)
+}
+
+// WithSameUnitID returns the IOModules on the line of an IOModule that have its unit id, without their profiles.
+func (x *Index) WithSameUnitID(module *v1alpha1.IOModule) []*v1alpha1.IOModule {
+	at := lineOf(module)
+	unitID := protocol.SettingsOf(&module.Spec).UnitID
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	var modules []*v1alpha1.IOModule
+	for _, m := range x.lines[at] {
+		if m.unitID == unitID {
+			modules = append(modules, x.modules[at.namespace][m.name].object)
+		}
+	}
+	return modules
+}

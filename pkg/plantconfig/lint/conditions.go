@@ -1,0 +1,193 @@
+package lint
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+const fixOfTag = "the tag's range or scaling"
+
+// valuesOf returns the values that the data type and the ranges of a tag allow. A device can report others, so they only justify warnings.
+func valuesOf(channels plantconfig.Channels, r *plantconfig.Resolved) driver.Range {
+	values := driver.Range{Low: math.Inf(-1), High: math.Inf(1)}
+	if low, high, known := channels.ReadableRange(r); known {
+		values = driver.Range{Low: low, High: high}
+	}
+	for _, limit := range r.Limits {
+		declared := limit.In(plantconfig.ScalingOf(r.Scaling))
+		values = driver.Range{Low: max(values.Low, declared.Low), High: min(values.High, declared.High)}
+	}
+	return values
+}
+
+// use compares a condition or a step with its tag.
+func (c *check) use(
+	use plantconfig.Reference, config plantconfig.Config, tags map[runtimeapi.TagKey]*plantconfig.Tag, channelsOf func(string) plantconfig.Channels,
+) {
+	tag := tags[use.Tag]
+	r, problem := channelsOf(tag.IOModule).Resolve(tag)
+	if problem != nil {
+		return
+	}
+	sameUnit := func(member, name, unit string) {
+		if unit != "" && r.EngineeringUnit != "" && !strings.EqualFold(unit, r.EngineeringUnit) {
+			c.warn(use.Parent.Child(member), name, "is in %q, but tag %s is in %q, and nothing converts it: use one engineeringUnit",
+				unit, tag.Path(), r.EngineeringUnit)
+		}
+	}
+	unitOf := map[string]string{}
+	for _, parameter := range config.Logic.Parameters {
+		unitOf[parameter.Name] = parameter.EngineeringUnit
+	}
+	if use.Write != nil {
+		sameUnit("valueParameter", use.Write.ValueParameter, unitOf[use.Write.ValueParameter])
+		if tag.Role == v1alpha1.TagRoleCommand {
+			c.hasText(use.Parent.Child("value"), use.Write.Value, &r)
+		}
+	}
+	if use.Condition == nil {
+		return
+	}
+	comparison := use.Condition.Comparisons()[0]
+	side := plantconfig.SideOf(comparison)
+	sameUnit(side+"Parameter", comparison.Parameter(), unitOf[comparison.Parameter()])
+	if limit := tags[runtimeapi.ParseTagKey(comparison.LimitTag())]; limit != nil {
+		resolved, _ := channelsOf(limit.IOModule).Resolve(limit)
+		sameUnit(side+"Tag", limit.Path(), resolved.EngineeringUnit)
+	}
+
+	values := valuesOf(channelsOf(tag.IOModule), &r)
+	c.listed(use.Parent.Child("in"), comparison.In, &r, values)
+	member, limits := config.Logic.LimitsOf(comparison)
+	if err := config.Logic.CheckRange(use, &r); err != nil {
+		c.warn(use.Parent.Child(member), err.BadValue, "%s", err.Detail)
+		return
+	}
+	for _, limit := range limits {
+		if outcome := plantconfig.ConstantOutcome(comparison, limit, values); outcome != "" {
+			c.warn(use.Parent.Child(member), limit, "is %s true while tag %s is in its range, %s: correct the limit, or %s",
+				outcome, tag.Path(), values, fixOfTag)
+			break
+		}
+	}
+}
+
+// listed checks the values of a field named in.
+func (c *check) listed(path *field.Path, in []string, r *plantconfig.Resolved, values driver.Range) {
+	for i, text := range in {
+		if values.Excludes(text) {
+			c.warn(path.Index(i), text, "is outside the values of the tag, %s: correct it, or %s", values, fixOfTag)
+		} else {
+			c.hasText(path.Index(i), text, r)
+		}
+	}
+}
+
+// hasText warns about a number that is not among the texts of a tag. A single text only marks a special value.
+func (c *check) hasText(path *field.Path, value string, r *plantconfig.Resolved) {
+	number, err := strconv.ParseInt(value, 10, 64)
+	if err == nil && len(r.Texts) > 1 && r.Texts[strconv.FormatInt(number, 10)] == "" {
+		c.warn(path, value, "is not among the texts of the tag: correct it, or add a text for it")
+	}
+}
+
+// contradictions compares the conditions of a run with each other.
+func (c *check) contradictions(logic plantconfig.Logic) {
+	spec := field.NewPath("spec")
+	var safe []v1alpha1.TagComparison
+	for i := range logic.SafeWhen {
+		safe = append(safe, logic.SafeWhen[i].Comparisons()...)
+	}
+	c.satisfiable(spec.Child("safeWhen"), safe)
+	var complete []v1alpha1.TagComparison
+	if logic.CompleteWhen != nil {
+		complete = logic.CompleteWhen.Comparisons()
+		c.satisfiable(spec.Child("completeWhen"), complete)
+	}
+	var started []v1alpha1.TagComparison
+	if steps := logic.Sequences.Declared(v1alpha1.SequenceStart); len(steps) > 0 && steps[len(steps)-1].Until != nil {
+		started = steps[len(steps)-1].Until.Comparisons()
+	}
+	if len(safe) > 0 && implies(started, safe) {
+		c.warn(spec.Child("safeWhen"), field.OmitValueType{}, "is true at the end of start, so it shows no stop: correct one of them")
+	}
+	for i, interlock := range logic.Interlocks {
+		path := spec.Child("interlocks").Index(i)
+		trip := interlock.Comparisons()
+		c.satisfiable(path, trip)
+		switch {
+		case interlock.Armed != v1alpha1.ArmedRunning && implies(safe, trip):
+			c.warn(path, interlock.Name, `is tripped whenever safeWhen is true, so it refuses START: set "armed: Running", or correct it`)
+		case implies(complete, trip):
+			c.warn(path, interlock.Name, "is tripped whenever completeWhen is true, so it holds each run: correct one of the limits")
+		case implies(started, trip):
+			c.warn(path, interlock.Name, "is tripped at the end of start, so it holds each run: correct one of the limits")
+		}
+	}
+	for _, name := range v1alpha1.SequenceNames() {
+		var last []v1alpha1.TagComparison
+		for i, step := range logic.Sequences.Declared(name) {
+			if step.Until != nil {
+				last = step.Until.Comparisons()
+				c.satisfiable(spec.Child("sequences", string(name)).Index(i).Child("until"), last)
+			}
+		}
+		// A state of in may be a step on the way to the safe state.
+		if name == v1alpha1.SequenceStop && excludes(last, safe, noGap) {
+			c.warn(spec.Child("safeWhen"), field.OmitValueType{}, "is false when the last until of stop is true: correct above or below")
+		}
+	}
+}
+
+// satisfiable warns if two comparisons cannot be true together.
+func (c *check) satisfiable(path *field.Path, all []v1alpha1.TagComparison) {
+	disjoint := func(a, b v1alpha1.TagComparison) bool {
+		return len(a.In) > 0 && len(b.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
+	}
+	if excludes(all, all, noGap) || excludes(all, all, disjoint) {
+		c.warn(path, field.OmitValueType{}, "is never true: two comparisons of one tag exclude each other. Correct a limit or a tag")
+	}
+}
+
+// excludes reports whether two lists have comparisons of one tag that are in conflict.
+func excludes(some, others []v1alpha1.TagComparison, conflict func(a, b v1alpha1.TagComparison) bool) bool {
+	return slices.ContainsFunc(some, func(a v1alpha1.TagComparison) bool {
+		return slices.ContainsFunc(others, func(b v1alpha1.TagComparison) bool {
+			return a.Tag == b.Tag && (conflict(a, b) || conflict(b, a))
+		})
+	})
+}
+
+func noGap(a, b v1alpha1.TagComparison) bool {
+	return a.Above != nil && b.Below != nil && *a.Above >= *b.Below
+}
+
+// implies reports whether all consequences are true if all facts are.
+func implies(facts, consequences []v1alpha1.TagComparison) bool {
+	for _, b := range consequences {
+		follows := func(a v1alpha1.TagComparison) bool {
+			higher := a.Above != nil && b.Above != nil && *a.Above >= *b.Above
+			lower := a.Below != nil && b.Below != nil && *a.Below <= *b.Below
+			subset := len(a.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return !lists(b, text) })
+			narrower := higher || lower || subset
+			return a.Tag == b.Tag && narrower
+		}
+		if !slices.ContainsFunc(facts, follows) {
+			return false
+		}
+	}
+	return true
+}
+
+func lists(comparison v1alpha1.TagComparison, value string) bool {
+	return slices.ContainsFunc(comparison.In, func(text string) bool { return plantconfig.SameValue(text, value) })
+}

@@ -1,0 +1,165 @@
+package lint
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
+)
+
+func tagPath(i int) *field.Path { return field.NewPath("spec", "tags").Index(i) }
+
+func (c *check) controlModule(m *v1alpha1.ControlModule) {
+	// ControlModules come before their Unit, and kustomize also puts them before IOModules. The creation of the Unit checks them again.
+	unit := resolve[*v1alpha1.Unit](c, field.NewPath("spec", "unitRef", "name"), m.Spec.UnitRef.Name, c.creating)
+	devicesComeLater := c.creating && unit == nil
+
+	byModule := map[string][]int{}
+	for i := range m.Spec.Tags {
+		name := m.Spec.Tags[i].IOModuleRef.Name
+		byModule[name] = append(byModule[name], i)
+	}
+	for _, name := range slices.Sorted(maps.Keys(byModule)) {
+		if c.timeIsUp() {
+			return
+		}
+		path := tagPath(byModule[name][0]).Child("ioModuleRef", "name")
+		if module := resolve[*v1alpha1.IOModule](c, path, name, devicesComeLater); c.canCheck(name) {
+			c.tags(m, byModule[name], &v1alpha1.IOModule{ObjectMeta: module.ObjectMeta, Spec: *c.specOf(name), Status: module.Status})
+		} else if c.onlyModules == nil {
+			channels := c.specOf.Channels()(name)
+			for _, i := range byModule[name] {
+				c.fail(channels.CheckAdmitted(&m.Spec.Tags[i], tagPath(i))...)
+			}
+		}
+	}
+	for i, source := range m.Spec.TagsFrom {
+		path := field.NewPath("spec", "tagsFrom").Index(i)
+		resolve[*v1alpha1.IOModule](c, path.Child("ioModuleRef", "name"), source.IOModuleRef.Name, devicesComeLater)
+		if c.canCheck(source.IOModuleRef.Name) {
+			c.channelPatterns(path.Child("channels"), source)
+		}
+	}
+	_, errs := plantconfig.CheckSources(m, c.specOf.Channels())
+	c.fail(errs...)
+	c.outputs(m)
+}
+
+// canCheck reports whether an IOModule and its profile exist, and whether the edit concerns it.
+func (c *check) canCheck(module string) bool {
+	if c.onlyModules != nil && !c.onlyModules.Has(module) {
+		return false
+	}
+	spec := c.specOf(module)
+	return spec != nil && spec.ProfileRef == nil
+}
+
+// tags checks the tags of a ControlModule at one IOModule, which has its profile.
+func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.IOModule) {
+	channels := plantconfig.ChannelsOf(&module.Spec)
+	var (
+		addressed  []v1alpha1.Channel
+		paths      []*field.Path
+		supervised bool
+	)
+	readers := map[[4]any]string{}
+	for _, i := range indexes {
+		tag := &m.Spec.Tags[i]
+		path := tagPath(i)
+		// In a complete set, the IOModule has these warnings.
+		if !supervised && c.edited == metav1.Object(m) && (tag.Role == v1alpha1.TagRoleCommand || tag.Role == v1alpha1.TagRoleWatchdog) {
+			supervised = true
+			c.supervision(path.Child("role"), module, m)
+		}
+		if errs := channels.Check(tag, path); len(errs) > 0 {
+			c.fail(errs...)
+			continue
+		}
+		r, _ := channels.ResolveDeclared(m.Name, tag)
+		c.numbers(path, tag, channels, &r)
+		if tag.Address != "" {
+			addressed = append(addressed, r.Channel)
+			paths = append(paths, path)
+		}
+		// A second tag is needed for a second alarm.
+		if r.Access == v1alpha1.AccessRead && tag.Alarm == nil {
+			value := [4]any{r.Address, r.DataType, r.WordOrder, plantconfig.ScalingOf(r.Scaling)}
+			if first := readers[value]; first != "" {
+				c.warn(path, cmp.Or(tag.Address, tag.Channel), "is also the value of tag %s: correct the address or channel", first)
+			}
+			readers[value] = cmp.Or(readers[value], tag.Name)
+		}
+	}
+	c.addresses(&module.Spec, addressed, func(i int) *field.Path { return paths[i] })
+}
+
+// numbers compares the range of a tag with its data type, and its alarm with both.
+func (c *check) numbers(path *field.Path, tag *v1alpha1.Tag, channels plantconfig.Channels, r *plantconfig.Resolved) {
+	// A number may exceed the values by a fraction of itself.
+	inside := func(values driver.Range, fraction float64, fix string, number *float64, parent, member string) {
+		if number != nil && max(values.Low-*number, *number-values.High) > fraction*math.Abs(*number) {
+			c.warn(path.Child(parent, member), *number, "is outside the values of the tag, %s: correct it, or %s", values, fix)
+		}
+	}
+	if low, high, known := channels.ReadableRange(r); known && tag.Range != nil {
+		// The full scale of a converter is often one step short of a round number.
+		const rounding = 0.01
+		inside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.Low, "range", "low")
+		inside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.High, "range", "high")
+	}
+	alarm := tag.Alarm
+	if alarm == nil {
+		return
+	}
+	values := valuesOf(channels, r)
+	inside(values, 0, fixOfTag, alarm.LowLow, "alarm", "lowLow")
+	inside(values, 0, fixOfTag, alarm.Low, "alarm", "low")
+	inside(values, 0, fixOfTag, alarm.High, "alarm", "high")
+	inside(values, 0, fixOfTag, alarm.HighHigh, "alarm", "highHigh")
+	c.listed(path.Child("alarm", "in"), alarm.In, r, values)
+}
+
+// channelPatterns warns about each pattern of a source that matches no channel. CheckSources reports a single one.
+func (c *check) channelPatterns(path *field.Path, source v1alpha1.TagSource) {
+	declared := c.specOf(source.IOModuleRef.Name).Channels
+	if len(source.Channels) < 2 || c.timeIsUp() {
+		return
+	}
+	names := make([]string, len(declared))
+	for i := range declared {
+		names[i] = declared[i].Name
+	}
+	for i, pattern := range source.Channels {
+		if !slices.ContainsFunc(names, wildcard.Patterns{pattern}.Match) {
+			c.warn(path.Index(i), pattern, "matches no channel of IOModule %s%s", source.IOModuleRef.Name, typo.Hint(pattern, names))
+		}
+	}
+}
+
+// outputs reports the tags of a ControlModule that write the same output as another tag.
+func (c *check) outputs(m *v1alpha1.ControlModule) {
+	if c.conflicts == nil || c.edited == nil {
+		c.conflicts = new(c.Index.Conflicts(cmp.Or(c.edited, metav1.Object(m))))
+	}
+	for _, conflict := range *c.conflicts {
+		own := conflict.Newer
+		if own.ControlModule != m.Name {
+			own = conflict.Older
+		}
+		if own.ControlModule != m.Name {
+			continue
+		}
+		if i := slices.IndexFunc(m.Spec.Tags, func(tag v1alpha1.Tag) bool { return tag.Name == own.Name }); i >= 0 {
+			c.fail(field.Invalid(tagPath(i), field.OmitValueType{}, conflict.String()+". Correct the address, or remove one of the tags"))
+		}
+	}
+}

@@ -1,0 +1,152 @@
+package lint
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
+)
+
+func (c *check) unit(unit *v1alpha1.Unit) {
+	members := c.membersOf(unit.Name)
+	references := plantconfig.ReferencesOf(&unit.Spec)
+	named := sets.New[string]()
+	complete := true
+	for _, r := range references {
+		name := r.Tag.ControlModule
+		if named.Has(name) {
+			continue
+		}
+		named.Insert(name)
+		m := resolve[*v1alpha1.ControlModule](c, r.Path, name, false)
+		complete = complete && m != nil && m.Spec.UnitRef.Name == unit.Name
+		if m != nil && m.Spec.UnitRef.Name != unit.Name {
+			c.fail(field.Invalid(r.Path, name, "belongs to Unit "+m.Spec.UnitRef.Name+": correct the name, or its spec.unitRef"))
+		}
+	}
+	// A large Unit has mostly inputs that its logic does not use.
+	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: slices.DeleteFunc(slices.Clone(members),
+		func(m *v1alpha1.ControlModule) bool { return !named.Has(m.Name) && !plantconfig.Writes(m) })})
+	missing := func(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
+	c.fail(slices.DeleteFunc(config.CheckReferences(references, c.specOf), missing)...)
+	if count := c.Index.TagCount(cache.MetaObjectToName(unit).AsNamespacedName()); count > plantconfig.MaxUnitTags {
+		c.fail(field.Forbidden(field.NewPath("spec"),
+			fmt.Sprintf("has %d tags, but a Unit has at most %d: move ControlModules to another Unit", count, plantconfig.MaxUnitTags)))
+	}
+
+	channelsOf := c.specOf.Channels()
+	tags := config.FindTags(references, channelsOf)
+	for _, r := range references {
+		if tag := tags[r.Tag]; tag != nil {
+			c.use(r, config, tags, channelsOf)
+		}
+	}
+	c.startsSomething(references, tags)
+	c.faultTimes(unit, tags)
+	c.contradictions(config.Logic.With(nil))
+	if complete {
+		c.tagPatterns(unit, members)
+	}
+}
+
+// maxBlindTime is the longest fault time without a warning at a device that an interlock or a counter needs.
+const maxBlindTime = 30 * time.Second
+
+// faultTimes warns once about each device whose fault time lets the Unit run blind for long.
+func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
+	guards := plantconfig.Logic{Interlocks: unit.Spec.Interlocks}
+	if end := unit.Spec.CompleteWhen; end != nil && end.Counter != "" {
+		guards.CompleteWhen = end
+	}
+	checked := sets.New[string]()
+	for _, r := range guards.References() {
+		tag := tags[r.Tag]
+		compared := tag != nil && r.Condition != nil
+		if !compared || checked.Has(tag.IOModule) {
+			continue
+		}
+		checked.Insert(tag.IOModule)
+		if spec := c.specOf(tag.IOModule); spec != nil && plantconfig.FaultTime(spec) > maxBlindTime {
+			c.warn(r.Path, tag.Path(), "can be blind for %s while the Unit runs: set spec.faultTime of IOModule %s to at most %s",
+				plantconfig.FaultTime(spec), tag.IOModule, maxBlindTime)
+		}
+	}
+}
+
+// startsSomething warns if start writes Outputs, but only their hold values. Then a hold value may switch the equipment on.
+func (c *check) startsSomething(references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
+	var idle *plantconfig.Reference
+	for _, r := range references {
+		switch tag := tags[r.Tag]; {
+		case r.Sequence != v1alpha1.SequenceStart || r.Write == nil:
+		case tag != nil && tag.Role == v1alpha1.TagRoleSetpoint:
+		case tag != nil && tag.HoldValue != nil && plantconfig.SameValue(r.Write.Value, *tag.HoldValue):
+			idle = &r
+		default:
+			return
+		}
+	}
+	if idle != nil {
+		c.warn(idle.Parent.Child("value"), idle.Write.Value, "is the holdValue of the tag, so start switches nothing on: correct one")
+	}
+}
+
+// tagPatterns warns about patterns that match no tag.
+func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModule) {
+	type pattern struct {
+		path *field.Path
+		text string
+	}
+	var open []pattern
+	for i, text := range ptr.Deref(unit.Spec.Metrics, v1alpha1.UnitMetrics{}).Tags {
+		open = append(open, pattern{field.NewPath("spec", "metrics", "tags").Index(i), text})
+	}
+	publish := ptr.Deref(unit.Spec.Publish, v1alpha1.UnitPublish{})
+	for i, text := range publish.Tags {
+		open = append(open, pattern{field.NewPath("spec", "publish", "tags").Index(i), text})
+	}
+	for i, entry := range publish.Deadbands {
+		open = append(open, pattern{field.NewPath("spec", "publish", "deadbands").Index(i).Child("tags"), entry.Tags})
+	}
+	var names []string
+	for _, m := range members {
+		names = append(names, m.Name+"/*")
+		canMatch := func(p pattern) bool {
+			prefix, _, _ := strings.Cut(p.text, "*")
+			return strings.HasPrefix(m.Name, prefix) || strings.HasPrefix(prefix, m.Name+"/")
+		}
+		if !slices.ContainsFunc(open, canMatch) {
+			continue
+		}
+		specs := map[string]*v1alpha1.IOModuleSpec{}
+		for _, source := range m.Spec.TagsFrom {
+			name := source.IOModuleRef.Name
+			if specs[name] = c.specOf(name); specs[name] == nil || specs[name].ProfileRef != nil {
+				return // The tags are unknown.
+			}
+		}
+		for tag := range plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{m}}).AllTags(specs) {
+			if len(open) == 0 || c.timeIsUp() {
+				return
+			}
+			name := tag.Path()
+			names = append(names, name)
+			open = slices.DeleteFunc(open, func(p pattern) bool { return wildcard.Patterns{p.text}.Match(name) })
+		}
+	}
+	for _, p := range open {
+		c.warn(p.path, p.text, "matches no tag of the Unit%s", cmp.Or(typo.Hint(p.text, names), ": correct it, or add its ControlModule"))
+	}
+}

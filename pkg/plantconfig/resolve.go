@@ -1,0 +1,230 @@
+package plantconfig
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Resolved is how a tag is read and written. It combines the tag's settings with those of its channel.
+type Resolved struct {
+	// Channel has the combined settings and the name of the tag.
+	v1alpha1.Channel
+	// Declared is the channel of the IOModule, or nil.
+	Declared *v1alpha1.Channel
+	// Exponent is the channel of scaleFrom, or nil.
+	Exponent *v1alpha1.Channel
+	// Whole is the value that contains the tag's bits, or nil. If it equals one of its noValue, the tag has no value either.
+	Whole *v1alpha1.Channel
+	// Limits are the ranges that a user's value must be in.
+	Limits []Limit
+}
+
+// Limit is a declared range in the engineering units of its owner.
+type Limit struct {
+	driver.Range
+	// Owner names the tag, channel or device in messages.
+	Owner   string
+	Scaling driver.Scaling
+}
+
+// In returns the range in the units of scaling s.
+func (l Limit) In(s driver.Scaling) driver.Range { return l.Convert(l.Scaling, s) }
+
+// Resolve returns how a tag is read and written. The tag inherits:
+//
+//   - from a channel or an element of an array ("temperatures[3]"): everything except the access,
+//   - from a channel for one of its bits or bytes ("status.5", "status.low"): the word order,
+//   - from a channel for a member of a structure ("motor.Speed"): nothing.
+//
+// The tag may override each setting. Its own scaling also replaces scaleFrom. The error names the invalid member of the tag.
+func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
+	r := Resolved{Channel: v1alpha1.Channel{
+		Name: nameOf(tag), Address: tag.Address, DataType: tag.DataType, Count: tag.Count, WordOrder: tag.WordOrder,
+		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, EngineeringUnit: tag.Unit,
+		Range: tag.Range, NoValue: tag.NoValue,
+		ScaleFrom: tag.ScaleFrom, Texts: tag.Texts,
+	}}
+	var (
+		problem *field.Error
+		part    string
+	)
+	switch {
+	case c.module == nil:
+	case tag.Channel == "":
+		if r.Declared = c.at(tag.Address); r.Declared == nil {
+			r.Declared, part = c.arrayAt(tag)
+		}
+	default:
+		if r.Declared, part = c.named(tag.Channel); r.Declared == nil {
+			return r, field.Invalid(field.NewPath("channel"), tag.Channel, "must be the name of a channel that the IOModule declares")
+		}
+	}
+	if r.Declared != nil {
+		r.WordOrder = cmp.Or(r.WordOrder, r.Declared.WordOrder)
+		if tag.Channel != "" || part != "" {
+			var rule string
+			if r.Address, rule = c.addressOf(r.Declared, r.WordOrder, part); rule != "" {
+				name, text := tag.reference()
+				problem = field.Invalid(field.NewPath(name), text, rule)
+			}
+		}
+		r.inherit(part, tag)
+		if problem == nil && !tag.writes() {
+			r.Whole = c.wholeOf(&r, part)
+		}
+	}
+	if c.memory != nil {
+		r.WordOrder = cmp.Or(r.WordOrder, protocol.SettingsOf(c.module).Layout.WordOrder)
+		problem = cmp.Or(problem, c.checkEncoding(&r, part))
+		r.DataType = v1alpha1.DataType(c.memory.DataType(c.module, protocol.DriverChannel(&r.Channel)))
+	}
+	if tag.writes() {
+		r.Limits = append(r.Limits, c.fieldLimits(&r)...)
+	}
+	r.Limits = append(limitsOf(tag.Range, "the tag", ScalingOf(r.Scaling)), r.Limits...)
+	if r.ScaleFrom == "" || c.module == nil || problem != nil {
+		return r, problem
+	}
+	scaleFrom := field.NewPath("scaleFrom")
+	switch r.Exponent = c.byName[r.ScaleFrom]; {
+	case r.Exponent == nil:
+		return r, field.Invalid(scaleFrom, r.ScaleFrom, "must be the name of a channel that the IOModule declares")
+	case !driver.DataType(r.Exponent.DataType).Integer() || r.Exponent.ScaleFrom != "":
+		return r, field.Invalid(scaleFrom, r.ScaleFrom, "must be a channel with an integer dataType and without scaleFrom")
+	case tag.writes():
+		return r, field.Invalid(scaleFrom, r.ScaleFrom,
+			"the device scales this value, so it is read-only. Set access to Read, or set the tag's own scaling")
+	}
+	return r, nil
+}
+
+// checkEncoding returns an error if a default would decide what the value means, or where a part of its channel is.
+func (c Channels) checkEncoding(r *Resolved, part string) *field.Error {
+	if c.changesOnly {
+		return nil
+	}
+	problem := protocol.CheckEncoding(c.module, &r.Channel, nil)
+	if problem != nil || part == "" {
+		return problem
+	}
+	whole := *r.Declared
+	whole.WordOrder = r.WordOrder
+	return protocol.CheckEncoding(c.module, &whole, nil)
+}
+
+// ResolveDeclared is Resolve for a tag in the spec of a ControlModule.
+func (c Channels) ResolveDeclared(controlModule string, tag *v1alpha1.Tag) (Resolved, *field.Error) {
+	return c.Resolve(new(tagOf(controlModule, tag)))
+}
+
+// reference returns the member of the tag that refers to its value, and the text of this member.
+func (t *Tag) reference() (member, text string) {
+	if t.Channel != "" {
+		return "channel", t.Channel
+	}
+	return "address", t.Address
+}
+
+// inherit adds the settings of the declared channel or of a part of it.
+func (r *Resolved) inherit(part string, tag *Tag) {
+	from := r.Declared
+	if dot := strings.LastIndexByte(part, '.'); dot >= 0 {
+		if _, err := strconv.ParseUint(part[dot+1:], 10, 8); err == nil {
+			r.DataType = cmp.Or(r.DataType, v1alpha1.DataTypeBool)
+		}
+		return
+	}
+	r.DataType = cmp.Or(r.DataType, from.DataType)
+	r.EngineeringUnit = cmp.Or(r.EngineeringUnit, from.EngineeringUnit)
+	if r.Count == nil && part == "" {
+		r.Count = from.Count
+	}
+	isText := r.DataType == v1alpha1.DataTypeString
+	sameKind := isText == (from.DataType == v1alpha1.DataTypeString)
+	if len(r.NoValue) == 0 && sameKind && r.DataType != v1alpha1.DataTypeBool && tag.Role != v1alpha1.TagRoleWatchdog {
+		r.NoValue = from.NoValue
+	}
+	if isText {
+		return
+	}
+	if r.Texts == nil {
+		r.Texts = from.Texts
+	}
+	if r.DataType == v1alpha1.DataTypeBool || tag.Role == v1alpha1.TagRoleWatchdog {
+		return // A bool has no scaling, and a watchdog uses raw values.
+	}
+	if r.Scaling == nil {
+		r.Scaling = from.Scaling
+		r.ScaleFrom = cmp.Or(r.ScaleFrom, from.ScaleFrom)
+	}
+	r.Limits = limitsOf(from.Range, "channel "+from.Name, ScalingOf(from.Scaling))
+}
+
+// wholeOf returns the channel or element that contains a bit or byte. It returns nil for other parts, and for a channel without noValue.
+func (c Channels) wholeOf(r *Resolved, part string) *v1alpha1.Channel {
+	element, _, isPart := strings.Cut(part, ".")
+	if !isPart || len(r.Declared.NoValue) == 0 {
+		return nil
+	}
+	// The part is valid, so its element is too.
+	address, _ := c.addressOf(r.Declared, r.WordOrder, element)
+	return &v1alpha1.Channel{
+		Name: r.Declared.Name, Address: address, DataType: r.Declared.DataType, WordOrder: r.WordOrder, NoValue: r.Declared.NoValue,
+	}
+}
+
+// addressOf returns the address of a channel or of a part of it. If the part is invalid, it returns the rule.
+func (c Channels) addressOf(channel *v1alpha1.Channel, order v1alpha1.WordOrder, part string) (address, rule string) {
+	if part == "" {
+		return channel.Address, ""
+	}
+	// An element after the end of an array would be part of another channel.
+	text, _, _ := strings.Cut(strings.TrimPrefix(part, "["), "]")
+	n, err := strconv.ParseUint(text, 10, 32)
+	element := strings.HasPrefix(part, "[")
+	count := ptr.Deref(channel.Count, 1)
+	countKnown := channel.Count != nil || c.memory != nil
+	if element && err == nil && int64(n) >= int64(count) && countKnown {
+		return "", fmt.Sprintf("must be an element of channel %s: its count is %d, and the first element is [0]", channel.Name, count)
+	}
+	whole := protocol.DriverChannel(channel)
+	whole.WordOrder = string(order)
+	return protocol.Of(c.module).PartAddress(c.module, whole, part)
+}
+
+// fieldLimits returns the range of a bit field, or nil for other values.
+func (c Channels) fieldLimits(r *Resolved) []Limit {
+	if c.registers == nil {
+		return nil
+	}
+	high := c.registers.FieldMax(protocol.DriverChannel(&r.Channel))
+	if high == 0 {
+		return nil
+	}
+	return []Limit{{Range: driver.Range{High: float64(high)}, Owner: "the bit field, before scaling"}}
+}
+
+func limitsOf(r *v1alpha1.ValueRange, owner string, s driver.Scaling) []Limit {
+	if r == nil {
+		return nil
+	}
+	return []Limit{{driver.Range{Low: ptr.Deref(r.Low, math.Inf(-1)), High: ptr.Deref(r.High, math.Inf(1))}, owner, s}}
+}
+
+// ScalingOf returns the scaling of a specification. The zero value does not scale.
+func ScalingOf(s *v1alpha1.Scaling) driver.Scaling {
+	if s == nil {
+		return driver.Scaling{}
+	}
+	return driver.NewScaling(ptr.Deref(s.Factor, 1), ptr.Deref(s.Offset, 0))
+}

@@ -1,0 +1,180 @@
+package plantconfig
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// NotSafe reports whether the stop of a Unit has failed, or its runtime misses a hold value or safeWhen. Such a Unit is guarded like an
+// active one. An outdated plan and outputs that belong to another Unit do not count: they show nothing about the Unit's equipment.
+func NotSafe(unit *v1alpha1.Unit) bool {
+	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
+	missed := safe != nil && safe.Status == metav1.ConditionFalse &&
+		safe.Reason != v1alpha1.ReasonHoldPlanOutdated && safe.Reason != v1alpha1.ReasonHoldValuesSkipped
+	return missed || unit.Status.FailedStop.Latched()
+}
+
+// StopOf returns status.stop, or an empty one. The Unit may be nil.
+func StopOf(unit *v1alpha1.Unit) v1alpha1.UnitStop {
+	if unit == nil || unit.Status.Stop == nil {
+		return v1alpha1.UnitStop{}
+	}
+	return *unit.Status.Stop
+}
+
+// Clearable reports whether a failed stop is latched, or CLEAR would end a pause of the watchdogs.
+func Clearable(unit *v1alpha1.Unit) bool {
+	return unit.Status.FailedStop.Latched() || StopOf(unit).Clear != ""
+}
+
+// AwaitsSafeWhen reports whether a Unit has safeWhen and is not known to be safe. Devices that are not supervised do not count.
+func AwaitsSafeWhen(unit *v1alpha1.Unit) bool {
+	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
+	if len(unit.Spec.SafeWhen) == 0 || safe == nil {
+		return false
+	}
+	return safe.Status != metav1.ConditionTrue && !NotSupervised(safe)
+}
+
+// NotSupervised reports whether the condition SafeState stays Unknown because the runtime does not supervise some of the equipment.
+func NotSupervised(safe *metav1.Condition) bool {
+	return safe.Reason == v1alpha1.ReasonNotSupervised || safe.Reason == v1alpha1.ReasonBypassed
+}
+
+// BypassedSensors returns the tags of safeWhen that are bypassed at a time.
+func BypassedSensors(unit *v1alpha1.Unit, now time.Time) []string {
+	return slices.DeleteFunc(unit.SafeWhenTags(), func(tag string) bool { return unit.BypassAt(tag, now) == nil })
+}
+
+// SendsNoStop reports whether a Unit is Idle, and owes no device a stop. Only then does its runtime not use the hold plan.
+func SendsNoStop(unit *v1alpha1.Unit) bool {
+	return unit.Status.State == v1alpha1.UnitIdle && len(unit.Status.OwedStops()) == 0
+}
+
+// CheckStop checks that the stop sequences start nothing, that they stop what Commands start, and that safeWhen shows the effect.
+// It also checks that the reset sequence leaves nothing on. A tag that does not exist breaks none of these rules.
+func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {
+	references := c.Logic.References()
+	channelsOf := specOf.Channels()
+	return c.checkStop(references, c.FindTags(references, channelsOf), channelsOf, specOf)
+}
+
+func (c Config) checkStop(
+	references []Reference, tags map[runtimeapi.TagKey]*Tag, channelsOf func(module string) Channels, specOf SpecLookup,
+) field.ErrorList {
+	var command *Tag
+	if i := slices.IndexFunc(c.Tags, func(tag Tag) bool { return tag.Role == v1alpha1.TagRoleCommand }); i >= 0 {
+		command = &c.Tags[i]
+	}
+	var errs field.ErrorList
+	for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort} {
+		if name == v1alpha1.SequenceStop || len(c.Logic.Sequences.Declared(name)) > 0 {
+			errs = append(errs, c.checkStopSequence(name, references, tags, command)...)
+		}
+	}
+	errs = append(errs, checkReset(references, tags)...)
+	showsEquipment := func(r Reference) bool {
+		return r.inSafeWhen && (tags[r.Tag] == nil || !c.readsBack(tags[r.Tag], channelsOf, specOf))
+	}
+	switch safeWhen := field.NewPath("spec", "safeWhen"); {
+	case len(c.Logic.SafeWhen) == 0 && command != nil:
+		errs = append(errs, field.Required(safeWhen, fmt.Sprintf(
+			`tag %s is a Command. Add a condition that shows the stop, such as {tag: pump/running, in: ["false"]}`, command.Path())))
+	case len(c.Logic.SafeWhen) > 0 && !slices.ContainsFunc(references, showsEquipment):
+		errs = append(errs, field.Forbidden(safeWhen,
+			"only reads back what the Unit writes. Add a tag that shows the effect, such as a state, a speed or a flow"))
+	}
+	return errs
+}
+
+// checkStopSequence checks hold, stop or abort. command is one of the Unit's Commands, or nil if it has none.
+func (c Config) checkStopSequence(
+	name v1alpha1.SequenceName, references []Reference, tags map[runtimeapi.TagKey]*Tag, command *Tag,
+) field.ErrorList {
+	var (
+		errs   field.ErrorList
+		pulses time.Duration
+		stops  bool
+	)
+	for _, r := range references {
+		switch tag := tags[r.Tag]; {
+		case r.Sequence != name || r.Write == nil:
+		case tag == nil:
+			stops = true
+		case tag.HoldValue != nil && !SameValue(r.Write.Value, *tag.HoldValue):
+			errs = append(errs, field.Invalid(r.Parent.Child("value"), validation.Cut(r.Write.Value), fmt.Sprintf(
+				`must be %q: %s must not switch Output %s on. For a button, replace its holdValue by "role: Command, pulse: 300ms"`,
+				validation.Cut(*tag.HoldValue), name, tag.Path())))
+		case tag.Role == v1alpha1.TagRoleSetpoint:
+			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
+				`is a Setpoint, which %s must not write. If it stops the equipment, give it a holdValue or "role: Command"`, name)))
+		case tag.Pulse != nil:
+			pulses += tag.Pulse.Duration
+			// The release of a button stops nothing.
+			stops = stops || !SameValue(r.Write.Value, "0")
+		case tag.Role == v1alpha1.TagRoleCommand:
+			stops = true
+		}
+	}
+	path := field.NewPath("spec", "sequences", string(name))
+	if command != nil && !stops {
+		errs = append(errs, field.Required(path, fmt.Sprintf(
+			`tag %s is a Command, so %s must send the Command that stops the equipment, such as {write: {tag: pump/stop, value: "true"}}`,
+			command.Path(), name)))
+	}
+	if sequences := c.Logic.Sequences; pulses > 0 {
+		errs = append(errs, validation.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulses, path)...)
+	}
+	return errs
+}
+
+// checkReset checks that the last write of each Output in the reset sequence is its hold value. Nothing supervises an Output in Idle.
+func checkReset(references []Reference, tags map[runtimeapi.TagKey]*Tag) field.ErrorList {
+	var errs field.ErrorList
+	writtenLater := map[runtimeapi.TagKey]bool{}
+	for _, r := range slices.Backward(references) {
+		if r.Sequence != v1alpha1.SequenceReset || r.Write == nil {
+			continue
+		}
+		switch tag := tags[r.Tag]; {
+		case tag == nil || tag.HoldValue == nil:
+		case writtenLater[r.Tag]:
+		case r.Write.ValueParameter != "" || !SameValue(r.Write.Value, *tag.HoldValue):
+			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
+				"would stay on in Idle: reset must leave each Output at its hold value. Add a step that writes %q",
+				validation.Cut(*tag.HoldValue))))
+		}
+		writtenLater[r.Tag] = true
+	}
+	return errs
+}
+
+// readsBack reports whether the Unit writes a tag, or another one at the same place in the same device.
+func (c Config) readsBack(read *Tag, channelsOf func(module string) Channels, specOf SpecLookup) bool {
+	placeOf := func(tag *Tag) (device string, outputs []driver.Output) {
+		if channels := channelsOf(tag.IOModule); channels.module != nil {
+			module := &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *specOf(tag.IOModule)}
+			return deviceOf(module), outputsAt(tag, channels)
+		}
+		return "", nil
+	}
+	device, outputs := placeOf(read)
+	writesThere := func(tag Tag) bool {
+		if !tag.writes() {
+			return false
+		}
+		writtenDevice, written := placeOf(&tag)
+		return writtenDevice == device && overlap(outputs, written)
+	}
+	return read.writes() || (len(outputs) > 0 && slices.ContainsFunc(c.Tags, writesThere))
+}

@@ -1,0 +1,209 @@
+package channels
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+)
+
+const (
+	// maxQuirks limits the number of quirks of a device.
+	maxQuirks = 32
+	// startPoll is how often an examination looks whether a Unit has started.
+	startPoll = 250 * time.Millisecond
+)
+
+// scope collects the addresses that the probe examines. They come only from stored objects.
+type scope struct {
+	channels plantconfig.Channels
+	keys     []groupKey
+	points   map[groupKey][]*reading.Point
+	count    int
+	// omitted explains why addresses are left out, or is nil.
+	omitted *quirk.Finding
+	// resting are the Units that depend on the line as soon as they start.
+	resting sets.Set[types.NamespacedName]
+}
+
+// groupKey is what the tags have in common that a runtime reads together. It is the zero value for channels without a tag.
+type groupKey struct {
+	unit        string
+	period      time.Duration
+	inCondition bool
+}
+
+// examine lets the probe at an address examine a device. It ends the examination if a Unit starts that depends on the line.
+func (r *Reader) examine(ctx context.Context, module *physical.IOModule, address string) (*physical.IOModuleChannels, error) {
+	s, err := r.scopeOf(ctx, module)
+	if err != nil {
+		return nil, err
+	}
+	query := probeapi.ChannelQuery{Quirks: true}
+	for _, key := range s.keys {
+		query.Groups = append(query.Groups, quirk.Group{Period: key.period, Channels: reading.NewBatch(s.points[key]).Channels})
+	}
+	examining, cancel := context.WithCancel(ctx)
+	started := make(chan string, 1)
+	go func() {
+		defer cancel()
+		started <- r.awaitStart(examining, s.resting)
+	}()
+	page, err := r.ask(examining, module.Namespace, address, string(module.UID), query)
+	cancel()
+	switch unit := <-started; {
+	case err == nil:
+		return quirksOf(page.Quirks, s.omitted), nil
+	case unit != "":
+		return quirksOf(nil, couldHold(unit)), nil
+	default:
+		return nil, apiError(ctx, module, err)
+	}
+}
+
+// awaitStart returns the name of a Unit that has started or cannot be read, or "" when ctx ends.
+func (r *Reader) awaitStart(ctx context.Context, units sets.Set[types.NamespacedName]) string {
+	for wire.Sleep(ctx, clock.RealClock{}, startPoll) {
+		for key := range units {
+			if unit, err := r.unitOf(ctx, key); ctx.Err() == nil && (err != nil || canBeHeld(unit)) {
+				return key.Name
+			}
+		}
+	}
+	return ""
+}
+
+// scopeOf returns the tags of an IOModule in the groups of their runtimes, and then its other channels.
+//
+// A request that the device ignores blocks its line, and old values trip interlocks. So while a Unit depends on the line, only addresses
+// are examined that runtimes read anyway, and none if the Unit cannot wait for one such request.
+func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope, error) {
+	spec, err := r.specOf(ctx, module)
+	if err != nil {
+		return nil, err
+	}
+	s := &scope{channels: plantconfig.ChannelsOf(spec), points: map[groupKey][]*reading.Point{}, resting: sets.New[types.NamespacedName]()}
+	specs, units := r.index.OnLineOf(module)
+	specs[module.Name] = spec
+	var obstacle *quirk.Finding
+	for _, key := range units {
+		unit, err := r.unitOf(ctx, key)
+		if err != nil {
+			return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("cannot read Unit %s: %v", key.Name, err))
+		}
+		config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: r.index.ControlModulesOf(key)})
+		compared := map[runtimeapi.TagKey]bool{}
+		for _, reference := range config.Logic.References() {
+			compared[reference.Tag] = compared[reference.Tag] || reference.Condition != nil
+		}
+		for tag := range config.AllTags(specs) {
+			period := ptr.Deref(tag.Period, metav1.Duration{Duration: plantconfig.DefaultPeriod}).Duration
+			urgent := specs[tag.IOModule] != nil && (compared[tag.TagKey] || tag.Role == physical.TagRoleWatchdog)
+			switch {
+			case !urgent:
+			case !canBeHeld(unit):
+				s.resting.Insert(key)
+			case plantconfig.BlockingTime(spec) > period*3/2:
+				// A value is old after three periods. It may wait one for its read, and the read needs time too.
+				return &scope{omitted: couldHold(key.Name)}, nil
+			default:
+				obstacle = couldHold(key.Name)
+			}
+			if tag.IOModule == module.Name && tag.Access != physical.AccessWrite {
+				s.add(groupKey{key.Name, period, compared[tag.TagKey]}, &tag)
+			}
+		}
+	}
+	s.addOtherChannels(obstacle)
+	return s, nil
+}
+
+// unitOf returns a Unit, or an empty one: ControlModules can exist before their Unit.
+func (r *Reader) unitOf(ctx context.Context, key types.NamespacedName) (*physical.Unit, error) {
+	unit, err := r.objects.Units(key.Namespace).Get(ctx, key.Name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: key.Name}}, nil
+	}
+	return unit, err
+}
+
+func canBeHeld(unit *physical.Unit) bool {
+	state := isa88.State(unit.Status.State)
+	return state != "" && state != isa88.Held && isa88.Active(state)
+}
+
+func couldHold(unit string) *quirk.Finding {
+	return new(quirk.Incomplete("a slow response could hold Unit "+unit, "Run the command again while the Unit is held or at rest"))
+}
+
+// addOtherChannels adds the declared channels that no tag reads, unless there is an obstacle.
+func (s *scope) addOtherChannels(obstacle *quirk.Finding) {
+	used := map[string]bool{}
+	for _, points := range s.points {
+		for _, point := range points {
+			used[point.Channel.Address] = true
+		}
+	}
+	for tag := range s.channels.TagsFrom(plantconfig.Source{Channels: []string{"*"}}) {
+		if resolved, _ := s.channels.Resolve(&tag); used[resolved.Address] {
+			continue
+		}
+		if s.omitted = cmp.Or(s.omitted, obstacle); s.omitted != nil {
+			return
+		}
+		s.add(groupKey{}, &tag)
+	}
+}
+
+// add adds a valid tag to a group.
+func (s *scope) add(key groupKey, tag *plantconfig.Tag) {
+	if s.count == probeapi.MaxDeviceChannels {
+		s.omitted = new(quirk.Incomplete(fmt.Sprint("there are more than ", s.count), "Compare the other values with the device's display"))
+		return
+	}
+	resolved, problem := s.channels.Resolve(tag)
+	if problem != nil {
+		return
+	}
+	if s.points[key] == nil {
+		s.keys = append(s.keys, key)
+	}
+	// A channel has no ControlModule.
+	resolved.Name = strings.TrimPrefix(resolved.Name, "/")
+	s.points[key] = append(s.points[key], new(reading.PointOf(&resolved)))
+	s.count++
+}
+
+// quirksOf returns the findings of a probe, and one more that may be nil.
+// Users who can edit the namespace control the probe, so its texts are limited.
+func quirksOf(findings []quirk.Finding, omitted *quirk.Finding) *physical.IOModuleChannels {
+	findings = findings[:min(len(findings), maxQuirks)]
+	if omitted != nil {
+		findings = append(findings, *omitted)
+	}
+	out := &physical.IOModuleChannels{}
+	for _, found := range findings {
+		out.Quirks = append(out.Quirks, physical.DeviceQuirk{
+			Evidence: text(found.Evidence), Remedy: text(found.Remedy),
+			Patch: text(found.Patch), Type: physical.QuirkType(text(found.Type)),
+		})
+	}
+	return out
+}

@@ -1,0 +1,309 @@
+// Package channels reads the channels of an IOModule's device from the probe that discovered them (P-06, P-12).
+package channels
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
+)
+
+// retryAfter is the Retry-After of errors in seconds.
+const retryAfter = 5
+
+// maxToken limits the length of a continue token.
+const maxToken = 1024
+
+// Ask requests a page of an IOModule's channels from the probe of a namespace at an address (host:port).
+type Ask func(ctx context.Context, namespace, address, module string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error)
+
+// AskProbes returns an Ask that uses mutual TLS with the controllers' certificate. It accepts only probes of the namespace.
+func AskProbes(controllers *authority.ControllerClient, dial wire.Dial, c clock.Clock) Ask {
+	return func(ctx context.Context, namespace, address, module string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
+		client := probeclient.New(address, namespace, wire.CredentialsOf(controllers, namespace), dial, c)
+		return client.Channels(ctx, module, query)
+	}
+}
+
+// Objects reads DeviceProfiles for descriptions and simulations, and Units for examinations.
+type Objects interface {
+	physicalclient.DeviceProfilesGetter
+	physicalclient.UnitsGetter
+}
+
+// Reader reads pages of channels. All its errors are API errors for the user.
+type Reader struct {
+	pods    corev1client.PodsGetter
+	objects Objects
+	index   *plantconfig.Index
+	ask     Ask
+	limiter *limiter
+}
+
+// NewReader returns a reader that finds probes through their pods.
+func NewReader(pods corev1client.PodsGetter, objects Objects, index *plantconfig.Index, ask Ask) *Reader {
+	return &Reader{pods: pods, objects: objects, index: index, ask: ask, limiter: newLimiter()}
+}
+
+// Page returns a page of the channels of an IOModule.
+func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery) (*physical.IOModuleChannels, error) {
+	if module.Spec.Protocol == physical.ProtocolSimulation {
+		if query.Quirks {
+			return &physical.IOModuleChannels{}, nil
+		}
+		return r.simulated(ctx, module, query)
+	}
+	address, err := r.probe(ctx, module)
+	if err != nil {
+		return nil, err
+	}
+	release, ok := r.limiter.acquire(module.Namespace)
+	if !ok {
+		return nil, apierrors.NewTooManyRequests("too many requests for channels at once; try again later", retryAfter)
+	}
+	defer release()
+	if query.Quirks {
+		return r.examine(ctx, module, address)
+	}
+	page, err := r.ask(ctx, module.Namespace, address, string(module.UID), query)
+	if err == nil && len(page.Continue) > maxToken {
+		err = errors.New("its continue token is invalid")
+	}
+	if err != nil {
+		return nil, apiError(ctx, module, err)
+	}
+	// Users who can edit the namespace control the pod, so its response is limited and checked.
+	out := &physical.IOModuleChannels{
+		DiscoveredAt: &metav1.Time{Time: page.DiscoveredAt},
+		Truncated:    page.Truncated,
+		Items:        make([]physical.ModuleChannel, 0, min(len(page.Items), query.Limit)),
+	}
+	// The probe knows no descriptions. A missing profile is already the problem of the IOModule, and only leaves its descriptions out.
+	spec, _ := r.specOf(ctx, module)
+	descriptions := make(map[string]string, len(spec.Channels))
+	for i := range spec.Channels {
+		descriptions[spec.Channels[i].Name] = spec.Channels[i].Description
+	}
+	for i, info := range page.Items[:min(len(page.Items), query.Limit)] {
+		c := channel(module, info)
+		if info.Declared {
+			c.Description = descriptions[info.Name]
+		}
+		if query.Values && i < len(page.Values) {
+			addValue(&c, page.Values[i])
+		}
+		out.Items = append(out.Items, c)
+	}
+	out.Continue = page.Continue
+	if page.Continue != "" && page.Remaining > 0 {
+		out.RemainingItemCount = ptr.To(int64(page.Remaining))
+	}
+	return out, nil
+}
+
+// probe returns the address of the probe that measures an IOModule.
+func (r *Reader) probe(ctx context.Context, module *physical.IOModule) (string, error) {
+	name := module.Status.ProbePodName
+	if name == "" {
+		return "", unavailable(module, "no probe measures it yet")
+	}
+	pod, err := r.pods.Pods(module.Namespace).Get(ctx, name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		return "", unavailable(module, "its probe, pod "+name+", no longer exists")
+	case err != nil && ctx.Err() != nil:
+		return "", apierrors.NewTimeoutError("timeout while reading the probe's pod", retryAfter)
+	case err != nil:
+		return "", apierrors.NewServiceUnavailable(fmt.Sprintf("the probe's pod could not be read: %v", err))
+	case pod.Status.PodIP == "" || pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil:
+		return "", unavailable(module, "its probe, pod "+name+", is not running")
+	}
+	return net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(probeapi.Port)), nil
+}
+
+func unavailable(module *physical.IOModule, reason string) error {
+	text := fmt.Sprintf("cannot read the channels of iomodule %s: %s", module.Name, reason)
+	if status := module.Status; status.Reason != "" {
+		text += fmt.Sprintf("; the IOModule is %s (%s): %s", status.State, status.Reason, status.Message)
+	}
+	return apierrors.NewServiceUnavailable(text)
+}
+
+// apiError returns the API error for an error of the probe.
+func apiError(ctx context.Context, module *physical.IOModule, err error) error {
+	var refused *wire.Error
+	switch {
+	case errors.As(err, &refused):
+		switch refused.Reason {
+		case wire.ErrorExpired:
+			return apierrors.NewResourceExpired("the channels were discovered again since the first page; start again without continue")
+		case wire.ErrorInvalid:
+			return apierrors.NewBadRequest(text(refused.Message))
+		}
+		return unavailable(module, "its probe reports: "+text(refused.Message))
+	case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded):
+		return apierrors.NewTimeoutError("the IOModule's probe did not respond in time", retryAfter)
+	}
+	return unavailable(module, "its probe does not respond: "+text(err.Error()))
+}
+
+// specOf returns the specification of an IOModule with its profile. After an error, it returns the IOModule's own.
+func (r *Reader) specOf(ctx context.Context, module *physical.IOModule) (*physical.IOModuleSpec, error) {
+	name := plantconfig.ProfileName(&module.Spec)
+	if name == "" {
+		return &module.Spec, nil
+	}
+	profile, err := r.objects.DeviceProfiles(module.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return &module.Spec, unavailable(module, fmt.Sprintf("its DeviceProfile %s cannot be read: %v", name, err))
+	}
+	return plantconfig.SpecWithProfile(&module.Spec, &profile.Spec), nil
+}
+
+// declaredToken starts the token of declared channels. The number of channels on earlier pages follows.
+const declaredToken = "declared-"
+
+// simulated returns a page of a simulation's channels. Only its specification has them, and this process computes their values.
+func (r *Reader) simulated(
+	ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery,
+) (*physical.IOModuleChannels, error) {
+	spec, err := r.specOf(ctx, module)
+	if err != nil {
+		return nil, err
+	}
+	from := 0
+	all := spec.Channels
+	if query.Continue != "" {
+		text, valid := strings.CutPrefix(query.Continue, declaredToken)
+		if from, err = strconv.Atoi(text); !valid || err != nil || from < 0 || from > len(all) {
+			return nil, apierrors.NewBadRequest(
+				fmt.Sprintf("continue=%q must be the value from an earlier page of this IOModule", query.Continue))
+		}
+	}
+	filter := wildcard.Patterns{cmp.Or(query.Filter, "*")}
+	out := &physical.IOModuleChannels{}
+	var listed []driver.ChannelInfo
+	remaining := int64(0)
+	for i, c := range all[from:] {
+		switch {
+		case !filter.Match(c.Name) && !filter.Match(c.Address):
+		case len(out.Items) < query.Limit:
+			info := driver.ChannelInfo{
+				Name: c.Name, Address: c.Address, DataType: driver.DataType(c.DataType), Count: int(ptr.Deref(c.Count, 1)),
+				Access: driver.Access(c.Access), Unit: c.EngineeringUnit, Declared: true,
+			}
+			item := channel(module, info)
+			item.Description = c.Description
+			out.Items = append(out.Items, item)
+			listed = append(listed, info)
+		default:
+			if remaining++; remaining == 1 {
+				out.Continue = declaredToken + strconv.Itoa(from+i)
+			}
+		}
+	}
+	if remaining > 0 {
+		out.RemainingItemCount = &remaining
+	}
+	if !query.Values {
+		return out, nil
+	}
+	simulation, err := protocol.Of(spec).NewDriver(protocol.Environment{}).Open(spec)
+	if err != nil {
+		return nil, unavailable(module, driver.CauseOf(err))
+	}
+	defer func() { _ = simulation.Close() }()
+	for i, value := range reading.Channels(ctx, clock.RealClock{}, spec, listed, reading.Portion, simulation.Read) {
+		addValue(&out.Items[i], value)
+	}
+	return out, nil
+}
+
+// addValue adds a value to its channel. A probe's texts are limited like all others.
+func addValue(c *physical.ModuleChannel, value reading.Result) {
+	if value.Value != nil {
+		c.Value = ptr.To(text(*value.Value))
+	}
+	c.Text = text(value.Text)
+	c.Status = value.Status.String()
+	c.Quality = physical.QualityBad
+	switch {
+	case value.Status.Good():
+		c.Quality = physical.QualityGood
+	case value.Status.Uncertain():
+		c.Quality = physical.QualityUncertain
+	}
+	c.Message = cmp.Or(c.Message, text(value.Message))
+}
+
+// sourceOf returns who describes a channel.
+func sourceOf(module *physical.IOModule, info driver.ChannelInfo) physical.ChannelSource {
+	switch {
+	case !info.Declared:
+		return physical.ChannelFromDevice
+	case module.Spec.ProfileRef == nil,
+		slices.ContainsFunc(module.Spec.Channels, func(c physical.Channel) bool { return c.Name == info.Name }):
+		return physical.ChannelFromModule
+	default:
+		return physical.ChannelFromProfile
+	}
+}
+
+func channel(module *physical.IOModule, info driver.ChannelInfo) physical.ModuleChannel {
+	out := physical.ModuleChannel{
+		Name:            text(info.Name),
+		Address:         info.Address,
+		DataType:        physical.DataType(text(string(info.DataType))),
+		DeviceType:      text(info.DeviceType),
+		Count:           int32(min(max(info.Count, 0), 1<<30)),
+		Access:          physical.Access(text(string(info.Access))),
+		EngineeringUnit: text(info.Unit),
+		Source:          sourceOf(module, info),
+		Problem:         text(string(info.Problem)),
+		Message:         text(info.Message),
+	}
+	if info.Range != nil {
+		out.Range = &physical.ValueRange{Low: &info.Range.Low, High: &info.Range.High}
+	}
+	return out
+}
+
+// text limits a probe's text to 1024 bytes, and replaces its control characters. It removes nothing without a mark.
+func text(raw string) string {
+	const limit = 1024
+	const more = "…"
+	printable := strings.Map(func(r rune) rune {
+		if !unicode.IsGraphic(r) {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, raw[:min(len(raw), limit+1)])
+	if len(printable) > limit {
+		return strings.ToValidUTF8(printable[:limit-len(more)], "") + more
+	}
+	return printable
+}

@@ -1,0 +1,158 @@
+package probeclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"net/textproto"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+)
+
+// checkPeriod is how often a waiting request looks for signs of the probe.
+const checkPeriod = 100 * time.Millisecond
+
+// SilentError means that the probe hangs or has vanished.
+type SilentError struct {
+	// MaybeWritten is true if the probe may have received a write.
+	MaybeWritten bool
+}
+
+// Error implements error.
+func (*SilentError) Error() string { return fmt.Sprintf("no response for %s", probeapi.MaxSilence) }
+
+// liveness knows whether a probe responds to requests for devices.
+type liveness struct {
+	// signs counts everything that came from the probe. So a probe that is busy with other requests is not silent.
+	signs  atomic.Uint64
+	silent atomic.Bool
+
+	mu     sync.Mutex
+	closed bool
+	// stopPings is nil unless pings are being sent.
+	stopPings context.CancelFunc
+	pinging   sync.WaitGroup
+}
+
+// Write implements io.Writer for the body of a response.
+func (l *liveness) Write(data []byte) (int, error) {
+	l.recordSign()
+	return len(data), nil
+}
+
+func (l *liveness) recordSign() {
+	l.signs.Add(1)
+	l.silent.Store(false)
+}
+
+// watch returns the context for a request. It ends with a *SilentError as its cause if nothing comes from the probe.
+func (l *liveness) watch(ctx context.Context) (watched context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	// A handshake is progress only for its own request.
+	var connected atomic.Bool
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		// Count checks instead of elapsed time, because this program may be paused too.
+		for quiet := time.Duration(0); quiet < probeapi.MaxSilence; {
+			before := l.signs.Load()
+			if !wire.Sleep(ctx, clock.RealClock{}, checkPeriod) {
+				return
+			}
+			quiet += checkPeriod
+			if connected.Swap(false) || l.signs.Load() != before {
+				quiet = 0
+			}
+		}
+		l.silent.Store(true)
+		cancel(&SilentError{})
+	})
+	trace := &httptrace.ClientTrace{
+		GotFirstResponseByte: l.recordSign,
+		GotConn:              func(httptrace.GotConnInfo) { connected.Store(true) },
+		Got1xxResponse: func(int, textproto.MIMEHeader) error {
+			l.recordSign()
+			return nil
+		},
+	}
+	return httptrace.WithClientTrace(ctx, trace), func() {
+		cancel(nil)
+		watching.Wait()
+	}
+}
+
+// startPings calls ping in the background until the probe responds.
+func (l *liveness) startPings(ping func(context.Context) error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed || l.stopPings != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	l.stopPings = cancel
+	l.pinging.Go(func() {
+		defer cancel()
+		for ping(ctx) != nil && wire.Sleep(ctx, clock.RealClock{}, probeapi.ProgressPeriod) {
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.stopPings = nil
+	})
+}
+
+func (l *liveness) close() {
+	l.mu.Lock()
+	l.closed = true
+	if l.stopPings != nil {
+		l.stopPings()
+	}
+	l.mu.Unlock()
+	l.pinging.Wait()
+}
+
+// ping returns nil if the probe responds with any status.
+func (c *Client) ping(ctx context.Context) error {
+	ctx, stop := c.liveness.watch(ctx)
+	defer stop()
+	// This also ends the handshakes that earlier requests have left behind.
+	c.devices.HTTP.CloseIdleConnections()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.devices.URL+probeapi.PingPath, nil)
+	if err != nil {
+		return err
+	}
+	response, err := c.devices.HTTP.Do(request)
+	if err != nil {
+		return err
+	}
+	return response.Body.Close()
+}
+
+// withdrawable is the body of a request. The HTTP client may read it even after the request has failed.
+type withdrawable struct {
+	text    io.Reader
+	decided sync.Once
+	sent    bool
+}
+
+// Read implements io.Reader.
+func (w *withdrawable) Read(data []byte) (int, error) {
+	w.decided.Do(func() { w.sent = true })
+	if !w.sent {
+		return 0, errors.New("the request was withdrawn")
+	}
+	return w.text.Read(data)
+}
+
+// withdraw prevents sending the body. It returns false if sending has already begun.
+func (w *withdrawable) withdraw() bool {
+	w.decided.Do(func() {})
+	return !w.sent
+}

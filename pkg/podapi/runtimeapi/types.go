@@ -1,0 +1,517 @@
+// Package runtimeapi has the types of the API of a Unit's runtime: JSON over HTTP/1.1 with mutual TLS 1.3, like the API of a probe (package
+// pkg/podapi/probeapi).
+package runtimeapi
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Port is the port of the API in a runtime's pod.
+const Port = 9443
+
+const (
+	// UnitPath returns a ReportedState. With ?watch=true it returns a stream of them, one JSON document per line: the first at once, then
+	// one after every change and every wire.Heartbeat. The controllers PUT a DesiredState and get a ReportedState.
+	UnitPath = "/v1/unit"
+	// AlarmsPath returns an AlarmList. The controllers PUT StoredAlarms.
+	// Alarms have their own requests, so that a flood delays no hold.
+	AlarmsPath = "/v1/alarms"
+	// TagsPath returns a TagList; a TagQuery selects tags and adds trends.
+	// The controllers PUT a WriteRequest and get a WriteResponse.
+	TagsPath = "/v1/tags"
+	// TagWatchPath accepts a POST of a TagSelection, and returns a stream of TagEvents.
+	TagWatchPath = "/v1/tags/watch"
+)
+
+// ReportedState is what the runtime observes of itself and its Unit.
+type ReportedState struct {
+	Runtime RuntimeInfo `json:"runtime"`
+	// Desired is the current desired state, or nil.
+	Desired *DesiredState `json:"desired,omitempty"`
+	// Applied is true while the desired state is reached. If it is a hold, Outstanding then has only Unreachable outputs, and
+	// Equipment is not pending.
+	Applied bool `json:"applied"`
+	// IsActiveRuntime is true if a desired state since the start of the program names this pod as the active runtime. Only then can a later
+	// one begin steps.
+	IsActiveRuntime bool `json:"isActiveRuntime,omitempty"`
+	// Sequence is the progress or the result of the steps for the desired state or the latch, or nil.
+	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
+	// Interlocks are the tripped interlocks, including bypassed ones, the first to trip first. UndecidedInterlocks are those that a new
+	// runtime has not observed for long enough.
+	Interlocks          []v1alpha1.TrippedInterlock `json:"interlocks,omitempty"`
+	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
+	// RecentlyTrue are the armed interlocks whose condition has been true within the last 5 s.
+	RecentlyTrue []string `json:"recentlyTrue,omitempty"`
+	// Count is the count of the run that the server stores. Unlike that in Progress, it changes only about ten times in a run.
+	Count Count `json:"count,omitzero"`
+	// IdleActivity describes an Output that differs, or a false safeWhen. It is set only in Idle, while an interlock is tripped.
+	IdleActivity string `json:"idleActivity,omitempty"`
+	// Permissive is the result for DesiredState.Check, or nil.
+	Permissive *Permissive `json:"permissive,omitempty"`
+	// Outlook is empty during an automatic run.
+	Outlook Outlook `json:"outlook,omitzero"`
+	// Tolerated are those of v1alpha1.ManualRun.Tolerated in Desired that have not cleared yet.
+	Tolerated []string `json:"tolerated,omitempty"`
+	// Progress is what the next runtime continues. A change of it is no change of the reported state.
+	Progress Progress `json:"progress,omitzero"`
+	// Blockers are the measured problems that refuse the next automatic START or RESTART.
+	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
+	// Stop is empty unless the Unit holds, or its stop has failed.
+	Stop Stop `json:"stop,omitzero"`
+	// FailedStop is the latch of equipment that has failed to stop, or nil. It has no times. It is nil after its CLEAR.
+	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
+	// ProvenStop is the ID of the cleared DesiredState.FailedStop once the equipment has been safe for safeWithin since the CLEAR.
+	ProvenStop string `json:"provenStop,omitempty"`
+	// OutOfService has the written devices that are out of service or are owed a stop, by name.
+	OutOfService []v1alpha1.DeviceOutOfService `json:"outOfService,omitempty"`
+	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
+	Equipment *Equipment `json:"equipment,omitempty"`
+	// HoldPlan is the digest of the hold plan in force. It is empty if the Unit has no hold values and no logic.
+	HoldPlan string `json:"holdPlan,omitempty"`
+	// BeforeHoldValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
+	BeforeHoldValues bool `json:"beforeHoldValues,omitempty"`
+	// Confirmed is the number of outputs that show their hold value now.
+	Confirmed int `json:"confirmed,omitempty"`
+	// Sent are the outputs that cannot be read, and whose devices have accepted their hold value.
+	Sent []TagKey `json:"sent,omitempty"`
+	// Outstanding are all other outputs while the Unit holds.
+	Outstanding []HoldWrite `json:"outstanding,omitempty"`
+	// Watchdogs are the watchdog tags whose device answers but rejects their values.
+	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
+	// OutOfRange are the hold values and the values of steps outside the range that their device reports. START is then refused.
+	OutOfRange []HoldWrite `json:"outOfRange,omitempty"`
+	// Latch is the runtime's own hold, or nil. It survives a restart of the program.
+	Latch *Latch `json:"latch,omitempty"`
+	// Modules are the devices from the view of the runtime, sorted by name.
+	Modules []ModuleConnection `json:"modules,omitempty"`
+	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
+	SteppedDown bool `json:"stoodDown,omitempty"`
+	// Alarms are the first alarms of the AlarmList. AlarmCount counts all. The runtime sends at most MaxAlarms here, and
+	// all at AlarmsPath. They change at most once a second, and when the Unit leaves Running.
+	Alarms     []Alarm `json:"alarms,omitempty"`
+	AlarmCount int     `json:"alarmCount,omitempty"`
+	// AlarmsRevision is that of the AlarmList.
+	AlarmsRevision int64 `json:"alarmsRevision,omitempty"`
+	// AlarmsKnown is false until the runtime has got the stored alarms, and after it has stepped down. Until then, a missing alarm has not
+	// ended.
+	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
+	// Events shows whether events wait at EventsPath. A change of it is no change of the reported state.
+	Events EventState `json:"events,omitempty"`
+	// Publishing is nil if the runtime has no settings for MQTT.
+	Publishing *Publishing `json:"publishing,omitempty"`
+}
+
+// Outlook is what the last readings show about the next command, without delays and bypasses. The server bases its advice on it.
+type Outlook struct {
+	// BlindTags are the tags of conditions and steps that have no good value.
+	BlindTags []string `json:"blindTags,omitempty"`
+	// UnsafeTags are the tags whose good value contradicts safeWhen.
+	UnsafeTags []string `json:"unsafeTags,omitempty"`
+	// TrueInterlocks are those whose condition is true, armed or not. UnreadInterlocks wait for their first reading in this state.
+	TrueInterlocks   []string `json:"trueInterlocks,omitempty"`
+	UnreadInterlocks []string `json:"unreadInterlocks,omitempty"`
+	// AlreadyComplete is true if completeWhen would refuse an automatic START.
+	AlreadyComplete bool `json:"alreadyComplete,omitempty"`
+}
+
+// Permissive is the result of reading the tags of all conditions, the Setpoints and the Outputs before a start.
+type Permissive struct {
+	// Check is the ID of the DesiredState.Check that it answers.
+	Check string `json:"check"`
+	// Blockers are the reasons why the Unit must not start.
+	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
+	// Count is the one that the server stores with the run when it executes the command, or nil.
+	Count *v1alpha1.RunCount `json:"count,omitempty"`
+	// Tolerated is v1alpha1.ManualRun.Tolerated for a manual command.
+	Tolerated []string `json:"tolerated,omitempty"`
+}
+
+// Progress is what the active runtime has measured of a run. The server keeps it only in memory.
+type Progress struct {
+	// Delays are those of the interlocks and of completeWhen that have for.
+	Delays []Delay `json:"delays,omitempty"`
+	// Count is empty unless completeWhen has a counter.
+	Count Count `json:"count,omitzero"`
+	// Refreshed has a checksum for each refreshed tag that is not compared and has not lost its value. It covers where the tag writes.
+	Refreshed []uint32 `json:"refreshed,omitempty"`
+	// Tripped are the interlocks whose last event is their trip.
+	Tripped []string `json:"tripped,omitempty"`
+	// StopTimeLeft is what remains of safeWithin while the Unit holds.
+	StopTimeLeft time.Duration `json:"stopTimeLeft,omitempty"`
+}
+
+// Delay is how long the comparisons of a condition have been true.
+type Delay struct {
+	// Name is that of the interlock, or v1alpha1.ObjectCompleteWhen.
+	Name string `json:"name"`
+	// Condition is a digest of the condition.
+	Condition string `json:"condition"`
+	// Elapsed is 0 while a comparison is false.
+	Elapsed time.Duration `json:"elapsed,omitempty"`
+}
+
+// PreviousProgress is the progress of a previous runtime. It needs no common clock.
+type PreviousProgress struct {
+	Progress
+	// Age is the time since that runtime reported it.
+	Age time.Duration `json:"age"`
+}
+
+// Stop has the facts from which the server makes v1alpha1.UnitStop.
+type Stop struct {
+	State v1alpha1.StopState `json:"state,omitempty"`
+	// Safe is true if all supervised equipment shows its safe state now, even if a failed stop is latched.
+	Safe bool `json:"safe,omitempty"`
+	// Paused is true if the runtime pauses the watchdog of a device that answers.
+	Paused bool `json:"paused,omitempty"`
+	// Contradiction describes a condition of safeWhen that a Good value shows to be false. It is set only during a pause or a latch.
+	Contradiction string `json:"contradiction,omitempty"`
+}
+
+// Equipment is what the runtime knows about safeWhen and the stop commands.
+type Equipment struct {
+	State EquipmentState `json:"state"`
+	// Message explains each state except EquipmentSafe. It does not contain the value of a tag, because the controllers store it.
+	Message string `json:"message,omitempty"`
+}
+
+// EquipmentState shows whether the equipment has stopped.
+type EquipmentState string
+
+const (
+	// EquipmentPending means that commands are on their way, or that the equipment still has time to stop.
+	EquipmentPending EquipmentState = "Pending"
+	// EquipmentSafe means that recent readings show safeWhen.
+	EquipmentSafe EquipmentState = "Safe"
+	// EquipmentNotSafe means that safeWhen is not true although it should be, or that a command cannot be delivered.
+	EquipmentNotSafe EquipmentState = "NotSafe"
+	// EquipmentUnsupervised means that only equipment that is bypassed, out of service or used by another Unit is not known to be safe.
+	EquipmentUnsupervised EquipmentState = "Unsupervised"
+	// EquipmentUnobserved means that values are missing after a confirmed stop.
+	EquipmentUnobserved EquipmentState = "Unobserved"
+)
+
+// Publishing has the reason and the message of the Unit's condition Publishing. It has no counts, because the controllers store it.
+type Publishing struct {
+	// Broker is the URL in its usual notation. It is empty if the runtime cannot use the settings.
+	Broker  string `json:"broker,omitempty"`
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
+}
+
+// CanReplace reports whether the runtime can take over from another one of the Unit without a gap: it reaches every device that the other
+// reaches, it has decided all interlocks, and the other does not execute steps.
+func (r ReportedState) CanReplace(other ReportedState) bool {
+	executes := other.Sequence != nil && other.Sequence.Phase == v1alpha1.SequenceRunning
+	if len(r.UndecidedInterlocks) > 0 || executes {
+		return false
+	}
+	connected := map[string]bool{}
+	for _, m := range r.Modules {
+		connected[m.UID] = m.Connected
+	}
+	// A move that does not end holds an active Unit. A device that it only monitors must not cause that.
+	active := other.Desired != nil && isa88.Active(other.Desired.State)
+	return !slices.ContainsFunc(other.Modules, func(m ModuleConnection) bool {
+		dispensable := active && m.MonitorOnly
+		lacking := m.Connected && !connected[m.UID]
+		return lacking && !dispensable
+	})
+}
+
+// MaxListed is the maximum number of tags in a TagList. The server limits the size of a response.
+const MaxListed = 30_000
+
+// RuntimeInfo describes the runtime in every response.
+type RuntimeInfo struct {
+	// BootID is different after each start of the program.
+	BootID string `json:"bootID"`
+	// Unit and UID are from the current config file.
+	Unit string `json:"unit,omitempty"`
+	UID  string `json:"uid,omitempty"`
+	// ConfigHash is the SHA-256 of the current config file in hexadecimal. It is empty before the first valid one.
+	ConfigHash string `json:"configHash,omitempty"`
+	// ConfigError is the error of a newer config file that was rejected.
+	ConfigError string `json:"configError,omitempty"`
+	// Time is the runtime's clock.
+	Time time.Time `json:"time"`
+	// Uptime is the time since the program started. It does not depend on the system time.
+	Uptime time.Duration `json:"uptime,omitempty"`
+}
+
+// ReasonNotKept means that the device confirmed a hold value but then reports another one.
+const ReasonNotKept = "NotKept"
+
+// ReasonStepOutOfRange means that the value of a step is outside the range that its device reports.
+const ReasonStepOutOfRange = "StepOutOfRange"
+
+// ReasonSkipped means that the tag is in DesiredState.Skipped.
+const ReasonSkipped = "Skipped"
+
+// ReasonOutOfService means that the output does not show its hold value, and that its device is out of service.
+const ReasonOutOfService = "OutOfService"
+
+// ReasonUnobserved means that the output cannot be observed after a confirmed stop.
+const ReasonUnobserved = "Unobserved"
+
+// HoldWrite is a hold value or watchdog that its device has not confirmed, or that is out of range.
+type HoldWrite struct {
+	ControlModule string `json:"controlModule"`
+	Name          string `json:"name"`
+	IOModule      string `json:"ioModule"`
+	// Unreachable is true if the hold does not wait for the output: it is skipped, or its device is lost, exchanged or out of service.
+	Unreachable bool `json:"unreachable,omitempty"`
+	// Reason and Message explain why the device did not confirm the value. They are empty during the first attempts.
+	Reason  string `json:"reason,omitempty"`
+	Message string `json:"message,omitempty"`
+}
+
+// Latch is the runtime's own decision to hold or to complete the Unit.
+type Latch struct {
+	// ID identifies the latch.
+	ID string `json:"id"`
+	// At is the time of the latch by the runtime's clock.
+	At time.Time `json:"at"`
+	// Causes has at least one cause, unless the run is complete.
+	Causes []HoldCause `json:"causes,omitempty"`
+	// Completion describes completeWhen and its value if it has ended the run. Such a latch is no hold.
+	Completion string `json:"completion,omitempty"`
+	// InCompleting is true if the hold has interrupted the complete sequence. The server may not know that it had begun.
+	InCompleting bool `json:"inCompleting,omitempty"`
+}
+
+// Holds reports whether the latch is a hold. l may be nil.
+func (l *Latch) Holds() bool { return l != nil && l.Completion == "" }
+
+// HoldCause is a v1alpha1.UnitHoldCause without its time.
+type HoldCause struct {
+	Cause   v1alpha1.HoldCause `json:"cause"`
+	Object  string             `json:"object"`
+	Message string             `json:"message"`
+	// Simultaneous is true if this cause may have come before the first one.
+	Simultaneous bool `json:"simultaneous,omitempty"`
+	// BlindTag is the tag whose missing value has tripped an interlock.
+	BlindTag string `json:"blindTag,omitempty"`
+}
+
+// CauseOfTrip returns the cause of a hold by an interlock, or by a completeWhen that cannot be decided.
+func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
+	message := trip.Name + ": " + trip.Message
+	if trip.Name != v1alpha1.ObjectCompleteWhen {
+		message = "interlock " + message
+	}
+	return HoldCause{
+		Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous, BlindTag: trip.BlindTag,
+	}
+}
+
+// ModuleConnection is the connection of the runtime to a device.
+type ModuleConnection struct {
+	Name string `json:"name"`
+	UID  string `json:"uid"`
+	// Generation is that of the IOModule in the runtime's config.
+	Generation int64 `json:"generation,omitempty"`
+	// MonitorOnly is true if the Unit does not require the device.
+	MonitorOnly bool `json:"monitorOnly,omitempty"`
+	// Known is true once enough exchanges have shown whether the device is Connected.
+	Known     bool `json:"known"`
+	Connected bool `json:"connected"`
+	// Answers is true if the last exchange succeeded. A lost device is Connected again after some seconds without a failure.
+	Answers bool   `json:"answers,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	Message string `json:"message,omitempty"`
+	// Via is "probe" if the runtime uses the device through its probe, because the device accepts fewer connections than it has clients.
+	// Otherwise it is empty.
+	Via string `json:"via,omitempty"`
+	// Problem is why the Unit must not rely on the device although it may answer, or empty. ProblemMessage has the details.
+	Problem        DeviceProblem `json:"problem,omitempty"`
+	ProblemMessage string        `json:"problemMessage,omitempty"`
+	// UnreadableTags names the tags whose reads keep failing, such as "tank/level and 2 more".
+	UnreadableTags string `json:"unreadableTags,omitempty"`
+	// OldTags names the tags whose values are too old to be Good, because the line is too slow for their period.
+	OldTags string `json:"oldTags,omitempty"`
+	// SubscriptionProblem is that of driver.Answer.
+	SubscriptionProblem string `json:"subscriptionProblem,omitempty"`
+	// GapAdvice is the setting that saves requests if the line is too slow, such as "spec.modbus.maxReadGap: 12".
+	GapAdvice string `json:"gapAdvice,omitempty"`
+}
+
+// DeviceProblem is why a Unit must not start with a device.
+type DeviceProblem string
+
+const (
+	// DeviceWithoutValues means that the last read of each tag failed.
+	DeviceWithoutValues DeviceProblem = "NoValues"
+	// DeviceUnreadable means that this has lasted for the fault time of the IOModule.
+	DeviceUnreadable DeviceProblem = "Unreadable"
+	// DeviceExchanged means that the device reports an identity that its IOModule does not allow.
+	DeviceExchanged DeviceProblem = "Exchanged"
+	// DeviceHalted means that the device reports a failure or a stopped program, or its heartbeat stands still. It ends 5 s after that.
+	DeviceHalted DeviceProblem = "Halted"
+	// DeviceUnproven means that the runtime has not yet seen the heartbeat of the device change.
+	DeviceUnproven DeviceProblem = "Unproven"
+)
+
+// Holds reports whether the problem holds a running Unit. An unknown problem does.
+func (p DeviceProblem) Holds() bool {
+	return p != "" && p != DeviceWithoutValues && p != DeviceUnproven
+}
+
+// TagList is the response to a GET of TagsPath, sorted by ControlModule and name.
+type TagList struct {
+	Runtime RuntimeInfo `json:"runtime"`
+	Tags    []TagValue  `json:"tags"`
+	// Continue is the TagQuery.Continue for the tags that the limit has left out, or empty.
+	Continue string `json:"continue,omitempty"`
+}
+
+// TagValue is the value of a tag (P-15).
+type TagValue struct {
+	ControlModule string `json:"controlModule"`
+	Name          string `json:"name"`
+	IOModule      string `json:"ioModule"`
+	Address       string `json:"address"`
+	Access        string `json:"access,omitempty"`
+	Unit          string `json:"unit,omitempty"`
+	// Value is in engineering units, as text. It is nil before the first value. A bool is "true" or "false".
+	Value *string `json:"value,omitempty"`
+	// Status is an OPC UA status code. Its two highest bits are the quality.
+	Status driver.StatusCode `json:"status"`
+	// SourceTime is the time of the value, or zero.
+	SourceTime time.Time `json:"sourceTime,omitzero"`
+	// Reason is why the device delivers no values at all, or empty. Message explains why the quality is not Good.
+	Reason  string `json:"reason,omitempty"`
+	Message string `json:"message,omitempty"`
+	// Text is the text for the value, if the tag has texts.
+	Text string `json:"text,omitempty"`
+	// Trend has the past values, oldest first, if the query has Since. Intervals without a usable value are missing.
+	Trend []TagInterval `json:"trend,omitempty"`
+}
+
+// Key returns the key of the tag.
+func (v *TagValue) Key() TagKey { return TagKey{ControlModule: v.ControlModule, Name: v.Name} }
+
+// TagInterval summarizes the values of a tag in a TrendInterval, in engineering units. True is 1.
+type TagInterval struct {
+	// Time is the begin of the interval by the runtime's clock.
+	Time time.Time `json:"time"`
+	Min  float64   `json:"min"`
+	Max  float64   `json:"max"`
+	Last float64   `json:"last"`
+}
+
+// TagSelection selects the tags of a watch.
+type TagSelection struct {
+	// Tags has patterns for CONTROLMODULE/TAG, in which * matches any text. Without patterns, the watch has all tags.
+	Tags []string `json:"tags,omitempty"`
+}
+
+// TagEventType is the kind of a TagEvent.
+type TagEventType string
+
+// Event types of a watch of tags.
+const (
+	// TagSnapshot begins the list of all selected tags, in the order of their keys. It comes first, and again after each new config.
+	TagSnapshot TagEventType = "Snapshot"
+	// TagChange continues the list until an event has ObservedAt. After that it has the tags that changed. A read with the same result
+	// is no change. Slow clients get only the newest values.
+	TagChange TagEventType = "Change"
+	// TagHeartbeat has no tags.
+	TagHeartbeat TagEventType = "Heartbeat"
+)
+
+// TagEvent is one line of a watch of tags.
+type TagEvent struct {
+	Type    TagEventType `json:"type"`
+	Runtime RuntimeInfo  `json:"runtime"`
+	Tags    []TagValue   `json:"tags,omitempty"`
+	// Numbers has the tags that changed only their value and source time.
+	Numbers []TagNumbers `json:"numbers,omitempty"`
+	// ObservedAt is a time up to which the stream has now reported all changes. It is zero if more events follow at once.
+	ObservedAt time.Time `json:"observedAt,omitzero"`
+}
+
+// TagNumbers are new values with the same source time. They take a twentieth of the space of a TagValue.
+type TagNumbers struct {
+	SourceTime time.Time `json:"sourceTime"`
+	// First is the place of the first tag in the last snapshot, from 0.
+	First int `json:"first"`
+	// Values has the TagValue.Value of that tag and the next ones, separated by commas. An unchanged tag is empty: "1.5,,true".
+	// One text takes much less time to decode than a list.
+	Values string `json:"values"`
+}
+
+// All returns the place and the value of each changed tag.
+func (n TagNumbers) All() iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		place := n.First
+		for value := range strings.SplitSeq(n.Values, ",") {
+			if value != "" && !yield(place, value) {
+				return
+			}
+			place++
+		}
+	}
+}
+
+// TagKey identifies a tag of the Unit.
+type TagKey struct {
+	ControlModule string `json:"controlModule"`
+	Name          string `json:"name"`
+}
+
+// ParseTagKey returns the key for CONTROLMODULE/TAG.
+func ParseTagKey(path string) TagKey {
+	controlModule, name, _ := strings.Cut(path, "/")
+	return TagKey{ControlModule: controlModule, Name: name}
+}
+
+// Path returns CONTROLMODULE/TAG.
+func (k TagKey) Path() string { return k.ControlModule + "/" + k.Name }
+
+// Compare sorts tags by ControlModule and name.
+func (k TagKey) Compare(other TagKey) int {
+	return cmp.Or(strings.Compare(k.ControlModule, other.ControlModule), strings.Compare(k.Name, other.Name))
+}
+
+// WriteRequest asks the runtime to write users' values. The runtime refuses it with 409 unless the current desired state is for the same
+// UID, its state allows the writes, and there is no latch.
+type WriteRequest struct {
+	UID string `json:"uid"`
+	// Revision of the Unit when the server accepted the writes. If the Unit was held or stopped since and then started again, the request
+	// is too old and refused. 0 disables this check.
+	Revision int64      `json:"revision,omitempty"`
+	Writes   []TagWrite `json:"writes"`
+}
+
+// TagWrite is a value to write, in engineering units as text.
+type TagWrite struct {
+	TagKey
+	Value string `json:"value"`
+}
+
+// WriteResult is the result of a TagWrite. The results are in the order of the request.
+type WriteResult struct {
+	TagKey
+	// Done: the device confirmed the value. Uncertain: the device may or may not have it. Neither: the value was not sent, or the device
+	// refused it.
+	Done      bool   `json:"done,omitempty"`
+	Uncertain bool   `json:"uncertain,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+	Message   string `json:"message,omitempty"`
+	// Previous is the value that the runtime last read or wrote before, in engineering units. It is empty if there is none.
+	Previous string `json:"former,omitempty"`
+}
+
+// WriteResponse is the response to a WriteRequest.
+type WriteResponse struct {
+	Results []WriteResult `json:"results"`
+}

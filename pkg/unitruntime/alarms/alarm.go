@@ -1,0 +1,124 @@
+package alarms
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+// position is where a measurement is relative to the condition of an alarm.
+type position uint8
+
+const (
+	notMeasured position = iota
+	inside
+	outside
+)
+
+// occurrence is one time in which an alarm is active. until is zero while it lasts.
+type occurrence struct {
+	since, until time.Time
+	cause        runtimeapi.AlarmCause
+	// value is the last one outside, and problem explains a bad measurement. Both are empty if only the previous runtime has measured.
+	value   reading.Value
+	problem string
+}
+
+// alarm decides whether one alarm of a tag is active: that of a limit, of a state, or of a bad measurement.
+//
+//	value    inside | outside ........ | inside .........
+//	delay           |--------|         |--------|
+//	active                   |~~~~~~~~~~~~~~~~~~|
+//	                ^ since            ^ until
+type alarm struct {
+	delay time.Duration
+	// position is that of the last measurement, which was requested at measuredAt. It has lasted since movedAt.
+	position            position
+	measuredAt, movedAt time.Time
+	// normalAt is the start of the last time in which the value was inside for the delay, or zero.
+	normalAt time.Time
+	// decidedAt is the start of the first time in which the value was inside or outside for the delay, or zero.
+	decidedAt time.Time
+
+	active  bool
+	current occurrence
+	// ended are the occurrences that have ended since the last take.
+	ended []occurrence
+}
+
+// move records the position of a measurement that was requested at a time.
+func (a *alarm) move(now position, at time.Time) {
+	a.measuredAt = at
+	if a.position != now {
+		a.position = now
+		a.movedAt = at
+	}
+	if at.Sub(a.movedAt) < a.delay {
+		return
+	}
+	a.decidedAt = cmp.Or(a.decidedAt, a.movedAt)
+	switch {
+	case now == inside:
+		a.end(a.movedAt)
+		a.normalAt = a.movedAt
+	case !a.active:
+		a.active = true
+		a.current = occurrence{since: a.movedAt}
+	}
+}
+
+// end ends the occurrence, if there is one.
+func (a *alarm) end(at time.Time) {
+	if a.active {
+		a.active = false
+		a.current.until = times.Later(at, a.current.since)
+		a.ended = append(a.ended, a.current)
+	}
+}
+
+// reset ends the occurrence, and forgets the measurements.
+func (a *alarm) reset(at time.Time) {
+	a.end(at)
+	*a = alarm{delay: a.delay, ended: a.ended}
+}
+
+// resume continues the last occurrence of a previous runtime, or ends it if this one has seen that it ended. restarted is true
+// if this runtime was never a standby.
+func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
+	continued := occurrence{since: previous.Since, cause: previous.Cause}
+	// The runtimes read at different times, and a stored time is in whole seconds.
+	begunBy := previous.Since.Add(time.Second)
+	endedSince := a.normalAt.After(begunBy)
+	isNormal := !a.active && a.position == inside && a.normalAt.Equal(a.movedAt)
+	isStillNormal := isNormal && a.measuredAt.After(begunBy)
+	switch {
+	case !previous.Active():
+		// This runtime may still wait for the end of its delay.
+		a.active = a.active && !a.current.since.Before(previous.Until)
+	case endedSince || isStillNormal:
+		continued.until = a.normalAt
+		if restarted {
+			// All that it has measured is recorded as its own occurrences.
+			continued.until = a.decidedAt
+		}
+		a.ended = append(a.ended, continued)
+	case a.active:
+		a.current.since = previous.Since
+	default:
+		a.active = true
+		a.current = continued
+	}
+}
+
+// take returns the occurrences that have ended since the last call, and then the active one.
+func (a *alarm) take() []occurrence {
+	all := a.ended
+	a.ended = nil
+	if a.active {
+		all = append(all, a.current)
+	}
+	return all
+}

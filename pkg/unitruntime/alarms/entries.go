@@ -1,0 +1,196 @@
+package alarms
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+// compareTime is the time in which a new runtime reaches or loses its devices, and compares their outputs with the written values.
+const compareTime = 15 * time.Second
+
+// entry is the last occurrence of an alarm. The methods of this file need updateMu.
+type entry struct {
+	runtimeapi.Alarm
+	// listedAt is when this runtime has found it. It is zero for one of the previous runtime.
+	listedAt time.Time
+	// recorded is true if its beginning is in the events.
+	recorded bool
+	// inherited is true until this runtime has found it too.
+	inherited bool
+	// dismissed is true if the server will not store it, as long as its cause stays the same.
+	dismissed bool
+}
+
+// collect brings the entries up to date with the measurements.
+func (l *List) collect() {
+	now := l.options.Clock.Now()
+	l.updatedAt = now
+	found := map[runtimeapi.AlarmID]bool{}
+	for _, a := range l.measure(now) {
+		found[a.ID()] = true
+		l.observe(a)
+	}
+	// A runtime that has stepped down no longer compares its outputs.
+	steppedDown := !l.resumedAt.IsZero() && !l.options.IsActive()
+	for id, e := range l.entries {
+		comparesSoon := e.inherited && now.Sub(l.resumedAt) < compareTime
+		undecided := e.Reason == v1alpha1.ReasonValueLost && (comparesSoon || steppedDown)
+		if e.Active() && !found[id] && !undecided {
+			l.end(e, now)
+		}
+	}
+}
+
+// observe applies an occurrence. It is a new one if it began at another time than the entry.
+func (l *List) observe(a runtimeapi.Alarm) {
+	e := l.entries[a.ID()]
+	if e == nil || !e.Active() || !e.Since.Equal(a.Since) {
+		if e != nil && e.Active() {
+			l.end(e, a.Since)
+		}
+		e = &entry{Alarm: runtimeapi.Alarm{Occurrence: l.nextOccurrence(e)}, listedAt: l.updatedAt}
+		l.entries[a.ID()] = e
+		l.options.Log.Info("Alarm began", "tag", a.Path(), "summary", a.Summary, "priority", a.Priority)
+	}
+	a.Occurrence = e.Occurrence
+	// An edit that ends an occurrence must not change its words.
+	if a.Summary == "" || (!a.Active() && e.Summary != "") {
+		a.Summary = e.Summary
+		a.Details = e.Details
+	}
+	e.dismissed = e.dismissed && a.Cause == e.Cause
+	e.inherited = false
+	e.Alarm = a
+	if !a.Active() {
+		l.end(e, a.Until)
+	} else if !l.resumedAt.IsZero() {
+		// Until the server has sent its Alarms, this may be an occurrence of the previous runtime.
+		l.record(e)
+	}
+}
+
+// nextOccurrence returns the id of the occurrence that replaces an entry, which may be nil. The series of another runtime ends, because
+// that one may have used further numbers.
+func (l *List) nextOccurrence(replaced *entry) string {
+	if replaced != nil && strings.HasPrefix(replaced.Occurrence, l.options.BootID+"-") {
+		if series, number := runtimeapi.SplitOccurrence(replaced.Occurrence); number < math.MaxUint16 {
+			return fmt.Sprintf("%s.%d", series, number+1)
+		}
+	}
+	l.series++
+	return fmt.Sprintf("%s-%d.1", l.options.BootID, l.series)
+}
+
+// end ends an occurrence. If it began while another runtime was active and is not resumed, it belongs to that runtime.
+func (l *List) end(e *entry, at time.Time) {
+	e.Until = times.Later(at, e.Since)
+	l.options.Log.Info("Alarm ended", "tag", e.Path(), "summary", e.Summary, "priority", e.Priority)
+	if l.resumedAt.IsZero() && !e.Since.After(l.standbyAt) {
+		delete(l.entries, e.ID())
+		if e.Until.After(l.standbyAt) {
+			l.straddling = append(l.straddling, e)
+		}
+		return
+	}
+	l.record(e)
+}
+
+// record adds the events of an occurrence. Their ids are the same in each runtime, so the journal stores them once.
+func (l *List) record(e *entry) {
+	add := func(action string, at time.Time) bool {
+		event := runtimeapi.Event{
+			ID: e.Occurrence + action, At: at, Type: v1alpha1.RecordAlarm, Action: action, CorrelationID: e.Occurrence,
+			Subject: e.Path() + " " + cmp.Or(string(e.Limit), e.Reason), Message: e.Summary, Priority: v1alpha1.AlarmPriority(e.Priority),
+		}
+		if e.IsConsequence() {
+			event.Outcome = v1alpha1.ActionSuppressed
+		}
+		return l.options.Record(event)
+	}
+	e.recorded = e.recorded || add(v1alpha1.ActionBegan, e.Since)
+	if !e.Active() {
+		add(v1alpha1.ActionEnded, e.Until)
+	}
+}
+
+// resume continues the occurrences of the previous runtime. It records them again, because that runtime may have lost its last events.
+func (l *List) resume(previous []runtimeapi.Alarm) {
+	// What has ended by now must not be taken for a later occurrence.
+	l.collect()
+	l.resumedAt = l.updatedAt
+	inherited := map[runtimeapi.AlarmID]*entry{}
+	for _, s := range l.stored {
+		if s.TagKey != (runtimeapi.TagKey{}) && s.Active() {
+			// It may be that of a deleted Unit with the same name, so the journal would store its beginning again.
+			inherited[s.ID()] = &entry{Alarm: s.Alarm, inherited: true, recorded: true}
+		}
+	}
+	for _, a := range previous {
+		if !l.hasRecorded(a) {
+			inherited[a.ID()] = &entry{Alarm: a, inherited: true}
+		}
+	}
+	l.settleStraddling(inherited)
+	own := maps.Clone(l.entries)
+	l.mu.Lock()
+	for id, e := range inherited {
+		l.entries[id] = e
+		l.record(e)
+		if t := l.byTag[e.TagKey]; t != nil && e.Reason != v1alpha1.ReasonValueLost {
+			t.resume(e.Alarm, l.standbyAt.IsZero())
+		}
+	}
+	l.mu.Unlock()
+	l.collect()
+	for id, e := range own {
+		// It has begun and ended after the previous runtime's, and the server has not stored it.
+		if e.recorded && !l.entries[id].Active() {
+			l.entries[id] = e
+		}
+	}
+}
+
+// settleStraddling completes the occurrences that began before the switchover, and ended before the server sent its Alarms.
+func (l *List) settleStraddling(inherited map[runtimeapi.AlarmID]*entry) {
+	for _, e := range l.straddling {
+		switch previous := inherited[e.ID()]; {
+		case previous != nil && previous.Active():
+			previous.Until = times.Later(e.Until, previous.Since)
+		case previous == nil || previous.Until.Before(e.Since):
+			// The previous runtime was still waiting for the delay.
+			l.record(e)
+		}
+	}
+	l.straddling = nil
+}
+
+// hasRecorded reports whether both runtimes have read a short occurrence during a switchover, and this one has recorded it as its own.
+func (l *List) hasRecorded(previous runtimeapi.Alarm) bool {
+	e := l.entries[previous.ID()]
+	return e != nil && e.recorded && !l.standbyAt.IsZero() && e.Since.Sub(previous.Since).Abs() < time.Second
+}
+
+// dismiss removes the occurrences that have ended and need no further write.
+func (l *List) dismiss(occurrences []string) {
+	dismissed := sets.New(occurrences...)
+	for _, s := range l.stored {
+		// The cache of the server may be late, and the published alarm must not become active again.
+		if s.Active() {
+			dismissed.Delete(s.Occurrence)
+		}
+	}
+	maps.DeleteFunc(l.entries, func(_ runtimeapi.AlarmID, e *entry) bool {
+		e.dismissed = dismissed.Has(e.Occurrence)
+		return e.dismissed && !e.Active()
+	})
+}

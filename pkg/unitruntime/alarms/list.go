@@ -1,0 +1,275 @@
+// Package alarms decides which tags have an alarm: their value is outside a limit or abnormal, or their measurement is bad (U-02, S-15,
+// It records each begin and end, and keeps the last occurrence of each alarm until the server has stored its end.
+//
+//	readings ─▶ tagAlarms ─▶ entries ─▶ events, reported state
+//	                            └─▶ with the Alarms of the server ─▶ MQTT
+package alarms
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+// pace is the minimum time between two changes of the list. The server stores each change.
+const pace = time.Second
+
+// Options are the dependencies of a List.
+type Options struct {
+	Store  *values.Store
+	Clock  clock.PassiveClock
+	BootID string
+	// IsActive reports whether this is the active runtime.
+	IsActive    func() bool
+	Standing    func() outputs.Standing
+	Connections func() []runtimeapi.ModuleConnection
+	// Failed returns the names of the failed devices.
+	Failed func() []string
+	// Holding returns the devices that have held the Unit, unless the hold has other causes too.
+	Holding func() []string
+	// Silence returns the time since the last desired state.
+	Silence func() time.Duration
+	// LostValues returns the active alarms of outputs, without occurrence and summary.
+	LostValues func() []runtimeapi.Alarm
+	// StopSensors returns the tags that raise BadMeasurement now, even without an armed alarm.
+	StopSensors func() []runtimeapi.TagKey
+	// Record adds an event for the journal, and reports whether it was accepted.
+	Record func(runtimeapi.Event) bool
+	// Publish gets the alarms that operators see, after each change of them.
+	Publish func(all, changes []runtimeapi.StoredAlarm)
+	Log     logr.Logger
+}
+
+// List has the alarms of a Unit. A hold calls only SetRunning and AddTo, which never wait.
+type List struct {
+	options Options
+	running atomic.Bool
+	// current is shared with reported states, so it is replaced but never changed.
+	current atomic.Pointer[snapshot]
+	config  atomic.Pointer[config.Config]
+
+	// mu guards byTag, which has the tags with an alarm. The readers of devices wait for it.
+	mu    sync.Mutex
+	byTag map[runtimeapi.TagKey]*tagAlarms
+
+	// updateMu keeps the updates in order, and guards the fields below. Lock it before mu.
+	updateMu              sync.Mutex
+	wasRunning, wasActive bool
+	// standbyAt is the last time at which another runtime was active. resumedAt is when the server first sent its Alarms.
+	updatedAt, standbyAt, resumedAt time.Time
+	entries                         map[runtimeapi.AlarmID]*entry
+	// straddling are the occurrences that began in standby, and have ended in this runtime before resumedAt.
+	straddling []*entry
+	// series counts the series of occurrences.
+	series int
+	// stored are the last Alarms from the server. published are those that Options.Publish knows, by name.
+	stored      []runtimeapi.StoredAlarm
+	published   map[string]runtimeapi.StoredAlarm
+	provisional map[string]provisional
+}
+
+// snapshot is the result of an update.
+type snapshot struct {
+	// alarms has the order of a runtimeapi.AlarmList.
+	alarms   []runtimeapi.Alarm
+	revision int64
+	resumed  bool
+}
+
+// New returns a List that observes the store.
+func New(o Options) *List {
+	l := &List{options: o, entries: map[runtimeapi.AlarmID]*entry{}}
+	l.current.Store(&snapshot{})
+	l.config.Store(&config.Config{})
+	o.Store.AddObserver(func(readings []values.Reading) { l.eachArmed(readings, (*tagAlarms).record) })
+	o.Store.AddChangeObserver(func(changes []values.Reading) { l.eachArmed(changes, (*tagAlarms).recordChange) })
+	return l
+}
+
+// Apply sets the limits of a new config.
+func (l *List) Apply(c *config.Config) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	byTag := map[runtimeapi.TagKey]*tagAlarms{}
+	add := func(t *config.Tag, declared bool) {
+		alarms := cmp.Or(l.byTag[t.TagKey], &tagAlarms{})
+		alarms.apply(t, l.options.Store.Current(t.TagKey).Value, l.options.Clock.Now())
+		alarms.declared = declared
+		byTag[t.TagKey] = alarms
+	}
+	for _, t := range c.Tags {
+		if t.Alarm != nil {
+			add(t, true)
+		}
+	}
+	for _, condition := range c.Logic.SafeWhen {
+		if t := c.Tag(runtimeapi.ParseTagKey(condition.Tag)); t != nil && t.Alarm == nil {
+			add(t.WithAlarm(&v1alpha1.TagAlarm{Priority: v1alpha1.AlarmMedium}), false)
+		}
+	}
+	l.byTag = byTag
+	l.config.Store(c)
+}
+
+// armed reports whether the limits of a tag apply now. t may be nil.
+func (l *List) armed(t *tagAlarms) bool {
+	if t == nil || !t.declared {
+		return false
+	}
+	return l.running.Load() || t.tag.Alarm.When != v1alpha1.AlarmWhileRunning
+}
+
+// eachArmed calls record for each reading that has a value and armed limits.
+func (l *List) eachArmed(readings []values.Reading, record func(*tagAlarms, values.Reading)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, read := range readings {
+		if t := l.byTag[read.Tag.TagKey]; read.Value.Exists() && l.armed(t) {
+			record(t, read)
+		}
+	}
+}
+
+// SetRunning sets whether the Unit is Running. When it no longer is, the next Update ends the alarms that apply only then.
+func (l *List) SetRunning(running bool) { l.running.Store(running) }
+
+// Update updates the list at most once a second, when the Unit enters or leaves Running, and when the runtime steps down. It reports
+// whether the list changed.
+func (l *List) Update() bool {
+	l.updateMu.Lock()
+	defer l.updateMu.Unlock()
+	running := l.running.Load()
+	active := l.options.IsActive()
+	switched := running != l.wasRunning || active != l.wasActive
+	l.wasRunning = running
+	l.wasActive = active
+	if !active {
+		l.standbyAt = l.options.Clock.Now()
+	}
+	// The last call may have been a little late. That must not cost a whole tick.
+	if !switched && l.options.Clock.Since(l.updatedAt) < pace*9/10 {
+		return false
+	}
+	l.collect()
+	return l.announce()
+}
+
+// Receive applies what the server knows. The first call also continues the alarms of the previous runtime.
+func (l *List) Receive(stored runtimeapi.StoredAlarms) {
+	l.updateMu.Lock()
+	defer l.updateMu.Unlock()
+	l.stored = stored.Alarms
+	if l.resumedAt.IsZero() {
+		l.resume(stored.Previous)
+	}
+	l.dismiss(stored.Dismissed)
+	l.announce()
+}
+
+// All returns all alarms.
+func (l *List) All() runtimeapi.AlarmList {
+	s := l.current.Load()
+	return runtimeapi.AlarmList{BootID: l.options.BootID, Revision: s.revision, Alarms: s.alarms, Count: len(s.alarms)}
+}
+
+// AddTo adds the most urgent alarms to a reported state.
+func (l *List) AddTo(reported *runtimeapi.ReportedState) {
+	s := l.current.Load()
+	reported.Alarms = s.alarms[:min(len(s.alarms), runtimeapi.MaxAlarms)]
+	reported.AlarmCount = len(s.alarms)
+	reported.AlarmsRevision = s.revision
+	reported.AlarmsKnown = s.resumed && !reported.SteppedDown
+}
+
+// announce replaces the list, and reports whether it changed. The caller holds updateMu.
+func (l *List) announce() bool {
+	l.publish()
+	var list []runtimeapi.Alarm
+	for _, e := range l.entries {
+		list = append(list, e.Alarm)
+	}
+	slices.SortFunc(list, compareUrgency)
+	previous := l.current.Load()
+	resumed := !l.resumedAt.IsZero()
+	if slices.Equal(list, previous.alarms) && resumed == previous.resumed {
+		return false
+	}
+	l.current.Store(&snapshot{alarms: list, revision: previous.revision + 1, resumed: resumed})
+	return true
+}
+
+// measure finds bad measurements. It returns the occurrences that have ended since the last call, and the active ones.
+func (l *List) measure(now time.Time) []runtimeapi.Alarm {
+	unreadable := map[string]bool{}
+	for _, m := range l.options.Connections() {
+		unreadable[m.Name] = m.Problem == runtimeapi.DeviceWithoutValues || m.Problem.Holds()
+	}
+	sensors := l.options.StopSensors()
+	all := l.options.LostValues()
+	for i, a := range all {
+		all[i].Summary = sentence([]string{a.Path(), a.Name}, "has lost its value")
+		if e := l.entries[a.ID()]; e != nil && e.Active() {
+			all[i].Since = e.Since
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, t := range l.byTag {
+		current := l.options.Store.Current(key)
+		device := t.tag.IOModule
+		deviceFailed := current.Silent || unreadable[device]
+		// A failed device has its own alarm.
+		showsStop := slices.Contains(sensors, key) && !deviceFailed
+		if !l.armed(t) {
+			t.resetLimits(now)
+		}
+		switch {
+		case !l.armed(t) && !showsStop:
+			t.bad.reset(now)
+		case current.Waiting:
+		case !current.Status.Bad() && current.Doubt == "":
+			t.recordReturn(now)
+		case l.outOfService(device, now):
+			t.bad.reset(now)
+		case deviceFailed:
+			t.recordBad(device+" does not deliver it", device, now)
+		default:
+			t.recordBad(current.Status.String(), "", now)
+		}
+		all = append(all, t.take(current)...)
+	}
+	return all
+}
+
+func (l *List) outOfService(device string, now time.Time) bool {
+	module := l.config.Load().Module(device)
+	return now.Before(module.OutOfServiceUntil)
+}
+
+// compareUrgency sorts the active alarms first, then facts before consequences, then by priority, and then the oldest first.
+func compareUrgency(a, b runtimeapi.Alarm) int {
+	group := func(a runtimeapi.Alarm) int {
+		switch {
+		case !a.Active():
+			return 2
+		case a.IsConsequence():
+			return 1
+		default:
+			return 0
+		}
+	}
+	return cmp.Or(group(a)-group(b), v1alpha1.AlarmPriority(a.Priority).Rank()-v1alpha1.AlarmPriority(b.Priority).Rank(),
+		a.Since.Compare(b.Since), a.Compare(b.TagKey), strings.Compare(a.Reason, b.Reason), cmp.Compare(a.Limit, b.Limit))
+}

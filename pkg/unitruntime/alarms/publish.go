@@ -1,0 +1,90 @@
+package alarms
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// groupTime is the time in which the server merges bad measurements or lost values that begin together, and dismisses them.
+const groupTime = 8 * time.Second
+
+// standsAlone reports whether an entry that the server has not stored is published.
+func (e *entry) standsAlone(now time.Time) bool {
+	mayBeMerged := e.Reason == v1alpha1.ReasonBadMeasurement || e.Reason == v1alpha1.ReasonValueLost
+	waits := mayBeMerged && now.Sub(e.listedAt) < groupTime
+	return !e.IsConsequence() && !e.dismissed && !waits
+}
+
+// presented returns the Alarms of the server by name, with the changes that it has not stored yet.
+func (l *List) presented() map[string]runtimeapi.StoredAlarm {
+	byName := map[string]runtimeapi.StoredAlarm{}
+	for _, s := range l.stored {
+		byName[s.Name] = s
+	}
+	begin := func(name string, a runtimeapi.Alarm) runtimeapi.StoredAlarm {
+		if byName[name].State == v1alpha1.AlarmShelved {
+			return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmShelved}
+		}
+		return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmUnacknowledged}
+	}
+	unit := l.config.Load().Unit.Name
+	for name, a := range l.provisionalAlarms(unit) {
+		if s, isStored := byName[name]; !isStored || !s.Active() {
+			byName[name] = begin(name, a)
+		}
+	}
+	for _, e := range l.entries {
+		name := isa18.Name(v1alpha1.AlarmSpec{Name: unit, Tag: e.Path(), Reason: e.Reason, Limit: e.Limit})
+		s, isStored := byName[name]
+		switch {
+		case s.Occurrence == e.Occurrence:
+			s.Since = e.Since
+			s.Until = e.Until
+		case e.standsAlone(l.updatedAt):
+			s = begin(name, e.Alarm)
+		case isStored:
+			s.Until = cmp.Or(s.Until, e.Since)
+		default:
+			continue
+		}
+		if !s.Active() && s.State == v1alpha1.AlarmUnacknowledged {
+			s.State = v1alpha1.AlarmReturned
+		}
+		byName[name] = s
+	}
+	maps.DeleteFunc(byName, func(_ string, s runtimeapi.StoredAlarm) bool {
+		return !s.Active() && s.State == v1alpha1.AlarmAcknowledged
+	})
+	return byName
+}
+
+// publish passes on the differences between the published alarms and the present ones. The caller holds updateMu.
+func (l *List) publish() {
+	next := l.presented()
+	if maps.Equal(next, l.published) {
+		return
+	}
+	var all, changes []runtimeapi.StoredAlarm
+	for _, name := range slices.Sorted(maps.Keys(l.published)) {
+		if _, stays := next[name]; !stays {
+			gone := l.published[name]
+			gone.State = runtimeapi.AlarmNormal
+			gone.Until = cmp.Or(gone.Until, l.options.Clock.Now())
+			changes = append(changes, gone)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(next)) {
+		all = append(all, next[name])
+		if next[name] != l.published[name] {
+			changes = append(changes, next[name])
+		}
+	}
+	l.published = next
+	l.options.Publish(all, changes)
+}

@@ -1,0 +1,110 @@
+package alarms
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+// take returns the occurrences of the tag that have ended since the last call, and the active ones. One that only the previous runtime has
+// measured has no summary.
+func (t *tagAlarms) take(current values.Current) (all []runtimeapi.Alarm) {
+	for _, o := range t.bad.take() {
+		a := t.alarmFor(o, v1alpha1.ReasonBadMeasurement, "")
+		a.Instruction = "Check the sensor and its wiring. Until it works, watch the equipment locally."
+		if o.problem != "" {
+			a.Summary = t.summary(current, "has no valid value")
+			a.Details = t.details("has no valid value: " + o.problem)
+		}
+		all = append(all, a)
+	}
+	for _, l := range t.limits {
+		for _, o := range l.take() {
+			all = append(all, t.alarmOfLimit(l.limit, o, current))
+		}
+	}
+	return all
+}
+
+func (t *tagAlarms) alarmFor(o occurrence, reason string, limit v1alpha1.AlarmLimit) runtimeapi.Alarm {
+	return runtimeapi.Alarm{
+		TagKey: t.tag.TagKey, Reason: reason, Limit: limit, Since: o.since, Until: o.until, Cause: o.cause,
+		Priority: string(cmp.Or(t.tag.Alarm.Priority, v1alpha1.AlarmLow)), Instruction: t.tag.Alarm.Instruction,
+	}
+}
+
+// alarmOfLimit returns an occurrence with the priority and the texts of its limit, or else those of the tag.
+func (t *tagAlarms) alarmOfLimit(l limit, o occurrence, current values.Current) runtimeapi.Alarm {
+	a := t.alarmFor(o, v1alpha1.ReasonOutsideLimits, l.name)
+	summary := t.tag.Alarm.Summary
+	for _, own := range t.tag.Alarm.PerLimit {
+		if own.Limit == l.name {
+			a.Priority = cmp.Or(string(own.Priority), a.Priority)
+			a.Instruction = cmp.Or(own.Instruction, a.Instruction)
+			summary = cmp.Or(own.Summary, summary)
+		}
+	}
+	amount := strings.TrimSpace(reading.FormatReal(l.value, 64) + " " + current.Unit)
+	// Each form is shorter than the previous one.
+	forms := []string{"is below " + amount, "is too low"}
+	switch value := o.value.Text(); {
+	case l.isUpper():
+		forms = []string{"is above " + amount, "is too high"}
+	case l.name == "":
+		a.Reason = v1alpha1.ReasonAbnormalState
+		forms = []string{"is " + value}
+		if text := t.tag.TextFor(value); text != "" {
+			forms = []string{"is " + text, "is " + value}
+		}
+		// The description of a bit states what is true while it is set.
+		if value == "true" && utf8.RuneCountInString(t.tag.Description) <= v1alpha1.MaxSummary {
+			summary = cmp.Or(summary, t.tag.Description)
+		}
+	}
+	if o.value.Exists() {
+		a.Summary = cmp.Or(strings.TrimSuffix(summary, "."), t.summary(current, forms...))
+		a.Details = t.details(forms[0])
+	}
+	return a
+}
+
+// summary returns a short text about the tag. A description can be any text, so it is never the subject of a predicate. That of a bit often
+// states what is true while it is set, which would contradict the summary.
+func (t *tagAlarms) summary(current values.Current, predicates ...string) string {
+	_, isBit := current.Raw.(bool)
+	isBit = isBit || slices.Contains(t.tag.Alarm.In, "true") || slices.Contains(t.tag.Alarm.In, "false")
+	if t.tag.Description != "" && !isBit {
+		for _, predicate := range predicates {
+			_, withoutVerb, _ := strings.Cut(predicate, " ")
+			text := strings.TrimSuffix(t.tag.Description, ".") + " – " + withoutVerb
+			if utf8.RuneCountInString(text) <= v1alpha1.MaxSummary {
+				return text
+			}
+		}
+	}
+	return sentence([]string{t.tag.Path(), t.tag.Name}, predicates...)
+}
+
+func (t *tagAlarms) details(predicate string) string {
+	return strings.TrimSpace(t.tag.Path() + " " + predicate + ". " + t.tag.Description)
+}
+
+// sentence returns the first combination that fits into a summary. If none does, it cuts the last one.
+func sentence(subjects []string, predicates ...string) string {
+	var text []rune
+	for _, subject := range subjects {
+		for _, predicate := range predicates {
+			if text = []rune(subject + " " + predicate); len(text) <= v1alpha1.MaxSummary {
+				return string(text)
+			}
+		}
+	}
+	// The end has the problem.
+	return "…" + string(text[len(text)-v1alpha1.MaxSummary+1:])
+}

@@ -1,0 +1,131 @@
+package unitruntime
+
+import (
+	"cmp"
+	"errors"
+	"os"
+
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+// configs has the config in force, and a newer one that cannot replace it. It does not change.
+type configs struct {
+	current *config.Config
+	// waiting takes effect when the Unit is Idle. It may be nil.
+	waiting *config.Config
+	// superseded was waiting when an unusable file arrived. It may be nil. Only its settings for publishing apply.
+	superseded *config.Config
+	// err is the error of the newest config file, or nil.
+	err error
+}
+
+// Config returns the config in force. It is empty before the first valid one.
+func (r *Runtime) Config() *config.Config { return r.configs.Load().current }
+
+// Parse reads a config file for Apply. See config.ParseNext.
+func (r *Runtime) Parse(data []byte) (*config.Config, error) {
+	return config.ParseNext(r.Config(), data)
+}
+
+// Apply activates a config. If it is not understood or its hold plan is incomplete, the previous one stays in force until the Unit is Idle.
+func (r *Runtime) Apply(c *config.Config) {
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
+	previous := r.previousConfig()
+	if previous.Hash != "" && previous.Unit.UID != c.Unit.UID && isa88.Active(r.outputs.State()) {
+		// The Unit was deleted and created again. The server ends this runtime, which must still be able to hold the previous one.
+		r.outputs.SetUnit(previous.Unit)
+		r.keep(configs{current: previous, err: errors.New("the config is for another Unit, and the previous one is not at rest")})
+		return
+	}
+	r.outputs.SetUnit(c.Unit)
+	err := c.CheckReplaces(previous)
+	if err != nil && previous.Unit.UID == c.Unit.UID && r.outputs.State() != isa88.Idle {
+		r.keep(configs{current: previous, waiting: c, err: err})
+		return
+	}
+	r.activate(configs{current: c, err: c.NotUnderstood})
+}
+
+// Refuse reports the error of a new config file. The previous config stays in force.
+func (r *Runtime) Refuse(err error) {
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
+	previous := r.previousConfig()
+	if previous != r.Config() {
+		r.outputs.SetUnit(previous.Unit)
+	}
+	r.keep(configs{current: previous, err: err})
+}
+
+// applyWaiting activates a waiting config if the Unit is Idle.
+func (r *Runtime) applyWaiting() {
+	if r.outputs.State() != isa88.Idle || !r.applyMu.TryLock() {
+		return
+	}
+	defer r.applyMu.Unlock()
+	if c := r.configs.Load().waiting; c != nil {
+		r.activate(configs{current: c, err: c.NotUnderstood})
+	}
+}
+
+func (r *Runtime) keep(next configs) {
+	before := r.configs.Load()
+	next.superseded = cmp.Or(before.waiting, before.superseded)
+	r.metrics.configErrors.Inc()
+	r.options.Log.Error(next.err, "The config file cannot be used; the previous config stays active")
+	r.activate(next)
+}
+
+// activate puts a config in force. The caller holds applyMu.
+func (r *Runtime) activate(next configs) {
+	defer r.changes.Notify()
+	if r.outputs.SteppedDown() {
+		r.configs.Store(&next)
+		return
+	}
+	published := next.selection()
+	if next.current == r.Config() {
+		r.configs.Store(&next)
+		r.publisher.Apply(published)
+		return
+	}
+	r.outputs.AwaitPulses()
+	r.devices.Apply(next.current, func(set *values.Set) {
+		r.outputs.Apply(set)
+		r.publisher.Apply(published)
+		r.alarms.Apply(set.Config)
+		r.trends.Apply(set.Config)
+		r.configs.Store(&next)
+	})
+	r.saveConfig(next.current)
+}
+
+// savedConfigPath is the path of the copy of the config in force. It keeps the hold plan through a restart of the program.
+func (r *Runtime) savedConfigPath() string { return r.options.StateFile + ".config" }
+
+func (r *Runtime) saveConfig(c *config.Config) {
+	next := r.savedConfigPath() + ".next"
+	err := os.WriteFile(next, c.File, 0o600)
+	if err == nil {
+		err = os.Rename(next, r.savedConfigPath())
+	}
+	if err != nil {
+		r.metrics.stateErrors.Inc()
+		r.options.Log.Error(err, "Could not store a copy of the config")
+	}
+}
+
+// previousConfig returns the config in force, or else the one from before the restart of the program, or else an empty one.
+func (r *Runtime) previousConfig() *config.Config {
+	if r.Config().Hash == "" {
+		// A missing copy cannot be parsed.
+		data, _ := os.ReadFile(r.savedConfigPath())
+		if saved, err := config.Parse(data); err == nil {
+			return saved
+		}
+	}
+	return r.Config()
+}

@@ -1,0 +1,74 @@
+package conditions
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+// firstOutTime lets the server name a lost device as the first cause of a hold, before the conditions that it has made blind.
+const firstOutTime = time.Second
+
+// blindTag is a tag of a condition that has no usable value. Its zero value is none.
+type blindTag struct {
+	path, message string
+	// The tag is blind from since on, and trips the condition at tripsAt.
+	since, tripsAt time.Time
+}
+
+// followBlindTags begins and ends the blind times of a condition. It returns the blind tag that trips first.
+func (m *Monitor) followBlindTags(i *interlock, now time.Time) (first blindTag) {
+	for _, in := range i.inputs {
+		problem := m.problemOf(in)
+		if problem == "" {
+			continue
+		}
+		i.wasBlind = true
+		if i.blindSince[in.key].IsZero() {
+			i.blindSince[in.key] = now
+		}
+		faultTime := v1alpha1.DefaultFaultTime
+		_, d := m.source(in.key)
+		if d != nil {
+			faultTime = d.Tolerance().FaultTime
+		}
+		end := i.blindSince[in.key].Add(faultTime)
+		tripsAt := end.Add(m.lastAttemptTime(in, d, end))
+		if first.path == "" || tripsAt.Before(first.tripsAt) {
+			message := fmt.Sprintf("%s has had no good value for %s (%s)", in.key.Path(), faultTime, problem)
+			first = blindTag{path: in.key.Path(), message: message, since: i.blindSince[in.key], tripsAt: tripsAt}
+		}
+	}
+	if first.path == "" {
+		clear(i.blindSince)
+	}
+	return first
+}
+
+// lastAttemptTime returns how long a blind tag waits for one more reading after the end of its fault time. d may be nil.
+func (m *Monitor) lastAttemptTime(in input, d *values.Device, end time.Time) time.Duration {
+	switch {
+	case d == nil, in.unusable && !in.failedAt.Before(end):
+		return 0
+	case d.Failed():
+		return firstOutTime
+	case d.Subscribes() && m.store.Current(in.key).Waiting:
+		// No read has failed, and the first value waits for the subscription.
+		return max(d.CallTime(0), driver.MaxPending-d.Tolerance().FaultTime)
+	default:
+		return d.CallTime(0)
+	}
+}
+
+// endBlindTimes ends the blind time of each tag with a Good reading, even if a slow link has made its value too old. Tags that are
+// Bad in turns keep the condition blind.
+func (i *interlock) endBlindTimes(readings []values.Reading) {
+	for _, r := range readings {
+		if r.Good && !i.unusable() {
+			delete(i.blindSince, r.Tag.TagKey)
+		}
+	}
+}

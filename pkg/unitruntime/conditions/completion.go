@@ -1,0 +1,217 @@
+package conditions
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+// applyCounter sets the counter of the present logic. The count of a run outlasts an edit.
+func (m *Monitor) applyCounter() {
+	when := m.logic.CompleteWhen
+	if when == nil {
+		m.counter = nil
+		return
+	}
+	m.completion.atLeast = when.Counter != "" && when.Above != nil
+	if !m.completion.atLeast {
+		m.counter = nil
+		return
+	}
+	m.counter = cmp.Or(m.counter, &counter{})
+	m.counter.tag = when.Tag
+	m.counter.kind = when.Counter
+	m.counter.limit = *when.Above
+	m.counter.separate = !m.switchesEquipment(when.Tag)
+	m.counter.follow(m.run)
+}
+
+// switchesEquipment reports whether the device of a tag has an Output or a Command.
+func (m *Monitor) switchesEquipment(tag string) bool {
+	own := m.set.Config.Tag(runtimeapi.ParseTagKey(tag))
+	return own != nil && slices.ContainsFunc(m.set.Config.Tags, func(t *config.Tag) bool {
+		switches := t.Role == v1alpha1.TagRoleOutput || t.Role == v1alpha1.TagRoleCommand
+		return switches && t.IOModule == own.IOModule
+	})
+}
+
+// followCounter passes the present run to the counter.
+func (m *Monitor) followCounter(previous isa88.State) {
+	c := m.counter
+	if c == nil {
+		return
+	}
+	c.follow(m.run)
+	if m.run.State == isa88.Running && c.separate {
+		c.pace.ranAt = m.clock.Now()
+	}
+	switch state := m.run.State; {
+	case !isa88.Holdable(state):
+		c.clearsLeft = 0
+	case !isa88.Holdable(previous):
+		c.fall = ""
+		c.clearsLeft = c.clearsIn(m.logic.Sequences.Steps(v1alpha1.UnitState(state).Sequence()))
+	case state == isa88.Running:
+		c.clearsLeft = 0
+	}
+}
+
+// recordCompletion passes readings to completeWhen.
+func (m *Monitor) recordCompletion(readings []values.Reading) {
+	c := m.completion
+	if m.counter != nil {
+		readings = m.count(readings)
+	}
+	measured := c.record(readings) && !c.unusable()
+	met := measured && c.met()
+	if met && m.mayComplete() {
+		m.completed = cmp.Or(m.completed, m.describe(&c.watch))
+	}
+}
+
+// count passes readings to the counter. It returns them with the counted amount in place of the counter's value.
+func (m *Monitor) count(readings []values.Reading) []values.Reading {
+	c := m.counter
+	key := runtimeapi.ParseTagKey(c.tag)
+	n := slices.IndexFunc(readings, func(r values.Reading) bool { return r.Tag.TagKey == key })
+	if n < 0 {
+		return readings
+	}
+	readings = slices.Clone(readings)
+	r := &readings[n]
+	// The text of a float32 has only the digits that the device means.
+	number, err := strconv.ParseFloat(r.Value.Text(), 64)
+	possible := r.Tag.CheckRange(r.Value.Text(), r.Tag.Limits) == nil || c.overruns(number)
+	if err != nil || !possible {
+		r.Good = false
+	}
+	if r.Good && !r.At.Before(c.last.at) {
+		m.completion.readAgain = c.record(sample{number, r.At}, r.Tag.Period, m.run)
+	}
+	r.Value, _ = reading.ValueOf(c.amount(), driver.Scaling{})
+	return readings
+}
+
+// mayComplete reports whether completeWhen ends the run in the present state. A delay begins in Running.
+func (m *Monitor) mayComplete() bool {
+	switch {
+	case m.completion.tolerated:
+		return false
+	case m.completion.condition.Delay() > 0:
+		return m.run.State == isa88.Running
+	default:
+		return isa88.Holdable(m.run.State)
+	}
+}
+
+// startProblem returns why completeWhen refuses an automatic START, or "". The text has no value, because the server stores it.
+func (m *Monitor) startProblem() string {
+	if c := m.counter; c != nil {
+		needsZero := c.kind == v1alpha1.CounterBatch && c.clearsIn(m.logic.Sequences.Steps(v1alpha1.SequenceStart)) == 0
+		if needsZero && !c.nearZero(c.last.value) {
+			return fmt.Sprintf("completeWhen: %s is not cleared, but a Batch counter must begin near 0", c.tag)
+		}
+		return ""
+	}
+	c := m.completion
+	isTrue := c != nil && c.isTrue()
+	if isTrue && c.condition.Delay() == 0 {
+		return fmt.Sprintf("completeWhen: %s, so the run would end at once", c.condition.Describe())
+	}
+	return ""
+}
+
+// startBlockers returns a blocker if completeWhen refuses an automatic START.
+func (m *Monitor) startBlockers() []v1alpha1.UnitBlocker {
+	problem := m.startProblem()
+	if problem == "" {
+		return nil
+	}
+	return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonAlreadyComplete, Object: v1alpha1.ObjectCompleteWhen, Message: problem}}
+}
+
+// CounterInDoubt reports whether the counter has a value that needs another reading before a run can count from it.
+func (m *Monitor) CounterInDoubt(since time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.counterReadSince(since) && !m.counter.confirmed()
+}
+
+func (m *Monitor) counterReadSince(since time.Time) bool {
+	return m.counter != nil && !m.counter.last.at.Before(since)
+}
+
+// countAfter returns the count with which a command begins or continues a run, or nil.
+func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
+	c := m.counter
+	if !m.counterReadSince(start.Since) || !c.confirmed() {
+		return nil
+	}
+	count := c.count
+	sequence := v1alpha1.SequenceRestart
+	if start.Command == v1alpha1.CommandStart {
+		sequence = v1alpha1.SequenceStart
+	}
+	if start.Command == v1alpha1.CommandStart || !c.hasOpenCount() {
+		if start.Manual && c.kind == v1alpha1.CounterBatch {
+			// The operator may clear the counter at any time.
+			return nil
+		}
+		count = runtimeapi.Count{}
+		count.Tag = c.tag
+		// An edit may have added the counter during the hold.
+		count.Uncertain = start.Command == v1alpha1.CommandRestart && !start.Manual
+	}
+	switch {
+	case !start.Manual && c.clearsIn(m.logic.Sequences.Steps(sequence)) > 0:
+		count = inPhase(count, v1alpha1.CountPaused)
+	case count.Phase != v1alpha1.CountCounting:
+		count = c.resumed(count)
+	}
+	return &count.RunCount
+}
+
+// AmountIsSteady reports whether a reading since a time shows that the counter stands still. It is true if nothing is counted.
+func (m *Monitor) AmountIsSteady(since time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.counter == nil || m.counter.count.Phase != v1alpha1.CountCounting {
+		return true
+	}
+	return m.counterReadSince(since) && m.counter.standsStill()
+}
+
+// FinishCount makes the count of the run final, and returns it. It returns nil if the run has none.
+func (m *Monitor) FinishCount() *v1alpha1.RunCount {
+	defer m.Changes.Notify()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := m.counter
+	if c == nil || c.count.Phase == "" {
+		return nil
+	}
+	blind := m.completion.inputs[0].unusable || m.store.Current(runtimeapi.ParseTagKey(c.tag)).Status.Bad()
+	stillFlows := m.run.StopLate && !c.standsStill()
+	incomplete := blind || stillFlows
+	counting := c.count.Phase == v1alpha1.CountCounting
+	if incomplete && counting {
+		c.count.Uncertain = true
+	}
+	if c.hasOpenCount() {
+		c.set(inPhase(c.count, v1alpha1.CountFinal))
+	}
+	if counting {
+		c.unsettled = blind || !c.standsStill()
+	}
+	return new(c.count.RunCount)
+}

@@ -1,0 +1,355 @@
+package conditions
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// maxFall is the share of its limit by which a counter may fall, or differ from 0. A meter counts backwards when a valve closes.
+const maxFall = 0.02
+
+const (
+	// checkpointStep is the share of the limit after which the amount is stored again. restingStep applies in Held.
+	checkpointStep = 0.1
+	restingStep    = 0.005
+	// maxOverrun is the share of the limit by which one reading may carry the end of a run past the range of the counter.
+	maxOverrun = 0.25
+)
+
+// counter turns the readings of the tag of completeWhen into the amount of a run. A single reading never changes the amount.
+// A jump counts as a fall.
+//
+//	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared counter ──▶ Counting ── the result ──▶ Final
+type counter struct {
+	tag   string
+	kind  v1alpha1.CounterKind
+	limit float64
+	// separate is true if the device of the counter switches no equipment of the Unit.
+	separate bool
+
+	// last and previous are the newest usable readings. The value has been the same since changedAt.
+	last, previous sample
+	changedAt      time.Time
+	// plausible is the last reading that was no fall. In a run, it keeps the time of its first reading: a frozen value may catch up.
+	plausible sample
+	pace      pace
+	// sinceGap is the number of readings since the last gap.
+	sinceGap int
+	// resting is true if the counter stood still in Held at the last reading before any fall.
+	resting bool
+
+	// count has no phase without a run, and in a manual run that counts nothing. checkpoint is its last version that is worth storing.
+	count, checkpoint runtimeapi.Count
+	// unconfirmed is the amount by the last reading before any fall. falling is true while a fall waits for its second reading.
+	unconfirmed float64
+	falling     bool
+	// fall describes a fall since the last START or RESTART, or is empty.
+	fall string
+	// clearsLeft is the number of steps of the present sequence that still wait for the cleared counter.
+	clearsLeft int
+	// unsettled is true from a result until the counter is seen at rest.
+	unsettled bool
+}
+
+// sample is a usable reading. Its zero value is none.
+type sample struct {
+	value float64
+	at    time.Time
+}
+
+func (c *counter) tolerance() float64 { return maxFall * math.Abs(c.limit) }
+
+func (c *counter) nearZero(value float64) bool { return math.Abs(value) <= c.tolerance() }
+
+func (c *counter) reached() bool { return c.amount() >= c.limit }
+
+func (c *counter) standsStill() bool { return c.last.at.Sub(c.changedAt) >= c.pace.restTime() }
+
+// hasOpenCount reports whether a run has a count that is not final.
+func (c *counter) hasOpenCount() bool {
+	return c.count.Phase == v1alpha1.CountCounting || c.count.Phase == v1alpha1.CountPaused
+}
+
+// amount returns the value that completeWhen compares with its limit.
+func (c *counter) amount() float64 {
+	switch {
+	case c.hasOpenCount():
+		return c.count.Amount
+	case c.kind == v1alpha1.CounterBatch:
+		return min(c.last.value, c.previous.value)
+	default:
+		return 0
+	}
+}
+
+// confirmed reports whether the last two readings agree.
+func (c *counter) confirmed() bool {
+	agree := !c.previous.at.IsZero() && c.nearZero(c.last.value-c.previous.value)
+	return agree && !c.falling
+}
+
+// record records a usable reading of a tag with a period. It reports whether a second reading is due at once.
+func (c *counter) record(next sample, period time.Duration, run Run) (readAgain bool) {
+	if next.value != c.last.value || c.last.at.IsZero() {
+		c.changedAt = next.at
+	}
+	if !run.Active || isGap(next.at.Sub(c.last.at), period) {
+		c.sinceGap = 0
+	}
+	if run.Active {
+		// The readings of a standby runtime count no amount.
+		c.sinceGap++
+	}
+	c.previous = c.last
+	c.last = next
+	readAgain = c.countLast(period, run)
+	mayBeFrozen := next.value == c.plausible.value && isa88.Holdable(run.State)
+	if !c.falling && !mayBeFrozen {
+		c.plausible = next
+	}
+	return readAgain
+}
+
+// countLast applies the last reading to the count.
+func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
+	amount := difference(c.last.value, c.count.Base)
+	jumps := isJump(c.plausible, c.last, c.limit)
+	switch {
+	case !run.Active, c.count.Phase == v1alpha1.CountPaused:
+		return false
+	case c.unsettled:
+		c.recordAfterResult(run.State)
+		return false
+	case !c.hasOpenCount():
+		mayEnd := c.kind == v1alpha1.CounterBatch && c.last.value >= c.limit
+		return mayEnd && !c.reached()
+	case amount >= c.count.Amount-c.tolerance() && !jumps:
+		c.recordPace(period, run.State)
+		c.resting = run.State == isa88.Held && c.standsStill()
+		c.recordRise(amount, run.StopLate)
+		// A fall would lose a rise that is not confirmed yet.
+		matters := amount >= c.limit || amount > c.count.Amount+c.tolerance()
+		return matters && !c.reached()
+	case c.falling:
+		c.recordFall(jumps)
+		return false
+	default:
+		c.falling = true
+		return true
+	}
+}
+
+// recordPace makes the amount uncertain if the meter has not counted during a failure that has held the Unit.
+func (c *counter) recordPace(period time.Duration, state isa88.State) {
+	if c.falling {
+		return
+	}
+	if isa88.Holds(state) && c.pace.stoppedCounting(c.previous, c.last, period) {
+		c.count.Uncertain = true
+		c.checkpoint = c.count
+	}
+	c.pace.record(c.previous, c.last)
+}
+
+// recordRise counts the amount that this reading and the one before it both show.
+func (c *counter) recordRise(amount float64, stopLate bool) {
+	before := c.count.Amount
+	after := max(before, min(amount, c.unconfirmed))
+	c.count.Amount = after
+	c.unconfirmed = amount
+	c.falling = false
+
+	ends := before < c.limit && after >= c.limit
+	// A counter that jumps by a whole batch has hidden the rise, or is wrong.
+	unobserved := c.sinceGap <= 2 || after-before > c.limit
+	missedEnd := ends && unobserved
+	missedStop := stopLate && after > before
+	uncontrolled := missedEnd || missedStop
+	exceeds := uncontrolled && after > c.limit+c.tolerance()
+	if exceeds && !c.count.Exceeded {
+		c.storeExcess()
+	}
+	step := checkpointStep
+	if c.resting {
+		step = restingStep
+	}
+	if ends || after-c.checkpoint.Amount >= step*max(c.limit, after) {
+		c.checkpoint = c.count
+	}
+}
+
+func (c *counter) storeExcess() {
+	c.count.Exceeded = true
+	c.checkpoint = c.count
+}
+
+// recordAfterResult finds an excess that the result lacks, because the counter was blind or still rose.
+func (c *counter) recordAfterResult(state isa88.State) {
+	if !isa88.Holds(state) {
+		c.unsettled = false
+		return
+	}
+	c.unsettled = !c.standsStill()
+	amount := difference(min(c.last.value, c.previous.value), c.count.Base)
+	step := c.tolerance()
+	if c.count.Exceeded && c.unsettled {
+		step = checkpointStep * amount
+	}
+	if amount > max(c.limit, c.count.Amount)+step {
+		c.count.Amount = amount
+		c.storeExcess()
+	}
+}
+
+// overruns reports whether a value continues the count to its limit or beyond. The largest batch may end at the top of the range.
+func (c *counter) overruns(value float64) bool {
+	if c.count.Phase != v1alpha1.CountCounting && c.count.Phase != v1alpha1.CountFinal {
+		return false
+	}
+	amount := difference(value, c.count.Base)
+	return amount >= c.limit && amount <= c.unconfirmed+maxOverrun*c.limit
+}
+
+// recordFall keeps the amount, and counts nothing more. A device that starts may show 0 before it loads its total.
+func (c *counter) recordFall(jumps bool) {
+	verb := "fell"
+	if jumps {
+		verb = "jumped"
+		c.count.Uncertain = true
+	}
+	if !c.reached() {
+		highest := difference(c.count.Amount, -c.count.Base)
+		c.fall = fmt.Sprintf("%s %s from %s to %s", c.tag, verb, v1alpha1.FormatNumber(highest), v1alpha1.FormatNumber(c.last.value))
+		c.count.Uncertain = c.count.Uncertain || !c.resting
+	}
+	c.set(inPhase(c.count, v1alpha1.CountPaused))
+}
+
+// set replaces the count.
+func (c *counter) set(count runtimeapi.Count) {
+	c.count = count
+	c.checkpoint = count
+	c.unconfirmed = count.Amount
+	c.falling = false
+	c.unsettled = false
+}
+
+// merge takes a count of the same run from the server or a previous runtime, if it is newer.
+func (c *counter) merge(other runtimeapi.Count) {
+	if other.RunID == c.count.RunID && other.NewerThan(c.count.RunCount) {
+		c.set(other)
+	}
+}
+
+// follow takes the count that is stored with a run.
+func (c *counter) follow(run Run) {
+	if run.ID != c.count.RunID {
+		c.set(runtimeapi.Count{RunID: run.ID})
+		c.pace = pace{}
+	}
+	if run.Count != nil {
+		c.merge(runtimeapi.Count{RunID: run.ID, RunCount: *run.Count})
+	}
+	needsCount := run.isAutomatic() || c.hasOpenCount()
+	if needsCount && c.count.Tag != c.tag {
+		// An edit has given the run another counter.
+		c.count.Tag = c.tag
+		c.count.Uncertain = true
+		c.set(inPhase(c.count, v1alpha1.CountPaused))
+	}
+	if c.mayMissFlow(run) {
+		c.count.Uncertain = true
+		c.checkpoint = c.count
+	}
+}
+
+// mayMissFlow reports whether the count may lack a part of the batch.
+func (c *counter) mayMissFlow(run Run) bool {
+	switch c.count.Phase {
+	case v1alpha1.CountCounting:
+		// A power cut may have reset the counter before any rise was stored.
+		return run.Unwatched && c.nearZero(c.count.Base+c.count.Amount)
+	case v1alpha1.CountPaused:
+		return run.Manual != nil && !c.reached()
+	default:
+		return false
+	}
+}
+
+// resumed returns a count that continues from the last reading.
+func (c *counter) resumed(count runtimeapi.Count) runtimeapi.Count {
+	from := c.last.value
+	if c.kind == v1alpha1.CounterBatch && c.nearZero(from) {
+		// A PLC may stop exactly when its counter shows the limit.
+		from = 0
+	}
+	count.Base = difference(from, count.Amount)
+	return inPhase(count, v1alpha1.CountCounting)
+}
+
+// recordStep resumes the count after the last step that has waited for the cleared counter.
+func (c *counter) recordStep(met *v1alpha1.TagCondition) {
+	if c.clearsLeft == 0 || !c.awaitsClear(met) {
+		return
+	}
+	c.clearsLeft--
+	if c.clearsLeft == 0 && c.count.Phase == v1alpha1.CountPaused {
+		c.set(c.resumed(c.count))
+	}
+}
+
+// clearsIn returns the number of steps that wait for the cleared counter.
+func (c *counter) clearsIn(steps []v1alpha1.Step) (count int) {
+	for _, step := range steps {
+		if step.Until != nil && c.awaitsClear(&step.Until.TagCondition) {
+			count++
+		}
+	}
+	return count
+}
+
+func (c *counter) awaitsClear(condition *v1alpha1.TagCondition) bool {
+	return slices.ContainsFunc(condition.Comparisons(), func(comparison v1alpha1.TagComparison) bool {
+		isLow := comparison.Below != nil && *comparison.Below < c.limit
+		isZero := slices.ContainsFunc(comparison.In, func(value string) bool { return plantconfig.SameValue(value, "0") })
+		cleared := isLow || isZero
+		return comparison.Tag == c.tag && cleared
+	})
+}
+
+// holdCause returns why the counter holds the Unit, or "". A manual run can go on without a count.
+func (c *counter) holdCause(run Run) string {
+	stalled := c.count.Phase != v1alpha1.CountCounting && c.clearsLeft == 0
+	switch {
+	case !isa88.Holdable(run.State), c.reached():
+		return ""
+	case c.fall != "":
+		return c.fall
+	case stalled && run.isAutomatic():
+		return c.tag + " no longer shows the amount of the run"
+	default:
+		return ""
+	}
+}
+
+func inPhase(count runtimeapi.Count, phase v1alpha1.CountPhase) runtimeapi.Count {
+	count.Phase = phase
+	count.Revision++
+	return count
+}
+
+// difference subtracts decimals: 41060.1 - 41000.1 is 60, not 59.99999999999.
+func difference(a, b float64) float64 {
+	if b == 0 {
+		return a
+	}
+	return driver.NewScaling(1, -b).ScaleFloat(a, 64, 0)
+}

@@ -1,0 +1,57 @@
+package conditions
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// describe returns a text such as "tank/level is 93 %, above 90 for 2s".
+func (m *Monitor) describe(w *watch) string {
+	if delay := w.condition.Delay(); delay > 0 {
+		return m.describeValues(w) + " for " + delay.String()
+	}
+	return m.describeValues(w)
+}
+
+// describeValues describes comparisons that are true, without their delay.
+func (m *Monitor) describeValues(w *watch) string {
+	var texts []string
+	for _, c := range w.comparisons {
+		text := m.describeValue(c, w.input(runtimeapi.ParseTagKey(c.Tag)).value)
+		if c.LimitTag() != "" {
+			text += " (" + v1alpha1.FormatNumber(w.limit(c)) + ")"
+		}
+		texts = append(texts, text)
+	}
+	if own := w.comparisons[0]; w.atLeast {
+		amount := m.display(w.inputs[0].key, w.inputs[0].value)
+		texts[0] = fmt.Sprintf("%s has counted %s of %s", own.Tag, amount, v1alpha1.FormatNumber(w.limit(own)))
+	}
+	return strings.Join(texts, " and ")
+}
+
+func (m *Monitor) describeValue(c v1alpha1.TagComparison, value reading.Value) string {
+	text := c.Tag + " is " + m.display(runtimeapi.ParseTagKey(c.Tag), value)
+	if len(c.In) == 0 {
+		return text + ", " + c.Describe()
+	}
+	return text
+}
+
+// display returns a value of a tag with its unit or its text.
+func (m *Monitor) display(key runtimeapi.TagKey, value reading.Value) string {
+	text := value.Text()
+	if t := m.set.Config.Tag(key); t != nil && t.TextFor(text) != "" {
+		return validation.Cut(fmt.Sprintf("%s (%s)", text, t.TextFor(text)))
+	}
+	return validation.Cut(strings.TrimSpace(text + " " + m.store.Current(key).Unit))
+}
+
+func describeProblem(key runtimeapi.TagKey, problem string) string {
+	return fmt.Sprintf("%s has no good value (%s)", key.Path(), problem)
+}

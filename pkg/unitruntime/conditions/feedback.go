@@ -1,0 +1,75 @@
+package conditions
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+// FeedbackPeriod is the time between two reads of a tag of safeWhen while the Unit holds, if its line has time for that.
+const FeedbackPeriod = time.Second
+
+// Feedback is the state of one condition of safeWhen.
+type Feedback struct {
+	Tag runtimeapi.TagKey
+	// Device is nil if the tag has none.
+	Device *values.Device
+	// Met is true if a recent good value shows the condition. It was requested at ReadAt.
+	Met    bool
+	ReadAt time.Time
+	// False is true if that value contradicts the condition. Blind is true without a usable value. If neither is, and the condition is
+	// not met, the first reading or the end of the delay is still to come.
+	False, Blind bool
+	// Message explains why the condition is not met. It does not contain the value.
+	Message string
+}
+
+// Feedback returns the state of each condition of safeWhen.
+func (m *Monitor) Feedback() []Feedback {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var all []Feedback
+	for _, w := range m.safeWhen {
+		key := w.inputs[0].key
+		_, d := m.source(key)
+		f := Feedback{Tag: key, Device: d, ReadAt: w.readAt}
+		switch problem := m.feedbackProblem(w, d); {
+		case problem != "":
+			f.Blind = true
+			f.Message = describeProblem(key, problem)
+		case w.met():
+			f.Met = true
+		default:
+			f.False = w.isFalse()
+			f.Message = fmt.Sprintf("%s is not %s", w.condition.Tag, w.condition.Comparison())
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// feedbackProblem returns why a watch proves nothing, or "". The quality of its tag is not enough: during a hold, values also come on the
+// other path, and more often than their period.
+func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
+	switch {
+	case d == nil:
+		return "its IOModule cannot be used"
+	case d.Exchanged() != nil:
+		return driver.CauseOf(d.Exchanged())
+	case w.unusable(), m.store.Current(w.inputs[0].key).Doubt != "", !w.met() && d.State().Failing:
+		_, problem := m.problem(w)
+		return problem
+	}
+	period := FeedbackPeriod
+	if !d.State().Failing {
+		period = max(period, d.Pace().Period)
+	}
+	if m.clock.Since(times.Later(w.readAt, w.began)) > 2*period+d.HoldCallTime(len(m.safeWhen)) {
+		return "it cannot be read"
+	}
+	return ""
+}

@@ -1,0 +1,62 @@
+package conditions
+
+import (
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// Outlook returns what the last readings show about the next command. It is empty during an automatic run.
+func (m *Monitor) Outlook() runtimeapi.Outlook {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if isa88.Holdable(m.run.State) && m.run.Manual == nil {
+		return runtimeapi.Outlook{}
+	}
+	outlook := runtimeapi.Outlook{BlindTags: m.blindTags(), AlreadyComplete: m.startProblem() != ""}
+	for _, i := range m.interlocks {
+		switch {
+		case i.unusable():
+		case i.isTrue():
+			outlook.TrueInterlocks = append(outlook.TrueInterlocks, i.name)
+		case !i.isFalse():
+			outlook.UnreadInterlocks = append(outlook.UnreadInterlocks, i.name)
+		}
+	}
+	for _, w := range m.safeWhen {
+		if w.isFalse() && !w.unusable() {
+			outlook.UnsafeTags = append(outlook.UnsafeTags, w.condition.Tag)
+		}
+	}
+	return outlook
+}
+
+// blindTags returns the tags of conditions and steps whose last reading has failed. A value that is only old does not refuse a command.
+func (m *Monitor) blindTags() []string {
+	blind := sets.New[string]()
+	for _, r := range m.set.Config.References {
+		if r.Condition == nil {
+			continue
+		}
+		if status := m.store.Current(r.Tag).Status; status.Bad() && status != driver.StatusBadWaitingForInitialData {
+			blind.Insert(r.Tag.Path())
+		}
+	}
+	watches := slices.Clone(m.safeWhen)
+	for _, i := range m.holding() {
+		watches = append(watches, &i.watch)
+	}
+	for _, w := range watches {
+		for _, in := range w.inputs {
+			if in.unusable {
+				blind.Insert(in.key.Path())
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(blind))
+}

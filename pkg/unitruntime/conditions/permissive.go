@@ -1,0 +1,116 @@
+package conditions
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// Start is a START or RESTART whose permissive is checked.
+type Start struct {
+	runtimeapi.Check
+	// Since is the time from which readings count.
+	Since    time.Time
+	Bypassed func(subject string) bool
+}
+
+// checks reports whether the permissive includes an interlock.
+func (s Start) checks(i *interlock) bool {
+	return !s.Bypassed(i.name) && !(s.Manual && i.ignoredInManual)
+}
+
+// PermissiveTags returns the tags that Permissive needs.
+func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var tags []runtimeapi.TagKey
+	for _, i := range m.holding() {
+		if start.checks(i) {
+			tags = append(tags, i.keys()...)
+		}
+	}
+	for _, w := range m.safeWhenInEffect(start) {
+		tags = append(tags, w.keys()...)
+	}
+	return tags
+}
+
+// Permissive returns the conditions that forbid a start, and those that a manual one tolerates. It judges them without their delays.
+func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	result := runtimeapi.Permissive{Check: start.ID, Count: m.countAfter(start)}
+	tolerates := func(i *interlock) bool { return start.Manual && i.recentlyTrue(m.clock.Now()) }
+	block := func(kind, name, problem string) {
+		result.Blockers = append(result.Blockers, v1alpha1.UnitBlocker{
+			Reason: v1alpha1.ReasonPermissiveNotMet, Object: name, Message: kind + name + ": " + problem,
+		})
+	}
+	for n, i := range m.interlocks {
+		declared := &m.logic.Interlocks[n]
+		unmeasured := m.unmeasured(&i.watch, start.Since)
+		reading := plantconfig.InterlockReading{Blind: unmeasured != "", True: i.isTrue()}
+		switch {
+		case !start.checks(i):
+		case plantconfig.RefusesStart(declared, reading, start.Manual):
+			block("interlock ", i.name, m.describeRefusal(i, unmeasured))
+		case len(declared.Allows) > 0 && tolerates(i):
+			result.Tolerated = append(result.Tolerated, i.name)
+		}
+	}
+	if c := m.completion; c != nil {
+		switch unmeasured := m.unmeasured(&c.watch, start.Since); {
+		case unmeasured != "" && !start.Manual:
+			block("", c.name, unmeasured)
+		case tolerates(c):
+			result.Tolerated = append(result.Tolerated, c.name)
+		case start.Manual:
+		case m.counter != nil && result.Count == nil:
+			block("", c.name, "two readings of "+m.counter.tag+" do not agree")
+		case start.Command == v1alpha1.CommandStart:
+			result.Blockers = append(result.Blockers, m.startBlockers()...)
+		}
+	}
+	for _, w := range m.safeWhenInEffect(start) {
+		if unmeasured := m.unmeasured(w, start.Since); unmeasured != "" {
+			block("", "safeWhen", unmeasured)
+		}
+	}
+	return result
+}
+
+// describeRefusal returns why an interlock refuses a start. It names the delay only if that has passed.
+func (m *Monitor) describeRefusal(i *interlock, unmeasured string) string {
+	switch {
+	case unmeasured != "":
+		return unmeasured
+	case i.met():
+		return m.describe(&i.watch)
+	default:
+		return m.describeValues(&i.watch)
+	}
+}
+
+// safeWhenInEffect returns the conditions of safeWhen that are neither bypassed nor at a device that is out of service.
+func (m *Monitor) safeWhenInEffect(start Start) []*watch {
+	return slices.DeleteFunc(slices.Clone(m.safeWhen), func(w *watch) bool {
+		_, d := m.source(w.inputs[0].key)
+		outOfService := d != nil && d.OutOfService()
+		return outOfService || start.Bypassed(w.condition.Tag)
+	})
+}
+
+// unmeasured returns why a watch lacks good values that were requested since a time, or "".
+func (m *Monitor) unmeasured(w *watch, since time.Time) string {
+	switch key, problem := m.problem(w); {
+	case !w.unusable() && !w.readAt.Before(since):
+		return ""
+	case problem == "":
+		return key.Path() + " cannot be read now"
+	default:
+		return describeProblem(key, problem)
+	}
+}

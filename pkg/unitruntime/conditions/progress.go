@@ -1,0 +1,117 @@
+package conditions
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// previousDelay is the time in which a previous runtime saw that a comparison was true. Without such a time, from equals until.
+//
+//	previous runtime   false | true ....... |  gap  |  this runtime: true ...
+//	                       ^ from         ^ until ^ watch.since
+type previousDelay struct {
+	condition               string
+	from, until, receivedAt time.Time
+}
+
+// digest identifies the condition of a watch.
+func (w *watch) digest() string {
+	sum := sha256.Sum256([]byte(w.condition.Describe()))
+	return hex.EncodeToString(sum[:8])
+}
+
+// continuePrevious adds the delay of a previous runtime, unless this one has seen that the comparison was false.
+func (w *watch) continuePrevious() {
+	previous := w.previous
+	if previous == nil {
+		return
+	}
+	w.previous = nil
+	w.continued = true
+	if w.wasFalse || previous.condition != w.digest() {
+		return
+	}
+	until := w.since
+	if !w.countsGaps {
+		until = earliest(until, previous.until)
+	}
+	w.since = w.since.Add(-max(until.Sub(previous.from), 0))
+}
+
+// Continue passes the progress of a previous runtime to the next verdict. Its delays count only if the Unit is then Running.
+func (m *Monitor) Continue(previous runtimeapi.PreviousProgress) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.clock.Now()
+	until := now.Add(-previous.Age)
+	m.previousCounts = append(m.previousCounts, previous.Count)
+	m.previous = map[string]previousDelay{}
+	for _, d := range previous.Delays {
+		m.previous[d.Name] = previousDelay{condition: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
+	}
+	for _, name := range previous.Tripped {
+		if m.recorded[name].by == nil {
+			m.recorded[name] = recordedTrip{tripped: true, inheritedAt: now}
+		}
+	}
+}
+
+// continueProgress gives each condition its previous delay, and the counter its count, as soon as there is a config.
+func (m *Monitor) continueProgress() {
+	if m.previous == nil || m.set.Config.Hash == "" {
+		return
+	}
+	for _, i := range m.holding() {
+		if previous, ok := m.previous[i.name]; ok && m.run.State == isa88.Running && !i.continued {
+			i.previous = &previous
+		}
+	}
+	if m.counter != nil {
+		for _, count := range m.previousCounts {
+			m.counter.merge(count)
+		}
+		m.counter.follow(m.run)
+	}
+	m.previous = nil
+	m.previousCounts = nil
+	m.Changes.Notify()
+}
+
+// Progress returns the count, and the delays of the interlocks and of completeWhen while the Unit is Running.
+func (m *Monitor) Progress() runtimeapi.Progress {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	progress := runtimeapi.Progress{Tripped: m.recordedAsTripped()}
+	if m.counter != nil {
+		progress.Count = m.counter.count
+	} else if n := len(m.previousCounts); n > 0 {
+		progress.Count = m.previousCounts[n-1]
+	}
+	for _, i := range m.holding() {
+		if i.condition.Delay() > 0 && m.run.State == isa88.Running {
+			progress.Delays = append(progress.Delays, i.progress(m.clock.Now()))
+		}
+	}
+	return progress
+}
+
+// progress returns how long the comparison has been true. Before its first reading, it passes on what the previous runtime knew.
+func (i *interlock) progress(now time.Time) runtimeapi.Delay {
+	delay := runtimeapi.Delay{Name: i.name, Condition: i.digest()}
+	from, until := i.since, i.readAt
+	if i.previous != nil {
+		delay.Condition = i.previous.condition
+		from, until = i.previous.from, i.previous.until
+	}
+	if i.countsGaps {
+		until = now
+	}
+	if !from.IsZero() {
+		delay.Elapsed = until.Sub(from)
+	}
+	return delay
+}

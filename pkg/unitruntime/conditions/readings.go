@@ -1,0 +1,118 @@
+package conditions
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+// Wait requests the extra readings that are due. Then it waits until Judge may have another result, at most for limit. It returns false
+// after ctx has ended and all readings have returned. changed is a subscription of Changes.
+func (m *Monitor) Wait(ctx context.Context, limit time.Duration, changed <-chan struct{}) bool {
+	if next := m.requestReadings(ctx); !next.IsZero() {
+		limit = min(limit, next.Sub(m.clock.Now()))
+	}
+	if notify.Wait(ctx, m.clock, limit, changed) {
+		return true
+	}
+	m.reads.Wait()
+	return false
+}
+
+// requestReadings starts the extra readings that are due. It returns when the next reading or verdict is due, or zero.
+func (m *Monitor) requestReadings(ctx context.Context) time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.clock.Now()
+	next := m.qualityDue
+	tags := map[*values.Device][]*config.Tag{}
+	for _, w := range m.followed() {
+		if slices.ContainsFunc(w.keys(), m.isBeingRead) {
+			continue
+		}
+		due := w.due(m.retry(w))
+		if due.IsZero() || due.After(now) {
+			next = earliest(next, due)
+			continue
+		}
+		w.requestedAt = now
+		w.readAgain = false
+		for _, key := range w.keys() {
+			t, d := m.source(key)
+			if d == nil || !t.Readable() {
+				continue
+			}
+			// The reader finds out when a failing device is back.
+			answers := !d.State().Failing && d.Exchanged() == nil
+			if answers && !slices.Contains(tags[d], t) {
+				tags[d] = append(tags[d], t)
+			}
+		}
+	}
+	for d, list := range tags {
+		m.reading[d] = true
+		m.reads.Go(func() { m.read(ctx, d, list) })
+	}
+	return next
+}
+
+func (m *Monitor) isBeingRead(key runtimeapi.TagKey) bool {
+	_, d := m.source(key)
+	return m.reading[d]
+}
+
+// retry returns the time until a failed extra reading of a watch is repeated. It is 0 if the scheduled readings come soon enough.
+func (m *Monitor) retry(w *watch) time.Duration {
+	for _, key := range w.keys() {
+		t, d := m.source(key)
+		if d == nil {
+			continue
+		}
+		// A blind tag needs one more attempt soon after its fault time, also if the device is rarely checked.
+		if retry := min(d.Interval(), d.CallTime(0)/2); t.Period > retry {
+			return retry
+		}
+	}
+	return 0
+}
+
+// read makes an extra reading. After an error, a later reading decides.
+func (m *Monitor) read(ctx context.Context, d *values.Device, tags []*config.Tag) {
+	_ = d.ReadNow(ctx, d.Driver, tags)
+	defer m.Changes.Notify()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.reading, d)
+}
+
+// followed returns the watches that get extra readings now. Package outputs reads for safeWhen and for steps.
+func (m *Monitor) followed() []*watch {
+	var watches []*watch
+	for _, i := range m.interlocks {
+		if i.armed(m.run) || i.readAt.IsZero() {
+			watches = append(watches, &i.watch)
+		}
+	}
+	if m.completion == nil {
+		return watches
+	}
+	if isa88.Holdable(m.run.State) || m.completion.readAgain {
+		watches = append(watches, &m.completion.watch)
+	}
+	return watches
+}
+
+// earliest returns the earlier of two times that are not zero.
+func earliest(a, b time.Time) time.Time {
+	isEarlier := !b.IsZero() && b.Before(a)
+	if a.IsZero() || isEarlier {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,204 @@
+// Package config reads the config file of a Unit's runtime: its IOModules, its tags and its hold plan (P-14, S-16).
+package config
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// Config is one version of the config file. It does not change after Parse.
+type Config struct {
+	// File is the content of the file, and Hash its SHA-256 in hexadecimal.
+	File []byte
+	Hash string
+	Unit configfile.Unit
+	// Modules are the devices by name.
+	Modules map[string]Module
+	// Tags are sorted by ControlModule and name.
+	Tags []*Tag
+	// Outputs are the tags with a hold value, in the order in which HOLD writes them. HoldPlan is the digest of their plan.
+	Outputs  []*Tag
+	HoldPlan string
+	// Logic has the interlocks, completeWhen and the sequences. References are its uses of tags.
+	Logic      plantconfig.Logic
+	References []plantconfig.Reference
+	// NotUnderstood is the error of the first part that this version cannot decode, or nil.
+	NotUnderstood error
+	// Published are the tags whose values are published as metrics. Unpublished is the number of selected tags beyond the limit.
+	Published   []runtimeapi.TagKey
+	Unpublished int
+	// KeyValues are the tags that describe the Unit best.
+	KeyValues []runtimeapi.TagKey
+}
+
+// Tag returns a tag, or nil.
+func (c *Config) Tag(key runtimeapi.TagKey) *Tag {
+	i, exists := slices.BinarySearchFunc(c.Tags, key, func(t *Tag, key runtimeapi.TagKey) int { return t.Compare(key) })
+	if !exists {
+		return nil
+	}
+	return c.Tags[i]
+}
+
+// DescribeStep describes a step with the texts of its values, such as "write 2 (Start) to plc/command".
+func (c *Config) DescribeStep(step *v1alpha1.Step) string {
+	label := func(tag, value string) string {
+		if t := c.Tag(runtimeapi.ParseTagKey(tag)); t != nil && t.TextFor(value) != "" {
+			return value + " (" + t.TextFor(value) + ")"
+		}
+		return value
+	}
+	labeled := step.DeepCopy()
+	if write := labeled.Write; write != nil {
+		write.Value = label(write.Tag, write.Value)
+	}
+	if until := labeled.Until; until != nil {
+		for i, value := range until.In {
+			until.In[i] = label(until.Tag, value)
+		}
+	}
+	return labeled.Describe()
+}
+
+// CheckReplaces returns an error if c is not understood, or if it still declares an output of previous but cannot write it.
+func (c *Config) CheckReplaces(previous *Config) error {
+	if c.NotUnderstood != nil {
+		return c.NotUnderstood
+	}
+	for _, t := range c.Outputs {
+		old := previous.Tag(t.TagKey)
+		if old != nil && old.HoldValue != nil && previous.problemOf(old) == "" && c.problemOf(t) != "" {
+			return fmt.Errorf("tag %s: %s", t.Path(), c.problemOf(t))
+		}
+	}
+	return nil
+}
+
+// problemOf returns why a tag or its IOModule cannot be used, or "".
+func (c *Config) problemOf(t *Tag) string {
+	if err := c.Module(t.IOModule).Err; err != nil {
+		return driver.CauseOf(err)
+	}
+	return t.Problem
+}
+
+// Module returns an IOModule. If it does not exist, its Err is set.
+func (c *Config) Module(name string) Module {
+	m, exists := c.Modules[name]
+	if !exists {
+		m.Err = driver.ConfigurationError("IOModule %q does not exist in the runtime's configuration", name)
+	}
+	return m
+}
+
+// Module is a device.
+type Module struct {
+	device.Module
+	// Shared IOModules are used through their probe, because the device accepts fewer connections than it has clients.
+	Shared bool
+	// Probe is the host:port of the IOModule's probe, or empty if it is not known.
+	Probe string
+	// OutOfServiceUntil is when the device is in service again, or zero.
+	OutOfServiceUntil time.Time
+	// MonitorOnly is true if the Unit does not require the device.
+	MonitorOnly bool
+}
+
+// SameConnection reports whether two entries use the same connection to the same device.
+func (m Module) SameConnection(o Module) bool {
+	return m.Shared == o.Shared && m.Same(o.Module)
+}
+
+// SameValues reports whether values of one entry are still valid for the other.
+func (m Module) SameValues(o Module) bool {
+	return m.SameDevice(o.Module) && protocol.SettingsOf(&m.Spec).Layout.WordOrder == protocol.SettingsOf(&o.Spec).Layout.WordOrder
+}
+
+// SameWrites reports whether both entries send the same requests for a write.
+func (m Module) SameWrites(o Module) bool {
+	return probeapi.DeviceOf(&m.Spec) == probeapi.DeviceOf(&o.Spec)
+}
+
+// OtherPath returns the entry for the other path to the device: the runtime's own connection for a shared IOModule, the probe for all
+// others.
+func (m Module) OtherPath() (other Module, exists bool) {
+	exists = m.Shared || m.Probe != ""
+	m.Shared = !m.Shared
+	return m, exists
+}
+
+// maxPublished is the maximum number of tags whose values are published. It limits the load on the metrics collector.
+const maxPublished = 2000
+
+// selectTags returns the first maxPublished tags that a pattern matches, and how many more match.
+func selectTags(tags []*Tag, patterns []string) (selected []runtimeapi.TagKey, more int) {
+	if len(patterns) == 0 {
+		return nil, 0
+	}
+	matching := Matching(tags, patterns)
+	for _, t := range matching[:min(len(matching), maxPublished)] {
+		selected = append(selected, t.TagKey)
+	}
+	return selected, len(matching) - len(selected)
+}
+
+// Matching returns the tags that a pattern matches, or all without patterns. The tags must be sorted.
+func Matching(tags []*Tag, patterns []string) []*Tag {
+	if len(patterns) == 0 {
+		return tags
+	}
+	var matching []*Tag
+	for _, i := range runtimeapi.Select(len(tags), func(i int) runtimeapi.TagKey { return tags[i].TagKey }, patterns) {
+		matching = append(matching, tags[i])
+	}
+	return matching
+}
+
+// ByModule groups tags by the name of their IOModule. See GroupBy.
+func ByModule(tags []*Tag) map[string][]*Tag {
+	return GroupBy(tags, func(t *Tag) string { return t.IOModule })
+}
+
+// GroupBy groups tags by a key, and keeps their order. The caller must not change a group: it can be a part of tags.
+func GroupBy[K comparable](tags []*Tag, keyOf func(*Tag) K) map[K][]*Tag {
+	groups := map[K][]*Tag{}
+	for len(tags) > 0 {
+		key := keyOf(tags[0])
+		end := 1
+		for end < len(tags) && keyOf(tags[end]) == key {
+			end++
+		}
+		if groups[key] == nil {
+			groups[key] = slices.Clip(tags[:end])
+		} else {
+			groups[key] = append(groups[key], tags[:end]...)
+		}
+		tags = tags[end:]
+	}
+	return groups
+}
+
+// Filter returns the tags for which keep is true. The caller must not change the result: it can be tags itself.
+func Filter(tags []*Tag, keep func(*Tag) bool) []*Tag {
+	first := slices.IndexFunc(tags, func(t *Tag) bool { return !keep(t) })
+	if first < 0 {
+		return tags
+	}
+	kept := append([]*Tag(nil), tags[:first]...)
+	for _, t := range tags[first+1:] {
+		if keep(t) {
+			kept = append(kept, t)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,263 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// The limits of a tag's period.
+const (
+	minPeriod = 10 * time.Millisecond
+	maxPeriod = 24 * time.Hour
+)
+
+// Tag is an immutable tag of one of the Unit's ControlModules.
+type Tag struct {
+	runtimeapi.TagKey
+	IOModule string
+	// Index is the place in Config.Tags.
+	Index int32
+	// InCondition is true if an interlock, completeWhen, safeWhen or a step compares the value.
+	InCondition bool
+	// WrittenByStep is true if a step writes the tag. Users then cannot write it in an automatic run, unless it is a Setpoint.
+	WrittenByStep bool
+	*settings
+}
+
+// WithAlarm returns a copy of the tag with its own settings and another alarm.
+func (t *Tag) WithAlarm(alarm *v1alpha1.TagAlarm) *Tag {
+	changed := *t
+	changed.settings = new(*t.settings)
+	changed.Alarm = alarm
+	return &changed
+}
+
+// settings are the settings of a tag. Tags of equal devices share them, which saves memory.
+type settings struct {
+	// Point is how the value is read and converted.
+	reading.Point
+	Address string
+	Unit    string
+	Access  driver.Access
+	Period  time.Duration
+	// HoldValue is in engineering units, or nil.
+	HoldValue *string
+	// OnDifference is what the runtime does if the device shows another value than was written.
+	OnDifference v1alpha1.DifferencePolicy
+	// Role is empty for a tag that is never written.
+	Role v1alpha1.TagRole
+	// RefreshPeriod is 0 unless an Output or a Setpoint has one. Pulse is 0 unless a Command has one.
+	RefreshPeriod, Pulse time.Duration
+	// Alarm has the limits of the tag's alarm, or nil. Only such a tag has a Description.
+	Alarm       *v1alpha1.TagAlarm
+	Description string
+	// Problem is the error of an invalid entry. Such a tag is neither read nor written.
+	Problem string
+	// Limits are the declared ranges for users' values.
+	Limits []plantconfig.Limit
+}
+
+// newTag returns the tag for an entry. If the entry is invalid, it sets Tag.Problem.
+func newTag(entry *plantconfig.Tag, channels map[string]plantconfig.Channels) *Tag {
+	t := &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: &settings{
+		Period:       plantconfig.DefaultPeriod,
+		HoldValue:    entry.HoldValue,
+		Role:         v1alpha1.RoleOf(entry.Role, entry.HoldValue),
+		Alarm:        entry.Alarm,
+		Description:  entry.Description,
+		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite),
+	}}
+	if entry.Period != nil {
+		t.Period = entry.Period.Duration
+	}
+	if entry.RefreshPeriod != nil && t.IsLevel() {
+		t.RefreshPeriod = max(entry.RefreshPeriod.Duration, minPeriod)
+	}
+	if entry.Pulse != nil && t.Role == v1alpha1.TagRoleCommand {
+		t.Pulse = entry.Pulse.Duration
+	}
+	resolved, problem := channels[t.IOModule].Resolve(entry)
+	t.Point = reading.PointOf(&resolved)
+	// Without the name of the ControlModule, equal devices have equal channels and can share them.
+	t.Channel.Name = cmp.Or(entry.Channel, entry.Name)
+	t.Address = resolved.Address
+	t.Unit = resolved.EngineeringUnit
+	t.Access = t.Channel.Access
+	t.Limits = resolved.Limits
+	scaled := t.Scaling.On() || resolved.ScaleFrom != ""
+	canCount := t.Channel.DataType == driver.Bool || t.Channel.DataType.Integer()
+	fitsWatchdog := canCount && !scaled
+	noAddress := entry.Address == "" && entry.Channel == ""
+	switch scaling := ptr.Deref(resolved.Scaling, v1alpha1.Scaling{}); {
+	case t.IOModule == "" || noAddress:
+		t.Problem = "entry in the config file: ioModule or address or channel is missing"
+	case problem != nil:
+		t.Problem = problem.Error()
+	case t.Access != driver.AccessRead && t.Access != driver.AccessWrite && t.Access != driver.AccessReadWrite:
+		t.Problem = fmt.Sprintf("access %q must be Read, Write or ReadWrite", t.Access)
+	case t.Period < minPeriod || t.Period > maxPeriod:
+		t.Problem = fmt.Sprintf("period %s must be from %s to %s", t.Period, minPeriod, maxPeriod)
+	case ptr.Deref(scaling.Factor, 1) == 0 || !driver.Finite(ptr.Deref(scaling.Factor, 1)) || !driver.Finite(ptr.Deref(scaling.Offset, 0)):
+		t.Problem = "scaling.factor must not be 0, and its numbers must be finite"
+	case scaled && (t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String):
+		t.Problem = fmt.Sprintf("scaling is not possible for dataType %s", t.Channel.DataType)
+	case t.Role != "" && t.Access == driver.AccessRead:
+		t.Problem = "holdValue and role need access Write or ReadWrite"
+	case t.Role != "" && !t.IsLevel() && t.Role != v1alpha1.TagRoleCommand && t.Role != v1alpha1.TagRoleWatchdog:
+		t.Problem = fmt.Sprintf("role %q must be Output, Setpoint, Command or Watchdog", t.Role)
+	case (t.Role == v1alpha1.TagRoleOutput) != (t.HoldValue != nil):
+		t.Problem = "role Output needs holdValue, and no other role can have one"
+	case t.Role == v1alpha1.TagRoleWatchdog && !fitsWatchdog:
+		t.Problem = "role Watchdog needs dataType bool or an integer, without scaling"
+	}
+	if t.Period < minPeriod || t.Period > maxPeriod {
+		t.Period = plantconfig.DefaultPeriod
+	}
+	return t
+}
+
+// Readable reports whether the runtime reads the tag.
+func (t *Tag) Readable() bool { return t.Problem == "" && t.Access != driver.AccessWrite }
+
+// Writable reports whether the tag may be written.
+func (t *Tag) Writable() bool { return t.Problem == "" && t.Role != "" }
+
+// Supervised reports whether a decision depends on the tag's value. Only such tags have their readings passed to alarms, conditions and
+// outputs, and they are requested from the device in each period. So a new use of values must be added here.
+func (t *Tag) Supervised() bool { return t.Alarm != nil || t.InCondition || t.Writable() }
+
+// IsLevel reports whether the tag is an Output or a Setpoint. The device keeps the value of such a tag.
+func (t *Tag) IsLevel() bool {
+	return t.Role == v1alpha1.TagRoleOutput || t.Role == v1alpha1.TagRoleSetpoint
+}
+
+// HoldsIfLost reports whether the tag is an Output whose readings hold the Unit if the device has lost its value.
+func (t *Tag) HoldsIfLost() bool {
+	return t.Role == v1alpha1.TagRoleOutput && t.OnDifference == v1alpha1.DifferenceRewrite && t.Readable()
+}
+
+// CheckRange returns an error if a number is outside one of the limits. Other texts are checked when they are encoded.
+func (t *Tag) CheckRange(text string, limits []plantconfig.Limit) error {
+	if t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String {
+		return nil
+	}
+	for _, l := range limits {
+		if l.In(t.Scaling).Excludes(text) {
+			return fmt.Errorf("%s is outside the range of %s: %s", text, l.Owner, l.Range)
+		}
+	}
+	return nil
+}
+
+// InheritsUnit reports whether the tag has the unit that the device reports. A scaled value has another one.
+func (t *Tag) InheritsUnit() bool {
+	return t.Problem == "" && t.Unit == "" && t.Scaling == driver.Scaling{} && t.Exponent.Address == ""
+}
+
+// SameOutput reports whether writes to both tags have the same effect.
+func (t *Tag) SameOutput(o *Tag) bool {
+	return t.IOModule == o.IOModule && t.Channel == o.Channel && t.Scaling == o.Scaling
+}
+
+// SameValue reports whether a value of one tag is valid for the other.
+func (t *Tag) SameValue(o *Tag) bool {
+	return t.SameOutput(o) && t.Exponent == o.Exponent && slices.Equal(t.NoValue, o.NoValue) &&
+		slices.Equal(t.ExponentNoValue, o.ExponentNoValue) && t.Whole == o.Whole && slices.Equal(t.WholeNoValue, o.WholeNoValue)
+}
+
+// SameHold reports whether a confirmed hold value of one tag is valid for the other.
+func (t *Tag) SameHold(o *Tag) bool {
+	return t.SameOutput(o) && ptr.Equal(t.HoldValue, o.HoldValue) && t.Role == o.Role && t.Writable() == o.Writable()
+}
+
+// SameTag reports whether two versions of a tag are equal, apart from their places. a may be nil.
+func SameTag(a, b *Tag) bool {
+	if a == nil || a.TagKey != b.TagKey || a.IOModule != b.IOModule {
+		return false
+	}
+	return a.settings == b.settings || reflect.DeepEqual(a.settings, b.settings)
+}
+
+// IsHoldValue reports whether a device's raw value is the hold value of a tag.
+func (t *Tag) IsHoldValue(raw any) bool {
+	if t.HoldValue == nil || driver.TypeOf(raw) == "" {
+		return false
+	}
+	hold, err := t.Scaling.Raw(*t.HoldValue, driver.TypeOf(raw))
+	return err == nil && SameRaw(hold, raw)
+}
+
+// Shows reports whether a device's raw value is a value that was written. The device may round a measurement, but not a code or a count,
+// and never to 0 or to the hold value.
+func (t *Tag) Shows(raw any, written string) bool {
+	dataType := driver.TypeOf(raw)
+	if sent, err := t.Scaling.Raw(written, dataType); err == nil && SameRaw(sent, raw) {
+		return true
+	}
+	text := t.Display(raw)
+	shown, shownErr := strconv.ParseFloat(text, 64)
+	wanted, wantedErr := strconv.ParseFloat(strings.TrimSpace(written), 64)
+	isNumber := shownErr == nil && wantedErr == nil && dataType != driver.String
+	isMeasurement := isNumber && (t.Scaling.On() || !dataType.Integer())
+	if !isMeasurement || shown == 0 || t.IsHoldValue(raw) {
+		return false
+	}
+	// A converter with 10 bits has steps of a thousandth.
+	const resolution = 1e-3
+	_, decimals, _ := strings.Cut(v1alpha1.FormatNumber(shown), ".")
+	halfDigit := math.Pow10(-len(decimals)) / 2
+	return math.Abs(shown-wanted) <= max(halfDigit*(1+resolution), math.Abs(wanted)*resolution)
+}
+
+// Display returns a raw value in engineering units.
+func (t *Tag) Display(raw any) string {
+	v, invalid := reading.ValueOf(raw, t.Scaling)
+	if invalid != nil {
+		return fmt.Sprint(raw)
+	}
+	return v.Text()
+}
+
+// SameRaw reports whether a device reports the value that was sent, within the limits of its type: a REAL has fewer digits than a float64,
+// and a text of fixed length may end in spaces.
+func SameRaw(sent, reported any) bool {
+	if sent == reported {
+		return true
+	}
+	if text, ok := reported.(string); ok {
+		other, ok := sent.(string)
+		return ok && strings.TrimRight(text, " \x00") == strings.TrimRight(other, " \x00")
+	}
+	t := driver.TypeOf(reported)
+	a, fits := driver.ToBits(t, sent)
+	if wide, ok := reported.(float64); ok {
+		return fits && sameFloat(math.Float64frombits(a), wide)
+	}
+	b, _ := driver.ToBits(t, reported)
+	return fits && a == b
+}
+
+// sameFloat reports whether a float64 is the value that was sent. The device may store it as a REAL, or change its last digits when it
+// converts it to its own units and back.
+func sameFloat(sent, reported float64) bool {
+	const conversionError = 1e-14
+	narrow := float32(sent)
+	if driver.Finite(reported) && (reported == float64(narrow) || reported == driver.Widen(narrow)) {
+		return true
+	}
+	return math.Abs(sent-reported) < min(1, math.Abs(sent)*conversionError)
+}

@@ -1,0 +1,326 @@
+package unitruntime
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+const countedDose = `"completeWhen":{"tag":"m/level","above":100,"counter":"Batch"}`
+
+// inRun returns a change that names a run that begins now.
+func inRun() func(*runtimeapi.DesiredState) {
+	run := v1alpha1.UnitRun{ID: "run", StartedAt: metav1.Now().Rfc3339Copy()}
+	run.Count = &v1alpha1.RunCount{Tag: "m/level", Phase: v1alpha1.CountCounting, Revision: 1}
+	return func(d *runtimeapi.DesiredState) { d.Run = new(run) }
+}
+
+// measure sets the level, and waits until the runtime has read it.
+func (s *site) measure(level uint16) {
+	s.device("uid-plc").set("level", level)
+	after(1100 * time.Millisecond)
+}
+
+// Req: E-09
+func TestFallingCounterHolds(t *testing.T) {
+	for name, tc := range map[string]struct {
+		levels []uint16
+		cause  string
+	}{
+		"reset":           {[]uint16{75, 0}, "Interlock completeWhen: completeWhen: m/level fell from 75 to 0"},
+		"backflow":        {[]uint16{75, 73, 80, 78}, ""},
+		"in little steps": {[]uint16{75, 74, 73, 72}, "Interlock completeWhen: completeWhen: m/level fell from 75 to 72"},
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			s.equip(countedDose, time.Second)
+			s.next(isa88.Running, inRun())
+			for _, level := range tc.levels {
+				s.measure(level)
+			}
+			assert.Equal(t, tc.cause, s.causes(), name)
+		})
+	}
+}
+
+// batch is a run of 60 l with a meter in tenths of a litre. It stores the count as the server does.
+type batch struct {
+	*site
+	plc *fakeDevice
+	run *v1alpha1.UnitRun
+}
+
+func newBatch(s *site, kind string, tenths int, sequences string) *batch {
+	s.device("uid-plc").set("meter", uint32(tenths))
+	logic := fmt.Sprintf(`"completeWhen":{"tag":"m/meter","above":60,"counter":%q},"sequences":{%s}`, kind, sequences)
+	meter := tagEntry("m/meter", "plc", `"dataType":"uint32","unit":"l","scaling":{"factor":0.1},"range":{"low":0,"high":100000}`)
+	b := &batch{site: s, plc: s.equip(logic, time.Second, meter)}
+	b.plc.set("pump", false)
+	b.plc.set("valve", uint16(0))
+	return b
+}
+
+func (b *batch) stored(d *runtimeapi.DesiredState) {
+	if count := b.ReportedState().Count; b.run != nil && count.NewerThan(*b.run.Count) {
+		b.run.Count = &count.RunCount
+	}
+	d.Run = b.run.DeepCopy()
+	d.RunFinished = !isa88.Active(d.State) || d.State == isa88.Resetting
+}
+
+func (b *batch) command(from isa88.State, command v1alpha1.UnitCommandName, to isa88.State) {
+	permissive := b.permissive(from, b.stored, checks(command))
+	require.Empty(b.t, permissive.Blockers)
+	b.run = &v1alpha1.UnitRun{ID: "run", Count: permissive.Count}
+	b.next(to, b.stored)
+	after(time.Millisecond)
+}
+
+func (b *batch) start()   { b.command(isa88.Idle, v1alpha1.CommandStart, isa88.Starting) }
+func (b *batch) restart() { b.command(isa88.Held, v1alpha1.CommandRestart, isa88.Restarting) }
+
+func (b *batch) shows(tenths int) {
+	b.plc.set("meter", uint32(tenths))
+	after(1100 * time.Millisecond)
+}
+
+func (b *batch) answersOnce(tenths int) {
+	b.plc.with(func(f *fakeDevice) {
+		f.onRead = func(address string, sample *driver.Sample) {
+			if address == "meter" {
+				sample.Value = uint32(tenths)
+				f.onRead = nil
+			}
+		}
+	})
+}
+
+// endsAt checks that exactly this reading completes the run.
+func (b *batch) endsAt(tenths int) {
+	b.t.Helper()
+	b.shows(tenths - 1)
+	require.Nil(b.t, b.ReportedState().Latch)
+	b.shows(tenths)
+	require.NotNil(b.t, b.ReportedState().Latch)
+	assert.Equal(b.t, "m/meter has counted 60 l of 60", b.ReportedState().Latch.Completion)
+}
+
+// results returns the outcome and the amount of each new result.
+func (b *batch) results() (found []string) {
+	_, all := b.takeEvents()
+	for _, e := range all {
+		if e.Action == v1alpha1.ActionResult {
+			found = append(found, fmt.Sprintf("%s %s %s", e.ID, e.Outcome, e.Changes[0].To))
+		}
+	}
+	return found
+}
+
+// Req: E-12
+func TestSingleWrongReadingsChangeNoBatch(t *testing.T) {
+	random := rand.New(rand.NewPCG(67, 1))
+	for n := range 20 {
+		bubble(t, func(t *testing.T, s *site) {
+			base := n % 2 * random.IntN(900_000)
+			b := newBatch(s, []string{"Batch", "Total"}[n%2], base, "")
+			wrong := func() int { return []int{0, 32767, base + 590, 4_000_000}[random.IntN(4)] }
+			b.answersOnce(32767)
+			b.start()
+			for amount := 0; amount < 560; amount += random.IntN(150) {
+				b.shows(base + amount)
+				b.answersOnce(wrong())
+				after(time.Second)
+			}
+			b.shows(base + 580)
+			b.endsAt(base + 600)
+			assert.False(t, b.ReportedState().Count.Exceeded || b.ReportedState().Count.Uncertain)
+		})
+	}
+}
+
+// Req: E-12
+func TestCounterOutsideItsRangeIsBlind(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		b := newBatch(s, "Batch", 0, "")
+		b.start()
+		b.shows(4_000_000)
+		after(8 * time.Second)
+		assert.Contains(t, b.causes(), "outside its range")
+	})
+}
+
+// Req: E-12
+func TestBatchCounterMustBeginNearZero(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		b := newBatch(s, "Batch", 200, "")
+		assert.Equal(t, "AlreadyComplete completeWhen", reasons(b.permissive(isa88.Idle, checks(v1alpha1.CommandStart)).Blockers))
+		assert.Empty(t, b.permissive(isa88.Idle, checksManual(v1alpha1.CommandStart)).Blockers)
+		b.shows(5)
+		b.start()
+		b.endsAt(600)
+	})
+}
+
+// Req: E-12
+func TestStepsMayClearTheCounter(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		const steps = `[{"until":{"tag":"m/meter","below":0.5,"timeout":"9s"}}]`
+		b := newBatch(s, "Batch", 672, `"start":`+steps+`,"restart":`+steps)
+		b.start()
+		for _, tenths := range []int{672, 672, 0, 200} {
+			b.shows(tenths)
+		}
+		require.Nil(t, b.ReportedState().Latch)
+		b.restart()
+		b.shows(0)
+		b.endsAt(400)
+	})
+}
+
+// Req: E-09, E-12
+func TestCountResumesAfterFall(t *testing.T) {
+	for kind, base := range map[string]int{"Batch": 0, "Total": 410_001} {
+		for _, atRestart := range []int{0, 48, 410_361} {
+			bubble(t, func(t *testing.T, s *site) {
+				b := newBatch(s, kind, base, `"start":[{"wait":"1m"}]`)
+				b.start()
+				b.shows(base + 360)
+				b.shows(0)
+				require.Contains(t, b.causes(), "fell from")
+				b.shows(atRestart)
+				b.restart()
+				b.endsAt(atRestart + 240)
+				assert.True(t, b.ReportedState().Count.Uncertain)
+			})
+		}
+	}
+}
+
+// Req: E-09, E-13
+func TestFallAfterPermissiveHoldsOnlyAutomaticRuns(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		b := newBatch(s, "Batch", 0, "")
+		b.start()
+		b.shows(360)
+		b.next(isa88.Held, b.stored)
+		after(3 * time.Second)
+		b.shows(0)
+		assert.False(t, b.ReportedState().Count.Uncertain, "it stood still")
+		b.next(isa88.Running, b.stored, byHand())
+		after(3 * time.Second)
+		assert.Empty(t, b.causes())
+		b.next(isa88.Held, b.stored)
+		b.next(isa88.Restarting, b.stored)
+		assert.Contains(t, b.causes(), "no longer shows")
+	})
+}
+
+// Req: E-09, E-12
+func TestCountSurvivesLosses(t *testing.T) {
+	for name, lose := range map[string]func(*batch){
+		"program": func(b *batch) { b.restartProgram() },
+		"pod":     func(b *batch) { b.takeOver(isa88.Running, runtimeapi.PhaseFailover, b.stored) },
+		"pod and server": func(b *batch) {
+			b.next(isa88.Running, b.stored)
+			require.NoError(b.t, os.Remove(b.state+".progress"))
+			b.replacePod()
+			b.next(isa88.Running, b.stored)
+		},
+	} {
+		for reading, end := range map[int]int{410_400: 410_600, 0: 240} {
+			bubble(t, func(t *testing.T, s *site) {
+				b := newBatch(s, "Total", 410_000, "")
+				b.start()
+				b.next(isa88.Running, b.stored)
+				b.shows(410_360)
+				after(time.Second)
+				b.plc.set("meter", uint32(reading))
+				lose(b)
+				after(3 * time.Second)
+				require.Equal(t, reading == 0, b.causes() != "", "%s: %s", name, b.causes())
+				b.restart()
+				b.endsAt(end)
+			})
+		}
+	}
+}
+
+// Req: E-12
+func TestCountIsStoredOnlyInSteps(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		b := newBatch(s, "Batch", 0, "")
+		b.start()
+		counts := map[runtimeapi.Count]bool{}
+		files := map[string]bool{}
+		for tenths := 0; tenths < 600; tenths += 7 {
+			b.shows(tenths)
+			file, err := os.ReadFile(b.state + ".progress")
+			require.NoError(t, err)
+			files[string(file)] = true
+			counts[b.ReportedState().Count] = true
+		}
+		assert.Len(t, counts, 10)
+		assert.Len(t, files, 10)
+	})
+}
+
+// Req: E-12
+func TestLimitPassedWhileBlindIsReported(t *testing.T) {
+	for tenths, exceeded := range map[int]bool{500: false, 600: false, 960: true} {
+		bubble(t, func(t *testing.T, s *site) {
+			b := newBatch(s, "Batch", 0, "")
+			b.start()
+			b.shows(400)
+			b.plc.cut()
+			after(20 * time.Second)
+			b.shows(tenths)
+			b.plc.restore()
+			after(20 * time.Second)
+			assert.Equal(t, exceeded, b.ReportedState().Count.Exceeded)
+			assert.InDelta(t, float64(tenths)/10, b.ReportedState().Count.Amount, 0)
+		})
+	}
+}
+
+// Req: E-12, R-07
+func TestRunRecordsOneResultAtRest(t *testing.T) {
+	for want, end := range map[string]func(*batch){
+		"Complete 67.2 l": func(b *batch) {
+			b.next(isa88.Complete, b.stored)
+			b.shows(672)
+		},
+		"Complete 62.4 l": func(b *batch) {
+			b.next(isa88.Complete, b.stored)
+			b.next(isa88.Resetting, b.stored)
+			b.shows(0)
+		},
+		"Aborted at least 62.4 l": func(b *batch) {
+			b.plc.cut()
+			b.next(isa88.Aborting, b.stored)
+		},
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			b := newBatch(s, "Batch", 0, "")
+			b.start()
+			b.shows(300)
+			b.restart()
+			b.shows(624)
+			end(b)
+			after(12 * time.Second)
+			assert.Equal(t, []string{"run/result " + want}, b.results())
+			b.next(isa88.Aborted, b.stored)
+			after(time.Minute)
+			assert.Empty(t, b.results())
+		})
+	}
+}

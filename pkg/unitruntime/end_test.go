@@ -1,0 +1,116 @@
+package unitruntime
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// Req: S-05, P-16b
+func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		state isa88.State
+		// serverAway: no desired state since before the end. deviceLost: one device does not answer.
+		serverAway, deviceLost bool
+		// then is the state that the server sends 5 s after the program is asked to end.
+		then isa88.State
+		// least and most limit how long the program continues.
+		least, most time.Duration
+		written     bool
+	}{
+		{name: "no desired state"},
+		{name: "inactive", state: isa88.Idle},
+		{name: "held", state: isa88.Held, written: true},
+		{
+			name:    "runs, and has no standby runtime",
+			state:   isa88.Running,
+			least:   runtimeapi.SwitchoverLimit,
+			most:    runtimeapi.SwitchoverLimit + 2*time.Second,
+			written: true,
+		},
+		{
+			name:    "runs, and the server aborts",
+			state:   isa88.Running,
+			then:    isa88.Aborting,
+			least:   5 * time.Second,
+			most:    7 * time.Second,
+			written: true,
+		},
+		{name: "runs, and then becomes inactive", state: isa88.Running, then: isa88.Idle, least: 5 * time.Second, most: 7 * time.Second},
+		{name: "runs without the server", state: isa88.Running, serverAway: true, most: 2 * time.Second, written: true},
+		{
+			name:       "runs without the server and a device",
+			state:      isa88.Running,
+			serverAway: true,
+			deviceLost: true,
+			least:      runtimeapi.EndLimit,
+			most:       runtimeapi.EndLimit,
+			written:    true,
+		},
+		{name: "inactive without the server", state: isa88.Idle, serverAway: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				stop := func() {}
+				io, drive := plant(s)
+				if c.state != "" {
+					stop = s.keepAlive()
+					s.putState(1, c.state, "")
+				}
+				after(2 * time.Second)
+				if c.serverAway {
+					stop()
+					after(runtimeapi.ContactTimeout + time.Second)
+				} else {
+					defer stop()
+				}
+				if c.deviceLost {
+					drive.cut()
+				}
+				began := time.Now()
+				ended := make(chan time.Time, 1)
+				go func() {
+					s.AwaitEnd(t.Context())
+					ended <- time.Now()
+				}()
+				if c.then != "" {
+					after(5 * time.Second)
+					s.putState(2, c.then, "")
+				}
+				for len(ended) == 0 {
+					if !c.serverAway {
+						s.takeEvents()
+					}
+					after(watchPeriod / 5)
+				}
+				took := (<-ended).Sub(began)
+				assert.GreaterOrEqual(t, took, c.least)
+				assert.LessOrEqual(t, took, c.most+reportTime)
+				assert.Equal(t, s.outputs.IsActiveRuntime(), s.ReportedState().SteppedDown, "the next runtime need not wait for the lease")
+				want := ""
+				if c.written {
+					want = ioHolds
+				}
+				assert.Equal(t, want, io.writes())
+			})
+		})
+	}
+}
+
+// Req: S-05
+func TestReplacedUnitGetsItsHoldValues(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		io, _ := plant(s)
+		s.putState(1, isa88.Running, "")
+		after(2 * time.Second)
+		s.apply(strings.Replace(plantConfig(), "unit-1", "unit-2", 1))
+		s.AwaitEnd(t.Context())
+		assert.Equal(t, ioHolds, io.writes())
+	})
+}

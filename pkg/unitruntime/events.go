@@ -1,0 +1,51 @@
+package unitruntime
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+)
+
+// handoverTime is how long a program that ends waits until the journal has its events.
+const handoverTime = 3 * time.Second
+
+// Events forgets the events that a cursor confirms, and returns the next ones.
+func (r *Runtime) Events(cursor runtimeapi.EventCursor) runtimeapi.EventList {
+	return r.events.After(cursor)
+}
+
+// awaitHandover waits until the journal has all events, unless the server is away.
+func (r *Runtime) awaitHandover(ctx context.Context) {
+	deadline := r.options.Clock.Now().Add(handoverTime)
+	for r.events.State() == runtimeapi.EventsWaiting && r.options.Clock.Now().Before(deadline) {
+		if r.outputs.SinceDesiredState() > runtimeapi.ContactTimeout || !notify.Wait(ctx, r.options.Clock, watchPeriod, nil) {
+			return
+		}
+	}
+}
+
+// recordDevices records the devices that fail or return while the server is away. It gets and returns the failed ones that are recorded.
+func (r *Runtime) recordDevices(recorded []string) []string {
+	failed := r.devices.Failed()
+	switch silence := r.outputs.SinceDesiredState(); {
+	case silence <= runtimeapi.KeepAlive:
+		// The server records the states of IOModules.
+		return failed
+	case silence <= runtimeapi.Lease:
+		return recorded
+	}
+	record := func(names, except []string, state v1alpha1.ModuleState) {
+		for _, name := range names {
+			if !slices.Contains(except, name) {
+				r.events.Add(runtimeapi.Event{Type: v1alpha1.RecordDevice, Action: string(state), Subject: name})
+			}
+		}
+	}
+	record(failed, recorded, v1alpha1.ModuleFault)
+	record(recorded, failed, v1alpha1.ModuleOnline)
+	return failed
+}

@@ -1,0 +1,209 @@
+package outputs
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+const (
+	// settleTime is how long after a write a device may still show the previous value. A PLC shows a new one after its next scan.
+	settleTime = time.Second
+	// lapsePeriods is the number of refresh periods without an accepted write after which a device may have fallen back.
+	lapsePeriods = 3
+	// retryDelay is the time until a write that got no response is repeated. It grows to maxRetryDelay.
+	retryDelay    = time.Second
+	maxRetryDelay = 3 * time.Second
+	// quietTime is how long an output must keep its hold value until it may be rewritten three times again.
+	quietTime = 30 * time.Second
+	// showTime is how long a corrected difference is still reported, so that it reaches the status and its alarm.
+	showTime = 5 * time.Second
+	// failureThreshold is the number of failed reads or unanswered writes in a row after which an output is no longer pending.
+	failureThreshold = 2
+	// unreadableBackoff multiplies the time between reads of an output that cannot be read.
+	unreadableBackoff = 5
+	// maxRewrites limits the writes after the first one. Late writes surprise people at the equipment, and some registers are EEPROM.
+	maxRewrites = 3
+)
+
+// rewriteDelay returns the time until the next write after a number of answered ones, from 1 to maxRewrites.
+func rewriteDelay(writes int) time.Duration {
+	return [maxRewrites]time.Duration{time.Second, 4 * time.Second, 10 * time.Second}[writes-1]
+}
+
+// state is what is known of an output while its Unit holds.
+type state uint8
+
+const (
+	// pending: the first attempts have not ended.
+	pending state = iota
+	// confirmed: a recent reading shows the hold value.
+	confirmed
+	// sent: the device has accepted the hold value, and the output cannot be read.
+	sent
+	// differs: the device shows another value, or does not accept the hold value.
+	differs
+	// unreachable: the output can no longer be observed.
+	unreachable
+)
+
+func (s state) hasHoldValue() bool { return s == confirmed || s == sent }
+
+// outputProblem explains why an output is not known to have its hold value. The zero value is none.
+type outputProblem struct{ reason, message string }
+
+func problemOf(err error) outputProblem {
+	return outputProblem{string(driver.ReasonOf(err)), driver.CauseOf(err)}
+}
+
+func lapseCause(period time.Duration) string {
+	return fmt.Sprintf("the device has accepted no write for %s", lapsePeriods*period)
+}
+
+// holdInputs are the inputs of compare that do not come from writes and readings.
+type holdInputs struct {
+	now time.Time
+	// readable is false for a write-only output.
+	readable bool
+	// writeOnce is true if the output gets only the first write.
+	writeOnce bool
+	// readPeriod is the time between two reads. A reading counts until it is older than maxAge.
+	readPeriod, maxAge time.Duration
+	// refreshPeriod is 0 for an output that keeps its value. refreshes is true if this runtime refreshes hold values.
+	refreshPeriod time.Duration
+	refreshes     bool
+	// lost is why no path reaches the device.
+	lost outputProblem
+	// halted is why the readings of the device confirm nothing.
+	halted outputProblem
+	// aliveAt is the latest time at which the program of the device is known to have run.
+	aliveAt time.Time
+}
+
+// comparison is the result of compare.
+type comparison struct {
+	state state
+	outputProblem
+	// safe is true if the output has its hold value now, as far as the device can show it.
+	safe bool
+	// write and read are true if they are due. An urgent read goes first on the line, because the state depends on it.
+	write, read, urgent bool
+	// refresh is true if a refresh is due. lapsed is true if the device may have fallen back for lack of one.
+	refresh, lapsed bool
+}
+
+// compare compares the hold value of an output with what was observed. It decides everything about an output while its Unit holds.
+func compare(h history, c holdInputs) comparison {
+	age := c.now.Sub(h.readAt)
+	readback := h.readback
+	if age > c.maxAge {
+		readback = nothing
+	}
+	result := comparison{write: h.writeDue(readback, c), read: h.readDue(c)}
+	expiresSoon := readback == nothing || age > c.maxAge/2
+	result.urgent = expiresSoon && h.readFailures < failureThreshold
+	if c.refreshPeriod > 0 && h.response != notSent {
+		result.refresh = c.refreshes && min(c.now.Sub(h.wroteAt), c.now.Sub(h.refreshedAt)) >= c.refreshPeriod
+		result.lapsed = c.now.Sub(h.renewedAt) > lapsePeriods*c.refreshPeriod
+	}
+	result.state, result.outputProblem = h.state(readback, result.lapsed, c)
+	if result.state.hasHoldValue() && c.aliveAt.Before(h.firstWriteAt) {
+		// The memory of a stopped program keeps what is written.
+		result.state = pending
+	}
+	readBack := result.state != unreachable && readback == holdValue
+	result.safe = result.state == sent || readBack
+	return result
+}
+
+// state returns the state of an output with a recent readback. The first case that applies decides.
+func (h history) state(readback observation, lapsed bool, c holdInputs) (state, outputProblem) {
+	var none outputProblem
+	writeFails := h.response == refused || h.silences >= failureThreshold
+	unreadable := !c.readable || h.readFailures >= failureThreshold
+	wasReadBack := h.response == accepted && h.wasRead
+	readingsEnded := unreadable || h.readback != nothing
+	switch {
+	case c.lost != none:
+		return unreachable, c.lost
+	case c.halted != none && h.response != notSent:
+		return unreachable, c.halted
+	case readback == holdValue && h.difference == "":
+		return confirmed, none
+	case readback != holdValue && writeFails:
+		return differs, h.failure
+	case h.difference != "":
+		return differs, outputProblem{runtimeapi.ReasonNotKept, h.difference}
+	case wasReadBack && readingsEnded:
+		return unreachable, outputProblem{string(runtimeapi.DeviceUnreadable), "the output can no longer be read"}
+	case h.interrupted:
+		return unreachable, outputProblem{"Interrupted", "the device may have restarted since the write"}
+	case h.response != accepted || !unreadable:
+		return pending, none
+	case lapsed:
+		return differs, outputProblem{reasonNotRefreshed, lapseCause(c.refreshPeriod)}
+	default:
+		return sent, none
+	}
+}
+
+// withoutSupervision changes a comparison for a device that is out of service. The Unit does not wait for it, and a difference is no fault.
+func withoutSupervision(c comparison) comparison {
+	c.lapsed = false
+	if !c.state.hasHoldValue() {
+		c.state = unreachable
+		c.outputProblem = outputProblem{runtimeapi.ReasonOutOfService, "the device is out of service"}
+	}
+	return c
+}
+
+// withoutWrites changes a comparison for a device that is released. Only a reading shows its hold value.
+func withoutWrites(c comparison, l link) comparison {
+	c.write = false
+	switch {
+	case c.state == pending && l == linkUp:
+		return c
+	case c.state == sent:
+		c.state = unreachable
+	}
+	return withoutSupervision(c)
+}
+
+func (h history) writeDue(readback observation, c holdInputs) bool {
+	waited := c.now.Sub(h.wroteAt)
+	stillRefused := h.response == refused && h.readback != holdValue
+	switch {
+	case h.response == notSent:
+		return true
+	case h.interrupted && !c.writeOnce:
+		return true
+	case h.response == unanswered:
+		return waited >= min(time.Duration(h.silences)*retryDelay, maxRetryDelay)
+	case c.writeOnce || h.writes > maxRewrites:
+		return false
+	case readback == otherValue || stillRefused:
+		return waited >= rewriteDelay(h.writes)
+	default:
+		return false
+	}
+}
+
+func (h history) readDue(c holdInputs) bool {
+	waited := c.now.Sub(h.askedAt)
+	switch {
+	case !c.readable || h.response == notSent:
+		return false
+	case h.readFailures >= failureThreshold:
+		return waited > unreadableBackoff*c.readPeriod
+	case h.readback == nothing && h.response == refused:
+		// No new value is on its way, and others need the line.
+		return waited >= settleTime
+	case h.readback == nothing:
+		return waited >= tick
+	default:
+		// If the tag's own period is short enough, its scheduled read comes first.
+		return waited > c.readPeriod+tick
+	}
+}

@@ -1,0 +1,213 @@
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+// DrainTime is how long the response to a desired state waits for earlier writes to end. If they do not, it is not reported as applied yet.
+// Together with saveTime it is shorter than the timeout of the controllers.
+const DrainTime = 800 * time.Millisecond
+
+// PutDesiredState applies a desired state from the controllers. When it returns, that is stored and in force, and drivers have no writes
+// that it forbids, unless a driver hangs.
+func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) *wire.Error {
+	if refusal := o.accept(desired); refusal != nil {
+		return refusal
+	}
+	o.await(ctx, DrainTime, o.drained)
+	return nil
+}
+
+func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
+	previous := o.mode()
+	if refusal := cmp.Or(o.checkUnit(desired.UID), checkDesiredState(desired, previous.desired)); refusal != nil {
+		return refusal
+	}
+	sentAt, isLease := o.sentAt(desired.Heard)
+	o.locked(func() { o.current.lastContact = times.Later(o.current.lastContact, sentAt) })
+	if desired.ActiveRuntime == previous.pod && !previous.namedByServer() {
+		o.takeOver(desired, previous)
+	}
+	if desired.StepsDown(previous.pod, previous.desired) {
+		o.StepDown()
+	}
+	hasWatched := previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched
+	if desired.Phase == runtimeapi.PhaseUnwatched && hasWatched {
+		// This runtime has watched the Unit. But the new server does not know yet whether others have a lease.
+		desired.Phase = runtimeapi.PhaseFencing
+	}
+	// The desired state is only stored if it changes, and these fields change often.
+	desired.Heard = 0
+	desired.Previous = nil
+	desired.Probes = nil
+	latch := previous.latch
+	acknowledged := latch != nil && desired.LatchAcknowledged == latch.ID
+	if acknowledged && !isa88.Holdable(desired.State) {
+		latch = nil
+	}
+	repeated := previous.fresh && reflect.DeepEqual(previous.desired, &desired)
+	if !repeated || latch != previous.latch {
+		o.change(&desired, latch)
+	}
+	// Only now: the lease must not allow a write that this desired state forbids.
+	if isLease && desired.Phase.GrantsLease() {
+		o.renewLease(sentAt.Add(runtimeapi.Lease))
+	}
+	return nil
+}
+
+// change puts a new desired state in force. The caller holds commitMu.
+func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) {
+	o.locked(func() { o.stop.adopt(desired.FailedStop) })
+	if !isa88.Holds(desired.State) {
+		o.recordResultIfFinished()
+	}
+	current := o.mode()
+	if current.desired == nil || current.desired.State != desired.State {
+		o.options.Log.Info("Desired state", "state", desired.State, "revision", desired.Revision, "episode", desired.Episode)
+	}
+	// An interlock that is tripped now must hold the Unit before the desired state allows any write.
+	next := *current
+	next.desired = desired
+	next.latch = latch
+	next.fresh = true
+	next.schedule(current, o.now())
+	o.commit(desired, o.nextLatch(&next), true)
+}
+
+// sentAt returns the earliest time at which the server can have sent a desired state with a DesiredState.Heard, and whether that is known.
+func (o *Outputs) sentAt(heard time.Duration) (time.Time, bool) {
+	if heard <= 0 || heard > o.Uptime() {
+		return o.now(), false
+	}
+	return o.started.Add(heard), true
+}
+
+// renewLease extends the lease, and wakes the writes that wait for one.
+func (o *Outputs) renewLease(end time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.current.leaseLeft(o.now()) == 0 {
+		defer o.options.Changes.Notify()
+	}
+	o.current.leaseEnd = times.Later(o.current.leaseEnd, end)
+}
+
+// takeOver continues the work of the previous runtime, with the first desired state that names this pod.
+func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
+	if desired.Previous != nil {
+		o.options.Conditions.Continue(*desired.Previous)
+		left := min(desired.Previous.StopTimeLeft-desired.Previous.Age, previous.config.Logic.TimeToStop())
+		o.locked(func() {
+			o.stop.previousDeadline = o.now().Add(left)
+			o.current.refreshed = desired.Previous.Refreshed
+		})
+	}
+	// A program without an earlier desired state may have restarted in the sequence.
+	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fresh })
+}
+
+// checkUnit refuses a request for another Unit.
+func (o *Outputs) checkUnit(uid string) *wire.Error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if uid != o.unit.UID {
+		return conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q", uid, o.unit.Name, o.unit.UID)
+	}
+	return nil
+}
+
+// checkDesiredState returns why a desired state may not follow the current one, or nil.
+func checkDesiredState(desired runtimeapi.DesiredState, current *runtimeapi.DesiredState) *wire.Error {
+	switch {
+	case !known(desired.State):
+		return wire.Invalid(fmt.Sprintf("unknown state %q", desired.State))
+	case current == nil || desired.Revision > current.Revision:
+		return nil
+	case desired.Revision < current.Revision:
+		return conflict("the desired state has revision %d, but the current one has revision %d", desired.Revision, current.Revision)
+	case desired.State != current.State || desired.Episode != current.Episode:
+		return conflict("the current desired state has the same revision %d but another state or episode: %s",
+			desired.Revision, current.State)
+	default:
+		return nil
+	}
+}
+
+func conflict(format string, args ...any) *wire.Error {
+	return &wire.Error{Code: http.StatusConflict, Message: fmt.Sprintf(format, args...)}
+}
+
+// commit stores a desired state, a latch and the failed stop, and puts them in force. It forbids users' writes before it waits for the
+// disk, and allows them only afterwards. If the disk fails, the runtime continues: applying a desired state is more important than
+// remembering it. The caller holds commitMu.
+func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch, fresh bool) {
+	activate := func(stored bool) {
+		o.update(func(m *mode) {
+			m.desired = desired
+			m.latch = latch
+			m.fresh = fresh
+			m.stored = stored
+		})
+	}
+	defer activate(true)
+	s := State{Desired: desired, Latch: latch, FailedStop: o.failedStop()}
+	sameTask := s.sameTask(o.saved)
+	if sameTask && desired.Stop == o.saved.Desired.Stop {
+		// The revision changes with every write of the status. A hold must not wait until a slow disk has stored that.
+		return
+	}
+	running := desired != nil && desired.State == isa88.Running
+	forbidsWrites := !running || latch != nil
+	if forbidsWrites && !sameTask {
+		activate(false)
+	}
+	o.saved = s
+	if err := o.options.State.Save(s); err != nil {
+		o.saved = State{FailedStop: s.FailedStop}
+		o.options.Metrics.StateErrors.Inc()
+		o.options.Log.Error(err, "Could not store the desired state; it will be lost if the program restarts")
+	}
+}
+
+// SetUnit sets the Unit of a new config file. The runtime steps down if the file names another active runtime: the kubelet updates the
+// file even if the server cannot reach this pod. It forgets the desired state of a deleted Unit with the same name.
+func (o *Outputs) SetUnit(unit configfile.Unit) {
+	var previous string
+	o.locked(func() {
+		previous = o.unit.ActiveRuntime
+		o.unit = unit
+	})
+	self := o.options.PodUID
+	wasActive := self != "" && previous == self
+	namesOther := unit.ActiveRuntime != "" && unit.ActiveRuntime != self
+	if wasActive && namesOther {
+		o.StepDown()
+	}
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
+	if desired := o.mode().desired; desired != nil && desired.UID != unit.UID {
+		o.options.Log.Info("Ignoring the stored desired state of another Unit", "uid", desired.UID)
+		o.locked(func() { o.stop = stop{} })
+		o.commit(nil, nil, false)
+	}
+}
+
+// StepDown ends the open pulses at once, and forbids all other writes until the program ends.
+func (o *Outputs) StepDown() {
+	o.options.Log.Info("This runtime steps down", "pod", o.options.PodUID)
+	o.update(func(m *mode) { m.steppedDown = true })
+}

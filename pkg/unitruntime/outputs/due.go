@@ -1,0 +1,234 @@
+package outputs
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+// goal is what a tag must have.
+type goal uint8
+
+const (
+	// noGoal: nothing writes the tag again.
+	noGoal goal = iota
+	// keepLevel: the expected value. It is refreshed while the device has it, and never corrected.
+	keepLevel
+	// reachHoldValue: the hold value. It is written until the device has it.
+	reachHoldValue
+)
+
+// goalOfTag returns the one goal that a tag has now.
+func goalOfTag(p *point, c circumstances) goal {
+	switch {
+	case c.enforces(p) && c.service != released:
+		return reachHoldValue
+	case p.level == nil || c.authority == standby:
+		return noGoal
+	case !p.isOutput():
+		return keepLevel
+	case c.phase == phaseIdle:
+		return noGoal
+	case c.service == released && p.unwritten():
+		return noGoal
+	case c.phase == phaseRun:
+		return keepLevel
+	case p.atHoldValue() || c.runOn.running[p.tag.TagKey]:
+		return keepLevel
+	default:
+		// The Output is about to get its hold value.
+		return noGoal
+	}
+}
+
+// action is a kind of write, apart from hold values.
+type action uint8
+
+const (
+	noAction action = iota
+	serveRequest
+	endPulse
+	feedWatchdog
+	refreshLevel
+)
+
+// task is the next write to a device. It has a point or a request.
+type task struct {
+	action  action
+	point   *point
+	at      time.Time
+	request *request
+}
+
+// due returns the write that is due first, which may be in the future. The end of a pulse precedes all others when its time has come.
+func due(points []*point, requests []*request, c circumstances) task {
+	var first task
+	if len(requests) > 0 {
+		first = task{action: serveRequest, at: requests[0].at, request: requests[0]}
+	}
+	for _, p := range points {
+		next := dueAt(p, c)
+		switch {
+		case next.isDue(endPulse, c.now):
+			return next
+		case !next.precedes(first):
+		case next.isDue(feedWatchdog, c.now) && !feeds(points, c):
+		default:
+			first = next
+		}
+	}
+	return first
+}
+
+func (t task) isDue(a action, now time.Time) bool { return t.action == a && !t.at.After(now) }
+
+func (t task) precedes(other task) bool {
+	if t.action == noAction {
+		return false
+	}
+	return other.action == noAction || t.at.Before(other.at)
+}
+
+// dueAt returns the next write of one tag.
+func dueAt(p *point, c circumstances) task {
+	switch {
+	case p.pulse != nil:
+		return endOfPulse(p, c)
+	case c.authority == standby || !p.tag.Writable():
+		return task{}
+	case p.tag.Role == v1alpha1.TagRoleWatchdog:
+		return task{action: feedWatchdog, point: p, at: p.watchdog.due}
+	case mayRefresh(p, c):
+		// A Command may switch the Output off, and a PLC shows that only after its next scan.
+		at := times.Later(p.level.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(settleTime))
+		return task{action: refreshLevel, point: p, at: times.Later(at, p.level.retryAt)}
+	default:
+		return task{}
+	}
+}
+
+// endOfPulse returns the next attempt to end an open pulse. An interrupted pulse ends at once.
+func endOfPulse(p *point, c circumstances) task {
+	epochEnded := p.pulse.startedIn != nil && p.pulse.startedIn != c.epoch
+	interrupted := epochEnded || c.authority == standby
+	switch {
+	case p.pulse.owed && !interrupted:
+		return task{action: endPulse, point: p, at: p.pulse.endAt}
+	case p.pulse.due(situation{now: c.now, lost: c.link == linkDown}):
+		return task{action: endPulse, point: p, at: c.now}
+	default:
+		return task{}
+	}
+}
+
+// mayRefresh reports whether the level of a tag is written again in each refresh period.
+func mayRefresh(p *point, c circumstances) bool {
+	switch {
+	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepLevel:
+		return false
+	case p.isLost() || c.link == linkDown:
+		return false
+	case !p.compared() && p.level.uncertain:
+		return false
+	case c.service != inService:
+		// People may have changed a value that is not read.
+		return p.compared() && p.atHoldValue()
+	default:
+		return c.authority == leased || p.atHoldValue()
+	}
+}
+
+// holdWork has the hold values that are due at one device. Writes and reads are in the declared order.
+type holdWork struct {
+	writes, refreshes, reads []*point
+	// lastWrites and lastRefreshes are those of outputs that have repeatedly disconnected the device. They end an attempt.
+	lastWrites, lastRefreshes []*point
+	// observed are the outputs that were read after their last write.
+	observed []*point
+	// urgent is true if the reads go first on the line. first is true if an output has not been written in this round.
+	urgent, first bool
+}
+
+func (w holdWork) hasWrites() bool { return len(w.writes)+len(w.lastWrites) > 0 }
+
+// sends reports whether a write or a refresh is due.
+func (w holdWork) sends() bool { return w.hasWrites() || len(w.refreshes)+len(w.lastRefreshes) > 0 }
+
+// dueHoldWork returns what is due for the hold values of a device.
+func dueHoldWork(points []*point, c circumstances) holdWork {
+	var work holdWork
+	var refreshes []*point
+	for p, result := range compareAll(points, c) {
+		if result.write && p.goesLast() {
+			work.lastWrites = append(work.lastWrites, p)
+		} else if result.write {
+			work.writes = append(work.writes, p)
+			work.first = work.first || p.hold.response == notSent
+		}
+		if result.refresh {
+			refreshes = append(refreshes, p)
+		}
+		if p.hold.readback != nothing && p.hold.readFailures == 0 {
+			work.observed = append(work.observed, p)
+		}
+		if result.read {
+			work.reads = append(work.reads, p)
+			work.urgent = work.urgent || result.urgent
+		}
+	}
+	// An attempt may end after any refresh, so the one that has waited longest goes first.
+	slices.SortStableFunc(refreshes, func(a, b *point) int {
+		return cmp.Or(cmp.Compare(a.hold.disconnects, b.hold.disconnects), a.hold.refreshedAt.Compare(b.hold.refreshedAt))
+	})
+	for _, p := range refreshes {
+		if p.goesLast() {
+			work.lastRefreshes = append(work.lastRefreshes, p)
+		} else {
+			work.refreshes = append(work.refreshes, p)
+		}
+	}
+	return work
+}
+
+// compareAll yields the comparison of each Output whose hold value is enforced, in the declared order.
+func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] {
+	return func(yield func(*point, comparison) bool) {
+		if !c.enforcesAny() {
+			return
+		}
+		for _, p := range points {
+			if c.enforces(p) && !yield(p, compareOutput(p, c)) {
+				return
+			}
+		}
+	}
+}
+
+func compareOutput(p *point, c circumstances) comparison {
+	inputs := c.holdInputs
+	inputs.readable = p.tag.Readable()
+	// The device may have refused the only write because its watchdog had expired.
+	retry := c.grace == graceAfterClear && p.hold.response == refused
+	inputs.writeOnce = p.writeOnce() && !retry
+	inputs.refreshPeriod = p.tag.RefreshPeriod
+	inputs.refreshes = c.authority != standby && goalOfTag(p, c) == reachHoldValue
+	switch result := compare(p.hold.history, inputs); {
+	case c.skipped[p.tag.TagKey]:
+		return comparison{
+			state: unreachable, safe: true, outputProblem: outputProblem{runtimeapi.ReasonSkipped, "another tag writes the same output"},
+		}
+	case p.tag.Problem != "":
+		return comparison{state: unreachable, outputProblem: outputProblem{reasonNotWritable, p.tag.Problem}}
+	case c.service == stopOwed:
+		return withoutSupervision(result)
+	case c.service == released:
+		return withoutWrites(result, c.link)
+	default:
+		return result
+	}
+}

@@ -1,0 +1,225 @@
+package outputs
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// maxDelay is how long other writes wait for the hold values of their device.
+const maxDelay = 500 * time.Millisecond
+
+// attempt is one try to do the work for hold values on one path. Its errors mean that the path does not reach the device.
+type attempt struct {
+	*writer
+	mode  *mode
+	round int
+	route route
+	path  driver.Device
+}
+
+// enforce does the work for hold values on the first path that reaches the device.
+func (w *writer) enforce(ctx context.Context, m *mode) {
+	started := w.now()
+	a := attempt{writer: w, mode: m}
+	var routes []route
+	w.locked(func() {
+		a.round = w.hold.round
+		routes = w.hold.paths.routes(w.device)
+	})
+	if work := a.work(); work.hasWrites() || work.urgent {
+		defer w.options.Changes.Notify()
+	}
+	errs := map[route]error{}
+	for _, a.route = range routes {
+		errs[a.route] = w.onRoute(ctx, a.route, func(path driver.Device) error {
+			a.path = path
+			return a.run(ctx)
+		})
+		if errs[a.route] == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if ctx.Err() != nil || w.hold.round != a.round {
+		return
+	}
+	if errs[a.route] != nil {
+		w.hold.paths.recordFailure(w.device, started, w.now(), errs)
+		return
+	}
+	if w.hold.paths.failures > 0 {
+		w.recordReconnect(w.hold.paths.triedAt)
+	}
+	w.hold.paths = paths{triedAt: w.now(), duration: w.now().Sub(started), otherWorked: a.route == otherRoute}
+}
+
+// work returns what is due now.
+func (a attempt) work() holdWork {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return dueHoldWork(a.points, a.catchUp())
+}
+
+// run writes, refreshes and then reads. If nothing is due, it checks the device.
+func (a attempt) run(ctx context.Context) error {
+	d := a.device
+	first := driver.With(ctx, driver.Options{Hold: true})
+	work := a.work()
+	if work.hasWrites() || d.State().Failing {
+		if err := d.Verify(first, a.path); err != nil {
+			return err
+		}
+	}
+	if !work.sends() && len(work.reads) == 0 {
+		return d.CheckNow(first, a.path)
+	}
+	if work.hasWrites() && len(work.observed) > 0 {
+		// Find all differences first, so that they are corrected in the declared order.
+		if err := a.read(driver.With(first, driver.Options{WithoutWaiting: true}), work.observed); err != nil {
+			return err
+		}
+		work = a.work()
+	}
+	if err := a.writeAll(ctx, work.writes, work.refreshes); err != nil {
+		return err
+	}
+	if err := a.writeAll(ctx, work.lastWrites, work.lastRefreshes); err != nil {
+		return err
+	}
+	work = a.work()
+	if work.urgent || d.State().Failing {
+		ctx = first
+	}
+	if a.route == usualRoute {
+		// The path stays open, so a later attempt gets the values of a new subscription. Writes may become due meanwhile.
+		ctx = driver.With(ctx, driver.Options{WithoutWaiting: true})
+	}
+	return a.read(ctx, work.reads)
+}
+
+// writeAll writes hold values, and then refreshes others. It leaves refreshes to the next attempt when a write or an urgent read is due.
+func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error {
+	for _, p := range writes {
+		if err := a.write(ctx, kindHold, p); err != nil {
+			return err
+		}
+	}
+	for _, p := range refreshes {
+		if err := verify(driver.With(ctx, driver.Options{Hold: true}), a.device, a.route, a.path); err != nil {
+			return err
+		}
+		if err := a.write(ctx, kindRefresh, p); err != nil {
+			return err
+		}
+		next := a.work()
+		// An attempt with an output that disconnects the device may never get to its reads.
+		readsNext := next.urgent && len(next.lastWrites)+len(next.lastRefreshes) == 0
+		if len(next.writes) > 0 || readsNext {
+			break
+		}
+	}
+	return nil
+}
+
+// write writes one hold value. Before that, it sends a stop command or the end of a pulse that has waited too long.
+func (a attempt) write(ctx context.Context, kind string, p *point) error {
+	var next task
+	a.locked(func() { next = due(a.points, a.requests, a.catchUp()) })
+	overdue := next.action != noAction && a.now().Sub(next.at) >= maxDelay
+	if overdue && a.route == usualRoute {
+		a.do(ctx, a.mode, next)
+	}
+	ctx = driver.With(ctx, driver.Options{Hold: true})
+	// The reader may have found another device during the previous write.
+	if err := a.device.Exchanged(); err != nil {
+		return err
+	}
+	t := a.tagsOf(p)[0]
+	if t.HoldValue == nil {
+		return nil
+	}
+	answering := !a.device.State().Failing
+	result := a.send(ctx, a.path, &request{kind: kind, tag: t, value: *t.HoldValue, epoch: a.mode.epoch})
+	if result.superseded() {
+		return ctx.Err()
+	}
+	ended := a.now()
+	if result.response == notSent {
+		return result.err
+	}
+	if result.response == unanswered {
+		// Go on with the next output if the device ignores only this one.
+		if a.device.CheckNow(ctx, a.path) != nil {
+			if answering {
+				a.record(t, func(o *heldOutput) { o.disconnects++ })
+			}
+			return result.err
+		}
+		if err := a.device.Verify(ctx, a.path); err != nil {
+			return err
+		}
+	}
+	a.record(t, func(o *heldOutput) {
+		if kind == kindRefresh {
+			o.recordRefresh(ended, result.response)
+			return
+		}
+		if o.silences == 0 || result.response != unanswered {
+			a.options.Log.Info("Hold value written", "tag", t.Path(), "value", *t.HoldValue, "outcome", result.outcome())
+		}
+		o.recordWrite(ended, result.response, result.problem())
+	})
+	return nil
+}
+
+// read reads outputs. The store passes their readings to the writer.
+func (a attempt) read(ctx context.Context, points []*point) error {
+	if len(points) == 0 {
+		return nil
+	}
+	tags := a.tagsOf(points...)
+	started := a.now()
+	err := a.device.ReadNow(ctx, a.path, tags)
+	postponed := errors.Is(err, driver.ErrPending) && driver.OptionsOf(ctx).WithoutWaiting
+	failed := err != nil && !postponed
+	if failed && a.device.CheckNow(driver.With(ctx, driver.Options{Hold: true}), a.path) != nil {
+		return err
+	}
+	for _, t := range tags {
+		a.record(t, func(o *heldOutput) {
+			switch {
+			case !o.askedAt.Before(started):
+			case driver.OptionsOf(ctx).Hold && !postponed:
+				o.recordReading(started, nothing, "")
+			default:
+				// The line may only be busy. The read becomes urgent before the last one expires.
+				o.askedAt = started
+			}
+		})
+	}
+	return nil
+}
+
+func (a attempt) tagsOf(points ...*point) []*config.Tag {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	tags := make([]*config.Tag, len(points))
+	for i, p := range points {
+		tags[i] = p.tag
+	}
+	return tags
+}
+
+// record changes the history of an Output, unless the round or the tag has changed meanwhile.
+func (a attempt) record(t *config.Tag, change func(*heldOutput)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if p := a.pointOf(t); p != nil && a.hold.round == a.round {
+		change(&p.hold)
+	}
+}

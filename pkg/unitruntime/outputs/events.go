@@ -1,0 +1,44 @@
+package outputs
+
+import (
+	"context"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// recordStep records a step that has ended. For a write, event has the time at which it was sent.
+func (o *Outputs) recordStep(ctx context.Context, event runtimeapi.Event, step *v1alpha1.Step, uncertain bool, failure error) {
+	event.Message = o.mode().config.DescribeStep(step)
+	if step.Write != nil {
+		event.Subject = step.Write.Tag
+		event.Changes = []v1alpha1.RecordChange{{Field: step.Write.Tag, To: step.Write.Value}}
+	} else {
+		event.Until = o.now()
+	}
+	if step.Until != nil {
+		event.Subject = step.Until.Tag
+	}
+	// A wait ends without an error, also if it is interrupted.
+	mayBeUnfinished := failure != nil || step.Wait != nil
+	switch {
+	case uncertain:
+		event.Outcome = "Uncertain"
+	case ctx.Err() != nil && mayBeUnfinished:
+		event.Outcome = "Interrupted"
+	case failure != nil:
+		event.Outcome = "Failed"
+		event.Message += ": " + failure.Error()
+	default:
+		event.Outcome = "Done"
+	}
+	o.options.Events.Add(event)
+}
+
+// recordHoldValue records a hold value that a device has accepted.
+func (o *Outputs) recordHoldValue(r *request) {
+	o.options.Events.Add(runtimeapi.Event{
+		Type: v1alpha1.RecordStop, Action: v1alpha1.ActionHoldValues, At: r.sentAt,
+		Changes: []v1alpha1.RecordChange{{Field: r.tag.Path(), To: r.value}},
+	})
+}

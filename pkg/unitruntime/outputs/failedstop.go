@@ -1,0 +1,182 @@
+package outputs
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// This file connects stopState with commands, devices and the server. Except for failedStop, the callers hold the lock.
+
+// minPause is how long a watchdog must get no value until that counts as a pause. Each hold delays it for its first writes.
+const minPause = 2 * time.Second
+
+func (o *Outputs) failedStop() *v1alpha1.FailedStop {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.stop.failed
+}
+
+// adopt takes over a failed stop that the server or the state file has stored. stored may be nil.
+func (s *stop) adopt(stored *v1alpha1.FailedStop) {
+	if !stored.Latched() || s.isLatched(stored.ID) {
+		return
+	}
+	s.failed = &v1alpha1.FailedStop{ID: stored.ID, Tag: stored.Tag, Message: stored.Message}
+	s.state = stopState{phase: stopFailed}
+}
+
+func (s *stop) isLatched(id string) bool { return s.failed != nil && s.failed.ID == id }
+
+// standsStill reports whether the equipment is known to stand still, also during a latch.
+func (s *stop) standsStill() bool {
+	return s.state.phase == stopConfirmed || s.inputs.motion == motionEnded
+}
+
+// clearedStop returns the ID of the failed stop that a user has cleared, until the equipment has proven that it stays stopped.
+func (m *mode) clearedStop() string {
+	hasFailed := m.desired != nil && m.desired.FailedStop != nil
+	if !hasFailed || m.desired.FailedStop.Latched() {
+		return ""
+	}
+	return m.desired.FailedStop.ID
+}
+
+// followCommands passes a change of the mode to the state of the stop.
+func (o *Outputs) followCommands(before *mode, now time.Time) {
+	m := &o.current
+	s := &o.stop
+	switch {
+	case s.isLatched(m.clearedStop()):
+		o.clear(now)
+	case s.failed != nil:
+	case !m.goal.EndsWithHoldValues(), !m.isActive():
+		s.state = stopState{}
+	case !before.isActive():
+		s.state = inheritedStop(m.desired.Stop)
+		if s.state.pausesWatchdogs() || m.clearedStop() != "" {
+			s.state.beginProbation(now, m.config.Logic.TimeToStop())
+		}
+	case m.goalNumber != before.goalNumber:
+		s.state.command(false)
+	case m.desired.Command == "", m.desired.Command == before.desired.Command:
+	case m.desired.Clear:
+		o.clear(now)
+	default:
+		s.state.command(true)
+	}
+}
+
+// clear ends a failed stop and a pause of the watchdogs. It does not end the alarm of equipment that is not safe.
+func (o *Outputs) clear(now time.Time) {
+	s := &o.stop
+	s.failed = nil
+	s.inputs.now = now
+	s.state.clear(s.inputs)
+	s.round.restartTime(now)
+	if s.round != nil && !s.state.clearing {
+		s.round.notSafe = true
+	}
+}
+
+// advanceStop passes the inputs to the state of the stop, and records a new latch.
+func (o *Outputs) advanceStop(in stopInputs) {
+	s := &o.stop
+	s.inputs = in
+	if s.state.observe(in) {
+		s.round.restartTime(in.now)
+	}
+	if s.state.phase == stopFailed {
+		o.failStop(in.contradiction)
+	}
+}
+
+// failStop closes the latch, unless it is closed.
+func (o *Outputs) failStop(cause contradiction) {
+	s := &o.stop
+	if s.failed != nil {
+		return
+	}
+	s.state = stopState{phase: stopFailed}
+	s.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: cause.tag.Path(), Message: cause.message}
+	event := runtimeapi.Event{
+		Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: cause.readAt, Subject: s.failed.Tag, Message: cause.message,
+		CorrelationID: s.failed.ID,
+	}
+	// A failed stop belongs to its run, even if that is finished. One that follows a CLEAR does not: a user could add lines that way.
+	if desired := o.current.desired; desired.Run != nil && desired.FailedStop == nil {
+		event.RunID = desired.Run.ID
+	}
+	o.options.Events.Add(event)
+	o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", s.failed.ID, "message", cause.message)
+	o.options.Conditions.Changes.Notify()
+}
+
+// scopeGrew reports whether an edit, or the end of a timed override, has added something that no confirmation covers.
+func (o *Outputs) scopeGrew(bypassed []string) bool {
+	m := &o.current
+	s := &o.stop
+	excused := slices.Clone(bypassed)
+	for module := range m.devices {
+		if m.outOfService(module) {
+			excused = append(excused, module)
+		}
+	}
+	edited := s.holdPlan != "" && s.holdPlan != m.config.HoldPlan
+	returned := slices.ContainsFunc(s.excused, func(name string) bool { return !slices.Contains(excused, name) })
+	s.holdPlan = m.config.HoldPlan
+	s.excused = excused
+	return edited || returned
+}
+
+// followPauses begins a probation when a watchdog runs again. It reports whether CLEAR would end a pause.
+func (o *Outputs) followPauses(now time.Time) (paused bool) {
+	m := &o.current
+	stops := m.goal.EndsWithHoldValues() && m.operates()
+	for _, w := range m.sortedWriters {
+		since := cmp.Or(w.pausedSince, now)
+		w.pausedSince = time.Time{}
+		if !stops || !w.hasWatchdog() {
+			continue
+		}
+		long := now.Sub(since) >= minPause
+		switch c := w.circumstances(); {
+		case c.link == linkDown && c.stop == stopConfirmed:
+			// The first values of a device that is switched on again must not latch.
+		case c.link == linkDown, c.awaitsOwedStop():
+			w.pausedSince = since
+		case !feeds(w.points, c):
+			w.pausedSince = since
+			certain := long || c.stop == stopOverdue
+			if certain && !w.device.State().Failing {
+				paused = true
+			}
+		case long:
+			o.stop.state.beginProbation(now, m.config.Logic.TimeToStop())
+		}
+	}
+	return paused && !o.stop.state.clearing
+}
+
+// proveStop follows how long the equipment has been safe since a CLEAR. It reports whether that has just become long enough.
+func (o *Outputs) proveStop(now time.Time) bool {
+	s := &o.stop
+	cleared := o.current.clearedStop()
+	switch {
+	case cleared == "", s.failed != nil:
+		s.proven = ""
+		s.provingSince = time.Time{}
+	case s.proven == cleared:
+	case !s.inputs.safe():
+		s.provingSince = time.Time{}
+	case s.provingSince.IsZero():
+		s.provingSince = now
+	case now.Sub(s.provingSince) >= s.inputs.safeWithin:
+		s.proven = cleared
+		return true
+	}
+	return false
+}

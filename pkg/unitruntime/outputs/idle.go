@@ -1,0 +1,37 @@
+package outputs
+
+import (
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// In Idle, the runtime writes no Output, so people can move the equipment at its panel. This file notices that.
+
+// differs reports whether a number of readings in a row have not shown the hold value of an unwritten Output. The caller holds the lock.
+func (o *Outputs) differs(p *point, readings int) bool {
+	if !p.unwritten() || p.level.differences < readings {
+		return false
+	}
+	return p.compared() && !o.options.Store.Current(p.tag.TagKey).Status.Bad()
+}
+
+// describeMissingHoldValue leaves out the present value, because each change of it would change the status.
+func describeMissingHoldValue(t *config.Tag) string {
+	return t.Path() + " does not have its hold value " + validation.Cut(*t.HoldValue)
+}
+
+// idleActivity describes the first sign that equipment in service runs, or returns "". The caller holds the lock.
+func (o *Outputs) idleActivity() string {
+	m := &o.current
+	for w, p := range m.points() {
+		if o.differs(p, lostReadings) && !w.outOfService() {
+			return describeMissingHoldValue(p.tag)
+		}
+	}
+	for _, f := range m.checkSafeWhen(o.options.Conditions.Feedback(), o.now()).supervised {
+		if f.False {
+			return f.Message
+		}
+	}
+	return ""
+}

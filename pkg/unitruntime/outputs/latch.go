@@ -1,0 +1,239 @@
+package outputs
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
+)
+
+// lastSteps is how long after a request to end the program still executes steps. The rest of its time is for the hold values.
+const lastSteps = runtimeapi.EndLimit - 4*time.Second
+
+// findings are what the runtime has observed of a run.
+type findings struct {
+	verdict conditions.Verdict
+	// failed are the required devices that have failed.
+	failed []string
+	// lost has a cause for each lost Output, and for each device that has left service while its equipment runs.
+	lost []runtimeapi.HoldCause
+	// stoppedByOther is true if a previous runtime seems to have sent its stop commands. stopFailed is true while that is latched.
+	stoppedByOther, stopFailed bool
+}
+
+// supervise holds or completes the Unit when that is due, and judges its stop, until ctx ends.
+func (o *Outputs) supervise(ctx context.Context) {
+	changed, cancel := o.options.Conditions.Changes.Subscribe()
+	defer cancel()
+	for o.options.Conditions.Wait(ctx, wakeup.UntilTick(o.now(), tick), changed) {
+		o.latchIfDue()
+		o.superviseRunOn()
+		if m := o.mode(); m.executes() && o.waits.Err() != nil {
+			o.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil)
+		}
+	}
+}
+
+func (o *Outputs) latchIfDue() {
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
+	m := o.mode()
+	latch := o.nextLatch(m)
+	o.locked(func() { o.assessStop(o.now()) })
+	if latch != m.latch || o.failedStop() != o.saved.FailedStop {
+		o.commit(m.desired, latch, m.fresh)
+	}
+}
+
+// nextLatch judges the run for a mode, and returns its latch or a new one. The caller holds commitMu.
+func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
+	run := m.run()
+	o.locked(func() { run.StopLate = o.stopIsLate() })
+	found := findings{verdict: o.options.Conditions.Judge(run), failed: o.options.Failed()}
+	now := o.now()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	found.stopFailed = o.stop.failed != nil
+	var latch *runtimeapi.Latch
+	// Only the active runtime has outputs to hold.
+	if m.isActive() {
+		found.stoppedByOther = o.stop.suspicion.observe(m, m.checkSafeWhen(o.options.Conditions.Feedback(), now).trusted)
+		found.lost = append(o.lostOutputs(m), m.abandonedEquipment()...)
+		latch = m.causeOfLatch(found, now)
+		m.addHiddenCauses(latch, found, now)
+	}
+	if latch == nil && m.seesQuietUnit(found.verdict) {
+		o.current.witness = true
+	}
+	if m.holdable() {
+		o.current.failedInRun = found.failed
+	}
+	if o.current.judged != m.config || !reflect.DeepEqual(found.verdict, o.current.verdict) {
+		// A verdict must not wake the writers of all devices.
+		o.current.verdict = found.verdict
+		o.current.judged = m.config
+		o.options.Changes.Notify()
+	}
+	if latch == nil {
+		return m.latch
+	}
+	latch.ID = o.options.NewID()
+	latch.At = now
+	latch.InCompleting = m.goal == v1alpha1.SequenceComplete
+	o.options.Log.Info("The runtime ends the run", "latch", latch.ID, "causes", latch.Causes, "completion", latch.Completion)
+	if latch.Holds() && m.unsupervised(now) {
+		o.options.Metrics.Latches.Inc()
+	}
+	// safeWhen begins with the hold. If it began after the disk has stored the latch, it would forget that the equipment is safe.
+	latched := *m
+	latched.latch = latch
+	o.options.Conditions.Enter(latched.run())
+	return latch
+}
+
+// seesQuietUnit reports whether the runtime would already know a cause to hold or complete the Unit, and has latched none.
+func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
+	switch {
+	case !m.inCharge() || m.latch != nil:
+		return false
+	case isa88.Holdable(m.desired.State):
+		return verdict.Settled || m.switchedOver
+	default:
+		return true
+	}
+}
+
+// causeOfLatch returns a latch without ID and time, or nil. While the server is in contact, it decides what a failed device means.
+// A program that was asked to end holds the Unit if it has no contact, or if no standby runtime takes over in time.
+func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
+	hold := func(cause v1alpha1.HoldCause, object, message string) *runtimeapi.Latch {
+		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
+	}
+	verdict := found.verdict
+	// The hold may disarm some of them, so the latch needs all.
+	var trips []runtimeapi.HoldCause
+	for _, trip := range verdict.Tripped {
+		if !m.desired.Bypassed(trip.Name, now) && !slices.Contains(verdict.Tolerated, trip.Name) {
+			trips = append(trips, runtimeapi.CauseOfTrip(trip))
+		}
+	}
+	switch manual := m.desired.Manual(); {
+	case !m.holdable():
+		return nil
+	case len(trips) > 0:
+		return &runtimeapi.Latch{Causes: trips}
+	case verdict.CounterProblem != "":
+		return hold(v1alpha1.HoldCauseInterlock, v1alpha1.ObjectCompleteWhen, "completeWhen: "+verdict.CounterProblem)
+	case m.failedToStart():
+		return hold(v1alpha1.HoldCauseSequence, string(m.execution.Name), m.execution.Describe())
+	case m.unsupervised(now) && len(found.failed) > 0:
+		latch := &runtimeapi.Latch{}
+		for _, name := range found.failed {
+			message := "the runtime held the Unit because " + name + " failed while the server was away"
+			latch.Causes = append(latch.Causes, runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: name, Message: message})
+		}
+		return latch
+	case m.unsupervised(now) && !m.endRequested.IsZero():
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime,
+			"the runtime held the Unit because it had to end before a standby runtime took over")
+	case verdict.Completion != "" && manual != nil:
+		return hold(v1alpha1.HoldCauseManual, v1alpha1.ObjectCompleteWhen, "the manual run has reached completeWhen: "+verdict.Completion)
+	case verdict.Completion != "":
+		return &runtimeapi.Latch{Completion: verdict.Completion}
+	case m.desired.Phase == runtimeapi.PhaseUnwatched:
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectSupervision,
+			"the server and the runtime were both lost, as in a power cut. Check the equipment before RESTART")
+	case len(found.lost) > 0:
+		return &runtimeapi.Latch{Causes: found.lost}
+	case manual != nil && !now.Before(manual.Until.Time):
+		return hold(v1alpha1.HoldCauseManual, v1alpha1.ObjectUntil, "the time of the manual run is over")
+	case found.stoppedByOther:
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "a previous runtime may have stopped the equipment: safeWhen is true")
+	case found.stopFailed && m.goal != v1alpha1.SequenceComplete:
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "the last stop failed just before the command")
+	default:
+		return nil
+	}
+}
+
+// addHiddenCauses adds the other causes, such as a power cut, to a latch that names only devices. Users restart Units that are held only
+// by devices in one step.
+func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time.Time) {
+	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
+	if !latch.Holds() || slices.ContainsFunc(latch.Causes, notByDevice) {
+		return
+	}
+	found.verdict.Tripped = nil
+	found.failed = nil
+	if hidden := m.causeOfLatch(found, now); hidden != nil {
+		latch.Causes = append(latch.Causes, hidden.Causes...)
+	}
+}
+
+// lostOutputs returns a cause for the first Outputs that have lost their values in a run. The caller holds the lock.
+func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
+	const maxCauses = 8
+	if !m.supervisesOutputs() {
+		return nil
+	}
+	var causes []runtimeapi.HoldCause
+	for w, p := range m.points() {
+		switch {
+		case !p.isOutput() || !p.isLost():
+		case p.writeOnce() || w.outOfService():
+		case len(causes) < maxCauses:
+			causes = append(causes, runtimeapi.HoldCause{
+				Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.level.lost,
+			})
+		}
+	}
+	return causes
+}
+
+// unsupervised reports whether the server is away, or can no longer help a program that must end.
+func (m *mode) unsupervised(now time.Time) bool {
+	return now.Sub(m.lastContact) > runtimeapi.ContactTimeout || m.endsFor(now) > runtimeapi.SwitchoverLimit
+}
+
+// endsFor returns the time since the program was asked to end, or 0.
+func (m *mode) endsFor(now time.Time) time.Duration {
+	if m.endRequested.IsZero() {
+		return 0
+	}
+	return now.Sub(m.endRequested)
+}
+
+// suspicion notices the stop commands of a previous runtime: safeWhen is true at a failover, or becomes true during it.
+type suspicion struct {
+	// pending is true from a desired state in runtimeapi.PhaseFailover until safeWhen was read in another phase.
+	pending bool
+	// expected is true if a true safeWhen shows no stop: it was true before, or the equipment has not moved yet.
+	expected bool
+}
+
+// observe reports whether the equipment seems to have been stopped by another runtime.
+func (s *suspicion) observe(m *mode, feedback []conditions.Feedback) (stopped bool) {
+	failover := m.desired.Phase == runtimeapi.PhaseFailover
+	s.pending = s.pending || failover
+	shown := summarize(feedback)
+	switch {
+	case m.observedState() != isa88.Running || m.desired.Manual() != nil:
+		s.expected = true
+	case shown.contradiction != nil:
+		s.expected = false
+	case len(feedback) == 0 || !shown.met:
+		return false
+	default:
+		surprising := s.pending && !s.expected
+		stopped = surprising && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
+		s.expected = true
+	}
+	s.pending = failover
+	return stopped
+}

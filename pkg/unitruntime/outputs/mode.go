@@ -1,0 +1,239 @@
+package outputs
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// activity is what the runtime does with the equipment.
+type activity uint8
+
+const (
+	// waiting: nothing moves, as in Idle.
+	waiting activity = iota
+	// running: users write values.
+	running
+	// stepping: a sequence runs.
+	stepping
+	// holding: the runtime pursues the safe state.
+	holding
+)
+
+// epoch is the time of one activity for one goal. Its end cancels all its writes.
+type epoch struct {
+	activity activity
+	// forGoal is the number of the goal.
+	forGoal int
+	// revision is that of the desired state at the beginning.
+	revision int64
+	ctx      context.Context
+	cancel   context.CancelFunc
+	// requests counts the requests of users that are in progress. The lock of Outputs guards it.
+	requests int
+}
+
+func newEpoch(activity activity, goal int, revision int64) *epoch {
+	e := &epoch{activity: activity, forGoal: goal, revision: revision}
+	e.ctx, e.cancel = context.WithCancel(context.Background())
+	return e
+}
+
+// ended reports whether the epoch has ended. It cannot end while the caller holds the lock.
+func (e *epoch) ended() bool { return e.ctx.Err() != nil }
+
+// bind returns a context that also ends with the epoch.
+func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(e.ctx, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// mode is what the runtime may do at one moment. Its parts are replaced but never changed.
+type mode struct {
+	*epoch
+	*plan
+	sequencing
+	// preparation is the epoch of users' writes in Idle and Held. START and RESTART do not end it: the run waits for its requests.
+	preparation *epoch
+	// pod is the UID of the runtime's own pod.
+	pod string
+	// desired is the current desired state, or nil. fresh is true if it came since the program started.
+	desired *runtimeapi.DesiredState
+	fresh   bool
+	latch   *runtimeapi.Latch
+	// skipped are the tags in DesiredState.Skipped.
+	skipped map[runtimeapi.TagKey]bool
+	// stored is true if the state file has the desired state and the latch.
+	stored bool
+	// steppedDown is true if another pod has the active runtime. This one only ends its pulses.
+	steppedDown bool
+	// enforced is true while Outputs must have their hold values: from the end of a stop sequence until the Unit no longer holds.
+	enforced bool
+	runOn    runOn
+	// lastContact is the time of the last desired state, and leaseEnd the end of its lease.
+	lastContact, leaseEnd time.Time
+	// endRequested is when the program was asked to end, or zero.
+	endRequested time.Time
+	// judged is the config that verdict is about.
+	judged  *config.Config
+	verdict conditions.Verdict
+	// failedInRun has the devices that had failed while the Unit could last be held. An override lets a run go on without them.
+	failedInRun []string
+}
+
+func (m *mode) holds() bool { return m.activity == holding }
+
+// isNamed reports whether the desired state names this pod as the active runtime.
+func (m *mode) isNamed() bool { return m.desired != nil && m.desired.ActiveRuntime == m.pod }
+
+// namedByServer reports whether a desired state since the start of the program names this pod.
+func (m *mode) namedByServer() bool { return m.fresh && m.isNamed() }
+
+// isActive reports whether this pod has the active runtime, as far as it knows.
+func (m *mode) isActive() bool { return m.isNamed() && !m.steppedDown }
+
+func (m *mode) configured() bool { return m.config.Hash != "" }
+
+// inCharge reports whether this pod is active and has a config.
+func (m *mode) inCharge() bool { return m.isActive() && m.configured() }
+
+// operates reports whether this pod is active, and the server has confirmed that since the start of the program.
+func (m *mode) operates() bool { return m.fresh && m.isActive() }
+
+// leaseLeft returns how long the runtime may still send writes that can start something.
+func (m *mode) leaseLeft(now time.Time) time.Duration {
+	if !m.operates() || !m.desired.Phase.GrantsLease() {
+		return 0
+	}
+	return max(m.leaseEnd.Sub(now), 0)
+}
+
+// logic returns the conditions and sequences with the parameters of the run.
+func (m *mode) logic() plantconfig.Logic { return m.config.Logic.With(m.run().Parameters) }
+
+// run returns the Unit's run as its conditions see it.
+func (m *mode) run() conditions.Run {
+	run := conditions.Run{State: m.observedState(), Active: m.isActive()}
+	if m.desired == nil {
+		return run
+	}
+	run.Bypasses = m.desired.Bypasses
+	run.Unwatched = m.desired.Phase == runtimeapi.PhaseUnwatched
+	if stored := m.desired.Run; stored != nil {
+		run.Parameters = stored.Parameters
+		run.ID = stored.ID
+		run.Count = stored.Count
+	}
+	if check := m.desired.Check; check != nil && !isa88.Holdable(m.desired.State) {
+		run.Parameters = check.Parameters
+	}
+	if run.State == isa88.Running {
+		run.Manual = m.desired.Manual()
+	}
+	return run
+}
+
+// observedState returns the state as the runtime knows it, which can be ahead of the server.
+func (m *mode) observedState() isa88.State {
+	switch {
+	case m.desired == nil:
+		return ""
+	case isa88.Holds(m.desired.State):
+		return m.desired.State
+	case m.latch.Holds():
+		return isa88.Holding
+	case m.latch != nil:
+		return isa88.Completing
+	case m.beginsRun() && !m.unfinished():
+		return isa88.Running
+	default:
+		return m.desired.State
+	}
+}
+
+// nextActivity returns the activity and the number of its goal.
+// After a restart of the program, an old desired state still holds the Unit, but does not let it run.
+func (m *mode) nextActivity() (activity, int) {
+	switch {
+	case m.steppedDown:
+		return waiting, 0
+	case m.executes():
+		return stepping, m.execution.goalNumber
+	case m.due:
+		return waiting, 0
+	case m.goal.EndsWithHoldValues():
+		return holding, m.goalNumber
+	case m.operates() && m.desired.State == isa88.Running:
+		return running, 0
+	default:
+		return waiting, 0
+	}
+}
+
+// holdable reports whether an interlock or a lost device holds the Unit now.
+func (m *mode) holdable() bool {
+	switch m.goal {
+	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
+		return m.executes() || m.failedToStart()
+	default:
+		return isa88.Holdable(m.observedState())
+	}
+}
+
+// supervisesOutputs reports whether a lost Output holds the Unit now. While equipment stops, a PLC may switch Outputs off by itself.
+func (m *mode) supervisesOutputs() bool { return m.holdable() && m.goal != v1alpha1.SequenceComplete }
+
+// stopping reports whether the goal uses the steps of hold, stop or abort.
+func (m *mode) stopping() bool {
+	usesStop := m.goal == v1alpha1.SequenceComplete && len(m.config.Logic.Sequences.Declared(m.goal)) == 0
+	return m.goal.Stops() || usesStop
+}
+
+// stops reports whether a write can start nothing, because it is a hold value or a stop sequence makes it too.
+func (m *mode) stops(t *config.Tag, value string, sequences ...v1alpha1.SequenceName) bool {
+	if t.HoldValue != nil {
+		return plantconfig.SameValue(value, *t.HoldValue)
+	}
+	same := func(step v1alpha1.Step) bool {
+		return m.command(step) == t && plantconfig.SameValue(step.Write.Value, value)
+	}
+	return slices.ContainsFunc(sequences, func(name v1alpha1.SequenceName) bool {
+		return slices.ContainsFunc(m.config.Logic.Sequences.Declared(name), same)
+	})
+}
+
+func (o *Outputs) mode() *mode {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return new(o.current)
+}
+
+// State returns the current DesiredState.State, or "".
+func (o *Outputs) State() isa88.State {
+	return ptr.Deref(o.mode().desired, runtimeapi.DesiredState{}).State
+}
+
+// IsActiveRuntime reports whether the current desired state names this pod as the active runtime.
+func (o *Outputs) IsActiveRuntime() bool { return o.mode().isNamed() }
+
+// SteppedDown reports whether another runtime has taken over.
+func (o *Outputs) SteppedDown() bool { return o.mode().steppedDown }
+
+// Uptime returns the time since the program started.
+func (o *Outputs) Uptime() time.Duration { return o.now().Sub(o.started) }
+
+// SinceDesiredState returns the time since the last desired state, or since the program started.
+func (o *Outputs) SinceDesiredState() time.Duration { return o.now().Sub(o.mode().lastContact) }

@@ -1,0 +1,278 @@
+// Package outputs writes to the devices of a Unit: users' values, steps, pulses, refreshes, watchdogs, hold values and stop commands
+// (P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, E-12, F-13).
+//
+//	desired state, latch ─▶ mode ─┬─▶ steps, stop commands, users' values ─▶ requests ─┐
+//	                              └─▶ the goal of each tag ────────────────────────────┼─▶ due ─▶ one writer for each device
+//	readings, results of writes ───────────────────────────────────────────────────────┘
+//
+// The mode says what may be written. One goroutine for each device does all its writes, so that no device delays another, and no write
+// overtakes another. The pure function due returns its next write.
+//
+// Read the files in this order:
+//   - What may be written: desired.go, latch.go, mode.go, transition.go, sequence.go.
+//   - What each tag must have: point.go, levels.go, runon.go, circumstances.go, due.go, compare.go.
+//   - How it is written: writer.go, write.go, enforce.go, steps.go.
+//   - Whether the equipment has stopped: round.go, survey.go, stop.go, stopstate.go.
+package outputs
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/events"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+const (
+	// tick is how often the work that depends on time is checked.
+	tick = 250 * time.Millisecond
+	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
+	idleWait = time.Hour
+	// setpointWait is how long a start waits for Setpoints that users are still writing. Equipment must not start long after its command.
+	setpointWait = 3 * time.Second
+	// pulseLimit is the time for the longest pulse and its end.
+	pulseLimit = 7 * time.Second
+)
+
+// Options are the dependencies of Outputs.
+type Options struct {
+	Store *values.Store
+	State *StateFile
+	Clock clock.Clock
+	// Events records what happens at the equipment.
+	Events *events.Log
+	// Conditions judges the interlocks and completeWhen. Failed returns the required devices that have failed.
+	Conditions *conditions.Monitor
+	Failed     func() []string
+	// PodUID is the UID of the runtime's own pod. NewID returns a unique ID.
+	PodUID string
+	NewID  func() string
+	// Changes is notified when the reported state changes. SetRunning is called with whether the Unit is Running.
+	Changes    *notify.Broadcaster
+	SetRunning func(bool)
+	Metrics    Metrics
+	Log        logr.Logger
+}
+
+// Metrics are the counters of Outputs. Writes has the labels kind and outcome.
+type Metrics struct {
+	Writes               *prometheus.CounterVec
+	Latches, StateErrors prometheus.Counter
+}
+
+// Outputs writes to the devices of a Unit. Apply and Stop must not run at the same time.
+type Outputs struct {
+	options Options
+	started time.Time
+	// modes notifies of each new mode.
+	modes notify.Broadcaster
+	// commandsDue wakes the goroutine that repeats stop commands.
+	commandsDue chan struct{}
+	// owedStops notifies when the commands of an owed stop are due.
+	owedStops notify.Broadcaster
+	// waits is cancelled at shutdown, when no time is left for the waits of a sequence.
+	waits    context.Context
+	endWaits context.CancelFunc
+
+	// commitMu serializes changes of the desired state and the latch with the state file. saved is the state in the file, or empty.
+	commitMu sync.Mutex
+	saved    State
+
+	// mu guards the other fields, and those of the writers. It is never held while a device or the disk works.
+	mu      sync.Mutex
+	current mode
+	unit    configfile.Unit
+	stop    stop
+	result  runResult
+	// permissive is the result of the last check for a command, or nil.
+	permissive *permissive
+}
+
+// plan is a config, its devices, and a writer for each IOModule with a tag that is written. It does not change.
+type plan struct {
+	config        *config.Config
+	devices       map[string]*values.Device
+	writers       map[string]*writer
+	sortedWriters []*writer
+	// keyTags are the tags in the result of a run.
+	keyTags []*config.Tag
+}
+
+// New returns Outputs without a config. It loads the desired state and the latches from the state file.
+func New(options Options) *Outputs {
+	o := &Outputs{options: options, started: options.Clock.Now(), commandsDue: make(chan struct{}, 1)}
+	o.waits, o.endWaits = context.WithCancel(context.Background())
+	// Count the start as a contact, so that a new runtime does not hold the Unit before its first desired state.
+	o.current = mode{plan: &plan{config: &config.Config{}}, pod: options.PodUID, stored: true, lastContact: o.started}
+	state, err := options.State.Load()
+	if err != nil {
+		options.Metrics.StateErrors.Inc()
+		options.Log.Error(err, "The state file is unusable; the previous desired state is unknown")
+	}
+	if state.Desired != nil {
+		options.Log.Info("Loaded the previous desired state",
+			"state", state.Desired.State, "revision", state.Desired.Revision, "latched", state.Latch != nil)
+	}
+	o.stop.adopt(state.FailedStop)
+	o.update(func(m *mode) {
+		m.desired = state.Desired
+		m.latch = state.Latch
+	})
+	o.loadProgress()
+	options.Store.AddObserver(o.observe)
+	return o
+}
+
+// Apply replaces the hold plan. When it returns, nothing more is sent to previous devices.
+func (o *Outputs) Apply(set *values.Set) {
+	previous := o.mode().writers
+	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}, keyTags: keyTagsOf(set.Config)}
+	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
+	for _, name := range slices.Sorted(maps.Keys(written)) {
+		if next.writers[name] = previous[name]; previous[name] == nil {
+			next.writers[name] = &writer{Outputs: o, module: name, woken: make(chan struct{}, 1)}
+		}
+		next.sortedWriters = append(next.sortedWriters, next.writers[name])
+	}
+	for name, w := range previous {
+		if next.writers[name] == nil || w.device != set.Devices[name] {
+			w.finish()
+		}
+	}
+	o.options.Conditions.Apply(set)
+	held := config.ByModule(set.Config.Outputs)
+	o.update(func(m *mode) {
+		m.plan = next
+		for name, w := range next.writers {
+			w.apply(set, name, held[name], written[name])
+		}
+	})
+	o.options.Conditions.Changes.Notify()
+	for _, w := range next.writers {
+		w.start()
+	}
+}
+
+// Run checks the conditions, and executes sequences and stop commands, until ctx ends.
+func (o *Outputs) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { o.runSequences(ctx) })
+	running.Go(func() { o.sendOwedStops(ctx) })
+	running.Go(func() { o.followFeedback(ctx) })
+	running.Go(func() { o.answerChecks(ctx) })
+	running.Go(func() { o.recordResults(ctx) })
+	running.Go(func() { o.saveProgress(ctx) })
+	o.supervise(ctx)
+}
+
+// Stop ends all writing, and the extra readings for conditions.
+func (o *Outputs) Stop() {
+	if o.SteppedDown() {
+		o.AwaitPulses()
+	}
+	o.options.Conditions.Apply(&values.Set{Config: &config.Config{}})
+	for _, w := range o.mode().writers {
+		w.finish()
+		o.locked(w.close)
+	}
+}
+
+// AwaitPulses waits until the end of each open pulse was tried. After an edit, the runtime may no longer know the button.
+func (o *Outputs) AwaitPulses() {
+	pressed := func(w *writer) bool {
+		owed := func(p *point) bool { return p.pulse != nil && p.pulse.owed }
+		if w.device == nil {
+			return false
+		}
+		pressing := w.sending != nil && w.sending.tag.Pulse > 0
+		return pressing || slices.ContainsFunc(w.points, owed)
+	}
+	o.await(context.Background(), pulseLimit, func() bool { return !slices.ContainsFunc(o.current.sortedWriters, pressed) })
+}
+
+// AwaitEnd returns when a program that was asked to end may end, at the latest after runtimeapi.EndLimit.
+// Outputs must not keep users' values when nothing supervises them any longer.
+// If the server is in contact, another runtime takes over, or the server requests a hold.
+// If neither happens within runtimeapi.SwitchoverLimit, or there is no contact, the runtime holds the Unit.
+func (o *Outputs) AwaitEnd(ctx context.Context) {
+	o.locked(func() { o.current.endRequested = o.now() })
+	if o.await(ctx, lastSteps, o.mayEnd) || ctx.Err() != nil {
+		return
+	}
+	o.endWaits()
+	if !o.await(ctx, runtimeapi.EndLimit-lastSteps, o.mayEnd) && ctx.Err() == nil {
+		o.options.Log.Info("Time limit reached: the program ends although devices may not have their hold values")
+	}
+	o.locked(o.recordResult)
+}
+
+// mayEnd reports whether the Unit is at rest, another runtime has taken over, or the equipment is in its safe state.
+func (o *Outputs) mayEnd() bool {
+	m := &o.current
+	o.assessStop(o.now())
+	if !m.isActive() || !isa88.Active(m.desired.State) {
+		return true
+	}
+	holdInForce := m.holds() && m.stored
+	return holdInForce && o.reportSafeState().AtGoal()
+}
+
+// observe gets readings of one device.
+func (o *Outputs) observe(readings []values.Reading) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if w := o.current.writers[readings[0].Tag.IOModule]; w != nil {
+		w.observe(readings)
+	}
+}
+
+// await waits until done returns true, but not longer than limit. It calls done with the lock held, and returns its last result.
+func (o *Outputs) await(ctx context.Context, limit time.Duration, done func() bool) (isDone bool) {
+	changed, cancel := o.options.Changes.Subscribe()
+	defer cancel()
+	deadline := o.now().Add(limit)
+	for {
+		o.locked(func() { isDone = done() })
+		remaining := deadline.Sub(o.now())
+		if isDone || remaining <= 0 {
+			return isDone
+		}
+		if !notify.Wait(ctx, o.options.Clock, remaining, changed) {
+			return false
+		}
+	}
+}
+
+func (o *Outputs) locked(do func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	do()
+}
+
+func (o *Outputs) now() time.Time { return o.options.Clock.Now() }
+
+// command returns the tag of a step that writes a Command, or nil.
+func (p *plan) command(step v1alpha1.Step) *config.Tag {
+	if step.Write == nil {
+		return nil
+	}
+	if t := p.config.Tag(runtimeapi.ParseTagKey(step.Write.Tag)); t != nil && t.Role == v1alpha1.TagRoleCommand {
+		return t
+	}
+	return nil
+}

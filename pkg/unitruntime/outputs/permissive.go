@@ -1,0 +1,188 @@
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+)
+
+// maxReadbackWait is how long a start waits until a device shows a new value. The command must not expire meanwhile.
+const maxReadbackWait = 5 * time.Second
+
+// recheckPeriod is how often the permissive is checked again while its command waits for something else.
+const recheckPeriod = 500 * time.Millisecond
+
+// permissive is the result of a check with one config.
+type permissive struct {
+	runtimeapi.Permissive
+	config *config.Config
+}
+
+// resultFor returns the result if it answers the desired state of a mode, or nil. p may be nil.
+func (p *permissive) resultFor(m *mode) *runtimeapi.Permissive {
+	if p == nil || p.config != m.config {
+		return nil
+	}
+	if check := ptr.Deref(m.desired, runtimeapi.DesiredState{}).Check; check == nil || check.ID != p.Check {
+		return nil
+	}
+	return &p.Permissive
+}
+
+// answerChecks checks the permissive while the desired state asks for that, until ctx ends.
+func (o *Outputs) answerChecks(ctx context.Context) {
+	modeChanged, cancel := o.modes.Subscribe()
+	defer cancel()
+	for ctx.Err() == nil {
+		wait := idleWait
+		var result *permissive
+		if m := o.mode(); m.operates() && m.desired.Check != nil {
+			result = &permissive{o.checkPermissive(ctx, m, *m.desired.Check), m.config}
+			// The reported interlocks must not be older than the permissive.
+			o.latchIfDue()
+			wait = recheckPeriod
+		}
+		o.locked(func() { o.permissive = result })
+		if result != nil {
+			o.options.Changes.Notify()
+		}
+		notify.Wait(ctx, o.options.Clock, wait, modeChanged)
+	}
+}
+
+// checkPermissive reads the tags of all conditions, the Setpoints and the Outputs, and returns why the Unit must not start.
+func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi.Check) runtimeapi.Permissive {
+	start := conditions.Start{Check: check, Since: o.now()}
+	start.Bypassed = func(interlock string) bool { return m.desired.Bypassed(interlock, start.Since) }
+	keys := o.options.Conditions.PermissiveTags(start)
+	for _, r := range m.config.References {
+		// The timeout of a step must not pass while the subscription of its tag begins. This read waits for that.
+		if r.Sequence == "" || r.Condition == nil {
+			continue
+		}
+		if _, d, err := m.source(r.Tag); err == nil && d.Subscribes() {
+			keys = append(keys, r.Tag)
+		}
+	}
+	o.locked(func() {
+		for _, p := range o.neededLevels(check) {
+			keys = append(keys, p.tag.TagKey)
+		}
+	})
+	m.readAll(ctx, keys)
+	// A device may not show yet what was written a moment ago.
+	for o.now().Sub(start.Since) < maxReadbackWait && len(o.awaitedLevels(check)) > 0 {
+		if !notify.Wait(ctx, o.options.Clock, settleTime, nil) {
+			break
+		}
+		m.readAll(ctx, keys)
+	}
+	o.confirmCounter(ctx, m, keys, start.Since)
+	result := o.options.Conditions.Permissive(start)
+	// One reading is enough to refuse a start: the device may have restarted a moment ago.
+	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, 1)...) })
+	result.Blockers = append(result.Blockers, o.awaitedLevels(check)...)
+	return result
+}
+
+// awaitedLevels returns a blocker for the first value that a command needs, and that its device does not show yet.
+func (o *Outputs) awaitedLevels(check runtimeapi.Check) []v1alpha1.UnitBlocker {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.neededLevels(check) {
+		if p.level.awaited() {
+			message := p.tag.Path() + " does not show its new value yet. Wait, and send the command again"
+			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.tag.Path(), Message: message}}
+		}
+	}
+	return nil
+}
+
+// confirmCounter reads tags again until two readings of the counter agree. After one wrong reading, that takes two more.
+func (o *Outputs) confirmCounter(ctx context.Context, m *mode, keys []runtimeapi.TagKey, since time.Time) {
+	for range 2 {
+		if o.options.Conditions.CounterInDoubt(since) {
+			m.readAll(ctx, keys)
+		}
+	}
+}
+
+// readAll reads tags at all their devices.
+func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
+	var reads sync.WaitGroup
+	for d, tags := range m.byDevice(keys) {
+		reads.Go(func() {
+			// One lost packet must not refuse a start.
+			if !readNow(ctx, d, tags, false) && !isLost(d) {
+				readNow(ctx, d, tags, false)
+			}
+		})
+	}
+	reads.Wait()
+}
+
+// neededLevels returns the Setpoints and Outputs that must have their expected values for a command. The caller holds the lock.
+func (o *Outputs) neededLevels(check runtimeapi.Check) []*point {
+	if check.Manual {
+		return nil
+	}
+	var needed []*point
+	for w, p := range o.current.points() {
+		if !w.outOfService() && w.needsLevel(p, check.Command) {
+			needed = append(needed, p)
+		}
+	}
+	return needed
+}
+
+// needsLevel reports whether an automatic START or RESTART needs the expected value of a tag.
+func (w *writer) needsLevel(p *point, command v1alpha1.UnitCommandName) bool {
+	m := &w.current
+	stepWrites := func(name v1alpha1.SequenceName) bool {
+		return plantconfig.WritesTag(m.config.Logic.Sequences.Steps(name), p.tag.Path())
+	}
+	switch {
+	case p.level == nil || p.writeOnce():
+		return false
+	case command == v1alpha1.CommandRestart:
+		return !p.isOutput() && !stepWrites(v1alpha1.SequenceRestart)
+	case p.isOutput():
+		// A lost device has its own blocker, which an override can ignore.
+		return !isLost(w.device) && !m.fallsBackUntilStart(p)
+	default:
+		return !stepWrites(v1alpha1.SequenceStart)
+	}
+}
+
+// startBlockers returns the Outputs and the Setpoints that refuse a command. The caller holds the lock.
+// differences is the number of readings in a row in which a Setpoint must differ.
+func (o *Outputs) startBlockers(check runtimeapi.Check, differences int) []v1alpha1.UnitBlocker {
+	var blockers []v1alpha1.UnitBlocker
+	for _, p := range o.neededLevels(check) {
+		switch l := p.level; {
+		case len(blockers) >= v1alpha1.MaxBlockers:
+		case p.isOutput():
+			if o.differs(p, 1) {
+				blockers = append(blockers, v1alpha1.UnitBlocker{
+					Reason: v1alpha1.ReasonOutputDiffers, Object: p.tag.Path(), Message: describeMissingHoldValue(p.tag),
+				})
+			}
+		case p.isLost() || l.differences >= differences:
+			blockers = append(blockers, v1alpha1.UnitBlocker{
+				Reason: v1alpha1.ReasonValueLost, Object: p.tag.Path(),
+				Message: p.tag.Path() + " has lost its value: " + cmp.Or(l.lost, l.difference),
+			})
+		}
+	}
+	return blockers
+}

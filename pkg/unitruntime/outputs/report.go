@@ -1,0 +1,276 @@
+package outputs
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// maxExplained limits the outputs whose errors are in a reported state. The server limits its size.
+const maxExplained = 64
+
+// ReportedState returns the current desired state and the state of the outputs.
+func (o *Outputs) ReportedState() runtimeapi.ReportedState {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.assessStop(o.now())
+	m := &o.current
+	drained := o.drained()
+	reported := *o.reportSafeState()
+	reported.Desired = m.desired
+	reported.Latch = m.latch
+	reported.FailedStop = o.stop.failed
+	reported.HoldPlan = m.config.HoldPlan
+	reported.SteppedDown = m.steppedDown && drained
+	reported.IsActiveRuntime = m.namedByServer()
+	reported.Interlocks = m.verdict.Tripped
+	reported.RecentlyTrue = m.verdict.RecentlyTrue
+	reported.Count = m.verdict.Count
+	reported.Tolerated = m.verdict.Tolerated
+	reported.UndecidedInterlocks = m.verdict.Undecided
+	reported.Permissive = o.permissive.resultFor(m)
+	reported.Progress = o.options.Conditions.Progress()
+	reported.Progress.StopTimeLeft = max(o.stopDeadline().Sub(o.now()), 0)
+	reported.Outlook = o.options.Conditions.Outlook()
+	reported.Stop = o.stop.report
+	reported.OutOfService = m.reportService()
+	reported.ProvenStop = o.stop.proven
+	if m.execution != nil {
+		reported.Sequence = &m.execution.SequenceStatus
+	}
+	if m.judged != m.config {
+		// The server must not start the Unit on the verdict about another config.
+		reported.UndecidedInterlocks = nil
+		for _, interlock := range m.config.Logic.Interlocks {
+			reported.UndecidedInterlocks = append(reported.UndecidedInterlocks, interlock.Name)
+		}
+	}
+	switch m.observedState() {
+	case isa88.Idle:
+		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandStart}, lostReadings)
+		reported.Blockers = append(reported.Blockers, m.verdict.StartBlockers...)
+		if len(reported.Interlocks) > 0 {
+			reported.IdleActivity = o.idleActivity()
+		}
+	case isa88.Held:
+		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandRestart}, lostReadings)
+	default:
+	}
+	for _, w := range m.sortedWriters {
+		w.addProblems(&reported)
+		for _, p := range w.points {
+			if p.refreshedUnseen() && !p.isLost() {
+				reported.Progress.Refreshed = append(reported.Progress.Refreshed, p.checksum(w.device))
+			}
+		}
+	}
+	reported.Applied = drained && m.applied(&reported)
+	return reported
+}
+
+// applied reports whether the runtime has done all that it can for the desired state.
+func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
+	switch {
+	case !m.fresh || !m.stored:
+		return false
+	case m.steppedDown || m.unfinished():
+		return false
+	case slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable }):
+		return false
+	case reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending:
+		return false
+	default:
+		return isa88.Holds(m.desired.State) == m.holds()
+	}
+}
+
+// reportSafeState returns the part of the reported state that shows whether the equipment is safe. The caller holds the lock.
+func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
+	m := &o.current
+	reported := &runtimeapi.ReportedState{Equipment: o.stop.equipment}
+	if m.goal.EndsWithHoldValues() {
+		enforcing := m.holds() && m.configured()
+		reported.BeforeHoldValues = !enforcing || !o.drained()
+	}
+	for _, w := range m.sortedWriters {
+		for p, c := range compareAll(w.points, w.catchUp()) {
+			switch c.state {
+			case confirmed:
+				reported.Confirmed++
+			case sent:
+				reported.Sent = append(reported.Sent, p.tag.TagKey)
+			default:
+				entry := entryOf(p.tag, c.outputProblem)
+				entry.Unreachable = c.state == unreachable
+				onlyMissing := entry.Unreachable && p.hold.difference == ""
+				wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised()
+				if wasConfirmed && onlyMissing {
+					entry.Reason = runtimeapi.ReasonUnobserved
+				}
+				if len(reported.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
+					entry.Message = ""
+				}
+				reported.Outstanding = append(reported.Outstanding, entry)
+			}
+		}
+	}
+	return reported
+}
+
+// addProblems adds the values that are out of range and the watchdogs that fail. The caller holds the lock.
+func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
+	if w.device == nil {
+		return
+	}
+	check := func(t *config.Tag, value, reason string) {
+		limits, _ := w.device.KnownRange(t)
+		if err := t.CheckRange(value, limits); err != nil {
+			reported.OutOfRange = append(reported.OutOfRange, entryOf(t, outputProblem{reason, err.Error()}))
+		}
+	}
+	for _, p := range w.points {
+		if p.tag.HoldValue != nil {
+			check(p.tag, *p.tag.HoldValue, reasonOutOfRange)
+		}
+		if p.watchdog.failure.reason != "" && feeds(w.points, w.circumstances()) {
+			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.tag, p.watchdog.failure))
+		}
+	}
+	parameters := v1alpha1.ParameterValues(w.current.config.Logic.Parameters, w.current.run().Parameters)
+	for _, r := range w.current.config.References {
+		if p := w.byKey[r.Tag]; r.Write != nil && p != nil {
+			value := r.Write.Value
+			if i := slices.IndexFunc(parameters, func(v v1alpha1.ParameterValue) bool { return v.Name == r.Write.ValueParameter }); i >= 0 {
+				value = v1alpha1.FormatNumber(parameters[i].Value)
+			}
+			check(p.tag, value, runtimeapi.ReasonStepOutOfRange)
+		}
+	}
+}
+
+func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
+	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
+}
+
+// LostValues returns an alarm for each output that may have lost its value, unless that makes the equipment not safe. The Unit has one
+// alarm for that.
+func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	add := func(t *config.Tag, since time.Time, details, instruction string) {
+		all = append(all, runtimeapi.Alarm{
+			TagKey: t.TagKey, Reason: v1alpha1.ReasonValueLost, Priority: string(v1alpha1.AlarmMedium), Instruction: instruction,
+			Details: details, Since: since,
+		})
+	}
+	for _, w := range o.current.writers {
+		c := w.catchUp()
+		supervised := o.current.supervisesOutputs() && !w.outOfService()
+		for p, result := range compareAll(w.points, c) {
+			if result.lapsed && result.state == confirmed {
+				add(p.tag, c.now, "the hold value is not refreshed: "+lapseCause(p.tag.RefreshPeriod),
+					"The device may leave its safe state. Find out why it accepts no writes.")
+			}
+		}
+		for _, p := range w.points {
+			watched := !p.isOutput() || supervised
+			if watched && p.isLost() {
+				add(p.tag, p.level.lostAt, p.level.lost, "Find out what changed the value. Write it again if you still want it.")
+			}
+		}
+	}
+	return all
+}
+
+// Standing is what the runtime knows about its Unit and about its own role.
+type Standing struct {
+	// State is that of the desired state, or Holding or Completing after the runtime's own decision. It is empty without a desired state.
+	State   isa88.State
+	Latched bool
+	// InContact is true while the desired state is recent.
+	InContact bool
+	// Fencing is true while another runtime may still operate the Unit.
+	IsActiveRuntime, Fencing bool
+	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
+	SafeState string
+	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID and BatchID name its run. All may be empty.
+	Cause          runtimeapi.HoldCause
+	RunID, BatchID string
+	Manual         bool
+	Parameters     []v1alpha1.ParameterValue
+	// StopFailed is true while a failed stop is latched.
+	StopFailed, HasSafeWhen bool
+}
+
+// HoldingDevices returns the devices among the known causes of the hold. It returns nil if the hold has a cause of another kind.
+// It serves the alarms that the runtime raises without the server. Only the server has all causes.
+func (o *Outputs) HoldingDevices() []string {
+	m := o.mode()
+	if m.desired == nil {
+		return nil
+	}
+	causes := []runtimeapi.HoldCause{m.desired.Cause}
+	if m.latch.Holds() {
+		causes = slices.Clone(m.latch.Causes)
+	}
+	for _, trip := range m.verdict.Tripped {
+		if !m.desired.Bypassed(trip.Name, o.now()) {
+			causes = append(causes, runtimeapi.CauseOfTrip(trip))
+		}
+	}
+	var devices []string
+	for _, cause := range causes {
+		switch blind := m.config.Tag(runtimeapi.ParseTagKey(cause.BlindTag)); {
+		case cause.Cause == v1alpha1.HoldCauseDevice:
+			devices = append(devices, cause.Object)
+		case blind != nil:
+			devices = append(devices, blind.IOModule)
+		default:
+			return nil
+		}
+	}
+	return devices
+}
+
+// Standing returns what the runtime knows about its Unit now.
+func (o *Outputs) Standing() Standing {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := &o.current
+	if m.desired == nil {
+		return Standing{}
+	}
+	now := o.now()
+	o.assessStop(now)
+	s := Standing{
+		State:           m.desired.State,
+		Latched:         m.latch.Holds(),
+		InContact:       m.fresh && now.Sub(m.lastContact) <= runtimeapi.ContactTimeout,
+		IsActiveRuntime: m.isActive(),
+		Fencing:         !m.desired.Phase.GrantsLease(),
+		HasSafeWhen:     len(m.config.Logic.SafeWhen) > 0,
+		StopFailed:      o.stop.failed != nil,
+		Cause:           m.desired.Cause,
+	}
+	if run := m.desired.Run; run != nil {
+		s.RunID = run.ID
+		s.BatchID = run.BatchID
+		s.Manual = run.Manual != nil
+		s.Parameters = run.Parameters
+	}
+	if m.latch != nil {
+		s.State = m.observedState()
+	}
+	if s.Latched && s.State == isa88.Holding {
+		s.Cause = cmp.Or(s.Cause, m.latch.Causes[0])
+	}
+	if isa88.Holds(s.State) {
+		s.SafeState = string(o.reportSafeState().SafeState())
+	}
+	return s
+}

@@ -1,0 +1,225 @@
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+)
+
+const (
+	// defaultKeyValues is the number of key values of a Unit that names none.
+	defaultKeyValues = 4
+	// restPeriod is the time between two checks whether a run has come to rest.
+	restPeriod = 500 * time.Millisecond
+	// maxResultAge is how long after the end of a run a runtime still reports its result. The journal stores only the first report.
+	maxResultAge = time.Hour
+)
+
+// runResult follows the end of a run until its result is recorded.
+type runResult struct {
+	runID string
+	// outcome is Complete, Stopped or Aborted, or empty while the run can continue. why is its reason.
+	outcome isa88.State
+	why     string
+	// finished is true once the server has stored the outcome. Later commands do not change it.
+	finished bool
+	// stoppedAt is when the last sequence of the run has ended, or zero.
+	stoppedAt time.Time
+	recorded  bool
+}
+
+// follow updates the result after a change of the mode.
+func (r *runResult) follow(m *mode, now time.Time) {
+	if id := m.run().ID; id != r.runID {
+		*r = runResult{runID: id}
+	}
+	if r.runID == "" {
+		return
+	}
+	if !r.finished {
+		r.setOutcome(m)
+		r.finished = m.desired.RunFinished
+	}
+	stopped := r.outcome != "" && !m.unfinished()
+	if stopped && m.inCharge() {
+		r.stoppedAt = cmp.Or(r.stoppedAt, now)
+	} else {
+		r.stoppedAt = time.Time{}
+	}
+}
+
+func (r *runResult) setOutcome(m *mode) {
+	switch m.goal {
+	case v1alpha1.SequenceStop:
+		r.outcome = isa88.Stopped
+		r.why = "STOP command"
+	case v1alpha1.SequenceAbort:
+		r.outcome = isa88.Aborted
+		r.why = "ABORT command"
+	case v1alpha1.SequenceComplete:
+		r.outcome = isa88.Complete
+		if m.latch != nil {
+			r.why = "completeWhen: " + m.latch.Completion
+		}
+	default:
+		r.outcome = ""
+		r.why = ""
+	}
+}
+
+// pending reports whether the result only waits for the equipment to come to rest.
+func (r *runResult) pending() bool { return !r.stoppedAt.IsZero() && !r.recorded }
+
+// stopIsLate reports whether a stop is overdue, or a device does not take it. The caller holds the lock.
+func (o *Outputs) stopIsLate() bool {
+	if !o.current.goal.EndsWithHoldValues() {
+		return false
+	}
+	if e := o.current.execution; e != nil && e.failedWrite != nil {
+		return true
+	}
+	if o.current.goal == v1alpha1.SequenceHold && o.isOverdue(o.now()) {
+		// Whatever still flows is a leak, even if no sensor of safeWhen shows it.
+		return true
+	}
+	notSafe := o.stop.round != nil && o.stop.round.notSafe
+	overdue := notSafe || o.stop.state.pausesWatchdogs()
+	return overdue || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
+}
+
+func (w *writer) missesStop() bool {
+	if w.device == nil || w.service.state == released {
+		return false
+	}
+	unreachable := w.device.State().Failing || isUntrusted(w.device)
+	lacksStop := func(p *point) bool { return p.hold.silences > 0 || p.resistsStop() }
+	return unreachable || slices.ContainsFunc(w.points, lacksStop)
+}
+
+// recordResults records the result of each run when its equipment is at rest, or after safeWithin, until ctx ends.
+func (o *Outputs) recordResults(ctx context.Context) {
+	modeChanged, cancel := o.modes.Subscribe()
+	defer cancel()
+	for ctx.Err() == nil {
+		var result runResult
+		o.locked(func() { result = o.result })
+		wait := idleWait
+		if result.pending() {
+			o.recordResultAtRest(ctx, result)
+			wait = restPeriod
+		}
+		notify.Wait(ctx, o.options.Clock, wait, modeChanged)
+	}
+}
+
+// recordResultAtRest reads the key values and records the result, unless the equipment still has time to come to rest.
+func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
+	m := o.mode()
+	began := o.now()
+	overdue := began.Sub(result.stoppedAt) >= m.config.Logic.TimeToStop()
+	var safe bool
+	o.locked(func() { safe = result.finished && o.reportSafeState().AtGoal() })
+	if !safe && !overdue {
+		return
+	}
+	var keys []runtimeapi.TagKey
+	for _, t := range m.keyTags {
+		// A request to a silent device would delay the hold values of others on its line.
+		if d := m.devices[t.IOModule]; d != nil && !d.State().Failing {
+			keys = append(keys, t.TagKey)
+		}
+	}
+	m.readAll(ctx, keys)
+	o.confirmCounter(ctx, m, keys, began)
+	if !overdue && !o.options.Conditions.AmountIsSteady(began) {
+		return
+	}
+	o.locked(func() {
+		if o.result == result && ctx.Err() == nil {
+			o.recordResult()
+		}
+	})
+}
+
+// recordResultIfFinished records a pending result at once, because RESET or a new run is about to change the values.
+func (o *Outputs) recordResultIfFinished() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.current.desired != nil && isa88.Holds(o.current.desired.State) {
+		o.recordResult()
+	}
+}
+
+// recordResult records a pending result with the amount and the key values. The caller holds the lock.
+func (o *Outputs) recordResult() {
+	result := &o.result
+	if !result.pending() {
+		return
+	}
+	result.recorded = true
+	count := o.options.Conditions.FinishCount()
+	if finishedAt := o.current.desired.RunFinishedAt; !finishedAt.IsZero() && o.now().Sub(finishedAt) > maxResultAge {
+		return
+	}
+	event := runtimeapi.Event{
+		ID: result.runID + "/result", RunID: result.runID, Type: v1alpha1.RecordRun, Action: v1alpha1.ActionResult,
+		Outcome: string(result.outcome), Message: result.why,
+	}
+	if count != nil {
+		unit := o.options.Store.Current(runtimeapi.ParseTagKey(count.Tag)).Unit
+		amount := strings.TrimSpace(v1alpha1.FormatNumber(count.Amount) + " " + unit)
+		if count.Uncertain {
+			amount = "at least " + amount
+		}
+		event.Changes = append(event.Changes, v1alpha1.RecordChange{Field: runtimeapi.AmountField, To: amount})
+	}
+	for _, tag := range o.options.Store.List(o.current.keyTags) {
+		change := v1alpha1.RecordChange{Field: tag.Key().Path(), To: "no value"}
+		if tag.Value != nil {
+			change.To = cmp.Or(tag.Text, strings.TrimSpace(*tag.Value+" "+tag.Unit))
+		}
+		if !tag.Status.Good() {
+			change.To += " (" + tag.Status.String() + ")"
+		}
+		event.Changes = append(event.Changes, change)
+	}
+	o.options.Events.Add(event)
+}
+
+// keyTagsOf returns the tags of completeWhen and of the key values. By default, these are the first with an alarm or a range, or a unit.
+func keyTagsOf(c *config.Config) []*config.Tag {
+	var tags []*config.Tag
+	add := func(t *config.Tag) {
+		readable := t != nil && t.Readable()
+		if readable && !slices.Contains(tags, t) {
+			tags = append(tags, t)
+		}
+	}
+	for _, key := range c.KeyValues {
+		add(c.Tag(key))
+	}
+	for _, fits := range []func(*config.Tag) bool{
+		func(t *config.Tag) bool { return t.Alarm != nil || len(t.Limits) > 0 },
+		func(t *config.Tag) bool { return t.Unit != "" },
+		func(*config.Tag) bool { return true },
+	} {
+		for _, t := range c.Tags {
+			needsDefault := len(c.KeyValues) == 0 && len(tags) < defaultKeyValues
+			if needsDefault && fits(t) {
+				add(t)
+			}
+		}
+	}
+	if condition := c.Logic.CompleteWhen; condition != nil {
+		add(c.Tag(runtimeapi.ParseTagKey(condition.Tag)))
+	}
+	return tags
+}

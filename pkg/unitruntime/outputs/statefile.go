@@ -1,0 +1,160 @@
+package outputs
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// maxStateSize is the maximum size of a state file.
+const maxStateSize = 8 << 20
+
+// saveTime is how long a save may take. A disk that hangs must not delay a hold.
+const saveTime = time.Second
+
+// State survives a restart of the program, so that the runtime can continue without the server.
+type State struct {
+	// Desired is the current desired state. It also identifies the Unit.
+	Desired *runtimeapi.DesiredState `json:"desired,omitempty"`
+	Latch   *runtimeapi.Latch        `json:"latch,omitempty"`
+	// FailedStop is nil unless one is latched.
+	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
+}
+
+// sameTask reports whether both states ask for the same writes. States without a desired state never are the same.
+func (s State) sameTask(other State) bool {
+	if s.Desired == nil || other.Desired == nil {
+		return false
+	}
+	if s.Latch != other.Latch || s.FailedStop != other.FailedStop {
+		return false
+	}
+	desired := *s.Desired
+	desired.Revision = other.Desired.Revision
+	desired.Written = other.Desired.Written
+	desired.Stop = other.Desired.Stop
+	desired.Check = other.Desired.Check
+	if desired.Run != nil && other.Desired.Run != nil {
+		// The file of the progress has the count.
+		desired.Run = new(*desired.Run)
+		desired.Run.Count = other.Desired.Run.Count
+	}
+	return reflect.DeepEqual(&desired, other.Desired)
+}
+
+// StateFile stores a State on disk.
+type StateFile struct {
+	path  string
+	clock clock.Clock
+	// busy has one element during a save, even if Save has already returned.
+	busy chan struct{}
+}
+
+// NewStateFile returns a state file. Its directory must exist.
+func NewStateFile(path string, c clock.Clock) *StateFile {
+	return &StateFile{path: path, clock: c, busy: make(chan struct{}, 1)}
+}
+
+// Load returns the saved state. It is empty if there is no file or the file is invalid.
+func (f *StateFile) Load() (State, error) {
+	var s State
+	info, err := os.Stat(f.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	if err != nil {
+		return s, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxStateSize {
+		return s, fmt.Errorf("%s must be a regular file with at most %d bytes", f.path, maxStateSize)
+	}
+	data, err := os.ReadFile(f.path)
+	if err != nil {
+		return s, err
+	}
+	if err := json.Unmarshal(data, &s); err != nil {
+		return State{}, fmt.Errorf("%s: %w", f.path, err)
+	}
+	if s != (State{}) && !s.valid() {
+		return State{}, fmt.Errorf("%s: the desired state is missing or unknown", f.path)
+	}
+	return s, nil
+}
+
+func (s State) valid() bool {
+	switch {
+	case s.Desired == nil || !known(s.Desired.State):
+		return false
+	case s.Latch == nil:
+		return true
+	case s.Latch.Holds() && len(s.Latch.Causes) == 0:
+		return false
+	default:
+		return s.Latch.ID != ""
+	}
+}
+
+func known(state isa88.State) bool { return slices.Contains(isa88.States(), state) }
+
+// Save saves s to the disk. It returns an error if that takes too long.
+func (f *StateFile) Save(s State) error {
+	select {
+	case f.busy <- struct{}{}:
+	default:
+		return errors.New("the previous save is still running")
+	}
+	saved := make(chan error, 1)
+	go func() {
+		err := f.write(s)
+		<-f.busy
+		saved <- err
+	}()
+	timer := f.clock.NewTimer(saveTime)
+	defer timer.Stop()
+	select {
+	case err := <-saved:
+		return err
+	case <-timer.C():
+		return fmt.Errorf("writing %s took longer than %s", f.path, saveTime)
+	}
+}
+
+// write replaces the file atomically and syncs it to the disk.
+func (f *StateFile) write(s State) error {
+	data, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Dir(f.path)
+	next, err := os.OpenFile(f.path+".next", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = next.Write(data)
+	if err == nil {
+		err = next.Sync()
+	}
+	if err := errors.Join(err, next.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.path+".next", f.path); err != nil {
+		return err
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}

@@ -1,0 +1,157 @@
+package outputs
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// Write writes users' values. It refuses the whole request unless the mode allows each of them. Otherwise each write has its own result.
+// Writes to one device are sent in the order of the request, writes to different devices concurrently.
+func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
+	o.await(ctx, runtimeapi.RenewalWait, func() bool {
+		m := &o.current
+		ready := m.leaseLeft(o.now()) > 0 && !m.awaitsSetpoints()
+		return ready || !m.operates()
+	})
+	if refusal := o.checkUnit(request.UID); refusal != nil {
+		return runtimeapi.WriteResponse{}, refusal
+	}
+	m, refusal := o.beginRequest(request)
+	if refusal != nil {
+		return runtimeapi.WriteResponse{}, refusal
+	}
+	defer o.options.Changes.Notify()
+	defer o.locked(func() { m.requests-- })
+	ctx, cancel := m.bind(ctx)
+	defer cancel()
+	byModule := map[string][]int{}
+	for i, write := range request.Writes {
+		module := ""
+		if t := m.config.Tag(write.TagKey); t != nil {
+			module = t.IOModule
+		}
+		byModule[module] = append(byModule[module], i)
+	}
+	results := make([]runtimeapi.WriteResult, len(request.Writes))
+	var done sync.WaitGroup
+	for _, indices := range byModule {
+		done.Go(func() {
+			for _, i := range indices {
+				previous := o.options.Store.Last(request.Writes[i].TagKey)
+				result := m.writeUserValue(ctx, request.Writes[i])
+				results[i] = runtimeapi.WriteResult{
+					TagKey: request.Writes[i].TagKey, Done: result.response == accepted, Uncertain: result.uncertain(),
+					Reason: result.problem().reason, Message: result.problem().message, Previous: previous,
+				}
+			}
+		})
+	}
+	done.Wait()
+	return runtimeapi.WriteResponse{Results: results}, nil
+}
+
+// beginRequest counts a request if it is allowed. It returns the mode with the epoch of the request.
+func (o *Outputs) beginRequest(request runtimeapi.WriteRequest) (*mode, *wire.Error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := new(o.current)
+	if refusal := m.checkWriteRequest(request, o.now()); refusal != nil {
+		return nil, refusal
+	}
+	if m.desired.State != isa88.Running {
+		m.epoch = m.preparation
+	}
+	m.requests++
+	return m, nil
+}
+
+// awaitsSetpoints reports whether a run has begun before the last Setpoints for it are written. The caller holds the lock.
+func (m *mode) awaitsSetpoints() bool {
+	return isa88.Holdable(m.observedState()) && m.preparation.requests > 0
+}
+
+// checkWriteRequest returns why users may not make these writes now, or nil. The caller holds the lock.
+func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time) *wire.Error {
+	switch {
+	case m.latch.Holds():
+		return conflict("the runtime holds the Unit: %s", m.latch.Causes[0].Message)
+	case !m.fresh:
+		return conflict("the runtime does not know yet whether the Unit is Running; try again")
+	case m.latch != nil || !acceptsWrites(m.desired.State):
+		return conflict("the Unit is %s: values can be written only while it is Running, Setpoints also in Idle and Held",
+			m.observedState())
+	case !m.isActive():
+		return conflict("another runtime of the Unit has taken over; try again")
+	case m.leaseLeft(now) == 0:
+		return conflict("the server has not renewed the runtime's lease; try again")
+	case m.awaitsSetpoints():
+		return conflict("Setpoints from before the start are still being written; try again")
+	case request.Revision != 0 && request.Revision < m.revision:
+		return conflict("the Unit has restarted since the request; write again if you still want the values")
+	}
+	for _, write := range request.Writes {
+		if t := m.config.Tag(write.TagKey); t != nil {
+			if refusal := m.checkWrite(t, write.Value, now); refusal != nil {
+				return refusal
+			}
+		}
+	}
+	return nil
+}
+
+func acceptsWrites(state isa88.State) bool {
+	return state == isa88.Running || isa88.AcceptsSetpoints(state)
+}
+
+// checkWrite returns why the role of a tag forbids a user's write in this mode, or nil.
+func (m *mode) checkWrite(t *config.Tag, value string, now time.Time) *wire.Error {
+	isSetpoint := t.Role == v1alpha1.TagRoleSetpoint
+	switch {
+	case m.desired.State != isa88.Running && !isSetpoint:
+		return conflict("the Unit is %s: values can be written only while it is Running, Setpoints also in Idle and Held", m.desired.State)
+	case isSetpoint:
+		return nil
+	case m.desired.Manual() == nil && t.WrittenByStep:
+		return conflict("%s belongs to the Unit's sequences: to write it, send HOLD, then RESTART with --manual", t.Path())
+	case m.stops(t, value, v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort):
+		return nil
+	case t.Role == v1alpha1.TagRoleCommand && plantconfig.SameValue(value, "0"):
+		return nil
+	}
+	for _, interlock := range m.config.Logic.Interlocks {
+		restricts := slices.Contains(m.verdict.Tolerated, interlock.Name) && !m.desired.Bypassed(interlock.Name, now)
+		if restricts && !slices.Contains(interlock.Allows, t.Path()) {
+			return conflict("%s cannot be switched on until interlock %s has cleared. It allows: %s",
+				t.Path(), interlock.Name, strings.Join(interlock.Allows, ", "))
+		}
+	}
+	return nil
+}
+
+// writeUserValue writes one value if the tag, its ranges and the identity of its device allow it.
+func (m *mode) writeUserValue(ctx context.Context, write runtimeapi.TagWrite) writeResult {
+	if m.config.Tag(write.TagKey) == nil {
+		return invalid(reasonNotFound, "the Unit does not have this tag")
+	}
+	t, d, err := m.target(write.TagKey)
+	if err != nil {
+		return invalid(reasonNotWritable, "%w", err)
+	}
+	if err := t.CheckRange(write.Value, slices.Concat(t.Limits, d.Range(ctx, t))); err != nil {
+		return invalid(reasonOutOfRange, "%w", err)
+	}
+	if err := d.Verify(ctx, d.Driver); err != nil && m.ctx.Err() == nil {
+		return writeResult{notSent, err}
+	}
+	return m.writers[t.IOModule].submit(ctx, d, &request{kind: kindUser, tag: t, value: write.Value, epoch: m.epoch, needsLease: true})
+}

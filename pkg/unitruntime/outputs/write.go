@@ -1,0 +1,444 @@
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
+)
+
+// Reasons of writes that were not sent. Drivers have more reasons.
+const (
+	// reasonNotFound: the Unit has no such tag.
+	reasonNotFound = "NotFound"
+	// reasonNotWritable: the tag's access or its entry does not allow it.
+	reasonNotWritable = "NotWritable"
+	// reasonInvalid: the tag cannot have this value.
+	reasonInvalid = "InvalidValue"
+	// reasonOutOfRange: the value is outside the range of the tag, its channel or its device.
+	reasonOutOfRange = "OutOfRange"
+	// reasonNotRefreshed: the device may have fallen back to its own value.
+	reasonNotRefreshed = "NotRefreshed"
+	// reasonSuperseded: the Unit was held or stopped before the value was sent.
+	reasonSuperseded = "Superseded"
+)
+
+// Kinds of writes, for metrics.
+const (
+	kindUser     = "user"
+	kindStep     = "step"
+	kindHold     = "hold"
+	kindRefresh  = "refresh"
+	kindWatchdog = "watchdog"
+	kindPulse    = "pulse"
+)
+
+var (
+	errSuperseded = &driver.Error{
+		Reason: reasonSuperseded, Err: errors.New("not sent: the state of the Unit or the tag has changed meanwhile"),
+	}
+	errCanceled = &driver.Error{
+		Reason: reasonSuperseded, Err: errors.New("canceled while it was being sent; it may or may not have been written"),
+	}
+	errNoLease = &driver.Error{
+		Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the server has not renewed the runtime's lease"),
+	}
+	errLocked = &driver.Error{
+		Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: an earlier write to the device is still running"),
+	}
+)
+
+// request is one write.
+type request struct {
+	kind string
+	tag  *config.Tag
+	// value is in engineering units.
+	value string
+	// epoch is the one that allows the write. needsLease is true if the write can start something.
+	epoch      *epoch
+	needsLease bool
+	// forHold is true if the write goes first on the line, and may take the other path.
+	forHold bool
+
+	// ctx, at and done are set while the request waits for the writer.
+	ctx  context.Context
+	at   time.Time
+	done chan writeResult
+	// sentAt is when the write was given to a driver, or zero.
+	sentAt time.Time
+}
+
+// writeResult is the result of a write. err is nil if the device accepted the value.
+type writeResult struct {
+	response response
+	err      error
+}
+
+// invalid returns the result for a value that no device could accept.
+func invalid(reason driver.Reason, format string, args ...any) writeResult {
+	return writeResult{refused, &driver.Error{Reason: reason, Err: fmt.Errorf(format, args...)}}
+}
+
+// resultOf classifies the error of a driver's Write.
+func resultOf(err error) writeResult {
+	e, typed := errors.AsType[*driver.Error](err)
+	switch {
+	case err == nil:
+		return writeResult{response: accepted}
+	case driver.ReasonOf(err) == driver.ReasonDeviceBusy:
+		// The device asks for another attempt.
+		return writeResult{unanswered, err}
+	case typed && e.Answered:
+		return writeResult{refused, err}
+	case values.Answered(err):
+		// A driver or a probe refused the value, and the device has not seen it.
+		return writeResult{unanswered, err}
+	case !driver.MaybeDone(err):
+		return writeResult{notSent, err}
+	case errors.Is(err, context.Canceled):
+		return writeResult{unanswered, errCanceled}
+	case !typed:
+		return writeResult{unanswered, &driver.Error{Reason: driver.LinkReason(err), Err: err}}
+	default:
+		return writeResult{unanswered, err}
+	}
+}
+
+func (r writeResult) superseded() bool { return driver.ReasonOf(r.err) == reasonSuperseded }
+
+// uncertain reports whether the device may or may not have the value.
+func (r writeResult) uncertain() bool { return r.response == unanswered && driver.MaybeDone(r.err) }
+
+func (r writeResult) problem() outputProblem {
+	if r.err == nil {
+		return outputProblem{}
+	}
+	return problemOf(r.err)
+}
+
+func (r writeResult) outcome() string {
+	if r.uncertain() {
+		return "Uncertain"
+	}
+	return cmp.Or(r.problem().reason, "Done")
+}
+
+// submit lets the writer of a device send a step or a user's value, and waits for the result.
+func (w *writer) submit(ctx context.Context, d *values.Device, r *request) writeResult {
+	var forbidden bool
+	w.locked(func() { forbidden = w.serviceForbids(r) })
+	if forbidden {
+		return writeResult{notSent, errOutOfService}
+	}
+	deadline := w.now().Add(runtimeapi.RenewalWait)
+	hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
+	for w.await(ctx, deadline.Sub(w.now()), hasLease) || ctx.Err() != nil {
+		if result := w.enqueue(ctx, 2*d.HoldCallTime(0), r); !errors.Is(result.err, errNoLease) {
+			return result
+		}
+	}
+	return writeResult{notSent, errNoLease}
+}
+
+// enqueue waits for the result of a request. It withdraws one that the writer has not begun within a time.
+func (w *writer) enqueue(ctx context.Context, timeout time.Duration, r *request) writeResult {
+	r.ctx = ctx
+	r.at = w.now()
+	r.done = make(chan writeResult, 1)
+	w.locked(func() { w.requests = append(w.requests, r) })
+	wakeup.Send(w.woken)
+	timer := w.options.Clock.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case result := <-r.done:
+		return result
+	case <-ctx.Done():
+	case <-timer.C():
+	}
+	switch {
+	case !w.dequeue(r):
+		return <-r.done
+	case r.epoch.ended():
+		return writeResult{notSent, errSuperseded}
+	default:
+		return writeResult{notSent, errLocked}
+	}
+}
+
+// dequeue removes a request, and reports whether it was still waiting.
+func (w *writer) dequeue(r *request) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i := slices.Index(w.requests, r)
+	if i >= 0 {
+		w.requests = slices.Delete(w.requests, i, i+1)
+	}
+	return i >= 0
+}
+
+// do does a task. ctx cancels each task except a request, which has its own epoch.
+func (w *writer) do(ctx context.Context, m *mode, next task) {
+	switch next.action {
+	case serveRequest:
+		w.serve(w.running, next.request)
+	case feedWatchdog:
+		w.feed(ctx, m, next.point)
+	case endPulse:
+		w.endPulse(ctx, m, next.point)
+	default:
+		w.refresh(ctx, m, next.point)
+	}
+}
+
+// serve sends a request that still waits. It ends if the requester gives up, or if ctx ends because the device is closed.
+func (w *writer) serve(ctx context.Context, r *request) {
+	forNextConnection := ctx.Err() != nil && !r.epoch.ended()
+	if forNextConnection || !w.dequeue(r) {
+		return
+	}
+	during, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	r.done <- w.write(during, r)
+}
+
+// feed writes the next value of a watchdog.
+func (w *writer) feed(ctx context.Context, m *mode, p *point) {
+	r := &request{kind: kindWatchdog, epoch: m.epoch}
+	w.locked(func() {
+		r.tag = p.tag
+		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
+		// The readings of conditions, or of a step that waits for the stop, must not take the whole line.
+		stepsRun := w.stop.round == nil || w.stop.round.repeating
+		if m.goal.EndsWithHoldValues() && stepsRun {
+			ctx = driver.With(ctx, driver.Options{Hold: true})
+		}
+	})
+	started := w.now()
+	result := w.write(driver.With(ctx, driver.Options{Condition: true}), r)
+	w.locked(func() { p.watchdog.record(started, r.tag.Period, w.device.Tolerance().FaultTime, result) })
+}
+
+// endPulse sets a Command back.
+func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
+	r := &request{kind: kindPulse, value: "0", epoch: m.epoch, forHold: true}
+	w.locked(func() { r.tag = p.tag })
+	if cmp.Or(r.tag.Channel.DataType, driver.TypeOf(w.options.Store.Current(r.tag.TagKey).Raw)) == driver.Bool {
+		r.value = "false"
+	}
+	result := w.write(driver.With(ctx, driver.Options{Hold: true}), r)
+	interrupted := ctx.Err() != nil || result.superseded()
+	if interrupted && result.response != accepted {
+		return
+	}
+	defer w.options.Changes.Notify()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if result.response != accepted {
+		p.pulse.record(w.now(), result)
+		return
+	}
+	// A start button that was still pressed may have undone the stop commands.
+	switch {
+	case p.pulse.startedIn == nil:
+	case w.service.state == stopOwed:
+		w.service.owed.commands.owed = true
+	case w.stop.round != nil:
+		w.stop.round.owe(w.module)
+	}
+	p.pulse = nil
+}
+
+// refresh writes a level again. It only keeps what the device has: otherwise it could start equipment that someone has switched off.
+func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
+	r := &request{kind: kindRefresh, epoch: m.epoch}
+	var kept *level
+	var compared bool
+	w.locked(func() {
+		if kept = p.level; kept != nil {
+			r.tag = p.tag
+			r.value = kept.value
+			r.needsLease = !p.atHoldValue()
+			compared = p.compared()
+		}
+	})
+	if kept == nil {
+		return
+	}
+	began := w.now()
+	limits, _ := w.device.KnownRange(r.tag)
+	ok := r.tag.CheckRange(r.value, slices.Concat(r.tag.Limits, limits)) == nil
+	if ok && compared {
+		ok = w.device.VerifyRecent(ctx) == nil && w.device.ReadNow(ctx, w.device.Driver, []*config.Tag{r.tag}) == nil
+		w.locked(func() { ok = ok && p.hasShown(kept, began) })
+	}
+	sentAt := w.now()
+	ok = ok && w.write(ctx, r).response == accepted
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if ok {
+		kept.renewedAt = sentAt
+	} else if ctx.Err() == nil {
+		kept.retryAt = w.now().Add(min(retryDelay, r.tag.RefreshPeriod/2))
+	}
+}
+
+// hasShown reports whether a level is still current, and the last reading has shown it since a time.
+func (p *point) hasShown(l *level, since time.Time) bool {
+	shown := l.differences == 0 && !l.shownAt.Before(since)
+	return shown && p.level == l
+}
+
+// write sends a request. It tries another path only if the value has certainly not been sent.
+func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
+	for _, route := range routesOf(w.device, r.forHold) {
+		result = writeResult{response: notSent}
+		result.err = w.onRoute(ctx, route, func(path driver.Device) error {
+			if err := verify(ctx, w.device, route, path); err != nil && !r.epoch.ended() {
+				return err
+			}
+			result = w.send(ctx, path, r)
+			return result.err
+		})
+		if result.response != notSent || ctx.Err() != nil {
+			break
+		}
+	}
+	return result
+}
+
+// onRoute calls use with the path of a route.
+func (w *writer) onRoute(ctx context.Context, r route, use func(path driver.Device) error) error {
+	switch d := w.device; {
+	case r == usualRoute && d.Stalled():
+		// Each call would leave another goroutine in the driver.
+		return device.ErrStalled
+	case r == usualRoute:
+		return use(d.Driver)
+	default:
+		return d.OnOtherPath(use)
+	}
+}
+
+// send gives one value to a driver, if the mode allows it at that moment.
+func (w *writer) send(ctx context.Context, path driver.Device, r *request) (result writeResult) {
+	defer func() { w.options.Metrics.Writes.WithLabelValues(r.kind, result.outcome()).Inc() }()
+	t := r.tag
+	if t.Problem != "" {
+		return invalid(reasonNotWritable, "%s", t.Problem)
+	}
+	channel := t.Channel
+	channel.DataType = cmp.Or(channel.DataType, driver.TypeOf(w.options.Store.Current(t.TagKey).Raw))
+	raw, err := t.Scaling.Raw(r.value, channel.DataType)
+	if err != nil {
+		return invalid(reasonInvalid, "%q %s", r.value, err)
+	}
+	if !w.device.AwaitProbeWrite(ctx, path) {
+		return writeResult{notSent, errSuperseded}
+	}
+	p, err := w.admit(r)
+	if err != nil {
+		return writeResult{notSent, err}
+	}
+	if r.needsLease {
+		var cancel context.CancelFunc
+		ctx, cancel = w.whileLeased(ctx)
+		defer cancel()
+	}
+	sentAt := w.now()
+	r.sentAt = sentAt
+	d := w.device
+	err = d.Try(ctx, 0, func(ctx context.Context) (err error) {
+		// If the driver panics, its write has no known result.
+		err = device.ErrStalled
+		defer func() { w.recordSent(d, p, r, resultOf(err), sentAt) }()
+		return path.Write(ctx, channel, raw)
+	})
+	if err == nil && r.kind == kindHold {
+		w.recordHoldValue(r)
+	}
+	if err == nil && r.kind != kindRefresh {
+		w.options.Store.RecordWritten(t.TagKey, raw)
+	}
+	return resultOf(err)
+}
+
+// admit registers a write if its epoch, its tag and its lease are still current. So a later desired state finds it, and waits for it.
+func (w *writer) admit(r *request) (*point, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	replaced := w.current.steppedDown && r.kind != kindPulse
+	switch p := w.pointOf(r.tag); {
+	case r.epoch.ended() || replaced:
+		return nil, errSuperseded
+	case p == nil || w.serviceForbids(r):
+		return nil, errSuperseded
+	case w.sending != nil:
+		return nil, errLocked
+	case r.needsLease && w.current.leaseLeft(w.now()) == 0:
+		return nil, errNoLease
+	default:
+		w.sending = r
+		return p, nil
+	}
+}
+
+// recordSent records the end of a write that was admitted for a device.
+func (w *writer) recordSent(d *values.Device, p *point, r *request, result writeResult, sentAt time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sending = nil
+	if r.kind != kindRefresh {
+		p.recordWrite(r, result, sentAt, w.now(), d.Tolerance().FaultTime)
+	}
+	mayHaveArrived := result.response == accepted || result.uncertain()
+	if r.needsLease && mayHaveArrived {
+		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.uncertain())
+	}
+	edited := !d.SameSource(w.device) || !p.tag.SameHold(r.tag)
+	if edited && p.blind() {
+		p.lose(causeEdit, w.now())
+	}
+	if r.tag.Role == v1alpha1.TagRoleCommand {
+		w.commandedAt = w.now()
+	}
+	awaited := r.epoch.ended() || r.tag.Pulse > 0
+	if awaited || r.kind == kindUser {
+		w.options.Changes.Notify()
+	}
+}
+
+// whileLeased returns a context that also ends with the lease. A write may wait for its line or its connection until then.
+func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for {
+			if left := o.mode().leaseLeft(o.now()); left == 0 || !notify.Wait(ctx, o.options.Clock, left, nil) {
+				return
+			}
+		}
+	}()
+	return ctx, cancel
+}
+
+// drained reports whether drivers have no writes of an epoch that has ended. The caller holds the lock.
+func (o *Outputs) drained() bool {
+	for _, w := range o.current.writers {
+		if w.sending != nil && w.sending.epoch.ended() {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,74 @@
+package unitruntime
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// Req: P-16b, S-12
+func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
+	running := runtimeapi.DesiredState{State: isa88.Running}
+	standby := runtimeapi.DesiredState{State: isa88.Running, ActiveRuntime: "another-pod"}
+	unwatchedStandby := standby
+	unwatchedStandby.Phase = runtimeapi.PhaseUnwatched
+	for name, tc := range map[string]struct {
+		earlier  runtimeapi.DesiredState
+		restarts bool
+		holds    bool
+	}{
+		"only the server has restarted":       {earlier: running},
+		"both have restarted":                 {earlier: running, restarts: true, holds: true},
+		"a standby of the previous server":    {earlier: standby},
+		"a standby since after the power cut": {earlier: unwatchedStandby, holds: true},
+	} {
+		for _, state := range []isa88.State{isa88.Starting, isa88.Running, isa88.Restarting} {
+			t.Run(name+"/"+string(state), func(t *testing.T) {
+				bubble(t, func(t *testing.T, s *site) {
+					drive := driveWithWatchdog(s)
+					s.putDesired(tc.earlier)
+					after(time.Second)
+					_ = drive.writes()
+					if tc.restarts {
+						s.stop()
+						s.boot()
+						driveWithWatchdog(s)
+						after(time.Minute)
+						require.Empty(t, drive.writes(), "written before the server is back")
+					}
+					latch := s.putDesired(runtimeapi.DesiredState{Revision: 1, State: state, Phase: runtimeapi.PhaseUnwatched}).Latch
+					after(3 * time.Second)
+					writes := drive.writes()
+					if !tc.holds {
+						assert.Nil(t, s.ReportedState().Latch)
+						assert.NotContains(t, writes, "speed")
+						return
+					}
+					require.NotNil(t, latch)
+					assert.Equal(t, v1alpha1.ObjectSupervision, latch.Causes[0].Object)
+					assert.True(t, strings.HasPrefix(writes, "speed=0 "), "have writes %q, want the hold value first", writes)
+				})
+			})
+		}
+	}
+}
+
+// Req: S-12
+func TestBlindInterlockDoesNotHideAPowerCut(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","above":90}]`, time.Second)
+		plc.with(func(f *fakeDevice) { f.refused["level"] = deviceFailure })
+		s.restartProgram()
+		after(time.Minute)
+		s.next(isa88.Running, inPhase(runtimeapi.PhaseUnwatched))
+		assert.Contains(t, s.causes(), "no good value")
+		assert.Contains(t, s.causes(), "power cut")
+	})
+}

@@ -1,0 +1,290 @@
+package publish
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtt"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/queue"
+)
+
+// A value is repeated at the first check at which it is older than repeatAge. So a new subscriber has all values within a minute.
+const (
+	repeatAge   = 50 * time.Second
+	repeatCheck = 5 * time.Second
+)
+
+// plainJSON is the format JSON. All messages have QoS 1.
+type plainJSON struct {
+	*sender
+	// prefix is fieldplane/NAMESPACE/UNIT.
+	prefix    string
+	checkedAt time.Time
+	// listedAt is when all alarms were sent.
+	listedAt time.Time
+	// ending is the result of appendJSONEnd for endingOf. The values of one read share it.
+	ending   []byte
+	endingOf queue.Sample
+}
+
+func (f *plainJSON) stateMessage(payload []byte) mqtt.Message {
+	return mqtt.Message{Topic: f.prefix + "/state", Payload: payload, QoS: 1, Retain: true}
+}
+
+func (f *plainJSON) will() mqtt.Message { return f.stateMessage([]byte(`{"online":false}`)) }
+
+func (f *plainJSON) receive(mqtt.Message) error { return nil }
+
+func (f *plainJSON) start(s *sender) error {
+	f.sender = s
+	return nil
+}
+
+// demand is called before each batch, so it also repeats steady values.
+func (f *plainJSON) demand() (ready, rebirth bool) {
+	if f.view.layout != nil && f.clock.Since(f.checkedAt) >= repeatCheck {
+		f.checkedAt = f.clock.Now()
+		f.recorder.repeat(repeatAge)
+	}
+	return true, false
+}
+
+func (f *plainJSON) birth() error {
+	if err := f.publishState(); err != nil {
+		return err
+	}
+	f.listedAt = f.clock.Now()
+	for index, g := range f.view.groups {
+		if index == unitGroup {
+			// Alarms have their own topic.
+			g.end = alarmPlace
+		}
+		err := f.publishValues("/values", index, g.end-g.first, func(b []byte, i int) []byte {
+			return f.appendValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i], f.view.sourceTimes.at(g.first+i))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *plainJSON) data(group int, changes []change, historical bool) error {
+	if group == unitGroup {
+		if err := f.publishAlarms(changes, historical); err != nil {
+			return err
+		}
+		if changes = slices.DeleteFunc(changes, isAlarm); len(changes) == 0 {
+			return nil
+		}
+	}
+	level := "/values"
+	if historical {
+		level = "/history"
+	}
+	err := f.publishValues(level, group, len(changes), func(b []byte, i int) []byte {
+		return f.appendValue(b, f.view.metrics[changes[i].place].name, &changes[i].Sample, changes[i].sourceTime)
+	})
+	if err != nil || historical || group != unitGroup {
+		return err
+	}
+	return f.publishState()
+}
+
+func (f *plainJSON) caughtUp() error { return f.publishAlarms(f.dueAlarms(), false) }
+
+// dueAlarms returns all alarms if it is time to repeat them for new subscribers.
+func (f *plainJSON) dueAlarms() []change {
+	if f.clock.Since(f.listedAt) < repeatAge {
+		return nil
+	}
+	f.listedAt = f.clock.Now()
+	return f.recorder.allAlarms()
+}
+
+func (f *plainJSON) end() error { return nil }
+
+func (f *plainJSON) publishValues(level string, group, count int, add func(b []byte, i int) []byte) error {
+	topic := f.prefix + level
+	if group != unitGroup {
+		topic += "/" + f.view.groups[group].name
+	}
+	return f.publishAll(mqtt.Message{Topic: topic, QoS: 1}, count, `{"values":[`, add, finishList)
+}
+
+// publishAlarms publishes those changes that are events of alarms.
+func (f *plainJSON) publishAlarms(changes []change, historical bool) error {
+	topic := f.prefix + "/alarms"
+	if historical {
+		topic += "/history"
+	}
+	var events []string
+	for _, c := range changes {
+		if isAlarm(c) {
+			events = append(events, c.Text)
+		}
+	}
+	add := func(b []byte, i int) []byte { return append(append(b, events[i]...), ',') }
+	return f.publishAll(mqtt.Message{Topic: topic, QoS: 1}, len(events), `{"alarms":[`, add, finishList)
+}
+
+func isAlarm(c change) bool { return c.place == alarmPlace }
+
+// finishList closes a list and its object. The last element ends with a comma, too.
+func finishList(b []byte) []byte { return append(b[:len(b)-1], "]}"...) }
+
+func (f *plainJSON) publishState() error {
+	samples := f.view.samples[:alarmPlace]
+	b := append(f.buffer, `{"online":true,"state":`...)
+	b = appendJSONString(b, samples[statePlace].Text)
+	b = appendJSONString(append(b, `,"mode":`...), samples[modePlace].Text)
+	b = append(b, `,"heldByRuntime":`...)
+	b = strconv.AppendBool(b, samples[latchPlace].Bits != 0)
+	b = append(b, `,"safeState":`...)
+	b = appendJSONString(b, samples[safeStatePlace].Text)
+	b = strconv.AppendBool(append(b, `,"stopFailed":`...), samples[stopFailedPlace].Bits != 0)
+	if cause := samples[causePlace].Text; cause != "" {
+		b = appendJSONString(append(b, `,"hold":{"cause":`...), cause)
+		b = appendJSONString(append(b, `,"object":`...), samples[causeObjectPlace].Text)
+		b = appendJSONString(append(b, `,"message":`...), samples[causeMessagePlace].Text)
+		b = append(b, '}')
+	}
+	if run := samples[runPlace].Text; run != "" {
+		b = appendJSONString(append(b, `,"runID":`...), run)
+	}
+	if batch := samples[batchPlace].Text; batch != "" {
+		b = appendJSONString(append(b, `,"batchID":`...), batch)
+	}
+	if parameters := samples[parametersPlace].Text; parameters != "" {
+		b = append(append(b, `,"parameters":`...), parameters...)
+	}
+	b = append(b, `,"alarmCount":`...)
+	b = strconv.AppendUint(b, samples[alarmCountPlace].Bits, 10)
+	newest := slices.MaxFunc(samples, func(a, b queue.Sample) int { return cmp.Compare(a.Time, b.Time) })
+	b = appendJSONEnd(b, samples[statePlace].Status, newest.Time)
+	return f.publish(f.stateMessage(b))
+}
+
+// parametersAsJSON returns an object such as {"size":40}, or "" without parameters.
+func parametersAsJSON(parameters []v1alpha1.ParameterValue) string {
+	if len(parameters) == 0 {
+		return ""
+	}
+	b := []byte{'{'}
+	for _, parameter := range parameters {
+		b = append(appendJSONString(b, parameter.Name), ':')
+		b = append(appendDouble(b, parameter.Value), ',')
+	}
+	return string(b[:len(b)-1]) + "}"
+}
+
+// appendValue appends an object and a comma. The source time 0 is left out.
+func (f *plainJSON) appendValue(b []byte, name string, s *queue.Sample, sourceTime int64) []byte {
+	b = append(b, `{"tag":`...)
+	b = appendJSONString(b, name)
+	b = appendJSONValue(append(b, `,"value":`...), s)
+	if s.Unit != "" {
+		b = append(b, `,"unit":`...)
+		b = appendJSONString(b, s.Unit)
+	}
+	if sourceTime != 0 {
+		b = append(b, `,"sourceTime":`...)
+		b = strconv.AppendInt(b, sourceTime, 10)
+	}
+	if f.ending == nil || s.Time != f.endingOf.Time || s.Status != f.endingOf.Status {
+		f.endingOf = *s
+		f.ending = append(appendJSONEnd(f.ending[:0], s.Status, s.Time), ',')
+	}
+	return append(b, f.ending...)
+}
+
+func appendJSONValue(b []byte, s *queue.Sample) []byte {
+	switch {
+	case s.Null():
+		return append(b, "null"...)
+	case s.Kind == reading.KindString:
+		return appendJSONString(b, s.Text)
+	case s.Text != "":
+		return append(b, s.Text...)
+	case s.Kind == reading.KindFloat64:
+		return appendDouble(b, math.Float64frombits(s.Bits))
+	case s.Kind == reading.KindFloat32:
+		return reading.AppendReal(b, float64(math.Float32frombits(uint32(s.Bits))), 32)
+	case s.Kind == reading.KindInt:
+		return strconv.AppendInt(b, int64(s.Bits), 10)
+	case s.Kind == reading.KindUint:
+		return strconv.AppendUint(b, s.Bits, 10)
+	default:
+		return strconv.AppendBool(b, s.Bits != 0)
+	}
+}
+
+// appendDouble appends the same text as reading.AppendReal. It is faster for the usual numbers, which have at most three decimals.
+func appendDouble(b []byte, number float64) []byte {
+	// Below 15 digits, different decimal numbers are different doubles.
+	magnitude := math.Abs(number)
+	if magnitude == 0 || magnitude >= 1e11 {
+		return reading.AppendReal(b, number, 64)
+	}
+	thousandths := int64(magnitude*1000 + 0.5)
+	if float64(thousandths)/1000 != magnitude {
+		return reading.AppendReal(b, number, 64)
+	}
+	if number < 0 {
+		b = append(b, '-')
+	}
+	b = strconv.AppendInt(b, thousandths/1000, 10)
+	rest := thousandths % 1000
+	if rest != 0 {
+		b = append(b, '.')
+	}
+	for ; rest != 0; rest = rest % 100 * 10 {
+		b = append(b, byte('0'+rest/100))
+	}
+	return b
+}
+
+func qualityName(status driver.StatusCode) string {
+	switch {
+	case status.Good():
+		return "Good"
+	case status.Uncertain():
+		return "Uncertain"
+	default:
+		return "Bad"
+	}
+}
+
+// appendJSONEnd appends the quality and the time, and closes the object.
+func appendJSONEnd(b []byte, status driver.StatusCode, time int64) []byte {
+	b = appendJSONString(append(b, `,"quality":`...), qualityName(status))
+	if status != driver.StatusGood {
+		b = append(b, `,"status":`...)
+		b = appendJSONString(b, status.String())
+	}
+	b = append(b, `,"time":`...)
+	b = strconv.AppendInt(b, time, 10)
+	return append(b, '}')
+}
+
+// appendJSONString appends a text that is valid UTF-8.
+func appendJSONString(b []byte, text string) []byte {
+	const hex = "0123456789abcdef"
+	b = append(b, '"')
+	copied := 0
+	for i := range len(text) {
+		if c := text[i]; c < ' ' || c == '"' || c == '\\' {
+			b = append(b, text[copied:i]...)
+			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
+			copied = i + 1
+		}
+	}
+	b = append(b, text[copied:]...)
+	return append(b, '"')
+}

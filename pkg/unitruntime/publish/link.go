@@ -1,0 +1,160 @@
+package publish
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtt"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
+)
+
+const (
+	// flushTime is how long a runtime that ends may still send its queue. The next one waits as long before it connects.
+	flushTime = 2 * time.Second
+	// The pause after a failure doubles from firstPause to maxPause. It starts again after a connection that lasted for stableTime.
+	firstPause = time.Second
+	maxPause   = 16 * time.Second
+	stableTime = time.Minute
+	// rivalPause replaces maxPause if the runtime may have been replaced without knowing it.
+	rivalPause = 5 * time.Minute
+)
+
+var (
+	connecting = &mqtt.Error{Reason: v1alpha1.ReasonBrokerConnecting, Message: "the runtime is connecting"}
+	connected  = &mqtt.Error{Reason: v1alpha1.ReasonBrokerConnected, Message: "the runtime publishes"}
+)
+
+// link connects to one target again and again.
+type link struct {
+	*Publisher
+	target target
+	// stop ends the link within flushTime. ended is closed after that.
+	stop  context.CancelFunc
+	ended chan struct{}
+	// state is connecting, connected or the last failure.
+	state atomic.Pointer[mqtt.Error]
+	// smallPackets is true once a connection has failed after a large message. Only run uses it.
+	smallPackets bool
+}
+
+func (p *Publisher) startLink(t target, delay time.Duration) *link {
+	ctx, stop := context.WithCancel(context.Background())
+	l := &link{Publisher: p, target: t, stop: stop, ended: make(chan struct{})}
+	l.state.Store(connecting)
+	go func() {
+		defer close(l.ended)
+		if delay == 0 || notify.Wait(ctx, p.options.Clock, delay, nil) {
+			l.run(ctx)
+		}
+	}()
+	return l
+}
+
+func (l *link) hasEnded() bool {
+	select {
+	case <-l.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+func (l *link) run(ctx context.Context) {
+	clock := l.options.Clock
+	var pause time.Duration
+	for ctx.Err() == nil {
+		began := clock.Now()
+		var accepted bool
+		err := panics.Catch(func() error { return l.connect(ctx, &accepted) })
+		if ctx.Err() != nil {
+			return
+		}
+		failure, known := errors.AsType[*mqtt.Error](err)
+		if !known {
+			l.options.Log.Error(err, "Publishing has failed", "stack", panics.Stack(err))
+			failure = &mqtt.Error{Reason: v1alpha1.ReasonBrokerUnreachable, Message: err.Error()}
+		}
+		l.state.Store(failure)
+		if clock.Since(began) >= stableTime {
+			pause = 0
+		}
+		pause = min(max(2*pause, firstPause), rivalPause)
+		for failedAt := clock.Now(); notify.Wait(ctx, clock, firstPause, nil); {
+			if mayRetry(failure.Reason, accepted, l.options.Unit().InContact, pause, clock.Since(failedAt)) {
+				break
+			}
+		}
+	}
+}
+
+// mayRetry reports whether the next connection is due. accepted is true if the broker had accepted the last one.
+//
+// Without the server, a runtime cannot know whether another one has taken over. Both have the same client ID, so they would displace each
+// other.
+func mayRetry(reason string, accepted, inContact bool, pause, waited time.Duration) bool {
+	switch {
+	case inContact || !accepted || reason == v1alpha1.ReasonPrimaryHostOffline:
+		return waited >= min(pause, maxPause)
+	case reason == v1alpha1.ReasonSessionTakenOver:
+		return false
+	default:
+		// Some brokers close a displaced connection without a reason, and all do in MQTT 3.1.1.
+		return waited >= pause
+	}
+}
+
+// connect runs one session. It sets accepted when the broker has accepted it.
+func (l *link) connect(ctx context.Context, accepted *bool) error {
+	// The end of ctx interrupts the wait for the broker at once, but an open session only after flushTime.
+	alive, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
+	disarm := context.AfterFunc(ctx, abort)
+	format := l.newFormat()
+	conn, err := mqtt.Connect(alive, mqtt.Options{
+		Broker: l.target.broker, Version: l.target.version, ClientID: cmp.Or(l.target.clientID, l.name()),
+		CredentialsKey: l.target.credentialsKey, Chosen: mqtt.Names{Topic: l.target.topic, ClientID: l.target.clientID},
+		Credentials: l.options.Credentials, Dial: l.options.Dial, Will: format.will, Receive: format.receive, SmallPackets: l.smallPackets,
+	})
+	disarm()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	*accepted = true
+	disarm = context.AfterFunc(ctx, func() {
+		notify.Wait(alive, l.options.Clock, flushTime, nil)
+		abort()
+	})
+	defer disarm()
+	s := session{format: format, report: l.setReady}
+	s.sender = sender{conn: conn, recorder: l.recorder, clock: l.options.Clock, view: view{target: l.target}}
+	err = s.run(ctx)
+	l.smallPackets = l.smallPackets || conn.MayExceedLimit()
+	return err
+}
+
+func (l *link) setReady(ready bool) {
+	if ready {
+		l.state.Store(connected)
+	} else {
+		l.state.Store(errHostOffline)
+	}
+}
+
+// name is the default client ID, and the beginning of the topics of JSON.
+func (l *link) name() string { return "fieldplane/" + l.options.Namespace + "/" + l.target.unit }
+
+func (l *link) newFormat() format {
+	if l.target.topic != "" {
+		return &telemetry{topic: l.target.topic}
+	}
+	if l.target.format == v1alpha1.PublishJSON {
+		return &plainJSON{prefix: l.name()}
+	}
+	return &sparkplug{namespace: l.options.Namespace, target: l.target, now: l.options.Clock, nextBdSeq: &l.nextBdSeq}
+}

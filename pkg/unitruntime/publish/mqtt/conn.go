@@ -1,0 +1,495 @@
+// Package mqtt is one connection to a broker by MQTT 5 or 3.1.1, with limits for time and memory.
+//
+// The libraries of Eclipse Paho encode and decode the packets. See docs/architecture/libraries/paho.md.
+package mqtt
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"math"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/eclipse/paho.golang/packets"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+)
+
+const (
+	// timeout is how long the broker may take to accept a connection, to take some bytes, or to send the next response.
+	timeout = 10 * time.Second
+	// pingPeriod is the longest time without a response after which the connection is checked.
+	pingPeriod = 5 * time.Second
+	// connectPause is the time between two connections. Some brokers accept only one in a second.
+	connectPause = time.Second
+	// keepAlive is in seconds. The broker publishes the will after 1.5 times this silence.
+	keepAlive = 15
+	// chunk is the number of bytes that are written at once, and after which a response is requested.
+	chunk = 32 << 10
+	// maxPending is the maximum number of requests without a response, in each direction.
+	maxPending = 32
+	// MinPacket is the smallest limit of a broker's packets at which each value fits.
+	MinPacket = 8 << 10
+	// publishOverhead is the size of a PUBLISH without its topic and payload.
+	publishOverhead = 10
+	// barrierFilter is never subscribed. The response to its UNSUBSCRIBE shows that the broker has all earlier messages.
+	barrierFilter = "fieldplane/barrier"
+)
+
+// Message is an application message.
+type Message struct {
+	Topic   string
+	Payload []byte
+	QoS     byte
+	Retain  bool
+}
+
+// Options describe a connection.
+type Options struct {
+	Broker   protocol.Broker
+	Version  v1alpha1.MQTTVersion
+	ClientID string
+	// CredentialsKey may be empty. Credentials returns the value of a key.
+	CredentialsKey string
+	Credentials    func(key string) ([]byte, error)
+	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
+	// Chosen has the names that the Unit sets. The credentials must allow them.
+	Chosen Names
+	// SmallPackets limits data to MinPacket if the broker announces no limit. MQTT 3.1.1 always does that.
+	SmallPackets bool
+	// Will is called immediately before each CONNECT is sent. A message without a topic means no will.
+	Will func() Message
+	// Receive gets the messages of subscriptions, during calls of the Conn. Its error ends the call.
+	Receive func(Message) error
+}
+
+// Conn is a connection with a clean session. It is not safe for concurrent use, and must be closed after an error.
+type Conn struct {
+	version v1alpha1.MQTTVersion
+	codec   codec
+	receive func(Message) error
+	writer  *bufio.Writer
+	close   context.CancelFunc
+	reading sync.WaitGroup
+	// incoming is closed after readErr is set.
+	incoming chan *packets.ControlPacket
+	readErr  error
+
+	// accepted is true after the CONNACK. retains is false if the broker takes no retained messages.
+	accepted, retains bool
+	// maxPacket, window and ping respect the limits that the broker has announced.
+	maxPacket, window int
+	ping              time.Duration
+	// hidesLimit is true if the broker has announced no size limit. smallPackets then limits data to MinPacket.
+	hidesLimit, smallPackets bool
+
+	// pending are the expected responses.
+	pending     []response
+	lastID      uint16
+	respondedAt time.Time
+	// unconfirmed is the number of bytes with QoS 0 since the last barrier.
+	unconfirmed int
+	// largeTopic is the topic of the first message since the last Confirm that may exceed a hidden limit, or empty.
+	largeTopic string
+}
+
+type response struct {
+	packetType byte
+	id         uint16
+}
+
+// Connect opens a connection, which is closed when ctx ends. If the broker has no retained messages, the connection ignores Message.Retain.
+// All errors of this package are *Error.
+func Connect(ctx context.Context, o Options) (*Conn, error) {
+	secrets, err := readCredentials(o.Credentials, o.CredentialsKey, o.Broker, o.Chosen)
+	if err != nil {
+		return nil, err
+	}
+	c, err := open(ctx, o, secrets)
+	if err != nil {
+		return nil, err
+	}
+	will := o.Will()
+	if err = c.connect(o.ClientID, will, secrets); err == nil {
+		return c, nil
+	}
+	c.Close()
+	// Only MQTT 5 can show afterwards whether the will was the cause of a closed connection.
+	mayLackRetain := errors.Is(err, errNoRetain) || (errors.Is(err, errClosed) && o.Version != v1alpha1.MQTTVersion311)
+	if will.Retain && mayLackRetain {
+		return connectWithoutRetain(ctx, o, secrets, err)
+	}
+	return nil, suggestVersion(err, o.Version)
+}
+
+// connectWithoutRetain follows a CONNECT with a retained will that has failed with cause.
+func connectWithoutRetain(ctx context.Context, o Options, secrets credentials, cause error) (*Conn, error) {
+	select {
+	case <-time.After(connectPause):
+	case <-ctx.Done():
+		return nil, cause
+	}
+	c, err := open(ctx, o, secrets)
+	if err != nil {
+		return nil, err
+	}
+	will := o.Will()
+	will.Retain = false
+	if err := c.connect(o.ClientID, will, secrets); err != nil {
+		c.Close()
+		return nil, suggestVersion(err, o.Version)
+	}
+	if c.retains && errors.Is(cause, errClosed) {
+		// The will was not the cause. The next attempt retains it again.
+		c.disconnect(packets.DisconnectNormalDisconnection)
+		c.Close()
+		return nil, cause
+	}
+	// This will would not replace a retained message.
+	c.retains = false
+	return c, nil
+}
+
+// open returns a connection that is ready for its CONNECT.
+func open(ctx context.Context, o Options, secrets credentials) (*Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	c := &Conn{
+		version: o.Version, codec: codecOf(o.Version), receive: o.Receive, close: cancel,
+		incoming: make(chan *packets.ControlPacket, maxPending), window: 1,
+		smallPackets: o.SmallPackets || o.Version == v1alpha1.MQTTVersion311,
+	}
+	socket, err := c.dial(ctx, o, secrets.tls)
+	if err != nil {
+		c.Close()
+		return nil, linkError(err)
+	}
+	c.writer = bufio.NewWriterSize(deadlineWriter{socket}, chunk)
+	c.reading.Go(func() {
+		defer close(c.incoming)
+		c.readErr = read(ctx, bufio.NewReaderSize(socket, maxIncoming), c.codec, c.incoming)
+	})
+	return c, nil
+}
+
+func (c *Conn) dial(ctx context.Context, o Options, config *tls.Config) (net.Conn, error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	socket, err := o.Dial(limited, "tcp", o.Broker.HostPort)
+	if err != nil {
+		return nil, err
+	}
+	// Close the socket and not TLS, which would wait for a broker that does not read.
+	c.reading.Go(func() {
+		<-ctx.Done()
+		_ = socket.Close()
+	})
+	if !o.Broker.TLS {
+		return socket, nil
+	}
+	secure := tls.Client(socket, config)
+	return secure, secure.HandshakeContext(limited)
+}
+
+func (c *Conn) connect(clientID string, will Message, secrets credentials) error {
+	err := c.request(packets.CONNACK, 0, &packets.Connect{
+		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: clientID, CleanStart: true, KeepAlive: keepAlive,
+		Properties: &packets.Properties{
+			SessionExpiryInterval: new(uint32(0)), MaximumPacketSize: new(uint32(maxIncoming)), ReceiveMaximum: new(uint16(maxPending)),
+		},
+		UsernameFlag: secrets.username != "", Username: secrets.username,
+		PasswordFlag: secrets.password != "", Password: []byte(secrets.password),
+		WillFlag: will.Topic != "", WillTopic: will.Topic, WillMessage: will.Payload, WillQOS: will.QoS, WillRetain: will.Retain,
+		WillProperties: &packets.Properties{},
+	})
+	if err != nil {
+		return err
+	}
+	return c.await(0)
+}
+
+// accept takes the limits of the broker.
+func (c *Conn) accept(ack *packets.Connack) error {
+	if ack.ReasonCode != packets.ConnackSuccess {
+		return refusal("refuses the connection", ack.ReasonCode, ack.Reason())
+	}
+	c.accepted = true
+	c.retains = ptr.Deref(ack.Properties.RetainAvailable, 1) != 0
+	c.maxPacket = int(min(ptr.Deref(ack.Properties.MaximumPacketSize, math.MaxUint32), 1<<28))
+	c.hidesLimit = ack.Properties.MaximumPacketSize == nil
+	c.window = max(1, min(maxPending, int(ptr.Deref(ack.Properties.ReceiveMaximum, maxPending))))
+	c.ping = pingPeriod
+	if seconds := ptr.Deref(ack.Properties.ServerKeepAlive, 0); seconds > 0 {
+		c.ping = min(pingPeriod, time.Duration(seconds)*time.Second/2)
+	}
+	if c.maxPacket < MinPacket {
+		return Errorf(v1alpha1.ReasonBrokerRefused, "the broker limits packets to %d bytes. Allow at least %d", c.maxPacket, MinPacket)
+	}
+	return nil
+}
+
+// Subscribe subscribes to a topic with QoS 1. Only the message that the broker has retained for it arrives with Retain.
+func (c *Conn) Subscribe(topic string) error {
+	options := packets.SubOptions{Topic: topic, QoS: 1}
+	id := c.nextID()
+	subscribe := &packets.Subscribe{PacketID: id, Subscriptions: []packets.SubOptions{options}, Properties: &packets.Properties{}}
+	if err := c.request(packets.SUBACK, id, subscribe); err != nil {
+		return err
+	}
+	return c.await(0)
+}
+
+// MaxPayload returns the size of the largest payload that the broker is expected to accept for a topic.
+func (c *Conn) MaxPayload(topic string) int {
+	limit := c.maxPacket
+	if c.hidesLimit && c.smallPackets {
+		// Each replay of a message above the limit would end the connection again.
+		limit = MinPacket
+	}
+	return limit - len(topic) - publishOverhead
+}
+
+// MayExceedLimit reports whether an unconfirmed message may be too large for a broker that has announced no limit.
+func (c *Conn) MayExceedLimit() bool { return c.largeTopic != "" }
+
+// Publish sends a message with QoS 0 or 1. It may stay in a buffer until Confirm. The caller may use the payload again.
+func (c *Conn) Publish(m Message) error {
+	size := len(m.Topic) + len(m.Payload) + publishOverhead
+	if size > c.maxPacket {
+		return Errorf(v1alpha1.ReasonBrokerRefused, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
+			m.Topic, c.maxPacket)
+	}
+	if c.largeTopic == "" && c.hidesLimit && size > MinPacket {
+		c.largeTopic = m.Topic
+	}
+	retain := m.Retain && c.retains
+	packet := &packets.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: retain, Properties: &packets.Properties{}}
+	if m.QoS > 0 {
+		packet.PacketID = c.nextID()
+		return c.request(packets.PUBACK, packet.PacketID, packet)
+	}
+	if err := c.write(packet); err != nil {
+		return err
+	}
+	// Regular responses distinguish a slow link from a dead one.
+	if c.unconfirmed += len(m.Topic) + len(m.Payload); c.unconfirmed >= chunk {
+		return c.barrier()
+	}
+	return nil
+}
+
+func (c *Conn) barrier() error {
+	c.unconfirmed = 0
+	id := c.nextID()
+	return c.request(packets.UNSUBACK, id, &packets.Unsubscribe{
+		PacketID: id, Topics: []string{barrierFilter}, Properties: &packets.Properties{},
+	})
+}
+
+// Confirm returns when the broker has all messages. Call it at least twice a second: it also keeps the connection alive.
+func (c *Conn) Confirm() error {
+	var err error
+	switch {
+	case c.unconfirmed > 0:
+		err = c.barrier()
+	case len(c.pending) == 0 && time.Since(c.respondedAt) >= c.ping:
+		err = c.request(packets.PINGRESP, 0, &packets.Pingreq{})
+	}
+	if err == nil {
+		err = c.await(0)
+	}
+	if err == nil {
+		c.largeTopic = ""
+	}
+	return err
+}
+
+// Wait receives messages for some time, or until wake has an element. wake may be nil.
+func (c *Conn) Wait(duration time.Duration, wake <-chan struct{}) (woken bool, err error) {
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	for {
+		select {
+		case packet := <-c.incoming:
+			if err := c.handle(packet); err != nil {
+				return false, err
+			}
+		case <-wake:
+			return true, nil
+		case <-timer.C:
+			return false, nil
+		}
+	}
+}
+
+// Disconnect ends the session, and asks the broker to publish the will.
+func (c *Conn) Disconnect() { c.disconnect(packets.DisconnectDisconnectWithWillMessage) }
+
+func (c *Conn) disconnect(reason byte) {
+	if c.write(&packets.Disconnect{ReasonCode: reason, Properties: &packets.Properties{}}) == nil {
+		_ = c.writer.Flush()
+	}
+}
+
+// Close closes the connection at once.
+func (c *Conn) Close() {
+	c.close()
+	c.reading.Wait()
+}
+
+func (c *Conn) nextID() uint16 {
+	c.lastID = c.lastID%math.MaxUint16 + 1
+	return c.lastID
+}
+
+// request sends a packet that gets a response.
+func (c *Conn) request(responseType byte, id uint16, packet packets.Packet) error {
+	if len(c.pending) >= c.window {
+		// Wait for several, so that the next requests share a write.
+		if err := c.await(c.window / 2); err != nil {
+			return err
+		}
+	}
+	c.pending = append(c.pending, response{responseType, id})
+	return c.write(packet)
+}
+
+func (c *Conn) write(packet packets.Packet) error {
+	if err := c.codec.encode(c.writer, packet); err != nil {
+		return c.writeError(err)
+	}
+	return nil
+}
+
+// writeError prefers the reason that the broker has sent before it closed the connection.
+func (c *Conn) writeError(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return errSilent
+	}
+	timer := time.NewTimer(time.Second)
+	defer timer.Stop()
+	for {
+		select {
+		case packet := <-c.incoming:
+			if packet == nil || packet.Type == packets.DISCONNECT {
+				return c.handle(packet)
+			}
+		case <-timer.C:
+			return c.explain(linkError(err))
+		}
+	}
+}
+
+// explain names the likely causes of a closed connection. In MQTT 3.1.1, closing is the broker's only way to refuse a message.
+func (c *Conn) explain(err error) error {
+	switch {
+	case !errors.Is(err, errClosed) || !c.accepted:
+		return err
+	case c.smallPackets && c.MayExceedLimit():
+		return Errorf(v1alpha1.ReasonBrokerRefused,
+			"the connection was closed after %s, which may exceed the broker's limit. Raise it, or select fewer tags", c.largeTopic)
+	case c.version == v1alpha1.MQTTVersion311:
+		return errClosed311
+	default:
+		return err
+	}
+}
+
+// await sends the buffer, and waits until at most some responses are pending.
+func (c *Conn) await(remaining int) error {
+	if err := c.writer.Flush(); err != nil {
+		return c.writeError(err)
+	}
+	if len(c.pending) <= remaining {
+		return nil
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	for len(c.pending) > remaining {
+		select {
+		case packet := <-c.incoming:
+			if err := c.handle(packet); err != nil {
+				return err
+			}
+			if packet.Type != packets.PUBLISH {
+				timer.Reset(timeout)
+			}
+		case <-timer.C:
+			return errSilent
+		}
+	}
+	return nil
+}
+
+// handle handles an element of incoming.
+func (c *Conn) handle(packet *packets.ControlPacket) error {
+	if packet == nil {
+		return c.explain(c.readErr)
+	}
+	switch p := packet.Content.(type) {
+	case *packets.Publish:
+		return c.deliver(p)
+	case *packets.Disconnect:
+		return refusal("ends the connection", p.ReasonCode, p.Reason())
+	}
+	i := slices.Index(c.pending, response{packet.Type, packet.PacketID()})
+	if i < 0 {
+		return errGarbage
+	}
+	c.pending = slices.Delete(c.pending, i, i+1)
+	c.respondedAt = time.Now()
+	switch p := packet.Content.(type) {
+	case *packets.Connack:
+		return c.accept(p)
+	case *packets.Puback:
+		if p.ReasonCode == packets.PubackNotAuthorized {
+			return errTopic
+		}
+		if p.ReasonCode >= packets.PubackUnspecifiedError {
+			return refusal("refuses a message", p.ReasonCode, (&packets.Disconnect{ReasonCode: p.ReasonCode}).Reason())
+		}
+	case *packets.Suback:
+		if len(p.Reasons) != 1 {
+			return errGarbage
+		}
+		if p.Reasons[0] >= packets.SubackUnspecifiederror {
+			return refusal("refuses a subscription", p.Reasons[0], p.Reason(0))
+		}
+	}
+	return nil
+}
+
+func (c *Conn) deliver(p *packets.Publish) error {
+	if p.QoS > 1 {
+		return errGarbage
+	}
+	if p.QoS == 1 {
+		if err := c.write(&packets.Puback{PacketID: p.PacketID, Properties: &packets.Properties{}}); err != nil {
+			return err
+		}
+	}
+	return c.receive(Message{Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain})
+}
+
+// deadlineWriter gives each chunk its own deadline.
+type deadlineWriter struct{ socket net.Conn }
+
+func (w deadlineWriter) Write(data []byte) (written int, err error) {
+	for part := range slices.Chunk(data, chunk) {
+		if err := w.socket.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
+			return written, err
+		}
+		n, err := w.socket.Write(part)
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}

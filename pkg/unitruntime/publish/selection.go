@@ -1,0 +1,211 @@
+package publish
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
+)
+
+// target has the settings whose change needs a new connection. The zero value means that nothing is published.
+type target struct {
+	unit                        string
+	broker                      protocol.Broker
+	version                     v1alpha1.MQTTVersion
+	format                      v1alpha1.PublishFormat
+	credentialsKey, primaryHost string
+	includeSourceTime           bool
+	// topic and clientID are empty for the defaults.
+	topic, clientID string
+}
+
+// Selection is what a config publishes, and where.
+type Selection struct {
+	target    target
+	queueSize int
+	// tags are sorted by ControlModule and name. deadbands has an element for each, or is nil without deadbands.
+	tags      []*config.Tag
+	deadbands []float64
+	// err is why the settings cannot be used.
+	err error
+}
+
+// Select applies the settings of a Unit to tags. Settings that cannot be used only turn publishing off.
+func Select(unit configfile.Unit, tags []*config.Tag) *Selection {
+	if len(unit.Publish) == 0 {
+		return &Selection{}
+	}
+	var settings v1alpha1.UnitPublish
+	if err := device.Decode(unit.Publish, &settings); err != nil {
+		return &Selection{err: err}
+	}
+	v1alpha1.SetDefaults_UnitPublish(&settings)
+	broker, err := protocol.ParseBroker(settings.Broker)
+	switch {
+	case err != nil:
+		return &Selection{err: fmt.Errorf("broker %w", err)}
+	case settings.ProtocolVersion != v1alpha1.MQTTVersion5 && settings.ProtocolVersion != v1alpha1.MQTTVersion311:
+		return &Selection{err: fmt.Errorf("protocolVersion %q is unknown", settings.ProtocolVersion)}
+	case settings.Format != v1alpha1.PublishSparkplugB && settings.Format != v1alpha1.PublishJSON:
+		return &Selection{err: fmt.Errorf("format %q is unknown", settings.Format)}
+	case v1alpha1.PublishQueueBytes(settings.QueueSize) == 0:
+		return &Selection{err: fmt.Errorf("queueSize %q is out of range", settings.QueueSize)}
+	}
+	s := &Selection{
+		target: target{
+			unit: unit.Name, broker: broker, version: settings.ProtocolVersion, format: settings.Format,
+			credentialsKey: settings.CredentialsKey, primaryHost: settings.PrimaryHost, includeSourceTime: settings.IncludeSourceTime,
+			topic: settings.Topic, clientID: settings.ClientID,
+		},
+		queueSize: int(v1alpha1.PublishQueueBytes(settings.QueueSize)),
+	}
+	s.tags = config.Filter(tags, func(t *config.Tag) bool {
+		return t.Access != driver.AccessWrite && wildcard.Patterns(settings.Tags).Match(t.Path())
+	})
+	if len(settings.Deadbands) > 0 {
+		s.deadbands = make([]float64, len(s.tags))
+		for i, t := range s.tags {
+			s.deadbands[i] = deadbandOf(settings.Deadbands, t.Path())
+		}
+	}
+	return s
+}
+
+// wanted reports whether the Unit has settings, even if they cannot be used.
+func (s *Selection) wanted() bool { return s.err != nil || s.target != target{} }
+
+// deadband returns the deadband of the tag with an index in tags, or 0.
+func (s *Selection) deadband(i int) float64 {
+	if s.deadbands == nil {
+		return 0
+	}
+	return s.deadbands[i]
+}
+
+func deadbandOf(deadbands []v1alpha1.Deadband, path string) float64 {
+	for _, d := range deadbands {
+		if (wildcard.Patterns{d.Tags}).Match(path) {
+			return d.Absolute
+		}
+	}
+	return 0
+}
+
+// The Unit's own metrics are the first in each layout, and its first group. The tags follow.
+const (
+	statePlace = iota
+	latchPlace
+	safeStatePlace
+	causePlace
+	causeObjectPlace
+	causeMessagePlace
+	runPlace
+	batchPlace
+	modePlace
+	parametersPlace
+	stopFailedPlace
+	alarmCountPlace
+	// alarmPlace has events, and no present value.
+	alarmPlace
+	firstTagPlace
+)
+
+// unitGroup is the index of the group with the Unit's own metrics.
+const unitGroup = 0
+
+// layout lists the published metrics. It does not change.
+type layout struct {
+	metrics []metric
+	groups  []group
+	// places has the index in metrics by ID.
+	places map[uint32]int32
+	// lastID is the highest ID that this layout or a previous one has used.
+	lastID uint32
+}
+
+// metric is a published tag, or a part of the Unit's state.
+type metric struct {
+	name string
+	// id names the metric in the queue, and is its alias in Sparkplug. It stays the same in all layouts.
+	id    uint32
+	group int32
+	// declared is the type before the first value.
+	declared dataType
+}
+
+// group has the metrics of a ControlModule, from first to before end.
+type group struct {
+	name       string
+	first, end int
+}
+
+func unitLayout() *layout {
+	l := &layout{groups: []group{{}}, places: map[uint32]int32{}, lastID: bdSeqAlias}
+	l.add("", metric{name: "State", declared: typeString})
+	l.add("", metric{name: "HeldByRuntime", declared: typeBoolean})
+	l.add("", metric{name: "SafeState", declared: typeString})
+	l.add("", metric{name: "HoldCause", declared: typeString})
+	l.add("", metric{name: "HoldObject", declared: typeString})
+	l.add("", metric{name: "HoldMessage", declared: typeString})
+	l.add("", metric{name: "RunID", declared: typeString})
+	l.add("", metric{name: "BatchID", declared: typeString})
+	l.add("", metric{name: "Mode", declared: typeString})
+	l.add("", metric{name: "Parameters", declared: typeString})
+	l.add("", metric{name: "StopFailed", declared: typeBoolean})
+	l.add("", metric{name: "AlarmCount", declared: typeInt64})
+	l.add("", metric{name: "Alarm", declared: typeString})
+	return l
+}
+
+// add appends a metric. It gets a new ID if it has none.
+func (l *layout) add(controlModule string, m metric) {
+	if l.groups[len(l.groups)-1].name != controlModule {
+		l.groups = append(l.groups, group{name: controlModule, first: len(l.metrics)})
+	}
+	if m.id == 0 {
+		l.lastID++
+		m.id = l.lastID
+	}
+	m.group = int32(len(l.groups) - 1)
+	l.places[m.id] = int32(len(l.metrics))
+	l.metrics = append(l.metrics, m)
+	l.groups[m.group].end = len(l.metrics)
+}
+
+// compare sorts a metric and a tag by ControlModule and name.
+func (l *layout) compare(m metric, t *config.Tag) int {
+	return cmp.Or(strings.Compare(l.groups[m.group].name, t.ControlModule), strings.Compare(m.name, t.Name))
+}
+
+// with returns the layout for some tags. That is l itself if they are the same for a consumer.
+func (l *layout) with(tags []*config.Tag) *layout {
+	previous := l.metrics[firstTagPlace:]
+	if slices.EqualFunc(previous, tags, func(m metric, t *config.Tag) bool {
+		return l.compare(m,
+			t) == 0 && m.declared == declaredType(t)
+	}) {
+		return l
+	}
+	next := unitLayout()
+	next.lastID = l.lastID
+	next.metrics = slices.Grow(next.metrics, len(tags))
+	for _, t := range tags {
+		for len(previous) > 0 && l.compare(previous[0], t) < 0 {
+			previous = previous[1:]
+		}
+		m := metric{name: t.Name, declared: declaredType(t)}
+		if len(previous) > 0 && l.compare(previous[0], t) == 0 {
+			m.id = previous[0].id
+		}
+		next.add(t.ControlModule, m)
+	}
+	return next
+}

@@ -1,0 +1,259 @@
+package publish
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtt"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/queue"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
+)
+
+const (
+	// batchTime is the longest time for which changes are collected for one message.
+	batchTime = 100 * time.Millisecond
+	// maxPayload is the size in bytes above which data is split into several messages.
+	maxPayload = 32 << 10
+	// rebirthPause is the shortest time after a birth until a request or a gap causes the next one.
+	rebirthPause = 5 * time.Second
+	// A replay has at most 20,000 values and 200 messages a second. Brokers drop what a slow subscriber does not take.
+	replayTimePerValue   = time.Second / 20_000
+	replayTimePerMessage = time.Second / 200
+)
+
+// format makes the topics and payloads of one connection.
+type format interface {
+	// will returns the message for the end of the connection, or the zero message. receive gets the messages of subscriptions.
+	will() mqtt.Message
+	receive(mqtt.Message) error
+	// start is the first call with a connection.
+	start(*sender) error
+	// demand returns whether the consumer takes messages now, and whether it has asked for a birth since the last one.
+	demand() (ready, rebirth bool)
+	// birth sends the whole view.
+	birth() error
+	// data sends changes of one group, if there are any. The view already has those that are not historical.
+	data(group int, changes []change, historical bool) error
+	// caughtUp is called after each batch that leaves no backlog.
+	caughtUp() error
+	// end is the last call before an orderly disconnection.
+	end() error
+}
+
+// change is an entry of the queue on its way to the broker.
+type change struct {
+	queue.Sample
+	sourceTime int64
+	place      int32
+	// newUnit and newStatus compare it with the view.
+	newUnit, newStatus bool
+}
+
+// sender is the part of a session that a format uses.
+type sender struct {
+	conn     *mqtt.Conn
+	recorder *recorder
+	clock    clock.PassiveClock
+	view     view
+	// buffer is the memory for the next payload. messages counts the messages.
+	buffer   []byte
+	messages int
+}
+
+// publish sends a payload that was appended to buffer.
+func (s *sender) publish(m mqtt.Message) error {
+	s.buffer = m.Payload[:0]
+	s.messages++
+	return s.conn.Publish(m)
+}
+
+// publishAll sends count elements in as few messages as possible. add appends one to a payload, and finish completes it.
+func (s *sender) publishAll(m mqtt.Message, count int, begin string, add func(b []byte, i int) []byte, finish func([]byte) []byte) error {
+	const finishSize = 16
+	limit := min(maxPayload, s.conn.MaxPayload(m.Topic)) - finishSize
+	for i := 0; i < count; {
+		payload := append(s.buffer, begin...)
+		for first := i; i < count; i++ {
+			before := len(payload)
+			if payload = add(payload, i); len(payload) > limit && i > first {
+				payload = payload[:before]
+				break
+			}
+		}
+		m.Payload = finish(payload)
+		if err := s.publish(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// session sends the queue over one connection.
+type session struct {
+	sender
+	format format
+	// report gets whether the consumer takes messages.
+	report           func(ready bool)
+	bornAt, replayAt time.Time
+
+	// These are the memory for one block.
+	decoded, grouped []change
+	runs             []groupRun
+}
+
+// groupRun has successive changes of one group, from first to before end in session.decoded.
+type groupRun struct{ group, first, end int32 }
+
+// run publishes until there is an error, or until ctx has ended and the queue is empty.
+func (s *session) run(ctx context.Context) error {
+	err := s.format.start(&s.sender)
+	if err == nil {
+		err = s.serve(ctx)
+	}
+	if err == nil || errors.Is(err, errHostOffline) {
+		if s.view.layout == nil || s.format.end() == nil {
+			s.conn.Disconnect()
+		}
+	}
+	return err
+}
+
+func (s *session) serve(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() { wakeup.Send(s.recorder.queued) })()
+	// The first pause is for the retained state of the primary host.
+	if _, err := s.conn.Wait(batchTime, nil); err != nil {
+		return err
+	}
+	for {
+		ending := ctx.Err() != nil
+		ready, rebirth := s.format.demand()
+		var batch queue.Batch
+		if ready {
+			var err error
+			if batch, err = s.sendNext(rebirth); err != nil {
+				return err
+			}
+		}
+		if err := s.conn.Confirm(); err != nil {
+			return err
+		}
+		s.recorder.confirm(batch)
+		s.report(ready)
+		if ending && !batch.MoreLive && !batch.MoreBacklog {
+			return nil
+		}
+		if err := s.await(batch); err != nil {
+			return err
+		}
+	}
+}
+
+// await waits until the batch after last is due. While there is nothing to send, it returns only at each checkPeriod.
+func (s *session) await(last queue.Batch) error {
+	if !last.MoreLive && !last.MoreBacklog {
+		if queued, err := s.conn.Wait(wakeup.UntilTick(s.clock.Now(), checkPeriod), s.recorder.queued); !queued {
+			return err
+		}
+	}
+	pause := wakeup.UntilTick(s.clock.Now(), batchTime)
+	if last.MoreLive {
+		pause = 0
+	}
+	_, err := s.conn.Wait(pause, nil)
+	return err
+}
+
+// sendNext sends a birth if one is due, the live changes, and the next part of the backlog.
+func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
+	now := s.clock.Now()
+	otherLayout, gap := s.recorder.outdated(s.view)
+	birthDue := (rebirth || gap) && now.Sub(s.bornAt) >= rebirthPause
+	if otherLayout || birthDue {
+		s.bornAt = now
+		if !s.recorder.snapshot(&s.view) {
+			return queue.Batch{}, nil
+		}
+		if err := s.format.birth(); err != nil {
+			return queue.Batch{}, err
+		}
+		if err := s.format.data(unitGroup, s.recorder.allAlarms(), false); err != nil {
+			return queue.Batch{}, err
+		}
+	}
+	batch := s.recorder.next(s.view, !now.Before(s.replayAt))
+	for _, block := range batch.Live {
+		if err := s.send(block, false); err != nil {
+			return batch, err
+		}
+	}
+	for _, block := range batch.Replay {
+		s.messages = 0
+		if err := s.send(block, true); err != nil {
+			return batch, err
+		}
+		if earliest := now.Add(-batchTime); s.replayAt.Before(earliest) {
+			s.replayAt = earliest
+		}
+		s.replayAt = s.replayAt.Add(max(time.Duration(len(s.decoded))*replayTimePerValue, time.Duration(s.messages)*replayTimePerMessage))
+	}
+	if batch.MoreBacklog {
+		return batch, nil
+	}
+	return batch, s.format.caughtUp()
+}
+
+// send sends a block, group by group. The changes of a group keep their order.
+func (s *session) send(block *queue.Block, historical bool) error {
+	s.decode(block, historical)
+	slices.SortFunc(s.runs, func(a, b groupRun) int { return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.first, b.first)) })
+	for rest := s.runs; len(rest) > 0; {
+		group := rest[0].group
+		s.grouped = s.grouped[:0]
+		for ; len(rest) > 0 && rest[0].group == group; rest = rest[1:] {
+			s.grouped = append(s.grouped, s.decoded[rest[0].first:rest[0].end]...)
+		}
+		if err := s.format.data(int(group), s.grouped, historical); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// decode fills decoded and runs. Live changes update the view.
+func (s *session) decode(block *queue.Block, historical bool) {
+	s.decoded = s.decoded[:0]
+	s.runs = s.runs[:0]
+	block.Skipped = 0
+	place := int32(0)
+	block.Each(func(e *queue.Entry) {
+		// A device usually delivers its tags in their order.
+		if place++; int(place) >= len(s.view.metrics) || s.view.metrics[place].id != e.ID {
+			var selected bool
+			if place, selected = s.view.places[e.ID]; !selected {
+				block.Skipped++
+				return
+			}
+		}
+		known := &s.view.samples[place]
+		c := change{Sample: e.Sample, sourceTime: e.SourceTime, place: place}
+		if !e.NewUnit {
+			c.Unit = known.Unit
+		}
+		if !historical {
+			c.newUnit = c.Unit != known.Unit
+			c.newStatus = c.Status != known.Status
+			*known = c.Sample
+			s.view.sourceTimes.set(int(place), c.sourceTime)
+		}
+		if group := s.view.metrics[place].group; len(s.runs) == 0 || s.runs[len(s.runs)-1].group != group {
+			s.runs = append(s.runs, groupRun{group: group, first: int32(len(s.decoded))})
+		}
+		s.decoded = append(s.decoded, c)
+		s.runs[len(s.runs)-1].end = int32(len(s.decoded))
+	})
+}

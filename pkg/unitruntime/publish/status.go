@@ -1,0 +1,106 @@
+package publish
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtt"
+)
+
+const (
+	// droppingTime is how long the status mentions a dropped value.
+	droppingTime = time.Minute
+	// maxDamping is the longest delay of a new status.
+	maxDamping = time.Minute
+)
+
+// statusOf returns the status for the state of a link. The zero value means that the Unit does not publish.
+func statusOf(s *Selection, state *mqtt.Error, dropping bool) runtimeapi.Publishing {
+	switch {
+	case s.err != nil:
+		return runtimeapi.Publishing{
+			Reason: v1alpha1.ReasonRuntimeConfigRefused, Message: fmt.Sprintf("the runtime cannot use spec.publish: %v", s.err),
+		}
+	case s.target == target{}:
+		return runtimeapi.Publishing{}
+	}
+	broker := s.target.broker.String()
+	status := runtimeapi.Publishing{Broker: broker, Reason: state.Reason, Message: broker + ": " + state.Message}
+	if state == connected {
+		status.Message += fmt.Sprintf(" its state and %d tags", len(s.tags))
+	}
+	if dropping {
+		status.Message += "; the queue is full, and the oldest values are dropped"
+		if state == connected {
+			status.Reason = v1alpha1.ReasonQueueFull
+		}
+	}
+	return status
+}
+
+// damper limits how often the status changes, because the server stores each change.
+type damper struct {
+	status    runtimeapi.Publishing
+	changedAt time.Time
+	// delay doubles with each change.
+	delay time.Duration
+}
+
+// update reports whether it takes a new status. The end of a good status is never delayed.
+func (d *damper) update(status runtimeapi.Publishing, now time.Time) bool {
+	quiet := now.Sub(d.changedAt)
+	damped := quiet < d.delay && d.status.Reason != v1alpha1.ReasonBrokerConnected
+	if status == d.status || damped {
+		return false
+	}
+	d.delay = min(max(2*d.delay, checkPeriod), maxDamping)
+	if quiet > 2*maxDamping {
+		d.delay = checkPeriod
+	}
+	d.status = status
+	d.changedAt = now
+	return true
+}
+
+func (p *Publisher) registerMetrics(registry *prometheus.Registry) {
+	registry.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "fieldplane_runtime_mqtt_enabled",
+			Help: "1 if the Unit has spec.publish, and this is its active runtime.",
+		}, func() float64 { return oneIf(p.enabled.Load()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "fieldplane_runtime_mqtt_connected",
+			Help: "1 if the broker takes values, and the primary host is online.",
+		}, func() float64 { return oneIf(p.connected.Load()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "fieldplane_runtime_mqtt_queued_values",
+			Help: "Changes that the broker has not confirmed yet.",
+		}, func() float64 { return float64(p.recorder.counts().Queued) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "fieldplane_runtime_mqtt_queued_bytes",
+			Help: "Memory of these changes. Its limit is spec.publish.queueSize.",
+		}, func() float64 { return float64(p.recorder.counts().Bytes) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "fieldplane_runtime_mqtt_published_values_total",
+			Help: "Changes that the broker has confirmed.",
+		}, func() float64 { return float64(p.recorder.counts().Published) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "fieldplane_runtime_mqtt_dropped_values_total",
+			Help: "Changes that were dropped because the queue was full.",
+		}, func() float64 { return float64(p.recorder.counts().Dropped) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "fieldplane_runtime_mqtt_discarded_values_total",
+			Help: "Changes that were not sent because their tag was no longer selected, or because another runtime took over.",
+		}, func() float64 { return float64(p.recorder.counts().Discarded) }))
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,84 @@
+package publish
+
+import (
+	"encoding/json"
+	"strconv"
+
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtt"
+)
+
+// telemetry is the format JSON with a topic that the broker demands. Such brokers disconnect a client that uses any other topic. So there
+// is no will and no retained state, and the names are in the payload. It has the form of the telemetry of ThingsBoard:
+//
+//	[{"ts":1767225600000,"values":{"pump/speed":1480,"pump/current/quality":"Bad"}}]
+type telemetry struct {
+	plainJSON
+	topic string
+}
+
+func (f *telemetry) will() mqtt.Message { return mqtt.Message{} }
+
+func (f *telemetry) birth() error {
+	f.listedAt = f.clock.Now()
+	for index, g := range f.view.groups {
+		var all []change
+		for place := g.first; place < g.end; place++ {
+			if place != alarmPlace {
+				sourceTime := f.view.sourceTimes.at(place)
+				all = append(all, change{Sample: f.view.samples[place], sourceTime: sourceTime, place: int32(place), newStatus: true})
+			}
+		}
+		if err := f.data(index, all, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *telemetry) data(group int, changes []change, historical bool) error {
+	prefix := ""
+	if group != unitGroup {
+		prefix = f.view.groups[group].name + "/"
+	}
+	add := func(b []byte, i int) []byte {
+		first := len(b) == len("[")
+		c := &changes[i]
+		if !first && c.Time == changes[i-1].Time {
+			return f.appendMembers(append(b, ','), prefix, c, historical)
+		}
+		if !first {
+			b = append(b, "}},"...)
+		}
+		b = strconv.AppendInt(append(b, `{"ts":`...), c.Time, 10)
+		return f.appendMembers(append(b, `,"values":{`...), prefix, c, historical)
+	}
+	return f.publishAll(mqtt.Message{Topic: f.topic, QoS: 1}, len(changes), "[", add, func(b []byte) []byte { return append(b, "}}]"...) })
+}
+
+// appendMembers appends at least one member of "values". A missing value is left out, because not all platforms accept null.
+func (f *telemetry) appendMembers(b []byte, prefix string, c *change, historical bool) []byte {
+	member := func(name string) { b = append(appendJSONString(b, name), ':') }
+	if isAlarm(*c) {
+		// Platforms keep one value for each name and time.
+		var event alarmEvent
+		_ = json.Unmarshal([]byte(c.Text), &event) // The text is from sampleOfAlarm.
+		member("Alarm/" + event.Name)
+		return append(b, c.Text...)
+	}
+	name := prefix + f.view.metrics[c.place].name
+	if !c.Null() {
+		member(name)
+		b = append(appendJSONValue(b, &c.Sample), ',')
+	}
+	if c.sourceTime != 0 {
+		member(name + "/sourceTime")
+		b = append(strconv.AppendInt(b, c.sourceTime, 10), ',')
+	}
+	if c.Null() || !c.Status.Good() || c.newStatus || historical {
+		member(name + "/quality")
+		b = append(appendJSONString(b, qualityName(c.Status)), ',')
+	}
+	return b[:len(b)-1]
+}
+
+func (f *telemetry) caughtUp() error { return f.data(unitGroup, f.dueAlarms(), false) }

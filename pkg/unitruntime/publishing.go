@@ -1,0 +1,25 @@
+package unitruntime
+
+import (
+	"cmp"
+
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+func (r *Runtime) newPublisher() *publish.Publisher {
+	o := &r.options
+	return publish.New(publish.Options{
+		Network: o.Brokers, Namespace: o.Namespace, Changes: &r.changes, Clock: o.Clock, Log: o.Log, Registry: o.Registry,
+		Subscribe: func(tags []*config.Tag, handle func([]values.Change)) func() {
+			return r.store.Subscribe(tags, handle).Cancel
+		},
+		Unit: func() publish.Unit { return publish.Unit(r.outputs.Standing()) },
+	})
+}
+
+// selection returns what is published. The newest settings apply even while their config waits, so that users can always end publishing.
+func (c *configs) selection() *publish.Selection {
+	return publish.Select(cmp.Or(c.waiting, c.superseded, c.current).Unit, c.current.Tags)
+}

@@ -1,0 +1,121 @@
+package unitruntime
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// Req: S-06
+func TestHoldValueThatIsNotKeptIsReported(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		defer s.keepAlive()()
+		io, _ := plant(s)
+		after(5 * time.Second)
+		s.putState(1, isa88.Running, "")
+		after(time.Second)
+		// A program in the device overwrites the value.
+		io.with(func(d *fakeDevice) {
+			d.onWrite = func(address string, _ any) {
+				if address == "set" {
+					d.values["set"] = int16(500)
+				}
+			}
+		})
+		s.putState(2, isa88.Holding, "e")
+		after(5 * time.Second)
+		reported := s.ReportedState()
+		want := runtimeapi.HoldWrite{
+			ControlModule: "m",
+			Name:          "set",
+			IOModule:      "io",
+			Reason:        runtimeapi.ReasonNotKept,
+			Message:       "wrote 7.5, but the device reported 55",
+		}
+		require.False(t, reported.Applied)
+		require.Len(t, reported.Outstanding, 1)
+		require.Equal(t, want, reported.Outstanding[0])
+		io.with(func(d *fakeDevice) { d.onWrite = nil })
+		after(11 * time.Second)
+		reported = s.ReportedState()
+		assert.True(t, reported.Applied, "after the device keeps the value: want an applied desired state")
+		assert.Empty(t, reported.Outstanding, "after the device keeps the value")
+	})
+}
+
+// Req: S-06
+func TestHoldValuesAreReadBack(t *testing.T) {
+	for _, c := range []struct {
+		name, tag string
+		// reported is the device's value after a write.
+		reported any
+		refused  bool
+		applied  bool
+	}{
+		{"register that is never kept, access Write", `"dataType":"int16","access":"Write","holdValue":"0"`, int16(9), false, true},
+		{"register that is never kept, access ReadWrite", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`, int16(9), false,
+			false},
+		{"REAL that is declared as float64", `"dataType":"float64","access":"ReadWrite","holdValue":"25.1"`, float64(float32(25.1)), false,
+			true},
+		{"REAL without a declared type", `"access":"ReadWrite","holdValue":"25.1"`, float32(25.1), false, true},
+		{"REAL with another value", `"dataType":"float32","access":"ReadWrite","holdValue":"25.1"`, float32(25.2), false, false},
+		{"text of fixed length", `"dataType":"string","access":"ReadWrite","holdValue":"off"`, "off  ", false, true},
+		{"value that cannot be read", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`, nil, true, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				defer s.keepAlive()()
+				io := s.device("uid-io")
+				io.onWrite = func(address string, _ any) {
+					io.values[address] = c.reported
+					if c.refused {
+						io.refused["x"] = &driver.Error{
+							Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.New("no such register"),
+						}
+					}
+				}
+				s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/x", "io", c.tag)))
+				after(5 * time.Second)
+				s.putState(1, isa88.Holding, "e")
+				after(5 * time.Second)
+				reported := s.ReportedState()
+				assert.Equal(t, c.applied, reported.Applied)
+			})
+		})
+	}
+}
+
+// Req: S-06 (a PLC reports a new value after its next scan)
+func TestDelayedReadbackIsNotReported(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		defer s.keepAlive()()
+		_, drive := plant(s)
+		after(5 * time.Second)
+		drive.with(func(d *fakeDevice) {
+			d.onWrite = func(address string, value any) {
+				d.values[address] = uint16(40)
+				time.AfterFunc(100*time.Millisecond, func() {
+					d.with(func(d *fakeDevice) {
+						d.values[address] = value
+						d.onWrite = nil
+					})
+				})
+			}
+		})
+		s.putState(1, isa88.Holding, "e")
+		for range 30 {
+			after(100 * time.Millisecond)
+			for _, w := range s.ReportedState().Outstanding {
+				require.Empty(t, w.Reason, "have a reported hold value %+v, want none", w)
+			}
+		}
+		assert.True(t, s.ReportedState().Applied)
+	})
+}

@@ -1,0 +1,275 @@
+// Package unitruntime is the runtime of one Unit (P-14, P-15, P-16b). It wires these packages together:
+//
+//	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ events, server
+//	             └────▶ publish ◀───────────────────┘
+//
+// It does not use the API server: its config file names the tags, and the desired state from the controllers allows writes.
+package unitruntime
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/pod"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/alarms"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/events"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/server"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/trends"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+const (
+	// watchPeriod is how often the runtime updates its alarms, and the quality of old values.
+	watchPeriod = 250 * time.Millisecond
+	// reportTime is the time in which a runtime that has stepped down closes its devices, and the server learns of that.
+	reportTime = watchPeriod + 100*time.Millisecond
+)
+
+// Options are the dependencies of a Runtime.
+type Options struct {
+	// Open opens the device of an IOModule without connecting. Its errors are *driver.Error.
+	Open  func(config.Module) (driver.Device, error)
+	Clock clock.WithTicker
+	// Seed is the seed of the jitter.
+	Seed uint64
+	// BootID is different after each start. NewID returns a unique ID.
+	BootID string
+	// PodUID is the UID of the runtime's own pod.
+	PodUID string
+	NewID  func() string
+	// Stalls detects pauses of this process. Nil: it has none.
+	Stalls device.Stalls
+	// StateFile is the path of the file with the last desired state. Other files are stored beside it. The directory must exist.
+	StateFile string
+	// Namespace is that of the Unit. It and Brokers are only for spec.publish.
+	Namespace string
+	Brokers   publish.Network
+	Log       logr.Logger
+	Registry  *prometheus.Registry
+}
+
+// Runtime reads, writes and holds the Unit of the current config.
+type Runtime struct {
+	options Options
+	metrics *metrics
+	// changes notifies of changes of the reported state.
+	changes notify.Broadcaster
+
+	store     *values.Store
+	devices   *values.Devices
+	events    *events.Log
+	outputs   *outputs.Outputs
+	alarms    *alarms.List
+	trends    *trends.Recorder
+	publisher *publish.Publisher
+
+	// applyMu serializes changes of the config and of the devices.
+	applyMu slowMutex
+	configs atomic.Pointer[configs]
+}
+
+// slowMutex is a mutex that is held while devices close. Virtual time in tests would not pass while a goroutine waits for a sync.Mutex.
+type slowMutex chan struct{}
+
+func (m slowMutex) Lock()   { m <- struct{}{} }
+func (m slowMutex) Unlock() { <-m }
+
+func (m slowMutex) TryLock() bool {
+	select {
+	case m <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// New returns a runtime without a config. It loads the desired state and the latch from the state file.
+func New(o Options) *Runtime {
+	r := &Runtime{options: o, store: values.NewStore(o.Clock), applyMu: make(slowMutex, 1)}
+	r.configs.Store(&configs{current: &config.Config{}})
+	r.metrics = newMetrics(o.Registry, r)
+	r.devices = values.NewDevices(values.Options{
+		Open: o.Open, Store: r.store, Clock: o.Clock, Seed: o.Seed, Stalls: o.Stalls,
+		Changed: r.changes.Notify, Measured: r.metrics.exchanged, Log: o.Log,
+	})
+	r.events = events.New(o.Clock, o.BootID, o.StateFile+".events")
+	r.publisher = r.newPublisher()
+	r.alarms = alarms.New(alarms.Options{
+		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections, Failed: r.devices.Failed,
+		Standing:    func() outputs.Standing { return r.outputs.Standing() },
+		Holding:     func() []string { return r.outputs.HoldingDevices() },
+		Silence:     func() time.Duration { return r.outputs.SinceDesiredState() },
+		IsActive:    func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
+		LostValues:  func() []runtimeapi.Alarm { return r.outputs.LostValues() },
+		StopSensors: func() []runtimeapi.TagKey { return r.outputs.StopSensors() },
+		Record:      r.events.Add, Publish: r.publisher.RecordAlarms, Log: o.Log,
+	})
+	r.trends = trends.New(r.store, o.Clock)
+	r.outputs = outputs.New(outputs.Options{
+		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
+		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
+		Conditions: conditions.New(r.store, o.Clock, r.events), Failed: r.devices.FailedRequired, Events: r.events,
+		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
+	})
+	return r
+}
+
+// Run does the work that depends on time, until ctx ends.
+func (r *Runtime) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { r.outputs.Run(ctx) })
+	running.Go(func() { r.events.Run(ctx) })
+	var failed []string
+	for notify.Tick(ctx, r.options.Clock, watchPeriod, nil) {
+		stops := r.outputs.SteppedDown() && !r.devices.Closed()
+		// The report that this runtime has stepped down has its last alarms. The next runtime continues them.
+		if !r.devices.Closed() && r.alarms.Update() {
+			r.changes.Notify()
+		}
+		if stops {
+			r.Stop()
+		}
+		r.applyWaiting()
+		r.store.Sweep()
+		failed = r.recordDevices(failed)
+	}
+}
+
+// Stop stops all reading and writing and closes the connections. The values stay as they are.
+func (r *Runtime) Stop() {
+	// It may wait for the broker, and the next runtime may need the connections to the devices.
+	defer r.publisher.Stop()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
+	r.outputs.Stop()
+	r.devices.Close()
+	r.changes.Notify()
+}
+
+// AwaitEnd returns when a program that was asked to end may end. See outputs.Outputs.AwaitEnd.
+// An active runtime then steps down, so that the next one need not wait for the end of its lease.
+func (r *Runtime) AwaitEnd(ctx context.Context) {
+	r.outputs.AwaitEnd(ctx)
+	if r.outputs.IsActiveRuntime() && ctx.Err() == nil {
+		r.outputs.StepDown()
+	}
+	if r.outputs.SteppedDown() {
+		// After a switchover too, the next runtime needs the last alarms.
+		notify.Wait(ctx, r.options.Clock, reportTime, nil)
+	}
+	r.awaitHandover(ctx)
+}
+
+// PutDesiredState applies a desired state from the controllers, and returns the reported state after it.
+func (r *Runtime) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) (runtimeapi.ReportedState, *wire.Error) {
+	refusal := r.checkConfigured()
+	if refusal == nil {
+		refusal = r.outputs.PutDesiredState(ctx, desired)
+	}
+	if refusal != nil {
+		r.metrics.desiredStates.WithLabelValues("Refused").Inc()
+		return runtimeapi.ReportedState{}, refusal
+	}
+	r.metrics.desiredStates.WithLabelValues("Accepted").Inc()
+	r.devices.SetProbes(desired.Probes)
+	r.publisher.Observe()
+	return r.ReportedState(), nil
+}
+
+// Alarms returns all alarms of tags.
+func (r *Runtime) Alarms() runtimeapi.AlarmList { return r.alarms.All() }
+
+// PutAlarms applies what the server knows about the alarms. Only the active runtime does: they change until it takes over.
+func (r *Runtime) PutAlarms(stored runtimeapi.StoredAlarms) *wire.Error {
+	if !r.outputs.ReportedState().IsActiveRuntime {
+		return &wire.Error{Code: http.StatusConflict, Message: "this is not the active runtime of the Unit"}
+	}
+	r.alarms.Receive(stored)
+	r.changes.Notify()
+	return nil
+}
+
+// Write writes users' values. See outputs.Outputs.Write.
+func (r *Runtime) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
+	if refusal := r.checkConfigured(); refusal != nil {
+		return runtimeapi.WriteResponse{}, refusal
+	}
+	return r.outputs.Write(ctx, request)
+}
+
+func (r *Runtime) checkConfigured() *wire.Error {
+	if r.Config().Hash == "" {
+		return &wire.Error{Code: http.StatusServiceUnavailable, Message: "no valid config file yet"}
+	}
+	return nil
+}
+
+// Info returns the runtime's description of itself.
+func (r *Runtime) Info() runtimeapi.RuntimeInfo {
+	c := r.configs.Load()
+	info := runtimeapi.RuntimeInfo{
+		BootID: r.options.BootID, Unit: c.current.Unit.Name, UID: c.current.Unit.UID, ConfigHash: c.current.Hash,
+		Time: r.options.Clock.Now(), Uptime: r.outputs.Uptime(),
+	}
+	if c.err != nil {
+		info.ConfigError = c.err.Error()
+	}
+	return info
+}
+
+// ReportedState returns the state of the runtime and its Unit.
+func (r *Runtime) ReportedState() runtimeapi.ReportedState {
+	// Read it first, so that the rest is not older than the config that it names.
+	info := r.Info()
+	reported := r.outputs.ReportedState()
+	reported.Runtime = info
+	reported.Modules = r.devices.Connections()
+	// Until the devices are closed, the alarms can change and must stay known.
+	reported.SteppedDown = reported.SteppedDown && r.devices.Closed()
+	r.alarms.AddTo(&reported)
+	reported.Events = r.events.State()
+	reported.Publishing = r.publisher.Status()
+	return reported
+}
+
+// Handler returns the handler of the API. See server.New.
+func (r *Runtime) Handler() http.Handler {
+	return server.New(server.Options{
+		Unit:    r,
+		Changes: &r.changes,
+		Store:   r.store,
+		Trends:  r.trends,
+		Watches: r.metrics.watches,
+		Clock:   r.options.Clock,
+		Log:     r.options.Log,
+	})
+}
+
+// HealthHandler returns pod.HealthHandler for this runtime. A standby runtime becomes ready only after it has taken over. Before that, the
+// PodDisruptionBudget of the Unit protects the previous runtime.
+func (r *Runtime) HealthHandler(registry *prometheus.Registry, ready func() error) http.Handler {
+	return pod.HealthHandler(registry, func() bool { return r.Info().ConfigHash != "" }, func() error {
+		if !r.outputs.IsActiveRuntime() {
+			return errors.New("the server has not made this pod the active runtime of the Unit")
+		}
+		return ready()
+	})
+}

@@ -1,0 +1,66 @@
+package server
+
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+)
+
+// watchUnit sends a reported state at once, after every change, and every heartbeat.
+func (s *server) watchUnit(w http.ResponseWriter, req *http.Request) {
+	changes, cancel := s.Changes.Subscribe()
+	defer cancel()
+	wire.ServeStream(w, req, wire.Stream{
+		First:       s.Unit.ReportedState(),
+		Next:        func(bool) any { return s.Unit.ReportedState() },
+		Changes:     changes,
+		MinInterval: watchInterval,
+		Clock:       s.Clock,
+	})
+}
+
+// watchTags sends the selected tags, then their changes, and a heartbeat when nothing changes. It begins again after each new config.
+func (s *server) watchTags(w http.ResponseWriter, req *http.Request) {
+	var selection runtimeapi.TagSelection
+	body, refusal := wire.ReadRequest(w, req)
+	if refusal == nil && json.Unmarshal(body, &selection) != nil {
+		refusal = wire.Invalid(`the request must be JSON such as {"tags":["pump/*"]}`)
+	}
+	if refusal != nil {
+		wire.Respond(w, s.Log, nil, refusal)
+		return
+	}
+	send := wire.Sender(w)
+	for s.sendTags(req, selection, send) && notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+	}
+}
+
+// sendTags sends the events for the current config. It returns true if there is a new config, and false if the client is gone.
+func (s *server) sendTags(req *http.Request, selection runtimeapi.TagSelection, send func(any) bool) bool {
+	current := s.Unit.Config()
+	watch := s.Store.Watch(config.Matching(current.Tags, selection.Tags))
+	defer watch.Cancel()
+	var sentAt time.Time
+	for {
+		event, ok := watch.Next()
+		// A watch without tags does not notice that its config was already old.
+		if !ok || s.Unit.Config() != current {
+			return true
+		}
+		if now := s.Clock.Now(); event.Type != runtimeapi.TagHeartbeat || now.Sub(sentAt) >= wire.Heartbeat {
+			event.Runtime = s.Unit.Info()
+			sentAt = now
+			if wire.CertificateExpired(req, now) || !send(event) {
+				return false
+			}
+		}
+		if !event.ObservedAt.IsZero() && !notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+			return false
+		}
+	}
+}

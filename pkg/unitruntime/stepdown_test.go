@@ -1,0 +1,207 @@
+package unitruntime
+
+import (
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr/funcr"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// restartAsPod restarts the program as another pod.
+func (s *site) restartAsPod(uid string) {
+	s.stop()
+	s.pod = uid
+	s.boot()
+}
+
+// Req: S-11
+func TestOnlyActiveRuntimeWritesUserValues(t *testing.T) {
+	running := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own"}
+	for _, tc := range []struct {
+		name   string
+		change func(*runtimeapi.DesiredState)
+		wait   time.Duration
+		want   string // part of the error, or "" if the value is written
+	}{
+		{"the active runtime", func(*runtimeapi.DesiredState) {}, time.Second, ""},
+		{"another active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }, time.Second, "another runtime"},
+		{"no active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "" }, time.Second, "another runtime"},
+		{"the previous runtime may still write", inPhase(runtimeapi.PhaseFencing), time.Second, "lease"},
+		{"the desired state is old", func(*runtimeapi.DesiredState) {}, runtimeapi.Lease + time.Second, "lease"},
+		{"the desired state was delayed", func(d *runtimeapi.DesiredState) { d.Heard = time.Second }, 0, "lease"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				s.restartAsPod("own")
+				io, _ := plant(s)
+				after(30 * time.Second)
+				d := running
+				tc.change(&d)
+				s.putDesired(d)
+				after(tc.wait)
+				_, refused := s.write("m/set", "9")
+				if tc.want == "" {
+					assert.Nil(t, refused, "want no error and set=40")
+					assert.Equal(t, "set=40", io.writes())
+				}
+				if tc.want != "" {
+					require.NotNil(t, refused, "refused")
+					assert.Contains(t, refused.Message, tc.want, "refused")
+					assert.Empty(t, io.writes(), "refused")
+				}
+				// Any runtime may write hold values.
+				s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e", ActiveRuntime: d.ActiveRuntime})
+				after(time.Second)
+				assert.Equal(t, ioHolds, io.writes(), "during a hold: want the hold values")
+			})
+		})
+	}
+}
+
+// Req: S-11
+func TestReplacedRuntimeStepsDown(t *testing.T) {
+	named := func(activeRuntime string) string {
+		return strings.Replace(plantConfig(), `"generation":1}`, `"generation":1,"activeRuntime":"`+activeRuntime+`"}`, 1)
+	}
+	for name, notify := range map[string]func(*site){
+		"by a desired state": func(s *site) {
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: "standby"})
+		},
+		"by its configuration": func(s *site) { s.apply(named("standby")) },
+		"by a hold": func(s *site) {
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, ActiveRuntime: "standby"})
+		},
+		"while it holds by itself": func(s *site) {
+			s.device("uid-drive").cut()
+			after(time.Minute)
+			assert.NotNil(s.t, s.ReportedState().Latch)
+			s.device("uid-io").writes()
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: "standby"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				s.restartAsPod("own")
+				io, drive := plant(s)
+				s.apply(named("own"))
+				s.putDesired(runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own"})
+				after(5 * time.Second)
+				latched := name == "while it holds by itself"
+				notify(s)
+				after(5 * time.Second)
+				reported := s.ReportedState()
+				assert.True(t, reported.SteppedDown)
+				assert.Equal(t, latched, reported.Latch != nil)
+				assert.NotZero(t, io.closed)
+				assert.NotZero(t, drive.closed)
+				drive.cut()
+				after(time.Minute)
+				s.apply(named("standby"))
+				after(time.Minute)
+				assert.Empty(t, io.writes()+drive.writes())
+				if latched {
+					s.putDesired(runtimeapi.DesiredState{
+						Revision: 3, State: isa88.Holding, ActiveRuntime: "standby", LatchAcknowledged: s.ReportedState().Latch.ID,
+					})
+					assert.Nil(t, s.ReportedState().Latch)
+				}
+			})
+		})
+	}
+}
+
+// A previous runtime may write its hold values before or after the failover.
+//
+// Req: S-11, E-09
+func TestHoldValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
+	for _, tc := range []struct {
+		name string
+		// written is the value in the Unit's status, and write the one that a user writes later. Both may be empty.
+		written, write string
+		// first and later are the raw values of the output. 25 is the hold value.
+		first, later int16
+		want         string
+	}{
+		{"before the failover", "55", "", 25, 25, "Output m/set"},
+		{"after the failover", "55", "", 500, 25, "Output m/set"},
+		{"after a user's write", "", "55", 25, 25, "Output m/set"},
+		{"the device keeps the value", "55", "", 500, 500, ""},
+		{"a user writes the hold value", "55", "7.5", 500, 25, ""},
+		{"the output was never written", "", "", 25, 25, ""},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				defer s.keepAlive()()
+				io, _ := plant(s)
+				s.switchedOn("set", "7.5")
+				io.set("set", tc.first)
+				desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, Phase: runtimeapi.PhaseFailover}
+				if tc.written != "" {
+					hasWritten("set", tc.written)(&desired)
+				}
+				s.putDesired(desired)
+				after(5 * time.Second)
+				if tc.write != "" {
+					_, refused := s.write("m/set", tc.write)
+					require.Nil(t, refused)
+				}
+				io.set("set", tc.later)
+				after(8 * time.Second)
+				assert.Equal(t, tc.want, s.heldFor())
+			})
+		})
+	}
+}
+
+// A hanging server may send an old desired state late.
+//
+// Req: S-11
+func TestDelayedDesiredStateDoesNotReduceContact(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.restartAsPod("own")
+		io, _ := plant(s)
+		after(30 * time.Second)
+		desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own", Heard: 30 * time.Second}
+		s.putDesired(desired)
+		desired.Heard = 10 * time.Second
+		s.putDesired(desired)
+		_, refused := s.write("m/set", "9")
+		require.Nil(t, refused, "want no error and set=40")
+		assert.Equal(t, "set=40", io.writes())
+	})
+}
+
+// The config names the standby runtime while the runtime stores a desired state.
+//
+// Req: S-11
+func TestRuntimeStepsDownWhileStoringDesiredState(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		// A failure to store the desired state is logged.
+		s.state = filepath.Join(t.TempDir(), "none", "state.json")
+		s.log = funcr.New(func(_, text string) {
+			if strings.Contains(text, "Could not store the desired state") {
+				go s.outputs.SetUnit(configfile.Unit{UID: "unit-1", ActiveRuntime: "standby"})
+				for !s.outputs.SteppedDown() {
+					runtime.Gosched()
+				}
+			}
+		}, funcr.Options{})
+		s.restartAsPod("own")
+		io, _ := plant(s)
+		s.outputs.SetUnit(configfile.Unit{UID: "unit-1", ActiveRuntime: "own"})
+		s.putDesired(runtimeapi.DesiredState{Revision: 1, State: isa88.Holding, ActiveRuntime: "own"})
+		after(5 * time.Second)
+		got := io.writes()
+		assert.True(t, s.ReportedState().SteppedDown)
+		assert.Empty(t, got)
+	})
+}

@@ -1,0 +1,247 @@
+package unitruntime
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
+)
+
+// pulseLength is longer than the sampling interval of the server, and much shorter than the period of the tags.
+const pulseLength = 150 * time.Millisecond
+
+// subscribe gives an Idle Unit an OPC UA server. The tags m/level and m/flow have an alarm above 80, and m/pump has a hold value.
+// The write-only m/valve has one too.
+func (s *site) subscribe(options opcuatest.Options, logic string, period time.Duration) (*opcuatest.Server, *mqtttest.History) {
+	options.Address = "127.0.0.1:4840"
+	options.Variables = []opcuatest.Variable{
+		{Path: "level", Value: int16(0)}, {Path: "flow", Value: int16(0)}, {Path: "door", Value: false},
+		{Path: "pump", Value: true, Writable: true}, {Path: "valve", Value: true, Writable: true},
+	}
+	server, err := opcuatest.New(options)
+	require.NoError(s.t, err)
+	require.NoError(s.t, server.StartIn(&s.network))
+	s.t.Cleanup(server.Stop)
+	_, _, history := s.startBroker()
+	s.switchedOn("pump", "true")
+	s.stop()
+	s.pod = "pod"
+	s.drivers = new(device.NewDrivers(device.DialAll(s.network.Dial), driver.NewConnectLimit(1), "", 1))
+	s.boot()
+	s.apply(subscribedConfig(server, logic, period))
+	s.next(isa88.Idle)
+	return server, history
+}
+
+func subscribedConfig(server *opcuatest.Server, logic string, period time.Duration) string {
+	tag := func(name, more string) string {
+		return fmt.Sprintf(`{"controlModule":"m","name":%q,"ioModule":"plc","address":%q,"period":%q%s}`,
+			name, opcuatest.NodeID(name), period, more)
+	}
+	const alarm = `,"alarm":{"high":80,"delay":"0s"}`
+	file := configFile(
+		[]string{moduleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"`+server.Endpoint()+`","securityPolicy":"None"}}`)},
+		tag("level", alarm), tag("flow", alarm), tag("door", ""),
+		tag("pump", `,"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
+		tag("valve", `,"dataType":"bool","access":"Write","holdValue":"false"`))
+	file = strings.Replace(file, `"uid":"unit-1"`, `"uid":"unit-1","publish":`+publishAll, 1)
+	return strings.TrimSuffix(file, "}") + `,"logic":{` + logic + `}}`
+}
+
+// published returns the Good live values of a tag at the broker, without those that a birth repeats. Their times must increase.
+func published(t *testing.T, history *mqtttest.History, tag string) (values []string) {
+	var last int64
+	for _, v := range history.Of(tag) {
+		value := fmt.Sprint(v.Value)
+		repeated := len(values) > 0 && values[len(values)-1] == value
+		if v.Quality == "Good" && !v.Historical && !repeated {
+			assert.Greater(t, v.Time, last, "%s is %s", tag, value)
+			last = v.Time
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// Req: F-13
+func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
+	for offset := time.Duration(0); offset < time.Second; offset += 70 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			server, history := s.subscribe(opcuatest.Options{}, overfill, time.Second)
+			after(3 * time.Second)
+			s.next(isa88.Running)
+			after(2*time.Second + offset)
+			require.Equal(t, true, server.Value("pump"))
+			server.Set("level", int16(93))
+			server.Set("flow", int16(81))
+			server.Set("door", true)
+			after(pulseLength)
+			server.Set("level", int16(0))
+			server.Set("flow", int16(0))
+			server.Set("door", false)
+
+			var alarms []string
+			for range 40 {
+				after(100 * time.Millisecond)
+				for _, alarm := range s.ReportedState().Alarms {
+					alarms = append(alarms, alarm.Path())
+				}
+			}
+			assert.Equal(t, false, server.Value("pump"), offset)
+			require.NotNil(t, s.ReportedState().Latch, offset)
+			assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "m/level is 93, above 90")
+			assert.Subset(t, alarms, []string{"m/level", "m/flow"}, offset)
+			assert.Empty(t, alarmsOf(s.ReportedState()), offset)
+			assert.Equal(t, []string{"0", "93", "0"}, published(t, history, "m/level"), offset)
+			assert.Equal(t, []string{"0", "81", "0"}, published(t, history, "m/flow"), offset)
+			assert.Equal(t, []string{"false", "true", "false"}, published(t, history, "m/door"), offset)
+		})
+	}
+}
+
+// Req: F-12
+func TestSilentItemsDelayNoAlarm(t *testing.T) {
+	for offset := time.Duration(0); offset < 3*time.Second; offset += 700 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			server, history := s.subscribe(opcuatest.Options{}, "", time.Second)
+			after(5*time.Second + offset)
+			server.SilenceItems(func(string) bool { return true })
+			server.Set("flow", int16(81))
+			server.Set("door", true)
+			after(1200 * time.Millisecond)
+			require.Len(t, s.ReportedState().Alarms, 1, offset)
+			after(2 * time.Second)
+			assert.Equal(t, []string{"false", "true"}, published(t, history, "m/door"), offset)
+			after(4 * time.Second)
+			assert.Contains(t, s.ReportedState().Modules[0].SubscriptionProblem, "spec.opcua.subscriptions: Disabled")
+
+			s.apply(strings.Replace(subscribedConfig(server, "", time.Second), `"None"`, `"None","subscriptions":"Disabled"`, 1))
+			after(70 * time.Second)
+			subscriptions, _ := server.Monitored()
+			assert.Zero(t, subscriptions)
+			assert.Empty(t, s.ReportedState().Modules[0].SubscriptionProblem)
+		})
+	}
+}
+
+// Req: E-01, E-03
+func TestPulseNeitherCompletesNorTripsLater(t *testing.T) {
+	for name, c := range map[string]struct {
+		logic       string
+		beforeStart bool
+	}{
+		"before the start": {overfill, true},
+		"armed later":      {`"interlocks":[{"name":"i","tag":"m/level","above":90,"armed":"Running"}]`, true},
+		"with a delay":     {`"interlocks":[{"name":"i","tag":"m/level","above":90,"for":"1s"}]`, false},
+		"completeWhen":     {dose, false},
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			server, _ := s.subscribe(opcuatest.Options{}, c.logic, 10*time.Second)
+			after(3 * time.Second)
+			if !c.beforeStart {
+				s.next(isa88.Running)
+				after(time.Second)
+			}
+			server.Set("level", int16(93))
+			after(pulseLength)
+			server.Set("level", int16(0))
+			s.next(isa88.Running)
+			after(20 * time.Second)
+			assert.Nil(t, s.ReportedState().Latch, name)
+			assert.Equal(t, true, server.Value("pump"), name)
+		})
+	}
+}
+
+// Req: R-02
+func TestPublishedCounterNeverGoesBack(t *testing.T) {
+	random := rand.New(rand.NewPCG(39, 3))
+	bubble(t, func(t *testing.T, s *site) {
+		// The level is in a condition, so both reads and notifications deliver it.
+		server, history := s.subscribe(opcuatest.Options{}, `"interlocks":[{"name":"i","tag":"m/level","unchangedFor":"2s"}]`, time.Second)
+		for count := range int16(600) {
+			server.Set("level", count)
+			server.Set("flow", count)
+			after(time.Duration(10+random.IntN(100)) * time.Millisecond)
+		}
+		after(3 * time.Second)
+		for _, tag := range []string{"m/level", "m/flow"} {
+			values := published(t, history, tag)
+			byNumber := func(a, b string) int { return strings.Compare(fmt.Sprintf("%3s", a), fmt.Sprintf("%3s", b)) }
+			assert.True(t, slices.IsSortedFunc(values, byNumber), "%s: %v", tag, values)
+			assert.Equal(t, "599", values[len(values)-1], tag)
+		}
+		assert.Less(t, len(published(t, history, "m/flow")), 45, "about one value in each period")
+	})
+}
+
+// Req: F-12, E-06
+func TestLazyServerCannotPassThePermissive(t *testing.T) {
+	for wait := time.Duration(0); wait < 3*time.Second; wait += 400 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			server, history := s.subscribe(opcuatest.Options{Lazy: true}, overfill, time.Second)
+			server.Set("level", int16(2500))
+			after(wait)
+			s.next(isa88.Idle, checks(v1alpha1.CommandStart))
+			for range 50 {
+				after(100 * time.Millisecond)
+				if result := s.ReportedState().Permissive; result != nil {
+					require.NotEmpty(t, result.Blockers, wait)
+				}
+			}
+			assert.Contains(t, s.ReportedState().Permissive.Blockers[0].Message, "m/level is 2500, above 90")
+			assert.Equal(t, []string{"2500"}, published(t, history, "m/level"), wait)
+		})
+	}
+}
+
+// Req: E-01
+func TestBeginningSubscriptionTripsNoInterlock(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		server, _ := s.subscribe(opcuatest.Options{}, overfill, time.Second)
+		after(3 * time.Second)
+		s.next(isa88.Running)
+		after(time.Second)
+		server.SetLimits(opcuatest.Limits{Publishing: 10 * time.Second})
+		s.restartProgram()
+		for range 15 {
+			s.next(isa88.Running)
+			after(time.Second)
+			require.Nil(t, s.ReportedState().Latch)
+		}
+		assert.Equal(t, true, server.Value("pump"))
+	})
+}
+
+func TestBeginningSubscriptionDelaysNoHoldValue(t *testing.T) {
+	for offset := time.Duration(0); offset < time.Second; offset += 300 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			server, _ := s.subscribe(opcuatest.Options{}, "", time.Second)
+			s.next(isa88.Held)
+			after(5*time.Second + offset)
+			require.Equal(t, false, server.Value("valve"))
+			server.Stop()
+			after(5 * time.Second)
+			server.SetLimits(opcuatest.Limits{Publishing: 10 * time.Second})
+			server.Set("pump", true)
+			server.Set("valve", true)
+			require.NoError(t, server.StartIn(&s.network))
+			after(2500 * time.Millisecond)
+			assert.Equal(t, false, server.Value("valve"), offset)
+			after(5 * time.Second)
+			assert.Equal(t, false, server.Value("pump"), "a reading shows that it needs a write")
+		})
+	}
+}

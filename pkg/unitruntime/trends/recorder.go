@@ -1,0 +1,129 @@
+// Package trends remembers the values of tags for an hour (P-15).
+package trends
+
+import (
+	"math"
+	"sync"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+)
+
+const (
+	// MaxTrends limits the memory of all trends to 16 MiB.
+	MaxTrends = 1300
+	// maxPinned leaves some trends for tags without an alarm.
+	maxPinned = MaxTrends - 4*runtimeapi.MaxPatterns
+)
+
+// Recorder has the trends of a Unit: those of its key values, of tags with an alarm, and of tags for which a client asked.
+type Recorder struct {
+	clock clock.PassiveClock
+	store *values.Store
+	// epoch is the zero of all times. Its number of seconds is a multiple of 10, so that intervals begin at full seconds.
+	epoch time.Time
+
+	mu    sync.Mutex
+	byTag map[runtimeapi.TagKey]*trend
+}
+
+// New returns a Recorder that observes a store.
+func New(store *values.Store, c clock.PassiveClock) *Recorder {
+	now := c.Now()
+	// The number of an interval is at least 1. Adding keeps the monotonic time, which Truncate removes.
+	epoch := now.Add(-runtimeapi.TrendInterval - time.Duration(now.UnixNano()%int64(runtimeapi.TrendInterval)))
+	r := &Recorder{clock: c, store: store, epoch: epoch, byTag: map[runtimeapi.TagKey]*trend{}}
+	store.AddObserver(r.observe)
+	return r
+}
+
+// Apply records the key values and the tags with an alarm of a new config. It forgets tags that were removed or have another meaning.
+func (r *Recorder) Apply(c *config.Config) {
+	pinned := map[runtimeapi.TagKey]*config.Tag{}
+	for _, key := range c.KeyValues {
+		if t := c.Tag(key); t != nil {
+			pinned[key] = t
+		}
+	}
+	for _, t := range c.Tags {
+		if t.Alarm != nil && len(pinned) < maxPinned {
+			pinned[t.TagKey] = t
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for key, t := range r.byTag {
+		t.pinned = pinned[key] != nil
+		if !r.store.Observed(key) {
+			delete(r.byTag, key)
+		}
+	}
+	for _, tag := range pinned {
+		r.start(tag).pinned = true
+	}
+}
+
+func (r *Recorder) observe(readings []values.Reading) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, read := range readings {
+		t := r.byTag[read.Tag.TagKey]
+		if number, ok := read.Value.Number(); ok && t != nil && read.Good {
+			t.record(number, read.At.Sub(r.epoch), read.Tag.Period)
+		}
+	}
+}
+
+// start returns the trend of a tag. If there is none, it begins one with the current value. The caller holds the lock.
+func (r *Recorder) start(tag *config.Tag) *trend {
+	if t := r.byTag[tag.TagKey]; t != nil {
+		return t
+	}
+	if len(r.byTag) >= MaxTrends {
+		r.evict()
+	}
+	t := &trend{}
+	r.byTag[tag.TagKey] = t
+	r.store.Observe(tag.TagKey, true)
+	current := r.store.Current(tag.TagKey)
+	if number, ok := current.Value.Number(); ok && current.Doubt == "" {
+		t.record(number, r.clock.Since(r.epoch), tag.Period)
+	}
+	return t
+}
+
+// evict removes the trend for which no client has asked for the longest time. The caller holds the lock.
+func (r *Recorder) evict() {
+	var oldest runtimeapi.TagKey
+	askedAt := time.Duration(math.MaxInt64)
+	for key, t := range r.byTag {
+		if !t.pinned && t.askedAt < askedAt {
+			oldest = key
+			askedAt = t.askedAt
+		}
+	}
+	delete(r.byTag, oldest)
+	r.store.Observe(oldest, false)
+}
+
+// Trend returns the recent intervals of a tag, and records the tag from now on.
+func (r *Recorder) Trend(tag *config.Tag, since time.Duration) []runtimeapi.TagInterval {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.clock.Now()
+	elapsed := now.Sub(r.epoch)
+	t := r.start(tag)
+	t.askedAt = elapsed
+	intervals := t.recent(since, elapsed, tag.Period)
+	trend := make([]runtimeapi.TagInterval, len(intervals))
+	for i, interval := range intervals {
+		// Count back from now, because the system time may have been corrected since the epoch.
+		began := now.Add(time.Duration(interval.number)*runtimeapi.TrendInterval - elapsed).Round(time.Second).UTC()
+		trend[i] = runtimeapi.TagInterval{Time: began, Min: interval.min, Max: interval.max, Last: interval.last}
+	}
+	return trend
+}

@@ -1,0 +1,313 @@
+package values
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+)
+
+const (
+	// unmeasuredLimit is how long a device may go unmeasured before it counts as lost. It equals the default time for which an IOModule may
+	// be Unknown.
+	unmeasuredLimit = time.Minute
+	// callGrace is how long after its deadline a driver may return. After that the result is unknown.
+	callGrace = 500 * time.Millisecond
+	// editGrace is how long a read goes on after an edit of the tags. So frequent edits do not prevent short reads.
+	editGrace = time.Second
+	// viaProbe is the value of ModuleConnection.Via for devices that are used through their probe.
+	viaProbe = "probe"
+)
+
+// Device is the open device of an IOModule.
+type Device struct {
+	*device.Monitor
+	// Driver is the usual path to the device.
+	Driver driver.Device
+
+	// shared is nil unless the device is used through its probe.
+	shared *sharedPath
+	// probeBusyUntil is how long the probe may still execute a write that it has not answered. It outlives edits of the IOModule.
+	probeBusyUntil *atomic.Pointer[time.Time]
+
+	options  *Options
+	source   *source
+	settings atomic.Pointer[settings]
+	// wake notifies of new tags, and that the device is back.
+	wake notify.Broadcaster
+	// These are texts for the reported state, or nil before the first read or check.
+	unreadableTags, oldTags, subscriptionProblem atomic.Pointer[string]
+	// gapAdvice is nil unless the line is too slow for the tags.
+	gapAdvice atomic.Pointer[string]
+	// needsSubscription is true once a check has reported that the device refreshes values only for subscribers.
+	needsSubscription atomic.Bool
+
+	mu       sync.Mutex
+	health   health
+	identity identity
+	halt     halt
+	// ranges are the ranges that the device reports for the writable tags, or nil before they were read.
+	ranges ranges
+}
+
+// settings are the parts of the config that change without a new connection.
+type settings struct {
+	module config.Module
+	*tagList
+	// latest are the tags in the latest config.
+	latest []*config.Tag
+}
+
+// tagList describes the tags of a device. It is replaced when one of them changes. It does not have the tags themselves, because that would
+// keep those of a previous config in memory.
+type tagList struct {
+	batches *reading.Batches
+	// hasUrgent is true if a reading can hold the Unit.
+	hasUrgent bool
+	// valid ends editGrace after the list was replaced.
+	valid      context.Context
+	invalidate context.CancelFunc
+}
+
+func newTagList(tags []*config.Tag, batches *reading.Batches) *tagList {
+	valid, invalidate := context.WithCancel(context.Background())
+	hasUrgent := slices.ContainsFunc(tags, func(t *config.Tag) bool { return t.InCondition || t.HoldsIfLost() })
+	return &tagList{batches, hasUrgent, valid, invalidate}
+}
+
+func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.Rand) *Device {
+	d := &Device{Driver: opened, options: o, source: &source{}, probeBusyUntil: &atomic.Pointer[time.Time]{}}
+	d.settings.Store(&settings{module: m, tagList: newTagList(nil, nil)})
+	d.Monitor = device.NewMonitor(m.Module, device.Options{
+		Clock: o.Clock, Rand: random, Log: o.Log, Stalls: o.Stalls, UnmeasuredLimit: unmeasuredLimit,
+		Pace: func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(opened, period, lost) },
+		ProgramChanged: func() {
+			d.updateHalt()
+			o.Changed()
+		},
+	})
+	return d
+}
+
+// share makes the driver, which leads to the probe, use the own connection while the probe is unavailable. d is not in use yet.
+func (d *Device) share(line *turns, random *rand.Rand) {
+	d.shared = &sharedPath{
+		device: d, turns: line, address: d.Module().Probe, probe: d.Driver, subscribedAt: map[string]time.Time{},
+		jitter: func(mean time.Duration) time.Duration { return mean/2 + time.Duration(random.Int64N(int64(mean))) },
+	}
+	d.Driver = sharedDriver{sharedPath: d.shared}
+}
+
+// inherit copies what is known of the same device with previous settings. d is not in use yet.
+func (d *Device) inherit(previous *Device) {
+	d.Inherit(previous.Monitor)
+	d.needsSubscription.Store(previous.needsSubscription.Load())
+	// The edit may have removed the heartbeat.
+	defer d.updateHalt()
+	previous.mu.Lock()
+	defer previous.mu.Unlock()
+	d.health = previous.health
+	d.identity = previous.identity
+	d.halt = previous.halt
+}
+
+func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
+	device.SetBaseline(d.Driver, m.Baseline)
+	previous := d.settings.Load()
+	if m.Shared && m.Probe != previous.module.Probe {
+		d.shared.setProbe(m.Probe)
+	}
+	list := previous.tagList
+	if !slices.EqualFunc(previous.latest, tags, readAlike) {
+		time.AfterFunc(editGrace, list.invalidate)
+		list = newTagList(tags, batches)
+		defer d.wake.Notify()
+	}
+	latest := previous.latest
+	if !slices.Equal(latest, tags) {
+		// A part of Config.Tags would keep all tags in memory until the reader has noticed the next config.
+		latest = slices.Clone(tags)
+	}
+	d.settings.Store(&settings{m, list, latest})
+}
+
+func readAlike(a, b *config.Tag) bool { return config.SameTag(a, b) && a.InCondition == b.InCondition }
+
+// Module returns the device's entry in the current config. The caller must not change it.
+func (d *Device) Module() *config.Module { return &d.settings.Load().module }
+
+// Subscribes reports whether the driver subscribes to the values of the device.
+func (d *Device) Subscribes() bool { return protocol.Subscribes(&d.Module().Spec) }
+
+// SameSource reports whether the values of one device are valid for the other. Each may be nil.
+func (d *Device) SameSource(other *Device) bool {
+	return d != nil && other != nil && d.source == other.source
+}
+
+// OutOfService reports whether the device is out of service now. The config has the end time, so that it also ends without the server.
+func (d *Device) OutOfService() bool {
+	return d.options.Clock.Now().Before(d.Module().OutOfServiceUntil)
+}
+
+// ProbeAway reports whether the device is used through a probe that is not known or does not answer.
+func (d *Device) ProbeAway() bool { return d.shared != nil && d.shared.probeAway() }
+
+// OnOtherPath calls use with the other path to the device. That path does not stay open.
+func (d *Device) OnOtherPath(use func(path driver.Device) error) error {
+	if d.shared != nil {
+		return use(sharedDriver{sharedPath: d.shared, withoutProbe: true})
+	}
+	m, _ := d.Module().OtherPath()
+	path, err := d.options.open(m)
+	if err != nil {
+		return err
+	}
+	defer d.Close(path)
+	return use(path)
+}
+
+// Try makes one call of a driver outside the schedule. The result does not affect whether the device counts as lost. If the driver hangs,
+// Try returns device.ErrStalled, and the call goes on.
+func (d *Device) Try(ctx context.Context, channels int, call func(context.Context) error) error {
+	limit := d.CallTime(channels)
+	if driver.OptionsOf(ctx).Hold {
+		limit = d.HoldCallTime(channels)
+		// The result of a hold counts only if the program has run after it.
+		defer d.WantProofOfLife()
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		defer func() { ended <- err }()
+		defer d.Recover(&err)
+		err = call(ctx)
+	}()
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+	}
+	timer := d.options.Clock.NewTimer(callGrace)
+	defer timer.Stop()
+	select {
+	case err := <-ended:
+		return err
+	case <-timer.C():
+		return device.ErrStalled
+	}
+}
+
+// forSupervision returns the context for a check or an identification. It has priority if conditions or a halt would wait for the call.
+func (d *Device) forSupervision(ctx context.Context) context.Context {
+	if d.settings.Load().hasUrgent || d.reportsState() {
+		return driver.With(ctx, driver.Options{Condition: true})
+	}
+	return ctx
+}
+
+// CheckNow returns an error if the device does not answer on a path. It also updates Halted and AliveAt.
+func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
+	err := d.Try(d.forSupervision(ctx), 0, func(ctx context.Context) error { return d.checkState(ctx, path) })
+	if err == nil && path != d.Driver {
+		d.SampleHeartbeat(ctx, d.readOn(path))
+	}
+	return err
+}
+
+// ReadNow reads tags on a path, and stores their values. If all are in conditions, they go before other reads.
+func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config.Tag) error {
+	if !slices.ContainsFunc(tags, func(t *config.Tag) bool { return !t.InCondition }) {
+		ctx = driver.With(ctx, driver.Options{Condition: true})
+	}
+	started := d.options.Clock.Now()
+	batch := reading.NewBatch(pointsOf(tags))
+	samples, err := batch.Read(ctx, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+		return d.tryRead(ctx, path, channels)
+	})
+	if err != nil {
+		return err
+	}
+	err = pendingError(samples)
+	d.options.Store.record(d.source, tags, samples[:len(tags)], started)
+	return err
+}
+
+func pointsOf(tags []*config.Tag) []*reading.Point {
+	points := make([]*reading.Point, len(tags))
+	for i, t := range tags {
+		points[i] = &t.Point
+	}
+	return points
+}
+
+func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
+	var samples []driver.Sample
+	err := d.Try(ctx, len(channels), func(ctx context.Context) (err error) {
+		samples, err = readAll(ctx, path, channels)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return samples, nil
+}
+
+func channelsOf(tags []*config.Tag) []driver.Channel {
+	channels := make([]driver.Channel, len(tags))
+	for i, t := range tags {
+		channels[i] = t.Channel
+	}
+	return channels
+}
+
+// readAll reads channels. It returns an error if the driver does not return one sample for each.
+func readAll(ctx context.Context, from driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
+	samples, err := from.Read(ctx, channels)
+	if err == nil && len(samples) != len(channels) {
+		err = &driver.Error{
+			Reason: driver.ReasonProtocolError,
+			Err:    fmt.Errorf("the driver returned %d values for %d channels", len(samples), len(channels)),
+		}
+	}
+	return samples, err
+}
+
+// moduleConnection returns the device's part of the reported state.
+func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
+	module := d.Module()
+	s := d.State()
+	m := runtimeapi.ModuleConnection{
+		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Answers: s.Known && !s.Failing,
+		Generation: module.Generation, Reason: s.Reason, Message: s.Message,
+	}
+	if !s.Known && !s.Failing {
+		m.Reason = probeapi.ReasonMeasuring
+		m.Message = "not enough exchanges yet"
+	}
+	if module.Shared {
+		m.Via = viaProbe
+	}
+	m.MonitorOnly = module.MonitorOnly
+	m.UnreadableTags = ptr.Deref(d.unreadableTags.Load(), "")
+	m.OldTags = ptr.Deref(d.oldTags.Load(), "")
+	m.GapAdvice = ptr.Deref(d.gapAdvice.Load(), "")
+	m.SubscriptionProblem = ptr.Deref(d.subscriptionProblem.Load(), "")
+	m.Problem, m.ProblemMessage = d.problem()
+	return m
+}

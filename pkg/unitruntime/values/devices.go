@@ -1,0 +1,226 @@
+package values
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// Options are the dependencies of Devices.
+type Options struct {
+	// Open opens the device of an IOModule without connecting. Its errors are *driver.Error.
+	Open  func(config.Module) (driver.Device, error)
+	Store *Store
+	Clock clock.Clock
+	// Seed is the seed of the jitter.
+	Seed uint64
+	// Stalls detects pauses of this process. Nil: it has none.
+	Stalls device.Stalls
+	// Changed is called when the reported state of a device changes. Measured is called after each scheduled read or check.
+	Changed  func()
+	Measured func(err error, took time.Duration)
+	Log      logr.Logger
+}
+
+// open opens an IOModule's device. It returns a panic of the driver as an error.
+func (o *Options) open(m config.Module) (d driver.Device, err error) {
+	if m.Err != nil {
+		return nil, m.Err
+	}
+	defer device.Recover(&err, o.Log, m.Name)
+	return o.Open(m)
+}
+
+// Set has the devices of one config. It does not change.
+type Set struct {
+	Config *config.Config
+	// Devices has the open devices by the name of their IOModule. Errors has all other IOModules, also missing ones that a tag names.
+	Devices map[string]*Device
+	Errors  map[string]error
+}
+
+// Devices opens and closes the devices of a Unit. Apply and Close must not run at the same time.
+type Devices struct {
+	options Options
+	opened  uint64
+	current atomic.Pointer[Set]
+	// lines has the turns of each host:port that has had a shared IOModule.
+	lines map[string]*turns
+}
+
+// NewDevices returns Devices without a config.
+func NewDevices(o Options) *Devices {
+	all := &Devices{options: o, lines: map[string]*turns{}}
+	all.current.Store(&Set{Config: &config.Config{}})
+	return all
+}
+
+// Apply opens the devices of a config. Unchanged IOModules keep their connection. A changed IOModule opens its new device before it closes
+// the old one, so that both can share the connection. After activate returns, the caller must use only the devices of the new Set.
+func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
+	previous := all.current.Load()
+	tags := config.ByModule(c.Tags)
+	next, replacements := all.open(c, previous)
+	sources := map[string]*source{}
+	for name := range tags {
+		if d := next.Devices[name]; d != nil {
+			sources[name] = d.source
+			continue
+		}
+		if next.Errors[name] == nil {
+			next.Errors[name] = c.Module(name).Err
+		}
+		sources[name] = &source{problem: next.Errors[name].Error()}
+	}
+
+	// Otherwise frequent edits would hide that a device is lost. Hold values are still written meanwhile.
+	var edited []*device.Monitor
+	for old := range replacements {
+		edited = append(edited, old.Monitor)
+	}
+	device.Finish(all.options.Clock, edited)
+	for old, d := range replacements {
+		d.inherit(old)
+	}
+
+	all.options.Store.apply(c.Tags, sources)
+	batches := &reading.Batches{}
+	for name, d := range next.Devices {
+		d.configure(c.Modules[name], tags[name], batches)
+	}
+	all.current.Store(next)
+	activate(next)
+	previous.closeExcept(next)
+	for name, d := range next.Devices {
+		if previous.Devices[name] != d {
+			r := newReader(d)
+			d.Start(r.run, r.readConcurrently, d.followProperties, d.followHeartbeat)
+		}
+	}
+}
+
+// open returns the devices of a config, and the replacements of previous devices whose settings were edited.
+func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacements map[*Device]*Device) {
+	next = &Set{Config: c, Devices: map[string]*Device{}, Errors: map[string]error{}}
+	replacements = map[*Device]*Device{}
+	for name, m := range c.Modules {
+		old := previous.Devices[name]
+		if old != nil && m.Err == nil && old.Module().SameConnection(m) {
+			next.Devices[name] = old
+			continue
+		}
+		opened, err := all.options.open(m)
+		if err != nil {
+			next.Errors[name] = err
+			all.options.Log.Info("IOModule cannot be used", "module", name, "reason", driver.ReasonOf(err), "message", driver.CauseOf(err))
+			continue
+		}
+		all.opened++
+		d := newDevice(&all.options, m, opened, rand.New(rand.NewPCG(all.options.Seed, all.opened)))
+		if m.Shared {
+			d.share(all.turnsOf(m), rand.New(rand.NewPCG(all.opened, all.options.Seed)))
+		}
+		next.Devices[name] = d
+		if old != nil {
+			d.probeBusyUntil = old.probeBusyUntil
+		}
+		if old != nil && old.Module().SameDevice(m.Module) {
+			replacements[old] = d
+		}
+		if old != nil && old.Module().SameValues(m) {
+			d.source = old.source
+		}
+	}
+	return next, replacements
+}
+
+// turnsOf returns the turns of an IOModule. All devices at one host and port have the same, because they share their connection.
+func (all *Devices) turnsOf(m config.Module) *turns {
+	hostPort, _ := protocol.Connection(&m.Spec)
+	if all.lines[hostPort] == nil {
+		all.lines[hostPort] = &turns{}
+	}
+	return all.lines[hostPort]
+}
+
+// SetProbes changes the addresses of the probes of shared IOModules, by their names.
+func (all *Devices) SetProbes(addresses map[string]string) {
+	devices := all.current.Load().Devices
+	for name, address := range addresses {
+		if d := devices[name]; d != nil && d.shared != nil {
+			d.shared.setProbe(address)
+		}
+	}
+}
+
+// Close closes all devices. The values stay as they are.
+func (all *Devices) Close() {
+	none := &Set{Config: &config.Config{}}
+	all.current.Load().closeExcept(none)
+	all.current.Store(none)
+}
+
+// Closed reports whether no device is open.
+func (all *Devices) Closed() bool { return len(all.current.Load().Devices) == 0 }
+
+func (s *Set) closeExcept(kept *Set) {
+	var closed sync.WaitGroup
+	for name, d := range s.Devices {
+		if kept.Devices[name] != d {
+			closed.Go(func() { d.Stop(func() { d.Close(d.Driver) }) })
+		}
+	}
+	closed.Wait()
+}
+
+// Connections returns the state of each IOModule, sorted by name.
+func (all *Devices) Connections() []runtimeapi.ModuleConnection {
+	s := all.current.Load()
+	var modules []runtimeapi.ModuleConnection
+	for _, name := range slices.Sorted(maps.Keys(s.Config.Modules)) {
+		if d := s.Devices[name]; d != nil {
+			modules = append(modules, d.moduleConnection())
+			continue
+		}
+		err := s.Errors[name]
+		modules = append(modules, runtimeapi.ModuleConnection{
+			Name: name, UID: s.Config.Modules[name].UID, Known: true, Reason: string(driver.ReasonOf(err)), Message: driver.CauseOf(err),
+		})
+	}
+	return modules
+}
+
+// FailedRequired returns those of Failed that the Unit requires.
+func (all *Devices) FailedRequired() []string {
+	modules := all.current.Load().Config.Modules
+	return slices.DeleteFunc(all.Failed(), func(name string) bool {
+		module, exists := modules[name]
+		return !exists || module.MonitorOnly
+	})
+}
+
+// Failed returns the devices that are lost, unreadable, halted or exchanged, sorted. It skips those without a tag or out of service.
+func (all *Devices) Failed() []string {
+	var failed []string
+	for name, d := range all.current.Load().Devices {
+		required := len(d.settings.Load().latest) > 0 && !d.OutOfService()
+		if required && d.Failed() {
+			failed = append(failed, name)
+		}
+	}
+	slices.Sort(failed)
+	return failed
+}

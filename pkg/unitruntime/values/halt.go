@@ -1,0 +1,124 @@
+package values
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// haltedAfterResume is how long a device that runs again is still reported as halted. Otherwise a short stop might hold no Unit.
+const haltedAfterResume = 5 * time.Second
+
+// halt follows whether a device reports a failure or a stopped program, or its heartbeat stands still. Only the device itself ends a halt.
+type halt struct {
+	// last has the last Readiness and the last Mode that the device has reported, and the Message of its last halt.
+	last driver.Answer
+	// askedAt is the start of the newest check that was recorded.
+	askedAt time.Time
+	// cause describes the last halt, also after its end.
+	cause     string
+	halted    bool
+	resumedAt time.Time
+}
+
+// record records the answer to a check.
+func (h *halt) record(answer driver.Answer, started time.Time) {
+	if started.Before(h.askedAt) && !answer.Halted() {
+		return
+	}
+	h.askedAt = started
+	h.last.Readiness = cmp.Or(answer.Readiness, h.last.Readiness)
+	h.last.Mode = cmp.Or(answer.Mode, h.last.Mode)
+	if answer.Halted() {
+		h.last.Message = cmp.Or(answer.Message, "the device reports that it does not work")
+	}
+}
+
+// updateHalt combines what the device has reported with what its heartbeat shows.
+func (d *Device) updateHalt() (changed bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := &d.halt
+	before := *h
+	answer := d.Program().Apply(h.last)
+	if h.halted = answer.Halted(); h.halted {
+		h.cause = answer.Message
+		d.options.Store.setHalt(d.source, cmp.Or(h.cause, "the device is halted"))
+		return *h != before
+	}
+	if before.halted {
+		h.resumedAt = d.options.Clock.Now()
+	}
+	d.options.Store.setHalt(d.source, "")
+	return *h != before
+}
+
+// followHeartbeat reads the heartbeat on the usual path until ctx ends.
+func (d *Device) followHeartbeat(ctx context.Context) {
+	ctx = driver.With(ctx, driver.Options{Condition: true})
+	d.FollowHeartbeat(ctx, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+		samples, err := d.Driver.Read(ctx, channels)
+		d.RecordConcurrent(err)
+		return samples, err
+	})
+}
+
+// readOn returns the function that reads the heartbeat on the other path.
+func (d *Device) readOn(path driver.Device) device.Read {
+	return func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+		return d.tryRead(ctx, path, channels)
+	}
+}
+
+// checkState checks the device on a path, and records what it reports about itself.
+func (d *Device) checkState(ctx context.Context, path driver.Device) error {
+	started := d.options.Clock.Now()
+	answer, err := path.Check(ctx)
+	if driver.ReasonOf(err) == driver.ReasonServerNotRunning {
+		answer = driver.Answer{Readiness: driver.NotReady, Message: driver.CauseOf(err)}
+	} else if err != nil {
+		return err
+	}
+	if answer.NeedsSubscription {
+		d.needsSubscription.Store(true)
+	}
+	d.subscriptionProblem.Store(new(answer.SubscriptionProblem))
+	d.mu.Lock()
+	d.halt.record(answer, started)
+	d.mu.Unlock()
+	if d.updateHalt() {
+		d.options.Changed()
+	}
+	return err
+}
+
+// reportsState reports whether devices with this protocol can report a halt.
+func (d *Device) reportsState() bool { return protocol.Named(d.Module().Spec.Protocol).ReportsState }
+
+func (d *Device) currentHalt() halt {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.halt
+}
+
+// Halted returns an error while the device reports a failure or a stopped program, or its heartbeat stands still.
+// Its values then prove nothing about the equipment.
+func (d *Device) Halted() error {
+	h := d.currentHalt()
+	if !h.halted {
+		return nil
+	}
+	return &driver.Error{Reason: driver.Reason(runtimeapi.DeviceHalted), Err: errors.New(h.cause)}
+}
+
+// ShowsHalt reports whether the device has shown that it is halted. A heartbeat that cannot be read shows nothing.
+func (d *Device) ShowsHalt() bool { return d.currentHalt().last.Halted() || d.Program().StoodStill }
+
+// ResumedAt returns when the runtime last saw that a halted device runs again, or zero. Its program may have loaded initial values then.
+func (d *Device) ResumedAt() time.Time { return d.currentHalt().resumedAt }

@@ -1,0 +1,118 @@
+package values
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/device"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+const (
+	// briefFailures is the number of refused reads in a row that do not count as an interruption.
+	briefFailures = 2
+
+	// statusNoCommunicationLastUsableValue is what an OPC UA gateway reports with the last value of a device that it has lost.
+	statusNoCommunicationLastUsableValue driver.StatusCode = 0x408F0000
+	// statusCodeMask removes the flags from a status code (OPC 10000-4, 7.39).
+	statusCodeMask driver.StatusCode = 0xFFFF0000
+)
+
+// succeeded reports whether a sample has a current raw value of the device. A noValue counts.
+func succeeded(s driver.Sample) bool {
+	code := s.Status & statusCodeMask
+	outdated := code == driver.StatusUncertainLastUsableValue || code == statusNoCommunicationLastUsableValue
+	return s.Value != nil && s.Err == nil && !code.Bad() && !outdated
+}
+
+// readError returns nil if a read has at least one value. err is the error of the whole read.
+func readError(samples []driver.Sample, err error) error {
+	switch {
+	case err != nil || slices.ContainsFunc(samples, succeeded):
+		return err
+	case samples[0].Err != nil:
+		return samples[0].Err
+	default:
+		return &driver.Error{Reason: driver.ReasonDeviceFailure, Err: fmt.Errorf("no current value: the status is %s", samples[0].Status)}
+	}
+}
+
+// pendingError returns driver.ErrPending if the subscription of a sample is beginning, or nil.
+func pendingError(samples []driver.Sample) error {
+	for i := range samples {
+		if samples[i].Pending() {
+			return driver.ErrPending
+		}
+	}
+	return nil
+}
+
+// health follows whether a device delivers values. For a device without readable tags, checks count as reads.
+type health struct {
+	// failures counts the failed reads since the last successful one. gap begins when no tag delivers values.
+	failures int
+	gap      device.Gap
+	// unreadable is true once each tag has also failed after the fault time.
+	unreadable bool
+	// failure is the error with which the last of the tags stopped delivering values, or nil.
+	failure error
+	// interruptedAt is the last time at which the whole device failed. recoveredFrom is its value at the last successful read.
+	interruptedAt, recoveredFrom time.Time
+}
+
+func (h *health) recordSuccess() {
+	*h = health{interruptedAt: h.interruptedAt, recoveredFrom: h.interruptedAt}
+}
+
+// recordFailure records a failed read. whole is true if no other tag of the device delivers values.
+func (h *health) recordFailure(f device.Failure, t device.Tolerance, whole bool) {
+	h.failures++
+	if !whole {
+		return
+	}
+	h.gap.Record(f, t)
+	h.failure = cmp.Or(h.failure, f.Err)
+	// A device that is busy for a moment, for example after a write, has not restarted.
+	if !Answered(f.Err) || h.failures > briefFailures {
+		h.interruptedAt = f.Ended
+	}
+}
+
+// Failed reports whether the device is lost, unreadable, halted or exchanged.
+func (d *Device) Failed() bool {
+	problem, _ := d.problem()
+	return d.State().Lost() || problem.Holds()
+}
+
+// problem returns why a Unit must not rely on the device although it may answer, or "".
+func (d *Device) problem() (runtimeapi.DeviceProblem, string) {
+	if err := d.Exchanged(); err != nil {
+		return runtimeapi.DeviceExchanged, driver.CauseOf(err)
+	}
+	if h := d.currentHalt(); h.halted || d.options.Clock.Since(h.resumedAt) < haltedAfterResume {
+		return runtimeapi.DeviceHalted, h.cause
+	}
+	h := d.currentHealth()
+	if h.failure == nil && d.Program().Unproven {
+		return runtimeapi.DeviceUnproven, device.AwaitedHeartbeat
+	}
+	if h.failure == nil {
+		return "", ""
+	}
+	if !h.unreadable {
+		return runtimeapi.DeviceWithoutValues, driver.CauseOf(h.failure)
+	}
+	return runtimeapi.DeviceUnreadable, driver.CauseOf(h.failure)
+}
+
+func (d *Device) currentHealth() health {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.health
+}
+
+// RecoveredFrom returns the end of the last failure after which the device delivered values again, or zero. It may have restarted then.
+func (d *Device) RecoveredFrom() time.Time { return d.currentHealth().recoveredFrom }

@@ -1,0 +1,106 @@
+package values
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+const (
+	// identityPeriod is how often the reader asks a device for its identity.
+	identityPeriod = 5 * time.Second
+	// recentIdentity is how long VerifyRecent trusts an identity.
+	recentIdentity = 500 * time.Millisecond
+)
+
+// identity is what is known of the identity of a device.
+type identity struct {
+	// reported is the last identity that could be read.
+	reported driver.Identity
+	// askedAt is the end of the last attempt. silent is true if it got no response.
+	askedAt time.Time
+	silent  bool
+}
+
+func (d *Device) allowedIdentities() plantconfig.Identities {
+	m := d.Module()
+	return plantconfig.IdentitiesOf(&m.Spec, m.Baseline)
+}
+
+func (d *Device) currentIdentity() identity {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.identity
+}
+
+// Exchanged returns an error if the last identity that could be read is not allowed.
+func (d *Device) Exchanged() error {
+	reported := d.currentIdentity().reported
+	if d.allowedIdentities().Allow(v1alpha1.DeviceIdentity(reported)) {
+		return nil
+	}
+	name := strings.Join(strings.Fields(reported.Vendor+" "+reported.Product+" "+reported.Serial), " ")
+	return &driver.Error{
+		Reason: driver.Reason(runtimeapi.DeviceExchanged), Err: fmt.Errorf("another device answers: %q", validation.Cut(name)),
+	}
+}
+
+// identify reads the identity of a device that has allowed identities. It returns false if there is no response.
+func (d *Device) identify(ctx context.Context, path driver.Device) bool {
+	if len(d.allowedIdentities()) == 0 {
+		return true
+	}
+	var reported driver.Identity
+	err := d.Try(d.forSupervision(ctx), 0, func(ctx context.Context) (err error) {
+		reported, err = path.Identify(ctx)
+		return err
+	})
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.identity.askedAt = d.options.Clock.Now()
+	d.identity.silent = !Answered(err)
+	if known := &d.identity.reported; err == nil {
+		// A field that could not be read this time is no change.
+		known.Vendor = cmp.Or(reported.Vendor, known.Vendor)
+		known.Product = cmp.Or(reported.Product, known.Product)
+		known.Serial = cmp.Or(reported.Serial, known.Serial)
+	}
+	return !d.identity.silent
+}
+
+// Verify returns an error if a write on a path might reach an exchanged device. An identity that cannot be read is no change.
+func (d *Device) Verify(ctx context.Context, path driver.Device) error {
+	if !d.identify(ctx, path) {
+		// A silent device may be in the middle of its exchange.
+		if err := d.CheckNow(ctx, path); err != nil {
+			return err
+		}
+		d.identify(ctx, path)
+	}
+	return d.Exchanged()
+}
+
+// VerifyRecent is Verify on the usual path for frequent writes. It does not wait for a working device that ignores the question.
+func (d *Device) VerifyRecent(ctx context.Context) error {
+	known := d.currentIdentity()
+	if !d.State().Failing && (known.silent || d.options.Clock.Since(known.askedAt) < recentIdentity) {
+		return d.Exchanged()
+	}
+	return d.Verify(ctx, d.Driver)
+}
+
+// Answered reports whether the result of a call concerns only that request, and not the path to the device.
+func Answered(err error) bool {
+	e, typed := errors.AsType[*driver.Error](err)
+	refused := typed && (e.Answered || e.Reason == driver.ReasonConfigurationError || e.Reason == driver.ReasonNotSupported)
+	return err == nil || refused
+}

@@ -1,0 +1,78 @@
+package values
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+const (
+	// oldAfter is how long the values of a group must keep becoming too old before that is reported.
+	oldAfter = 5 * time.Second
+	// freshAfter is how long they must then stay fresh, and at least three periods. On a slow line they are fresh for a part of each pass.
+	freshAfter = 30 * time.Second
+)
+
+// ageing follows whether the values of a group become too old to be Good.
+type ageing struct {
+	// readAt is the time from which the age counts.
+	readAt time.Time
+	// since and until are the first and the last time at which the values were too old, or zero.
+	since, until time.Time
+}
+
+// observe looks at the age of the values.
+func (a *ageing) observe(period time.Duration, now time.Time) {
+	limit := uncertainAfter * period
+	if now.Sub(a.until) > max(freshAfter, limit) {
+		a.since = time.Time{}
+		a.until = time.Time{}
+	}
+	if now.Sub(a.readAt) <= limit {
+		return
+	}
+	if a.since.IsZero() {
+		a.since = now
+	}
+	a.until = now
+}
+
+// oldTags names the tags whose values keep becoming too old, or returns "".
+func oldTags(groups []*group) string {
+	var first string
+	var count int
+	for _, g := range groups {
+		// Tags without a value are unreadable, also if their failing reads take long.
+		old := g.ageing.until.Sub(g.ageing.since) >= oldAfter && g.failedTags.count < len(g.tags)
+		if !old && !g.unfinished {
+			continue
+		}
+		if name := g.tags[0].Path(); first == "" || name < first {
+			first = name
+		}
+		count += len(g.tags)
+	}
+	return shortlist.AndMore(first, count-1)
+}
+
+// gapAdvice returns the setting with which the groups need fewer requests, such as "spec.modbus.maxReadGap: 12", or "".
+func gapAdvice(spec *v1alpha1.IOModuleSpec, groups []*group) string {
+	blocksOf := protocol.Of(spec).Blocks
+	if blocksOf == nil {
+		return ""
+	}
+	var load float64
+	var read []quirk.Group
+	for _, g := range groups {
+		load += float64(g.took) / float64(g.period)
+		read = append(read, quirk.Group{Period: g.period, Channels: g.batch.Channels})
+	}
+	if gap, helps := blocksOf(spec).BetterGap(read, max(1, load)); helps {
+		return fmt.Sprintf("%s: %d", gap.Field, gap.Value)
+	}
+	return ""
+}

@@ -1,0 +1,130 @@
+package values
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+)
+
+var errNoTurn = &driver.Error{
+	Reason: driver.ReasonNotMeasured, Err: errors.New("the probe is unavailable, and the device's connection has no time for the request"),
+}
+
+// inTurn makes a call on the runtime's own connection, if its turn comes before waiting ends.
+//
+// Each turn begins with a check. Many devices accept a surplus connection and then close it, so a first write would have no known result.
+func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sharedCall) (refused bool, err error) {
+	forHold := driver.OptionsOf(ctx).Hold
+	t := p.turns.join(waiting, p, forHold)
+	if t == nil {
+		return false, errNoTurn
+	}
+	defer p.turns.leave(t)
+	own, err := p.openOwn()
+	if err != nil {
+		return false, err
+	}
+	if forHold {
+		defer p.keepLogin(own)
+	}
+	if p.turns.accepted(t) {
+		return false, call(own, true)
+	}
+
+	if kind == checks {
+		err = call(own, true)
+	} else {
+		_, err = own.Check(ctx)
+	}
+	refused = driver.ReasonOf(err).MayBeConnectionLimit()
+	if refused {
+		p.turns.refuse(t)
+	} else {
+		p.turns.accept(t)
+		p.silent.Store(driver.IsSilence(err))
+	}
+	if driver.IsSilence(err) && !forHold {
+		// The timeout has used the turn. The other devices of a gateway must not wait for a second one.
+		p.turns.expire(t)
+	}
+	// A device may ignore only reads.
+	holdWrite := forHold && kind == writes
+	silent := driver.IsSilence(err) && !holdWrite
+	switch {
+	case kind == checks:
+		return refused, err
+	case !refused && !silent:
+		return false, call(own, true)
+	case kind == writes:
+		cause := fmt.Errorf("not sent: the probe cannot be used, and the own connection fails: %s", driver.CauseOf(err))
+		return refused, &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: cause}
+	default:
+		return refused, err
+	}
+}
+
+// keepLogin extends the turn for the next call of a hold. Otherwise a login that takes longer than one call would start again and again.
+func (p *sharedPath) keepLogin(own driver.Device) {
+	if session, ok := own.(interface{ LoggingIn() bool }); ok && session.LoggingIn() {
+		p.turns.extend(p.device.HoldCallTime(0))
+	}
+}
+
+// awaitRedial waits before the next attempt to connect. It returns false if there is none.
+//
+// For a lost device, only holds and checks retry. Checks of a silent device do not: each timeout would block the other runtimes.
+func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
+	forHold := driver.OptionsOf(ctx).Hold
+	mayRecover := kind == checks && !p.silent.Load()
+	retries := forHold || mayRecover
+	state := p.device.State()
+	lost := state.Lost() && state.Failing
+	if lost && !retries {
+		return false
+	}
+	mean := p.turns.redialPause(forHold)
+	p.mu.Lock()
+	pause := p.jitter(mean)
+	p.mu.Unlock()
+	return notify.Wait(ctx, p.device.options.Clock, pause, nil)
+}
+
+// openOwn returns the driver for the own connection.
+func (p *sharedPath) openOwn() (driver.Device, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, &driver.Error{Reason: driver.ReasonNotMeasured, Err: net.ErrClosed}
+	}
+	if p.own == nil {
+		m, _ := p.device.Module().OtherPath()
+		own, err := p.device.options.open(m)
+		if err != nil {
+			return nil, err
+		}
+		p.own = own
+	}
+	return p.own, nil
+}
+
+// disconnect closes the own connection.
+func (p *sharedPath) disconnect() {
+	defer p.ownWriteOpen.Store(false)
+	p.mu.Lock()
+	own := p.own
+	disconnecter, reusable := own.(driver.Disconnecter)
+	if !reusable {
+		p.own = nil
+	}
+	p.mu.Unlock()
+	if reusable {
+		defer p.device.Recover(new(error))
+		disconnecter.Disconnect()
+	} else if own != nil {
+		p.device.Close(own)
+	}
+}

@@ -1,0 +1,218 @@
+package values
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+)
+
+const (
+	// probeWriteTime is how long a probe may work on a write.
+	probeWriteTime = 4 * time.Second
+	// turnWait is how long a call tries to get the device's connection.
+	turnWait = 2 * time.Second
+)
+
+var errProbeMayWrite = &driver.Error{
+	Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the probe may still execute an earlier write"),
+}
+
+// sharedPath leads to a device that has more clients than connections. Each call asks the probe first, so a probe that returns gets its
+// connection back at once. While the probe is unavailable, the call uses the runtime's own connection (ownconnection.go).
+//
+// No write overtakes another at such a change. After a write without a response, the own connection waits until the probe can no longer
+// execute it, and the probe waits until the own connection is closed.
+type sharedPath struct {
+	device *Device
+	turns  *turns
+	// probeUnavailable is the result of the last call of the probe.
+	probeUnavailable atomic.Bool
+	// ownWriteOpen is true from a write without a response on the own connection until that is closed.
+	ownWriteOpen atomic.Bool
+	// silent is true if the device did not respond when it last began a turn.
+	silent atomic.Bool
+
+	mu      sync.Mutex
+	closed  bool
+	address string
+	probe   driver.Device
+	// own is nil until a call needs it.
+	own driver.Device
+	// subscribedAt has the last subscription of each repeated read on the own connection.
+	subscribedAt map[string]time.Time
+	// jitter returns a random time around a mean.
+	jitter func(mean time.Duration) time.Duration
+}
+
+// callKind is what a call does with the device.
+type callKind uint8
+
+const (
+	checks callKind = iota
+	reads
+	writes
+)
+
+// sharedCall is a call of a driver on one of the two connections.
+type sharedCall func(path driver.Device, own bool) error
+
+// setProbe changes the address of the probe. Calls of the previous one are canceled.
+func (p *sharedPath) setProbe(address string) {
+	if address == "" {
+		return
+	}
+	if previous := p.replaceProbe(address); previous != nil {
+		p.device.Close(previous)
+	}
+}
+
+func (p *sharedPath) replaceProbe(address string) (previous driver.Device) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed || address == p.address {
+		return nil
+	}
+	m := *p.device.Module()
+	m.Probe = address
+	next, err := p.device.options.open(m)
+	if err != nil {
+		p.device.options.Log.Error(err, "The next probe cannot be used", "module", m.Name)
+		return nil
+	}
+	previous = p.probe
+	p.probe = next
+	p.address = address
+	return previous
+}
+
+// probeAway reports whether the probe is not known or does not answer.
+func (p *sharedPath) probeAway() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.address == "" || p.probeUnavailable.Load()
+}
+
+// onProbe makes a call through the probe. If that is unavailable, the device has got nothing.
+func (p *sharedPath) onProbe(call sharedCall) (available bool, err error) {
+	p.mu.Lock()
+	probe := p.probe
+	p.mu.Unlock()
+	err = call(probe, false)
+	available = driver.ReasonOf(err) != driver.ReasonProbeUnavailable
+	p.probeUnavailable.Store(!available)
+	return available, err
+}
+
+// sharedDriver is a sharedPath as a driver.Device.
+type sharedDriver struct {
+	*sharedPath
+	// withoutProbe is true for the other path of a hold.
+	withoutProbe bool
+}
+
+// do makes a call on the connection that is available. It repeats the attempt while the device refuses the runtime.
+func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) error {
+	limit := turnWait
+	if deadline, limited := ctx.Deadline(); limited {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	waiting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		mayOvertake := kind == writes && s.ownWriteOpen.Load()
+		if !s.withoutProbe && !mayOvertake {
+			if available, err := s.onProbe(call); available {
+				return err
+			}
+		}
+		refused, err := s.inTurn(ctx, waiting, kind, call)
+		if !refused || !s.awaitRedial(waiting, kind) {
+			return err
+		}
+	}
+}
+
+// Check implements driver.Device.
+func (s sharedDriver) Check(ctx context.Context) (answer driver.Answer, err error) {
+	err = s.do(ctx, checks, func(path driver.Device, _ bool) (err error) {
+		answer, err = path.Check(ctx)
+		return err
+	})
+	return answer, err
+}
+
+// Identify implements driver.Device.
+func (s sharedDriver) Identify(ctx context.Context) (identity driver.Identity, err error) {
+	err = s.do(ctx, reads, func(path driver.Device, _ bool) (err error) {
+		identity, err = path.Identify(ctx)
+		return err
+	})
+	return identity, err
+}
+
+// Write implements driver.Device.
+func (s sharedDriver) Write(ctx context.Context, channel driver.Channel, value any) error {
+	d := s.device
+	return s.do(ctx, writes, func(path driver.Device, own bool) error {
+		if own && d.probeWriteLeft(ctx) > 0 {
+			return errProbeMayWrite
+		}
+		sentAt := d.options.Clock.Now()
+		err := path.Write(ctx, channel, value)
+		switch {
+		case !driver.MaybeDone(err) || feedsWatchdog(ctx):
+		case own:
+			s.ownWriteOpen.Store(true)
+		default:
+			d.probeBusyUntil.Store(new(sentAt.Add(max(probeWriteTime, d.CallTime(0)))))
+		}
+		return err
+	})
+}
+
+// Channels implements driver.Device. Only probes discover channels.
+func (s sharedDriver) Channels(context.Context, int) (driver.ChannelList, error) {
+	return driver.ChannelList{}, &driver.Error{Reason: driver.ReasonNotSupported}
+}
+
+// Close implements driver.Device.
+func (s sharedDriver) Close() error {
+	s.mu.Lock()
+	s.closed = true
+	own := s.own
+	s.own = nil
+	s.mu.Unlock()
+	if own != nil {
+		s.device.Close(own)
+	}
+	return s.probe.Close()
+}
+
+// feedsWatchdog reports whether ctx is that of a watchdog's write. Its order does not matter, and it must not wait.
+func feedsWatchdog(ctx context.Context) bool { return driver.OptionsOf(ctx).Condition }
+
+// probeWriteLeft returns how long a write with ctx could still overtake one that the probe has not answered.
+func (d *Device) probeWriteLeft(ctx context.Context) time.Duration {
+	until := d.probeBusyUntil.Load()
+	if until == nil || feedsWatchdog(ctx) {
+		return 0
+	}
+	return until.Sub(d.options.Clock.Now())
+}
+
+// AwaitProbeWrite waits until a write on a path cannot overtake one that the probe has not answered. It returns false if ctx ends first.
+func (d *Device) AwaitProbeWrite(ctx context.Context, path driver.Device) bool {
+	shared, isShared := path.(sharedDriver)
+	asksProbe := isShared && !shared.withoutProbe
+	if asksProbe && !d.ProbeAway() {
+		// The probe keeps the order itself.
+		return true
+	}
+	left := d.probeWriteLeft(ctx)
+	return left <= 0 || notify.Wait(ctx, d.options.Clock, left, nil)
+}

@@ -1,0 +1,398 @@
+// Package values reads the tags of a Unit from their devices. It has the last value and the quality of each tag, and judges whether each
+// device is lost, unreadable, halted or exchanged (P-15, S-15, S-19).
+package values
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/device/reading"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// Store has the last value of every tag. Its lock is only held for short copies, so that neither devices nor clients delay each other.
+type Store struct {
+	clock                      clock.PassiveClock
+	epoch                      time.Time
+	observers, changeObservers []func([]Reading)
+
+	mu sync.Mutex
+	// cells are in the order of the config's tags.
+	cells         []*cell
+	subscriptions []*Subscription
+	// sweepAt is the first time at which age may change the quality of a subscribed tag.
+	sweepAt moment
+}
+
+// cell is a tag and its last value. It has 128 bytes. Fields that most tags do not need belong in extras.
+type cell struct {
+	tag    *config.Tag
+	source *source
+
+	value reading.Value
+	// raw is the device's raw value for value.
+	raw        any
+	sourceTime time.Time
+	status     driver.StatusCode
+	// announced is the quality that the subscribers know.
+	announced driver.StatusCode
+	sampled   bool
+	// unanswered is true if the last read got no response.
+	unanswered bool
+	// observed is true if Observe asked for the readings of the tag.
+	observed bool
+	// stamped is true if sourceTime comes from the device.
+	stamped bool
+	// answeredAt is the start of the last read with a response. valueAt is when that read, or an earlier one, requested the value.
+	answeredAt, valueAt moment
+	// optional is nil until the tag has extras.
+	optional *extras
+}
+
+// extras are the parts of a cell that are empty for most tags.
+type extras struct {
+	// unit is the one that the device reports. message explains the status.
+	unit, message string
+	// written is the last write, or nil.
+	written *write
+}
+
+func (c *cell) extras() extras {
+	if c.optional == nil {
+		return extras{}
+	}
+	return *c.optional
+}
+
+// editExtras returns the extras for a change.
+func (c *cell) editExtras() *extras {
+	if c.optional == nil {
+		c.optional = &extras{}
+	}
+	return c.optional
+}
+
+// askedAt returns when the last response was requested.
+func (c *cell) askedAt() moment { return max(c.answeredAt, c.valueAt) }
+
+// unit returns the engineering unit: the declared one, or else the one that the device reports.
+func (c *cell) unit() string {
+	if c.optional == nil || c.tag.Unit != "" {
+		return c.tag.Unit
+	}
+	return c.optional.unit
+}
+
+// source is the state that all tags of a device share. An IOModule gets a new one when it names another device. Store.mu guards it.
+type source struct {
+	// problem is set if the IOModule does not exist or cannot be used.
+	problem string
+	// down is why the device delivers no values now. It is empty while it does.
+	down outage
+	// halt is why the device is halted, or empty. A stopped program keeps its last values, so they are Uncertain.
+	halt string
+}
+
+// outage is why a device delivers no values.
+type outage struct{ reason, message string }
+
+// Reading is the result of one read of a tag.
+type Reading struct {
+	Tag *config.Tag
+	// At is the time of the request. The value of a tag that is not Supervised may come from a subscription, and be older.
+	// For a change, At is a time before it happened.
+	At time.Time
+	// Raw is the device's raw value, or nil if the read failed.
+	Raw any
+	// Value is in engineering units. It does not exist if the quality is Bad.
+	Value reading.Value
+	// Good is true if the value exists and its quality is Good.
+	Good bool
+	// sourceTime is the device's time of a change, or zero.
+	sourceTime time.Time
+}
+
+// Current is the state of a tag now.
+type Current struct {
+	Status driver.StatusCode
+	// Waiting is true before the first attempt to read the tag has ended.
+	Waiting bool
+	// Silent is true if the status is Bad because the device does not answer. A status that the device reports does not count.
+	Silent bool
+	// Doubt explains a status that is Uncertain because of the device. It is empty for a value that is only old.
+	Doubt string
+	// Raw is the last usable raw value, or nil.
+	Raw any
+	// Value is in engineering units. It does not exist if the quality is Bad.
+	Value reading.Value
+	Unit  string
+}
+
+// NewStore returns a store without tags.
+func NewStore(c clock.PassiveClock) *Store {
+	return &Store{clock: c, epoch: c.Now().Add(-epochAge)}
+}
+
+// AddObserver adds a function that gets the readings of tags that are Supervised, or were passed to Observe.
+// Call it before the first read. The function must not block.
+func (s *Store) AddObserver(observer func([]Reading)) { s.observers = append(s.observers, observer) }
+
+// Observe begins or ends to pass the readings of a tag to the observers. It also ends when an edit invalidates the tag's value.
+func (s *Store) Observe(key runtimeapi.TagKey, on bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.find(key); c != nil {
+		c.observed = on
+	}
+}
+
+// Observed reports whether Observe is in effect for a tag.
+func (s *Store) Observed(key runtimeapi.TagKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.find(key)
+	return c != nil && c.observed
+}
+
+// Current returns the state of a tag. An unknown tag waits for its first value.
+func (s *Store) Current(key runtimeapi.TagKey) Current {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.find(key)
+	if c == nil {
+		return Current{Status: driver.StatusBadWaitingForInitialData, Waiting: true}
+	}
+	now := s.now()
+	quality := c.quality(now)
+	status := quality.status
+	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
+	if status.Uncertain() && quality.periods == 0 {
+		current.Doubt = cmp.Or(c.source.halt, status.String())
+	}
+	if status.Bad() {
+		overdue := c.sampled && now.moment-c.askedAt() > badAfter*c.tag.Period
+		current.Silent = c.unanswered || overdue || c.source.problem != "" || c.source.down != outage{}
+	} else {
+		current.Value = c.value
+	}
+	return current
+}
+
+// apply sets the tags of a new config, and the sources by IOModule. A tag keeps its value if it has the same meaning and the same source.
+func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cells := make([]*cell, len(tags))
+	for i, t := range tags {
+		c := s.cellOf(t)
+		if c != nil && !c.tag.SameValue(t) {
+			c = nil
+		}
+		if c == nil || c.source != sources[t.IOModule] {
+			c = &cell{source: sources[t.IOModule]}
+		}
+		c.tag = t
+		cells[i] = c
+	}
+	s.cells = cells
+	s.endSubscriptions()
+}
+
+// setDown records why a device delivers no values. An empty cause ends that.
+func (s *Store) setDown(from *source, cause outage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if from.down == cause {
+		return
+	}
+	from.down = cause
+	s.announceAll(from)
+}
+
+// announceAll announces the new quality of the tags of a device. The caller holds the lock.
+func (s *Store) announceAll(from *source) {
+	now := s.now()
+	for _, c := range s.cells {
+		if c.source == from {
+			s.announce(c, now, detailsChanged)
+		}
+	}
+	s.deliver()
+}
+
+// setHalt records why a device is halted. An empty cause ends that.
+func (s *Store) setHalt(from *source, cause string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if from.halt != cause {
+		from.halt = cause
+		s.announceAll(from)
+	}
+}
+
+// record stores the samples of tags that were requested at a time, and calls the observers.
+func (s *Store) record(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) {
+	readings, changes := s.update(from, tags, samples, at)
+	callObservers(s.changeObservers, changes)
+	callObservers(s.observers, readings)
+}
+
+func callObservers(observers []func([]Reading), readings []Reading) {
+	if len(readings) > 0 {
+		for _, observer := range observers {
+			observer(readings)
+		}
+	}
+}
+
+// update stores samples, and returns the readings and the changes for the observers. It ignores tags that changed since the request.
+func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) (readings, changes []Reading) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.now()
+	requested := s.instantOf(at)
+	for i, t := range tags {
+		c := s.cellOf(t)
+		sameTag := c != nil && (c.tag == t || c.tag.SameValue(t))
+		sample := &samples[i]
+		if !sameTag || c.source != from {
+			continue
+		}
+		afterPulses := unchanged
+		if sample.Changes != nil && from.halt == "" {
+			reported := c.convertChanges(sample, at)
+			afterPulses = s.announcePulses(c, c.pulsesOf(reported, sample), now)
+			if c.tag.Alarm != nil || c.tag.InCondition {
+				changes = append(changes, reported...)
+			}
+		}
+		currentAt := instant{requested.time, requested.moment - sample.Age}
+		if currentAt.moment < c.answeredAt || sample.Pending() {
+			s.announce(c, now, afterPulses)
+			continue
+		}
+		c.answeredAt = currentAt.moment
+		delay := min(sample.Delay, now.moment-requested.moment)
+		value, change := c.setSample(sample, instant{currentAt.time.Add(delay), currentAt.moment + delay})
+		s.announce(c, now, max(change, afterPulses))
+		if c.observed || c.tag.Supervised() {
+			good := c.status.Good() && from.halt == ""
+			r := Reading{Tag: c.tag, At: at, Value: value, Good: good && value.Exists()}
+			if succeeded(samples[i]) {
+				r.Raw = samples[i].Value
+			}
+			readings = append(readings, r)
+		}
+	}
+	s.deliver()
+	return readings, changes
+}
+
+// setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.
+func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, changeKind) {
+	if c.repeats(sample) {
+		c.valueAt = at.moment
+		return c.value, unchanged
+	}
+	value, status, message := c.tag.Convert(*sample)
+	change := unchanged
+	if !c.sampled || status != c.status {
+		change = detailsChanged
+	}
+	if message != c.extras().message {
+		change = detailsChanged
+		c.editExtras().message = message
+	}
+	c.sampled = true
+	c.unanswered = status == driver.StatusBadNoCommunication && sample.Err != nil && !sample.Err.Answered
+	c.status = status
+	if !value.Exists() {
+		return value, change
+	}
+	if value != c.value {
+		change = max(change, valueChanged)
+	}
+	c.value = value
+	c.raw = sample.Value
+	c.valueAt = at.moment
+	c.sourceTime = sample.SourceTime
+	c.stamped = !c.sourceTime.IsZero()
+	if !c.stamped {
+		c.sourceTime = at.time
+	}
+	return value, change
+}
+
+// repeats reports whether a sample from a subscription is the Good one that the cell has. Most are, and they need no conversion.
+func (c *cell) repeats(sample *driver.Sample) bool {
+	if sample.Age == 0 || sample.Status != driver.StatusGood || c.status != driver.StatusGood || c.raw == nil {
+		return false
+	}
+	sameTime := sample.SourceTime.IsZero() || sample.SourceTime.Equal(c.sourceTime)
+	return sample.Value == c.raw && sameTime
+}
+
+// find returns the cell with a key, or nil. The caller holds the lock.
+func (s *Store) find(key runtimeapi.TagKey) *cell {
+	i, exists := slices.BinarySearchFunc(s.cells, key, func(c *cell, key runtimeapi.TagKey) int { return c.tag.Compare(key) })
+	if !exists {
+		return nil
+	}
+	return s.cells[i]
+}
+
+// cellOf returns the cell of a tag, or nil. It is faster than find for a tag of the current config. The caller holds the lock.
+func (s *Store) cellOf(t *config.Tag) *cell {
+	if s.isCurrent(t) {
+		return s.cells[t.Index]
+	}
+	return s.find(t.TagKey)
+}
+
+// isCurrent reports whether a tag is from the current config. The caller holds the lock.
+func (s *Store) isCurrent(t *config.Tag) bool {
+	return int(t.Index) < len(s.cells) && s.cells[t.Index].tag == t
+}
+
+// areCurrent reports whether all tags are from the current config. A previous config can share some of them. The caller holds the lock.
+func (s *Store) areCurrent(tags []*config.Tag) bool {
+	return !slices.ContainsFunc(tags, func(t *config.Tag) bool { return !s.isCurrent(t) })
+}
+
+// setUnits stores the units that a device reports for tags without one.
+func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, t := range tags {
+		if c := s.find(t.TagKey); c != nil && c.tag.SameValue(t) && c.tag.InheritsUnit() && c.extras().unit != samples[i].Unit {
+			c.editExtras().unit = samples[i].Unit
+			s.announce(c, s.now(), detailsChanged)
+		}
+	}
+	s.deliver()
+}
+
+// quality returns the current quality.
+func (c *cell) quality(now instant) quality {
+	s := qualityInput{
+		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != outage{}, cause: c.source.down.message,
+		sampled: c.sampled, status: c.status, message: c.extras().message, hasValue: c.value.Exists(), period: c.tag.Period,
+		halt: c.source.halt,
+	}
+	if s.problem == "" {
+		s.problem = c.source.problem
+	}
+	if c.sampled {
+		s.answerAge = now.moment - c.askedAt()
+	}
+	if s.hasValue {
+		s.valueAge = now.moment - c.valueAt
+	}
+	return qualityOf(&s)
+}

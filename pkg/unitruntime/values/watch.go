@@ -1,0 +1,133 @@
+package values
+
+import (
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+)
+
+// An event of a watch has at most this number of whole tags, and of numbers.
+const (
+	tagsInEvent    = 250
+	numbersInEvent = 2000
+)
+
+// Watch remembers which tags have changed since a client got them. It needs the same memory however slow the client is.
+type Watch struct {
+	*Subscription
+	// The store's lock guards the other fields. unsent has the change of each tag that the client does not know.
+	unsent []changeKind
+	// A pass goes through all tags. next is the place at which it continues, and passBegan the time of its first event.
+	next      int
+	passBegan time.Time
+	// begun is true after the first event.
+	begun bool
+	// buffer is the memory for the text of a numberList.
+	buffer []byte
+}
+
+// Watch begins a watch of tags. It ends like a Subscription.
+func (s *Store) Watch(tags []*config.Tag) *Watch {
+	w := &Watch{unsent: make([]changeKind, len(tags))}
+	w.Subscription = s.Subscribe(tags, func(changes []Change) { w.note(tags, changes) })
+	return w
+}
+
+// note marks changed tags. A reader can call it before w.Subscription is set.
+func (w *Watch) note(tags []*config.Tag, changes []Change) {
+	for i := range changes {
+		c := &changes[i]
+		kind := detailsChanged
+		if _, isNumber := c.Value.Number(); isNumber && c.OnlyValue && valueStandsAlone(tags[c.Index]) {
+			kind = valueChanged
+		}
+		w.unsent[c.Index] = max(w.unsent[c.Index], kind)
+	}
+}
+
+// valueStandsAlone reports whether no other field of a TagValue depends on the value.
+func valueStandsAlone(t *config.Tag) bool { return len(t.Texts) == 0 && t.HoldValue == nil }
+
+// Next returns the next event, without its Runtime. It returns false if the watch has ended.
+func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
+	s := w.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-w.ended:
+		return runtimeapi.TagEvent{}, false
+	default:
+	}
+	now := s.now()
+	if w.next == 0 {
+		w.passBegan = now.time
+	}
+	event := runtimeapi.TagEvent{Type: runtimeapi.TagChange}
+	if !w.begun {
+		event.Type = runtimeapi.TagSnapshot
+		w.begun = true
+	}
+	numbers := numberList{text: w.buffer}
+	for ; w.next < len(w.unsent); w.next++ {
+		kind := w.unsent[w.next]
+		if kind == unchanged {
+			continue
+		}
+		if len(event.Tags) == tagsInEvent || numbers.count == numbersInEvent {
+			break
+		}
+		c := s.cells[w.tags[w.next].Index]
+		if kind == valueChanged {
+			numbers.add(w.next, c)
+		} else {
+			// The client must get the announced quality. Otherwise it would miss the change back.
+			s.announce(c, now, unchanged)
+			s.deliver()
+			event.Tags = append(event.Tags, s.tagValue(c, c.quality(now)))
+		}
+		w.unsent[w.next] = unchanged
+	}
+	numbers.endGroup()
+	event.Numbers = numbers.groups
+	w.buffer = numbers.text
+	if w.next < len(w.unsent) {
+		return event, true
+	}
+	if event.Type == runtimeapi.TagChange && len(event.Tags)+len(event.Numbers) == 0 {
+		event.Type = runtimeapi.TagHeartbeat
+	}
+	event.ObservedAt = w.passBegan
+	w.next = 0
+	return event, true
+}
+
+// numberList collects the numbers of an event.
+type numberList struct {
+	groups []runtimeapi.TagNumbers
+	// text has the values of the last group until it ends. last is the place of the last value.
+	text        []byte
+	last, count int
+}
+
+func (l *numberList) add(place int, c *cell) {
+	// A new group takes about as many bytes.
+	const maxGap = 64
+	if n := len(l.groups); n == 0 || place-l.last > maxGap || !l.groups[n-1].SourceTime.Equal(c.sourceTime) {
+		l.endGroup()
+		l.groups = append(l.groups, runtimeapi.TagNumbers{SourceTime: c.sourceTime, First: place})
+		l.last = place
+	}
+	for ; l.last < place; l.last++ {
+		l.text = append(l.text, ',')
+	}
+	l.text = c.value.Append(l.text)
+	l.count++
+}
+
+func (l *numberList) endGroup() {
+	if len(l.text) > 0 {
+		l.groups[len(l.groups)-1].Values = string(l.text)
+		l.text = l.text[:0]
+	}
+}

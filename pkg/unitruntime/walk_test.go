@@ -1,0 +1,241 @@
+package unitruntime
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+)
+
+// walker sends a runtime through random desired states, losses, restarts and reloads, and checks its invariants.
+type walker struct {
+	*site
+	random   *rand.Rand
+	steps    []string
+	revision int64
+	state    isa88.State
+	episode  string
+	fresh    bool
+	sentAt   time.Time
+	server   bool
+	cut      map[string]time.Time
+	restored map[string]time.Time
+	changed  time.Time
+	latch    string
+}
+
+// Req: P-15, P-16b
+func TestRandomSequences(t *testing.T) {
+	for seed := range testkit.Cases(12, 80) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				w := &walker{
+					site:     s,
+					random:   rand.New(rand.NewPCG(uint64(seed), 7)),
+					state:    isa88.Idle,
+					cut:      map[string]time.Time{},
+					restored: map[string]time.Time{},
+				}
+				_, _ = plant(s)
+				w.changed = time.Now()
+				w.putState(isa88.Idle)
+				for range 80 {
+					w.step()
+					w.check()
+					require.False(t, t.Failed(), "seed %d: %s", seed, strings.Join(w.steps, "\n"))
+				}
+			})
+		})
+	}
+}
+
+func (w *walker) note(format string, args ...any) {
+	w.steps = append(w.steps, fmt.Sprintf("%v ", time.Now().Format("05.000"))+fmt.Sprintf(format, args...))
+}
+
+// putState sends a desired state like the controllers, who know the last reported latch.
+func (w *walker) putState(state isa88.State) {
+	if state == isa88.Holding && w.state != isa88.Holding {
+		w.episode = fmt.Sprint("e", w.revision)
+	}
+	if state != isa88.Holding && state != isa88.Held {
+		w.episode = ""
+	}
+	w.revision++
+	d := runtimeapi.DesiredState{Revision: w.revision, State: state, Episode: w.episode}
+	if latch := w.ReportedState().Latch; latch != nil && !isa88.Holdable(state) {
+		d.LatchAcknowledged = latch.ID
+	}
+	w.note("desired state %+v", d)
+	reported := w.putDesired(d)
+	if d.LatchAcknowledged != "" {
+		assert.Nil(w.t, reported.Latch)
+	}
+	if w.state != state || !w.fresh {
+		w.changed = time.Now()
+	}
+	w.state = state
+	w.fresh = true
+	w.sentAt = time.Now()
+	w.server = true
+}
+
+func (w *walker) step() {
+	names := []string{"io", "drive"}
+	name := names[w.random.IntN(2)]
+	switch n := w.random.IntN(20); {
+	case n < 5:
+		states := []isa88.State{w.state}
+		for _, c := range isa88.Allowed(w.state) {
+			next, _ := isa88.Next(w.state, c)
+			states = append(states, next)
+		}
+		if next, ok := isa88.Completed(w.state); ok {
+			states = append(states, next)
+		}
+		w.putState(states[w.random.IntN(len(states))])
+	case n < 8:
+		if w.cut[name].IsZero() {
+			w.note("cut %s", name)
+			w.device("uid-" + name).cut()
+			w.cut[name] = time.Now()
+		} else {
+			// The runtime does not notice a loss between two requests.
+			if left := 2100*time.Millisecond - time.Since(w.cut[name]); left > 0 {
+				after(left)
+			}
+			w.note("restore %s", name)
+			// The device had no power and has lost its values.
+			w.device("uid-" + name).with(func(d *fakeDevice) {
+				d.link = nil
+				d.values["valve"] = true
+				d.values["set"] = int16(500)
+				d.values["speed"] = uint16(40)
+			})
+			delete(w.cut, name)
+			w.restored[name] = time.Now()
+		}
+	case n < 10:
+		w.note("the server is lost")
+		w.server = false
+	case n < 11:
+		w.note("kill")
+		// Only the state file remains.
+		w.stop()
+		w.boot()
+		w.apply(plantConfig())
+		w.fresh = false
+		w.changed = time.Now()
+		w.sentAt = time.Now()
+	case n < 12:
+		w.note("reload")
+		w.apply(strings.Replace(plantConfig(), `"generation":1,"spec":{`,
+			fmt.Sprintf(`"generation":%d,"spec":{"probe":{"successThreshold":%d},`,
+				w.random.IntN(9), 1+w.random.IntN(3)), 1))
+		w.changed = time.Now()
+	case n < 15:
+		w.write()
+	}
+	for left := time.Duration(w.random.IntN(6000)) * time.Millisecond; left > 0; left -= runtimeapi.KeepAlive {
+		if w.server {
+			w.putDesired(runtimeapi.DesiredState{Revision: w.revision, State: w.state, Episode: w.episode})
+			w.fresh = true
+			w.sentAt = time.Now()
+		}
+		after(min(left, runtimeapi.KeepAlive))
+	}
+}
+
+// write sends a user's write. It must succeed only while the Unit runs and the server is in contact.
+func (w *walker) write() {
+	heard := time.Since(w.sentAt) <= runtimeapi.Lease
+	result, failure := w.site.write("m/set", "12.5")
+	latched := w.ReportedState().Latch != nil
+	allowed := w.state == isa88.Running && w.fresh && heard && !latched
+	w.note("write: %+v, %v", result, failure)
+	assert.Equal(w.t, failure == nil, allowed, "a write in %s, fresh %v, heard %v, latched %v", w.state, w.fresh, heard, latched)
+	if up := w.cut["io"].IsZero(); failure == nil {
+		assert.Equal(w.t, up, result.Done)
+	}
+}
+
+// since returns how long the state of a device has not changed.
+func (w *walker) since(name string) time.Duration {
+	at := w.changed
+	for _, t := range []time.Time{w.cut[name], w.restored[name]} {
+		if t.After(at) {
+			at = t
+		}
+	}
+	return time.Since(at)
+}
+
+func (w *walker) check() {
+	reported := w.ReportedState()
+	latched := reported.Latch != nil
+	if latched && reported.Latch.ID != w.latch && w.latch != "" && !w.released(reported.Latch.ID) {
+		w.t.Errorf("latch changed from %s to %s", w.latch, reported.Latch.ID)
+	}
+	if latched {
+		w.latch = reported.Latch.ID
+	}
+	holds := isa88.Holds(w.state)
+	silent := time.Since(w.sentAt)
+
+	lost := false
+	for _, name := range []string{"io", "drive"} {
+		cut := w.cut[name]
+		// It takes up to 9 s to notice a loss after a restart or a change.
+		lost = lost || (!cut.IsZero() && w.since(name) > 9*time.Second)
+		key := map[string]string{"io": "m/level", "drive": "m/speed"}[name]
+		switch v := w.tag(key); {
+		case !cut.IsZero() && w.since(name) > 1500*time.Millisecond && !v.Status.Bad():
+			w.t.Errorf("%s is lost: have %s with %v, want Bad", name, key, v.Status)
+		case cut.IsZero() && w.since(name) > 4500*time.Millisecond && !v.Status.Good():
+			w.t.Errorf("%s is connected: have %s with %v (%s), want Good", name, key, v.Status, v.Message)
+		}
+		if (holds || (latched && silent > time.Second)) && cut.IsZero() && w.since(name) > 4500*time.Millisecond {
+			w.device("uid-" + name).with(func(d *fakeDevice) {
+				assert.False(w.t, name == "io" && (d.values["valve"] != false || d.values["set"] != int16(25)),
+					"%s, %v, %s, %v", name, d.values, w.state, latched)
+				if name == "drive" {
+					assert.Equal(w.t, uint16(0), d.values["speed"], name)
+				}
+			})
+			for _, o := range reported.Outstanding {
+				// A corrected difference is reported for five more seconds.
+				if o.IOModule == name {
+					assert.Equal(w.t, runtimeapi.ReasonNotKept, o.Reason, "outstanding")
+					assert.LessOrEqual(w.t, w.since(name), 10*time.Second, "outstanding")
+				}
+			}
+		}
+	}
+	if isa88.Holdable(w.state) && lost && silent > runtimeapi.ContactTimeout+time.Second && !latched {
+		w.t.Errorf("have no latch in %s with a lost device and no desired state for %s", w.state, silent)
+	}
+	if holds && w.fresh && time.Since(w.changed) > 9*time.Second && !reported.Applied && w.since("io") > 9*time.Second {
+		assert.LessOrEqual(w.t, w.since("drive"), 9*time.Second, "%s is not applied", w.state)
+	}
+	if !holds && !latched {
+		assert.Empty(w.t, reported.Outstanding, "outstanding in %s", w.state)
+	}
+}
+
+// released reports whether a new latch is possible, because the previous one was acknowledged.
+func (w *walker) released(id string) bool {
+	for _, step := range w.steps {
+		if strings.Contains(step, "LatchAcknowledged:"+w.latch) {
+			return true
+		}
+	}
+	return false
+}

@@ -51,12 +51,12 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		{name: "console's program imports the plugin", file: "cmd/fieldplane-console/a.go", imports: module + "/pkg/cli", want: "may"},
 		{name: "client imports talos", file: "pkg/client/a.go", imports: module + "/pkg/talos/render", want: "imports pkg/talos"},
 		{name: "client imports cobra", file: "pkg/client/a.go", imports: "github.com/spf13/cobra", want: "pkg/client must do without"},
-		{name: "types import the ranges", file: "apis/talos/validation/a.go", imports: module + "/pkg/util/ranges"},
+		{name: "types import the ranges", file: "pkg/validation/talosrules/a.go", imports: module + "/pkg/util/ranges"},
 		{
 			name:    "types import another talos package",
-			file:    "apis/talos/validation/a.go",
+			file:    "pkg/validation/talosrules/a.go",
 			imports: module + "/pkg/talos/render",
-			want:    "apis/talos/validation may import",
+			want:    "pkg/validation/talosrules may import",
 		},
 		{
 			name:    "registry imports a controller",

@@ -26,7 +26,7 @@ func rules() []rule {
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
 		plantFloor = except(field, "pkg/talos")
-		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal", "pkg/manifest"}, field...)
+		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal", "pkg/validation/manifest"}, field...)
 		commands   = append([]string{"pkg/client", plugin + "/connection", plugin + "/terminal"}, field...)
 		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
@@ -49,14 +49,14 @@ func rules() []rule {
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/device/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
-		{path: "apis/physical/validation", imports: types, kubernetes: true},
-		{path: "apis/talos/validation", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
+		{path: "pkg/validation/physicalrules", imports: types, kubernetes: true},
+		{path: "pkg/validation/talosrules", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
 		{path: "generated", imports: []string{"apis"}, kubernetes: true},
 
 		{path: "pkg/testkit"},
 		{path: "pkg/testkit/kubekit", imports: []string{"generated"}, kubernetes: true},
 
-		{path: "pkg/manifest", imports: clients, kubernetes: true, without: []string{"k8s.io/apiserver"}},
+		{path: "pkg/validation/manifest", imports: clients, kubernetes: true, without: []string{"k8s.io/apiserver"}},
 		{path: "pkg/journal", imports: types, kubernetes: true},
 		{path: "pkg/journal/postgrestest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/etcd", kubernetes: true},
@@ -131,7 +131,7 @@ func rules() []rule {
 		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → overrides → connection → terminal.
 		{path: plugin + "/plugintest", imports: append([]string{"pkg/testkit/golden"}, commands...), kubernetes: true},
 		{path: plugin + "/plant", imports: views, kubernetes: true},
-		{path: plugin + "/validate", imports: append([]string{"pkg/manifest"}, commands...), kubernetes: true},
+		{path: plugin + "/validate", imports: append([]string{"pkg/validation/manifest"}, commands...), kubernetes: true},
 		{path: plugin + "/station", imports: commands, kubernetes: true},
 		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/journal", imports: append([]string{plugin + "/units"}, commands...), kubernetes: true},

@@ -12,7 +12,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/manifest"
+	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
 )
 
 const discoveryRangesName = "DiscoveryRanges"

@@ -12,8 +12,8 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 var errNo = errors.New("the webhook does not answer")
@@ -106,7 +106,7 @@ func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
 		{"HOLD outside the command subresource", "units", "", command(physical.CommandHold), false},
 		{"HOLD of another kind", "iomodules", "command", command(physical.CommandHold), false},
 	}
-	for _, name := range append(validation.UnitCommands(), "", "hold") {
+	for _, name := range append(physicalrules.UnitCommands(), "", "hold") {
 		requests = append(requests, request{string(name), "units", "command", command(name), stop[name]})
 	}
 	for _, r := range requests {

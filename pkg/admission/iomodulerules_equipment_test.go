@@ -19,10 +19,10 @@ import (
 	"sigs.k8s.io/yaml"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // Parts of testdata/skid.yaml.
@@ -130,11 +130,11 @@ func (s *store) put(t *testing.T, object runtime.Object) error {
 	var errs field.ErrorList
 	switch object := object.(type) {
 	case *physical.IOModule:
-		errs = validation.ValidateIOModule(object)
+		errs = physicalrules.ValidateIOModule(object)
 	case *physical.ControlModule:
-		errs = validation.ValidateControlModule(object)
+		errs = physicalrules.ValidateControlModule(object)
 	case *physical.Unit:
-		errs = validation.ValidateUnit(object)
+		errs = physicalrules.ValidateUnit(object)
 	}
 	if len(errs) > 0 {
 		return errs.ToAggregate()

@@ -9,9 +9,9 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // Req: A-04, P-13
@@ -28,7 +28,7 @@ func TestAdmissionAndDriverAcceptSameEndpoints(t *testing.T) {
 		"udp://pump", "pump:502", "", "tcp://",
 	} {
 		t.Run(endpoint, func(t *testing.T) {
-			admitted := endpoint != "" && len(validation.ValidateIOModule(module(endpoint))) == 0
+			admitted := endpoint != "" && len(physicalrules.ValidateIOModule(module(endpoint))) == 0
 			_, err := modbus.ParseEndpoint(endpoint)
 			assert.Equal(t, err == nil, admitted, "admitted")
 		})
@@ -58,7 +58,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 			module := &physical.IOModule{ObjectMeta: meta, Spec: tc.spec}
 			stored := module.DeepCopy()
 			module.Spec.Channels = []physical.Channel{{Name: "value", Address: tc.address}}
-			assert.Equal(t, tc.readable, len(validation.ValidateIOModule(module)) == 0, "IOModule")
+			assert.Equal(t, tc.readable, len(physicalrules.ValidateIOModule(module)) == 0, "IOModule")
 
 			profile := &physical.DeviceProfile{
 				ObjectMeta: meta, Spec: physical.DeviceProfileSpec{Protocol: tc.spec.Protocol, Channels: module.Spec.Channels},
@@ -66,7 +66,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 			if connection := tc.spec.Ethernetip; connection != nil {
 				profile.Spec.Ethernetip = &physical.EtherNetIPProfile{IdentityOnly: connection.IdentityOnly}
 			}
-			assert.Equal(t, tc.readable, len(validation.ValidateDeviceProfile(profile)) == 0, "DeviceProfile")
+			assert.Equal(t, tc.readable, len(physicalrules.ValidateDeviceProfile(profile)) == 0, "DeviceProfile")
 
 			rules := newIOModuleRules(fake.NewSimpleClientset(stored))
 			tags := &physical.ControlModule{ObjectMeta: meta, Spec: physical.ControlModuleSpec{

@@ -14,13 +14,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/machinename"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
 	taloslisters "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 // maxReasons is the maximum number of reasons of IOModules in a namespace. A hostile probe can invent reasons.

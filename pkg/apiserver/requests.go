@@ -15,9 +15,9 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/handlers/responsewriters"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
-	"github.com/fieldplane/fieldplane/pkg/manifest"
-	"github.com/fieldplane/fieldplane/pkg/manifest/shape"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
+	"github.com/fieldplane/fieldplane/pkg/validation/shape"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // Check returns why a tag does not work on its IOModule. The result is for the ControlModule's status, because a ControlModule may be
@@ -59,7 +59,7 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
 			"must be at least %s: raise it, or lower the IOModule's probe.timeout or delays", minRefreshPeriod(c.module)))}
 	}
-	if errs := validation.ValidateChannel(&r.Channel, c.module, path); len(errs) > 0 {
+	if errs := physicalrules.ValidateChannel(&r.Channel, c.module, path); len(errs) > 0 {
 		return errs
 	}
 	if errs := c.CheckAlarm(tag, path); len(errs) > 0 {
@@ -108,7 +108,7 @@ func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 		return field.ErrorList{field.Required(path.Child("dataType"), problem.Detail)}
 	case c.registers != nil && tag.Count != nil:
 		otherField := func(err *field.Error) bool { return err.Field != path.Child("count").String() }
-		return slices.DeleteFunc(validation.ValidateChannel(&r.Channel, c.module, path), otherField)
+		return slices.DeleteFunc(physicalrules.ValidateChannel(&r.Channel, c.module, path), otherField)
 	case c.registers != nil:
 		return nil
 	case problem != nil && problem.Field == member && r.Declared != nil:
@@ -118,7 +118,7 @@ func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 	case ptr.Deref(r.Count, 1) > 1 && !c.isSizedText(r.DataType):
 		return arrayError(&t, *r.Count, path)
 	}
-	errs := validation.ValidateChannel(&r.Channel, c.module, path)
+	errs := physicalrules.ValidateChannel(&r.Channel, c.module, path)
 	for _, err := range errs {
 		if err.Field == path.Child("address").String() {
 			err.Field = path.Child(member).String()
@@ -143,7 +143,7 @@ func (c Channels) CheckAlarm(tag *v1alpha1.Tag, path *field.Path) field.ErrorLis
 		return nil
 	}
 	path = path.Child("alarm")
-	return append(validation.ValidateAlarmType(tag.Alarm, r.DataType, path), c.checkIn(tag.Alarm.In, r, path)...)
+	return append(physicalrules.ValidateAlarmType(tag.Alarm, r.DataType, path), c.checkIn(tag.Alarm.In, r, path)...)
 }
 
 // CheckAdmitted returns the errors for which the server refuses a tag. The IOModule may be missing.
@@ -197,7 +197,7 @@ func (c Channels) CheckValue(tag *v1alpha1.Tag, text string, path *field.Path) f
 	t := tagOf("", tag)
 	r, problem := c.Resolve(&t)
 	if problem != nil {
-		return field.ErrorList{field.Invalid(path, validation.Cut(text), "cannot be written: "+problem.Error())}
+		return field.ErrorList{field.Invalid(path, physicalrules.Cut(text), "cannot be written: "+problem.Error())}
 	}
 	return c.checkValue(&r, text, path)
 }
@@ -238,5 +238,5 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 	if rule == "" {
 		return nil
 	}
-	return field.ErrorList{field.Invalid(path, validation.Cut(text), rule)}
+	return field.ErrorList{field.Invalid(path, physicalrules.Cut(text), rule)}
 }

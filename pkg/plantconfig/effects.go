@@ -13,10 +13,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // While a Unit is not at rest, only descriptions are harmless: each other field can hide a value, mislead an operator or hold the Unit.
@@ -181,7 +181,7 @@ func lifetimeChanges(before, after metav1.Object) []string {
 	finalizers := sets.New(before.GetFinalizers()...)
 	for _, finalizer := range after.GetFinalizers() {
 		if !finalizers.Has(finalizer) {
-			changes = append(changes, "new finalizer "+validation.Cut(finalizer))
+			changes = append(changes, "new finalizer "+physicalrules.Cut(finalizer))
 		}
 	}
 	return append(changes, newOwners(before, after)...)
@@ -198,7 +198,7 @@ func newOwners(before, after metav1.Object) []string {
 	}
 	for _, reference := range after.GetOwnerReferences() {
 		if !owners.Has(ownerOf(reference)) {
-			changes = append(changes, "new owner "+validation.Cut(reference.Name))
+			changes = append(changes, "new owner "+physicalrules.Cut(reference.Name))
 		}
 	}
 	return changes

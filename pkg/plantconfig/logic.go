@@ -12,12 +12,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // DefaultPeriod is the period of a tag that sets none.
@@ -261,7 +261,7 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
 		case !r.inKeyValues && slices.Contains(c.monitorOnly, r.Tag.ControlModule):
-			errs = append(errs, field.Invalid(r.Path, validation.Cut(r.Tag.Path()),
+			errs = append(errs, field.Invalid(r.Path, physicalrules.Cut(r.Tag.Path()),
 				"is in a ControlModule with monitorOnly, which no condition or step can use: move the tag, or remove monitorOnly"))
 		case tag == nil:
 			errs = append(errs, c.unknownTag(r, channelsOf))
@@ -275,7 +275,7 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 	}
 	inStart := func(r Reference) bool { return r.Sequence == v1alpha1.SequenceStart }
 	if slices.ContainsFunc(references, inStart) && len(c.Logic.Sequences.Steps(v1alpha1.SequenceRestart)) == 0 {
-		errs = append(errs, validation.MissingRestart())
+		errs = append(errs, physicalrules.MissingRestart())
 	}
 	return append(errs, c.checkStop(references, tags, channelsOf, specOf)...)
 }
@@ -304,7 +304,7 @@ func (c Config) TextsOf(references []Reference, specOf SpecLookup) map[runtimeap
 }
 
 func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels) *field.Error {
-	name := validation.Cut(r.Tag.Path())
+	name := physicalrules.Cut(r.Tag.Path())
 	notYet := func(format string, args ...any) *field.Error {
 		err := field.NotFound(r.Path, name)
 		err.Detail = fmt.Sprintf(format, args...)
@@ -326,7 +326,7 @@ func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels)
 		names = append(names, "those of tagsFrom")
 	}
 	if len(names) == 0 {
-		return notYet("the Unit has no ControlModule %s. Apply it, or correct the name", validation.Cut(r.Tag.ControlModule))
+		return notYet("the Unit has no ControlModule %s. Apply it, or correct the name", physicalrules.Cut(r.Tag.ControlModule))
 	}
 	fix := cmp.Or(typo.Hint(r.Tag.Name, names), ". For a new tag, apply the ControlModule first")
 	return field.Invalid(r.Path, name, fmt.Sprintf("must be a tag of ControlModule %s: %s%s",
@@ -352,7 +352,7 @@ func (c Channels) checkWriteStep(r Reference, tag *Tag, logic Logic) field.Error
 		value := v1alpha1.FormatNumber(number)
 		if errs := c.checkValue(&resolved, value, r.Path); len(errs) > 0 {
 			return field.ErrorList{field.Invalid(r.Parent.Child("valueParameter"), name,
-				fmt.Sprintf("can be %s, but the value for tag %s %s", validation.Cut(value), tag.Path(), errs[0].Detail))}
+				fmt.Sprintf("can be %s, but the value for tag %s %s", physicalrules.Cut(value), tag.Path(), errs[0].Detail))}
 		}
 	}
 	return nil
@@ -401,7 +401,7 @@ func (c Channels) checkIn(in []string, resolved Resolved, parent *field.Path) fi
 			errs = append(errs, c.checkValue(&resolved, value, path)...)
 			errs = append(errs, checkReachable(&resolved, value, path)...)
 		} else if _, err := strconv.ParseFloat(strings.TrimSpace(value), 64); err != nil {
-			errs = append(errs, field.Invalid(path, validation.Cut(value), "must be a number"))
+			errs = append(errs, field.Invalid(path, physicalrules.Cut(value), "must be a number"))
 		}
 	}
 	return errs
@@ -420,7 +420,7 @@ func checkReachable(r *Resolved, text string, path *field.Path) field.ErrorList 
 	if wanted, _ := strconv.ParseFloat(text, 64); err != nil || wanted == nearest {
 		return nil
 	}
-	return field.ErrorList{field.Invalid(path, validation.Cut(text),
+	return field.ErrorList{field.Invalid(path, physicalrules.Cut(text),
 		fmt.Sprintf("must be a value that the scaled tag can have, such as %v. Or use above or below", nearest))}
 }
 

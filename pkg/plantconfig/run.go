@@ -9,9 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // Limits of the finished writes in status.writes. The status and the desired state must always have room for a hold.
@@ -88,7 +88,7 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	}
 	for i, parameter := range command.Parameters {
 		if !slices.Contains(names, parameter.Name) {
-			errs = append(errs, field.Invalid(path.Index(i).Child("name"), validation.Cut(parameter.Name),
+			errs = append(errs, field.Invalid(path.Index(i).Child("name"), physicalrules.Cut(parameter.Name),
 				"must be a parameter of the Unit: "+cmp.Or(shortlist.Join(names, 16), "it has none")))
 		}
 	}

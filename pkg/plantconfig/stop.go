@@ -10,9 +10,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // NotSafe reports whether the stop of a Unit has failed, or its runtime misses a hold value or safeWhen. Such a Unit is guarded like an
@@ -112,9 +112,9 @@ func (c Config) checkStopSequence(
 		case tag == nil:
 			stops = true
 		case tag.HoldValue != nil && !SameValue(r.Write.Value, *tag.HoldValue):
-			errs = append(errs, field.Invalid(r.Parent.Child("value"), validation.Cut(r.Write.Value), fmt.Sprintf(
+			errs = append(errs, field.Invalid(r.Parent.Child("value"), physicalrules.Cut(r.Write.Value), fmt.Sprintf(
 				`must be %q: %s must not switch Output %s on. For a button, replace its holdValue by "role: Command, pulse: 300ms"`,
-				validation.Cut(*tag.HoldValue), name, tag.Path())))
+				physicalrules.Cut(*tag.HoldValue), name, tag.Path())))
 		case tag.Role == v1alpha1.TagRoleSetpoint:
 			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
 				`is a Setpoint, which %s must not write. If it stops the equipment, give it a holdValue or "role: Command"`, name)))
@@ -133,7 +133,7 @@ func (c Config) checkStopSequence(
 			command.Path(), name)))
 	}
 	if sequences := c.Logic.Sequences; pulses > 0 {
-		errs = append(errs, validation.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulses, path)...)
+		errs = append(errs, physicalrules.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulses, path)...)
 	}
 	return errs
 }
@@ -152,7 +152,7 @@ func checkReset(references []Reference, tags map[runtimeapi.TagKey]*Tag) field.E
 		case r.Write.ValueParameter != "" || !SameValue(r.Write.Value, *tag.HoldValue):
 			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
 				"would stay on in Idle: reset must leave each Output at its hold value. Add a step that writes %q",
-				validation.Cut(*tag.HoldValue))))
+				physicalrules.Cut(*tag.HoldValue))))
 		}
 		writtenLater[r.Tag] = true
 	}

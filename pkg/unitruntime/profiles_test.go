@@ -25,13 +25,13 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/install"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const profilesDir = "../../artifacts/profiles"
@@ -484,7 +484,7 @@ func TestShippedProfilesAreValidAndDocumented(t *testing.T) {
 		profile.Namespace = "site"
 		scheme.Default(profile)
 		errs := v1alpha1.Validate_DeviceProfile(t.Context(), operation.Operation{Type: operation.Create}, nil, profile, nil)
-		for _, err := range append(errs, validation.ValidateDeviceProfile(profile)...) {
+		for _, err := range append(errs, physicalrules.ValidateDeviceProfile(profile)...) {
 			t.Errorf("%s: %v", name, err)
 		}
 		test, tested := profileTests[name]

@@ -24,8 +24,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
-	"github.com/fieldplane/fieldplane/pkg/manifest/shape"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/validation/shape"
 )
 
 const (

@@ -22,8 +22,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/validate"
-	"github.com/fieldplane/fieldplane/pkg/manifest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
 )
 
 // Req: A-14

@@ -1,9 +1,9 @@
 package machines
 
 import (
-	"github.com/fieldplane/fieldplane/apis/talos/machinename"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 // approvalAdvice names the flags and commands that solve the server's objections to an approval.

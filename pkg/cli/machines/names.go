@@ -11,9 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/fieldplane/fieldplane/apis/talos/machinename"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 // shortestPrefix is the least number of characters of a UUID that can name a machine.

@@ -5,9 +5,9 @@ import (
 	"io"
 	"strings"
 
-	"github.com/fieldplane/fieldplane/apis/talos/machinename"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 // progressOfOperation returns the step as one line, or the failure.

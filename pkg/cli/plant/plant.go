@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/machinename"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/alarms"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
@@ -26,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 // plant has the objects of all kinds at one time.

@@ -8,9 +8,9 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 // IsReview reports whether a request is the dry run of an approval.
@@ -27,8 +27,8 @@ func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Obj
 		return false, nil, nil
 	}
 	// Some tests store machines that are not valid.
-	errs := validation.ValidateTalosMachineUpdate(machine, previous)
-	if len(errs) > len(validation.ValidateTalosMachineUpdate(previous, previous)) {
+	errs := talosrules.ValidateTalosMachineUpdate(machine, previous)
+	if len(errs) > len(talosrules.ValidateTalosMachineUpdate(previous, previous)) {
 		return true, nil, apierrors.NewInvalid(v1alpha1.Kind("TalosMachine"), machine.Name, errs)
 	}
 	if machine.Status.Review == nil {

@@ -16,9 +16,9 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
-	"github.com/fieldplane/fieldplane/pkg/manifest"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
+	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
 )
 
 // header has the fields that identify an object or a list. Its decoding ignores case and wrong types: later checks report them.

@@ -16,10 +16,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -154,7 +154,7 @@ func (r *rig) set(name string, value any) {
 }
 
 func (r *rig) validate() field.ErrorList {
-	return validation.ValidateIOModule(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "module"}, Spec: *r.spec})
+	return physicalrules.ValidateIOModule(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "module"}, Spec: *r.spec})
 }
 
 func moduleIsValid(r *rig) { assert.Empty(r, r.validate()) }

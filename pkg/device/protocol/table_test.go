@@ -119,7 +119,7 @@ func TestOnlyTheTableNamesProtocols(t *testing.T) {
 	}
 	names := NetworkNames()
 	violations := sets.New[string]()
-	for _, folder := range []string{"apis/physical/validation", "cmd", "pkg"} {
+	for _, folder := range []string{"pkg/validation/physicalrules", "cmd", "pkg"} {
 		inspect(t, folder, func(file string, node ast.Node) {
 			text := strings.ToLower(textOf(node))
 			if text == "" || strings.HasPrefix(file, "pkg/driver/") || strings.HasPrefix(file, "pkg/device/protocol/") {

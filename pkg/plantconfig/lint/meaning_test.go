@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/operation"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -60,7 +60,7 @@ func TestNoDefaultDecidesWhatValuesMean(t *testing.T) {
 		_, problem := channels.ResolveDeclared(tank.Name, tag)
 
 		module.Spec.Channels = []v1alpha1.Channel{{Name: "a", Address: tag.Address, DataType: tag.DataType}}
-		errs := validation.ValidateIOModule(module)
+		errs := physicalrules.ValidateIOModule(module)
 		if c.missing == "" {
 			assert.Nil(t, problem, c)
 			assert.Empty(t, errs, c)
@@ -75,7 +75,7 @@ func TestNoDefaultDecidesWhatValuesMean(t *testing.T) {
 func TestWordOrderMayComeFromTheProfile(t *testing.T) {
 	const device = modbusDevice + `, profileRef: {name: p}, channels: [{name: status, address: "input:0", dataType: uint32}]`
 	module, tank := deviceWithTag(t, device, "channel: status.20")
-	assert.Empty(t, validation.ValidateIOModule(module))
+	assert.Empty(t, physicalrules.ValidateIOModule(module))
 	for _, order := range []v1alpha1.WordOrder{"", v1alpha1.WordOrderCDAB} {
 		profile := v1alpha1.DeviceProfileSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusSettings{WordOrder: order}}
 		errs := plantconfig.ChannelsOf(plantconfig.SpecWithProfile(&module.Spec, &profile)).Check(&tank.Spec.Tags[0], nil)

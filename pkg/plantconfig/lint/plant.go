@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // Plant has the objects that exist.
@@ -128,7 +128,7 @@ func resolve[T interface {
 		names = append(names, object.GetName())
 	}
 	if hint := typo.Hint(name, names); hint != "" || !comesLater {
-		err := field.NotFound(path, validation.Cut(name))
+		err := field.NotFound(path, physicalrules.Cut(name))
 		kind := reflect.TypeFor[T]().Elem().Name()
 		err.Detail = "no " + kind + " in this namespace has this name" + cmp.Or(hint, ": correct it, or add the "+kind)
 		c.fail(err)

@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/pkg/manifest"
+	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/manifest"
+	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
 )
 
 // Object is an API object.

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apiserver/pkg/storage/names"
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
 
-	"github.com/fieldplane/fieldplane/pkg/manifest"
+	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
 )
 
 // Strategy is the part of a create and update strategy that all kinds share. They

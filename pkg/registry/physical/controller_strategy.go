@@ -5,8 +5,8 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 func controllerParts() object.SpecStatus[*physical.Controller, physical.ControllerSpec, physical.ControllerStatus] {
@@ -15,8 +15,8 @@ func controllerParts() object.SpecStatus[*physical.Controller, physical.Controll
 		Status:     func(controller *physical.Controller) *physical.ControllerStatus { return &controller.Status },
 		Conditions: func(status *physical.ControllerStatus) *[]metav1.Condition { return &status.Conditions },
 
-		ValidateUpdate: validation.ValidateControllerUpdate,
-		ValidateStatus: validation.ValidateControllerStatusUpdate,
+		ValidateUpdate: physicalrules.ValidateControllerUpdate,
+		ValidateStatus: physicalrules.ValidateControllerStatusUpdate,
 	}
 }
 

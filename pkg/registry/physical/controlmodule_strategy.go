@@ -5,8 +5,8 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 func controlModuleParts() object.SpecStatus[*physical.ControlModule, physical.ControlModuleSpec, physical.ControlModuleStatus] {
@@ -15,8 +15,8 @@ func controlModuleParts() object.SpecStatus[*physical.ControlModule, physical.Co
 		Status:     func(module *physical.ControlModule) *physical.ControlModuleStatus { return &module.Status },
 		Conditions: func(status *physical.ControlModuleStatus) *[]metav1.Condition { return &status.Conditions },
 
-		ValidateUpdate: validation.ValidateControlModuleUpdate,
-		ValidateStatus: validation.ValidateControlModuleStatusUpdate,
+		ValidateUpdate: physicalrules.ValidateControlModuleUpdate,
+		ValidateStatus: physicalrules.ValidateControlModuleStatusUpdate,
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // InstallDeviceProfiles adds the resource deviceprofiles to a group.
@@ -47,6 +47,6 @@ func InstallDeviceProfiles(group object.Group) error {
 	}, object.SpecStatus[*physical.DeviceProfile, physical.DeviceProfileSpec, struct{}]{
 		Spec:           func(profile *physical.DeviceProfile) *physical.DeviceProfileSpec { return &profile.Spec },
 		Status:         func(*physical.DeviceProfile) *struct{} { return &struct{}{} },
-		ValidateUpdate: validation.ValidateDeviceProfileUpdate,
+		ValidateUpdate: physicalrules.ValidateDeviceProfileUpdate,
 	})
 }

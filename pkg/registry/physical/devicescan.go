@@ -7,8 +7,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // InstallDeviceScans adds the resource devicescans and its subresources to a group.
@@ -51,7 +51,7 @@ func InstallDeviceScans(group object.Group) error {
 		Record: func(_ context.Context, scan, _ *physical.DeviceScan) {
 			metav1.SetMetaDataLabel(&scan.ObjectMeta, "velero.io/exclude-from-backup", "true")
 		},
-		ValidateUpdate: validation.ValidateDeviceScanUpdate,
-		ValidateStatus: validation.ValidateDeviceScanStatusUpdate,
+		ValidateUpdate: physicalrules.ValidateDeviceScanUpdate,
+		ValidateStatus: physicalrules.ValidateDeviceScanStatusUpdate,
 	})
 }

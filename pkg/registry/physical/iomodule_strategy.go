@@ -5,10 +5,10 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 func ioModuleParts() object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus] {
@@ -20,8 +20,8 @@ func ioModuleParts() object.SpecStatus[*physical.IOModule, physical.IOModuleSpec
 			return physical.IOModuleStatus{State: physical.ModuleUnknown, Reason: string(driver.ReasonNotMeasured)}
 		},
 		Record:         resetBaseline,
-		ValidateUpdate: validation.ValidateIOModuleUpdate,
-		ValidateStatus: validation.ValidateIOModuleStatusUpdate,
+		ValidateUpdate: physicalrules.ValidateIOModuleUpdate,
+		ValidateStatus: physicalrules.ValidateIOModuleStatusUpdate,
 	}
 }
 

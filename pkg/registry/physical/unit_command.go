@@ -20,13 +20,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -101,7 +101,7 @@ func (c *Command) Create(
 func (c *Command) submit(
 	ctx context.Context, name string, command *physical.UnitCommand, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (*physical.Unit, error) {
-	if errs := validation.ValidateUnitCommand(command); len(errs) > 0 {
+	if errs := physicalrules.ValidateUnitCommand(command); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(physical.Kind("UnitCommand"), name, errs)
 	}
 	if err := validate(ctx, command.DeepCopy()); err != nil {

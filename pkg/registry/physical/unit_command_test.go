@@ -26,8 +26,8 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -152,7 +152,7 @@ func admitted(context.Context, runtime.Object) error { return nil }
 // Req: P-16, P-16c
 func TestStateTableDecidesAllowedCommands(t *testing.T) {
 	for _, state := range append(isa88.States(), "", "Nonsense") {
-		for _, command := range validation.UnitCommands() {
+		for _, command := range physicalrules.UnitCommands() {
 			t.Run(fmt.Sprintf("%s in %q", command, state), func(t *testing.T) {
 				unit := in(physical.UnitState(state), failedToStop)
 				_, want := isa88.Next(state, isa88.Command(command))
@@ -189,8 +189,8 @@ func TestOnlySaferCommandsSupersedePendingOnes(t *testing.T) {
 		physical.CommandStop:  stop,
 		physical.CommandAbort: append(slices.Clone(stop), physical.CommandStop),
 	}
-	for _, pending := range validation.UnitCommands() {
-		for _, command := range validation.UnitCommands() {
+	for _, pending := range physicalrules.UnitCommands() {
+		for _, command := range physicalrules.UnitCommands() {
 			t.Run(fmt.Sprintf("%s while %s is pending", command, pending), func(t *testing.T) {
 				// Running allows all commands that can have priority.
 				unit := in(physical.UnitRunning, last("old", pending, physical.CommandAccepted))
@@ -266,7 +266,7 @@ func TestWeakerCommandNeverFollowsAbortOrStop(t *testing.T) {
 	strength := map[physical.UnitCommandName]int{physical.CommandHold: 1, physical.CommandStop: 2, physical.CommandAbort: 3}
 	var explore func(unit *physical.Unit, strongest int, history []string)
 	explore = func(unit *physical.Unit, strongest int, history []string) {
-		for _, command := range validation.UnitCommands() {
+		for _, command := range physicalrules.UnitCommands() {
 			sent := unit.DeepCopy()
 			spec := physical.UnitCommandSpec{ID: fmt.Sprint(len(history)), Command: command}
 			if len(history) > 4 || acceptCommand(sent, spec, "ada", now) != nil {
@@ -366,7 +366,7 @@ func TestRecentCommandsAreNewestFirst(t *testing.T) {
 
 // Req: P-16c, S-05
 func TestDeletedUnitOnlyAcceptsStoppingCommands(t *testing.T) {
-	for _, command := range validation.UnitCommands() {
+	for _, command := range physicalrules.UnitCommands() {
 		if command.Stops() {
 			err := acceptCommand(in(physical.UnitRunning, deleted), physical.UnitCommandSpec{ID: "i", Command: command}, "ada", now)
 			assert.NoError(t, err, command)

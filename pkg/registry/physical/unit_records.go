@@ -9,9 +9,9 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // actorOf returns the authenticated user.
@@ -23,7 +23,7 @@ func actorOf(ctx context.Context) string {
 func (c *Command) recordUnstored(ctx context.Context, name string, spec physical.UnitCommandSpec, failure error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: genericapirequest.NamespaceValue(ctx), Name: validation.Cut(name)}}
+	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: genericapirequest.NamespaceValue(ctx), Name: physicalrules.Cut(name)}}
 	// The cache also answers while the store is away.
 	switch cached, err := c.units.Get(ctx, name, &metav1.GetOptions{ResourceVersion: "0"}); {
 	case err == nil:

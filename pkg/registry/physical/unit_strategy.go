@@ -5,8 +5,8 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 func unitParts() object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus] {
@@ -18,8 +18,8 @@ func unitParts() object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.U
 			return physical.UnitStatus{State: physical.UnitIdle}
 		},
 		Record:         endChangedBypasses,
-		ValidateUpdate: validation.ValidateUnitUpdate,
-		ValidateStatus: validation.ValidateUnitStatusUpdate,
+		ValidateUpdate: physicalrules.ValidateUnitUpdate,
+		ValidateStatus: physicalrules.ValidateUnitStatusUpdate,
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 type unitTable = object.Table[*physical.Unit]
@@ -159,7 +159,7 @@ func currentStep(u *physical.Unit) string {
 	if sequence == nil || sequence.Phase != physical.SequenceRunning {
 		return ""
 	}
-	return fmt.Sprintf("%s %d/%d: %s", sequence.Name, sequence.Step, sequence.Steps, validation.Cut(sequence.Message))
+	return fmt.Sprintf("%s %d/%d: %s", sequence.Name, sequence.Step, sequence.Steps, physicalrules.Cut(sequence.Message))
 }
 
 func lastCommand(u *physical.Unit) string {

@@ -16,9 +16,9 @@ import (
 	"k8s.io/apiserver/pkg/util/dryrun"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -70,7 +70,7 @@ func (t *Tags) check(
 	if request.UID != "" && request.UID != unit.UID {
 		return nil, refuseCommand(unit, "metadata.uid is %s, but the Unit has %s: it was created again", request.UID, unit.UID)
 	}
-	if errs := validation.ValidateUnitTags(request); len(errs) > 0 {
+	if errs := physicalrules.ValidateUnitTags(request); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
 	}
 	if err := admit(ctx, request.DeepCopy(), &physical.UnitTags{ObjectMeta: metaOf(unit)}); err != nil {

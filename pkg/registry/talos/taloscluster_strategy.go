@@ -4,8 +4,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 func clusterParts() object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpec, talos.TalosClusterStatus] {
@@ -15,7 +15,7 @@ func clusterParts() object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpe
 		Conditions: func(status *talos.TalosClusterStatus) *[]metav1.Condition { return &status.Conditions },
 		Record:     recordUpgrade,
 
-		ValidateUpdate: validation.ValidateTalosClusterUpdate,
-		ValidateStatus: validation.ValidateTalosClusterStatusUpdate,
+		ValidateUpdate: talosrules.ValidateTalosClusterUpdate,
+		ValidateStatus: talosrules.ValidateTalosClusterStatusUpdate,
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 // Planner reports what an upgrade would do now. It changes nothing.
@@ -41,7 +41,7 @@ func (u *UpgradePlan) Create(
 	if err != nil {
 		return nil, err
 	}
-	if errs := validation.ValidateUpgradePlan(request); len(errs) > 0 {
+	if errs := talosrules.ValidateUpgradePlan(request); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(v1alpha1.Kind("UpgradePlan"), name, errs)
 	}
 	if err := validate(ctx, request.DeepCopy()); err != nil {

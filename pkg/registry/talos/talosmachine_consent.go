@@ -14,8 +14,8 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 // Consent serves talosmachines/consent. POST accepts effects of the machine's operation. The admission plugin PermissionRules decides
@@ -57,7 +57,7 @@ func validateConsent(ctx context.Context, request *talos.ConsentRequest) field.E
 	if len(errs) > 0 {
 		return errs
 	}
-	return validation.ValidateConsentRequest(request)
+	return talosrules.ValidateConsentRequest(request)
 }
 
 // giveConsent replaces the consent of the operation that the request names.

@@ -14,8 +14,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 type (
@@ -34,8 +34,8 @@ func machineParts() object.SpecStatus[*talos.TalosMachine, talos.TalosMachineSpe
 			return talos.TalosMachineStatus{Phase: talos.MachinePending}
 		},
 		SetDerived:     setDerived,
-		ValidateUpdate: validation.ValidateTalosMachineUpdate,
-		ValidateStatus: validation.ValidateTalosMachineStatusUpdate,
+		ValidateUpdate: talosrules.ValidateTalosMachineUpdate,
+		ValidateStatus: talosrules.ValidateTalosMachineStatusUpdate,
 	}
 }
 
@@ -101,7 +101,7 @@ func (s partOfSpec) PrepareForUpdate(ctx context.Context, obj, old runtime.Objec
 
 // ValidateUpdate checks the whole machine.
 func (partOfSpec) ValidateUpdate(_ context.Context, obj, old runtime.Object) field.ErrorList {
-	return validation.ValidateTalosMachineUpdate(obj.(*talos.TalosMachine), old.(*talos.TalosMachine))
+	return talosrules.ValidateTalosMachineUpdate(obj.(*talos.TalosMachine), old.(*talos.TalosMachine))
 }
 
 // approvalFields returns the paths of the fields that the approval subresource writes.

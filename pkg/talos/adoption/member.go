@@ -14,11 +14,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 const (
@@ -159,7 +159,7 @@ func (m *member) takeLabels() {
 		}
 		value := c.value.Value
 		labelled := v1alpha1.TalosMachineSpec{Role: spec.Role, NodeLabels: map[string]string{key: value}}
-		if len(validation.ValidateTalosMachineUpdate(&v1alpha1.TalosMachine{Spec: labelled}, nil)) > 0 {
+		if len(talosrules.ValidateTalosMachineUpdate(&v1alpha1.TalosMachine{Spec: labelled}, nil)) > 0 {
 			return false
 		}
 		if spec.NodeLabels == nil {

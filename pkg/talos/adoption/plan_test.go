@@ -14,13 +14,13 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption/adoptiontest"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 func TestMain(m *testing.M) { golden.Main(m) }
@@ -99,7 +99,7 @@ func TestGeneratedClustersAreAdoptedUnchanged(t *testing.T) {
 // expectAdmitted makes the checks of the server, which has no bundle at that time.
 func expectAdmitted(t *testing.T, plan adoption.Plan, machine *v1alpha1.TalosMachine) {
 	t.Helper()
-	assert.Empty(t, validation.ValidateTalosMachine(machine))
+	assert.Empty(t, talosrules.ValidateTalosMachine(machine))
 	_, err := render.Preview(render.Input{Cluster: plan.Cluster, Machine: machine, Secrets: plan.Patches()})
 	assert.NoError(t, err)
 }

@@ -9,13 +9,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // limit is one of the four limits of a tag. Without a name, it is the list of its abnormal states.
@@ -125,7 +125,7 @@ func (t *tagAlarms) apply(tag *config.Tag, current reading.Value, now time.Time)
 	if len(tag.Alarm.In) > 0 {
 		add(limit{in: tag.Alarm.In})
 	}
-	byName := validation.AlarmLimits(tag.Alarm)
+	byName := physicalrules.AlarmLimits(tag.Alarm)
 	for _, name := range []v1alpha1.AlarmLimit{v1alpha1.LimitHighHigh, v1alpha1.LimitHigh, v1alpha1.LimitLowLow, v1alpha1.LimitLow} {
 		if value := byName[name]; value != nil {
 			add(limit{name: name, value: *value, deadband: ptr.Deref(tag.Alarm.Deadband, 0)})

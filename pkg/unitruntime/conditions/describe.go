@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // describe returns a text such as "tank/level is 93 %, above 90 for 2s".
@@ -47,9 +47,9 @@ func (m *Monitor) describeValue(c v1alpha1.TagComparison, value reading.Value) s
 func (m *Monitor) display(key runtimeapi.TagKey, value reading.Value) string {
 	text := value.Text()
 	if t := m.set.Config.Tag(key); t != nil && t.TextFor(text) != "" {
-		return validation.Cut(fmt.Sprintf("%s (%s)", text, t.TextFor(text)))
+		return physicalrules.Cut(fmt.Sprintf("%s (%s)", text, t.TextFor(text)))
 	}
-	return validation.Cut(strings.TrimSpace(text + " " + m.store.Current(key).Unit))
+	return physicalrules.Cut(strings.TrimSpace(text + " " + m.store.Current(key).Unit))
 }
 
 func describeProblem(key runtimeapi.TagKey, problem string) string {

@@ -1,8 +1,8 @@
 package outputs
 
 import (
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // In Idle, the runtime writes no Output, so people can move the equipment at its panel. This file notices that.
@@ -17,7 +17,7 @@ func (o *Outputs) differs(p *point, readings int) bool {
 
 // describeMissingHoldValue leaves out the present value, because each change of it would change the status.
 func describeMissingHoldValue(t *config.Tag) string {
-	return t.Path() + " does not have its hold value " + validation.Cut(*t.HoldValue)
+	return t.Path() + " does not have its hold value " + physicalrules.Cut(*t.HoldValue)
 }
 
 // idleActivity describes the first sign that equipment in service runs, or returns "". The caller holds the lock.

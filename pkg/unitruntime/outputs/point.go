@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // lostReadings is the number of Good readings in a row that must differ until a value is lost.
@@ -223,11 +223,11 @@ func (p *point) observe(r values.Reading, supervised bool) {
 func (l *level) describeDifference(t *config.Tag, raw any) string {
 	if l.unwritten {
 		return fmt.Sprintf("expected the hold value %s, but the device reported %s",
-			validation.Cut(l.value), validation.Cut(t.Display(raw)))
+			physicalrules.Cut(l.value), physicalrules.Cut(t.Display(raw)))
 	}
 	return describeDifference(t, l.value, raw)
 }
 
 func describeDifference(t *config.Tag, wanted string, raw any) string {
-	return fmt.Sprintf("wrote %s, but the device reported %s", validation.Cut(wanted), validation.Cut(t.Display(raw)))
+	return fmt.Sprintf("wrote %s, but the device reported %s", physicalrules.Cut(wanted), physicalrules.Cut(t.Display(raw)))
 }

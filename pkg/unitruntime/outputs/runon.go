@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // A run-on is a hold or stop sequence that can take longer than validation.MaxStopTime, for example to cool a heater.
 // It delays only the Outputs that it still has to write.
 
 // runOnDelay is how long a run-on delays the other Outputs. It leaves a second for their writes.
-const runOnDelay = validation.MaxStopTime - time.Second
+const runOnDelay = physicalrules.MaxStopTime - time.Second
 
 // runOn is the state of the Outputs until all hold values are enforced. Its maps are replaced but never changed.
 type runOn struct {
@@ -45,7 +45,7 @@ func (m *mode) runsOn() bool {
 	if m.phase() != phaseStopSteps || !m.executes() {
 		return false
 	}
-	return m.execution.duration > validation.MaxStopTime
+	return m.execution.duration > physicalrules.MaxStopTime
 }
 
 // followRunOn decides which Outputs get their hold values during the steps. The caller holds the lock.

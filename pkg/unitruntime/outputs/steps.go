@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -181,8 +181,8 @@ func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (conte
 	if m.goal.Stops() {
 		sequence = m.goal
 	}
-	if !firstRun && m.duration(sequence) > validation.MaxStopTime {
-		limit = validation.MaxStopTime
+	if !firstRun && m.duration(sequence) > physicalrules.MaxStopTime {
+		limit = physicalrules.MaxStopTime
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	stop := context.AfterFunc(o.waits, cancel)

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 const (
@@ -50,7 +50,7 @@ func (d *Device) Exchanged() error {
 	}
 	name := strings.Join(strings.Fields(reported.Vendor+" "+reported.Product+" "+reported.Serial), " ")
 	return &driver.Error{
-		Reason: driver.Reason(runtimeapi.DeviceExchanged), Err: fmt.Errorf("another device answers: %q", validation.Cut(name)),
+		Reason: driver.Reason(runtimeapi.DeviceExchanged), Err: fmt.Errorf("another device answers: %q", physicalrules.Cut(name)),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // Hints are words in free text that can change a value.
@@ -205,7 +205,7 @@ func (p *parser) validate() error {
 		profile.Spec.Modbus = &v1alpha1.ModbusSettings{Addressing: p.list.Addressing}
 	}
 	errs := v1alpha1.Validate_DeviceProfile(context.Background(), operation.Operation{Type: operation.Create}, nil, profile, nil)
-	for _, err := range append(errs, validation.ValidateDeviceProfile(profile)...) {
+	for _, err := range append(errs, physicalrules.ValidateDeviceProfile(profile)...) {
 		detail := cmp.Or(err.Detail, err.Type.String())
 		if at := channelField.FindStringSubmatch(err.Field); at != nil {
 			p.entries[atoi(at[1])].askField(at[2], detail)

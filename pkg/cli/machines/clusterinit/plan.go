@@ -15,13 +15,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
 const (
@@ -164,8 +164,8 @@ func (p plan) validateFields(ctx context.Context) error {
 	}
 	create := operation.Operation{Type: operation.Create}
 	return slices.Concat(
-		validation.ValidateTalosCluster(p.cluster), v1alpha1.Validate_TalosCluster(ctx, create, nil, p.cluster, nil),
-		validation.ValidateTalosMachine(p.machine), v1alpha1.Validate_TalosMachine(ctx, create, nil, p.machine, nil),
+		talosrules.ValidateTalosCluster(p.cluster), v1alpha1.Validate_TalosCluster(ctx, create, nil, p.cluster, nil),
+		talosrules.ValidateTalosMachine(p.machine), v1alpha1.Validate_TalosMachine(ctx, create, nil, p.machine, nil),
 	).ToAggregate()
 }
 

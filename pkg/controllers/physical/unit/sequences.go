@@ -8,11 +8,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
@@ -82,7 +82,7 @@ func (d *draft) stepsDelayResult(observed metav1.ConditionStatus) bool {
 	if sequence == nil || sequence.Phase != v1alpha1.SequenceRunning {
 		return false
 	}
-	return observed != metav1.ConditionFalse || d.unit.Spec.Sequences.TotalWait(sequence.Name) <= validation.MaxStopTime
+	return observed != metav1.ConditionFalse || d.unit.Spec.Sequences.TotalWait(sequence.Name) <= physicalrules.MaxStopTime
 }
 
 // setSequence copies the progress of the sequence from the reported state. Call it before the state changes.

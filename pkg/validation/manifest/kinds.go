@@ -1,0 +1,71 @@
+// Package manifest has the checks of a single object that the server shares with `kubectl fieldplane validate` (A-14).
+package manifest
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
+	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
+)
+
+// Object is an API object.
+type Object interface {
+	runtime.Object
+	metav1.Object
+}
+
+// kind has the rules of a kind that users declare.
+type kind struct {
+	// check has the rules that markers on the types cannot express.
+	check func(Object) field.ErrorList
+	// maxBytes limits an object without its status and managedFields, and maxStatusBytes is reserved for the status. 0 is the default.
+	maxBytes, maxStatusBytes int
+}
+
+var kinds = map[string]kind{
+	"Controller": {check: typed(physicalrules.ValidateController)},
+	"DeviceScan": {check: typed(physicalrules.ValidateDeviceScan)},
+	// Enough for 1024 tags, which the annotation of kubectl apply repeats.
+	"ControlModule": {check: typed(physicalrules.ValidateControlModule), maxBytes: 512 << 10},
+	// Enough for 4096 channels with units, scaling and ranges.
+	"DeviceProfile": {check: typed(physicalrules.ValidateDeviceProfile), maxBytes: 512 << 10},
+	"IOModule":      {check: typed(physicalrules.ValidateIOModule), maxBytes: 512 << 10},
+	// Enough for all records of holds, commands and writes with the longest names and texts.
+	"Unit": {check: typed(physicalrules.ValidateUnit), maxStatusBytes: 1 << 20},
+	// Enough for 512 KiB of configuration patches.
+	"TalosCluster": {check: typed(talosrules.ValidateTalosCluster), maxBytes: 640 << 10},
+	"TalosMachine": {check: typed(talosrules.ValidateTalosMachine), maxBytes: 640 << 10},
+}
+
+func typed[T Object](check func(T) field.ErrorList) func(Object) field.ErrorList {
+	return func(obj Object) field.ErrorList { return check(obj.(T)) }
+}
+
+func kindOf(obj Object) kind { return kinds[reflect.TypeOf(obj).Elem().Name()] }
+
+// Kinds returns the kinds that users declare, sorted.
+func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
+
+// CheckRules checks a new object of one of these kinds against the rules that markers on the types cannot express.
+func CheckRules(obj Object) field.ErrorList { return kindOf(obj).check(obj) }
+
+// WithoutRepeats removes the errors that the generated validation has found again, but without a rule. It also removes those that only
+// follow from an unsupported value.
+func WithoutRepeats(errs field.ErrorList) field.ErrorList {
+	explained := map[string]bool{}
+	for _, err := range errs {
+		if err.Detail != "" {
+			explained[string(err.Type)+err.Field] = true
+		}
+	}
+	return slices.DeleteFunc(errs, func(err *field.Error) bool {
+		follows := err.Type == field.ErrorTypeInvalid && explained[string(field.ErrorTypeNotSupported)+err.Field]
+		return follows || (err.Detail == "" && explained[string(err.Type)+err.Field])
+	})
+}

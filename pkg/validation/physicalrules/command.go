@@ -1,0 +1,120 @@
+package physicalrules
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Maximum lengths, in characters, of the texts in a command or a write.
+const (
+	maxCommandID = 128
+	maxBatchID   = 64
+	maxReason    = 1024
+)
+
+// Limits of the length of a manual run.
+const (
+	minManualFor = time.Second
+	maxManualFor = 8 * time.Hour
+)
+
+// UnitCommands returns all commands.
+func UnitCommands() []physical.UnitCommandName {
+	var all []physical.UnitCommandName
+	for _, command := range isa88.Commands() {
+		all = append(all, physical.UnitCommandName(command))
+	}
+	return all
+}
+
+// ValidateUnitCommand checks a command to a Unit, but not whether the Unit's state allows it.
+func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
+	var errs field.ErrorList
+	spec := &command.Spec
+	path := field.NewPath("spec")
+	errs = append(errs, validateText(path.Child("id"), spec.ID, maxCommandID)...)
+	errs = append(errs, validateText(path.Child("reason"), spec.Reason, maxReason)...)
+	switch name := path.Child("command"); {
+	case spec.Command == "":
+		errs = append(errs, field.Required(name, ""))
+	case !slices.Contains(UnitCommands(), spec.Command):
+		errs = append(errs, field.NotSupported(name, Cut(string(spec.Command)), UnitCommands()))
+	case spec.Override && spec.Command.Stops():
+		errs = append(errs, field.Forbidden(path.Child("override"),
+			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
+	}
+	switch batch := path.Child("batchID"); {
+	case spec.BatchID == "":
+	case spec.Command != physical.CommandStart:
+		errs = append(errs, field.Forbidden(batch, "must be absent: only START begins a run"))
+	case !isBatchID(spec.BatchID):
+		errs = append(errs, field.Invalid(batch, strconv.QuoteToASCII(Cut(spec.BatchID)),
+			`must have at most 64 letters, digits, and the characters "-", "_", "." and "/"`))
+	}
+	if spec.Override && spec.Reason == "" {
+		errs = append(errs, field.Required(path.Child("reason"), "say why you override the checks of the command"))
+	}
+	return append(errs, validateRunSettings(spec, path)...)
+}
+
+// validateRunSettings checks the fields that only START and RESTART have. RESET can be manual too.
+func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field.ErrorList {
+	if spec.Command != physical.CommandStart && spec.Command != physical.CommandRestart {
+		errs := forbid(path, "must be absent: it is only for START and RESTART",
+			choice{"parameters", len(spec.Parameters) > 0}, choice{"manualFor", spec.ManualFor != nil})
+		if spec.Manual && spec.Command != physical.CommandReset {
+			errs = append(errs, field.Forbidden(path.Child("manual"), "must be absent: it is only for START, RESTART and RESET"))
+		}
+		return errs
+	}
+	errs := validateParameterValues(spec.Parameters, path.Child("parameters"))
+	if spec.ManualFor != nil && !spec.Manual {
+		return append(errs, field.Forbidden(path.Child("manualFor"), "must be absent for an automatic run: set manual, or remove it"))
+	}
+	return append(errs, validateDuration(path.Child("manualFor"), spec.ManualFor, minManualFor, maxManualFor)...)
+}
+
+// isBatchID reports whether a text is a valid id of a batch.
+func isBatchID(id string) bool {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
+	return id != "" && len(id) <= maxBatchID && strings.Trim(id, allowed) == ""
+}
+
+// validateText checks a text that is shown on terminals.
+func validateText(path *field.Path, text string, maximum int) field.ErrorList {
+	switch {
+	case !utf8.ValidString(text):
+		return field.ErrorList{field.Invalid(path, strconv.QuoteToASCII(Cut(text)), "must be valid UTF-8")}
+	case utf8.RuneCountInString(text) > maximum:
+		return field.ErrorList{field.TooLongCharacters(path, Cut(text), maximum)}
+	}
+	for _, r := range text {
+		if !unicode.IsPrint(r) {
+			return field.ErrorList{
+				field.Invalid(path, strconv.QuoteToASCII(Cut(text)), "must contain only printable characters and spaces"),
+			}
+		}
+	}
+	return nil
+}
+
+// Cut shortens a text for an error message.
+func Cut(text string) string {
+	const maximum = 64
+	count := 0
+	for i := range text {
+		if count++; count > maximum {
+			return text[:i] + "…"
+		}
+	}
+	return text
+}

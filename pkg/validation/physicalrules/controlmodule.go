@@ -1,0 +1,164 @@
+package physicalrules
+
+import (
+	"time"
+
+	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Limits of a tag's times.
+const (
+	minTagPeriod     = 100 * time.Millisecond
+	minRefreshPeriod = time.Second
+	maxTagPeriod     = time.Hour
+	minPulse         = 10 * time.Millisecond
+	maxPulse         = 5 * time.Second
+)
+
+// ValidateControlModule checks a new ControlModule.
+func ValidateControlModule(module *physical.ControlModule) field.ErrorList {
+	return append(validateName(&module.ObjectMeta), ValidateControlModuleUpdate(module, nil)...)
+}
+
+// ValidateControlModuleUpdate checks a changed ControlModule.
+func ValidateControlModuleUpdate(module, _ *physical.ControlModule) field.ErrorList {
+	// The advice for a writable tag would mislead here.
+	if errs := validateMonitorOnly(&module.Spec); len(errs) > 0 {
+		return errs
+	}
+	errs := append(validateTags(module.Spec.Tags), validateTagsFrom(module.Spec.TagsFrom)...)
+	return append(errs, validateDescription(module.Spec.Description, field.NewPath("spec"))...)
+}
+
+// ValidateControlModuleStatusUpdate checks a changed status.
+func ValidateControlModuleStatusUpdate(module, _ *physical.ControlModule) field.ErrorList {
+	return metavalidation.ValidateConditions(module.Status.Conditions, field.NewPath("status", "conditions"))
+}
+
+// validateMonitorOnly refuses writable tags in a ControlModule with monitorOnly.
+func validateMonitorOnly(spec *physical.ControlModuleSpec) field.ErrorList {
+	var errs field.ErrorList
+	for i := range spec.Tags {
+		access := spec.Tags[i].Access
+		writes := access == physical.AccessWrite || access == physical.AccessReadWrite
+		if spec.MonitorOnly && writes {
+			errs = append(errs, field.Invalid(field.NewPath("spec", "tags").Index(i).Child("access"), access,
+				"must be Read with spec.monitorOnly: move the tag to another ControlModule"))
+		}
+	}
+	return errs
+}
+
+func validateTagsFrom(sources []physical.TagSource) field.ErrorList {
+	var errs field.ErrorList
+	for i := range sources {
+		source := &sources[i]
+		path := field.NewPath("spec", "tagsFrom").Index(i)
+		if len(source.Channels) == 0 {
+			errs = append(errs, field.Required(path.Child("channels"), `name channels, or write ["*"] for all`))
+		}
+		for j, pattern := range source.Channels {
+			errs = append(errs, validatePattern(path.Child("channels").Index(j), pattern)...)
+		}
+		errs = append(errs, validateDuration(path.Child("period"), source.Period, minTagPeriod, maxTagPeriod)...)
+	}
+	return errs
+}
+
+func validateTags(tags []physical.Tag) field.ErrorList {
+	var errs field.ErrorList
+	for i := range tags {
+		tag := &tags[i]
+		path := field.NewPath("spec", "tags").Index(i)
+		switch {
+		case tag.Address == "" && tag.Channel == "":
+			errs = append(errs, field.Required(path.Child("channel"), "name a channel of the IOModule, or set address"))
+		case tag.Address != "" && tag.Channel != "":
+			errs = append(errs, field.Forbidden(path.Child("address"), "must be absent: the tag names channel "+Cut(tag.Channel)))
+		}
+		errs = append(errs, validateDuration(path.Child("period"), tag.Period, minTagPeriod, maxTagPeriod)...)
+		scaling := validateScaling(tag.Scaling, tag.DataType, path.Child("scaling"))
+		errs = append(errs, scaling...)
+		errs = append(errs, validateNoValue(tag.NoValue, tag.DataType, path.Child("noValue"))...)
+		errs = append(errs, validateTexts(tag.Texts, tag.DataType, path.Child("texts"))...)
+		errs = append(errs, validateDescription(tag.Description, path)...)
+		errs = append(errs, validateAlarm(tag, path.Child("alarm"))...)
+		writes := tag.Access == physical.AccessWrite || tag.Access == physical.AccessReadWrite
+		if tag.ScaleFrom != "" && writes {
+			errs = append(errs,
+				field.Forbidden(path.Child("scaleFrom"), "must be absent for a tag that is written: set access to Read, or use scaling"))
+		}
+		if writes {
+			errs = append(errs, validateRole(tag, path)...)
+		} else {
+			errs = append(errs, validateReadOnly(tag, path)...)
+		}
+		if tag.Role == physical.TagRoleWatchdog {
+			errs = append(errs, validateWatchdog(tag, path)...)
+			continue
+		}
+		errs = append(errs, validateRange(tag.Range, tag.DataType, path.Child("range"))...)
+		if tag.HoldValue != nil && len(scaling) == 0 {
+			errs = append(errs, ValidateTagValue(path.Child("holdValue"), *tag.HoldValue, tag)...)
+		}
+	}
+	return errs
+}
+
+// validateReadOnly refuses the fields that concern writes.
+func validateReadOnly(tag *physical.Tag, path *field.Path) field.ErrorList {
+	return forbid(path, "must be absent for access Read; set access to Write or ReadWrite",
+		choice{"role", tag.Role != ""}, choice{"holdValue", tag.HoldValue != nil}, choice{"pulse", tag.Pulse != nil},
+		choice{"onDifference", tag.OnDifference != ""}, choice{"refreshPeriod", tag.RefreshPeriod != nil})
+}
+
+// validateRole checks that a writable tag has a role, and only the fields of that role.
+func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
+	holdValue := choice{"holdValue", tag.HoldValue != nil}
+	pulse := choice{"pulse", tag.Pulse != nil}
+	onDifference := choice{"onDifference", tag.OnDifference != ""}
+	refreshPeriod := choice{"refreshPeriod", tag.RefreshPeriod != nil}
+	var errs field.ErrorList
+	switch physical.RoleOf(tag.Role, tag.HoldValue) {
+	case "":
+		return field.ErrorList{field.Required(path.Child("role"), "a writable tag needs one. For a button or a command word, "+
+			`set "role: Command". For a level such as a valve, set a holdValue. For a level that may stay, set "role: Setpoint"`)}
+	case physical.TagRoleOutput:
+		if !holdValue.set {
+			errs = append(errs, field.Required(path.Child("holdValue"), "an Output needs the value that it gets when the Unit holds"))
+		}
+		errs = append(errs, forbid(path, `must be absent for an Output. For a button, replace holdValue by "role: Command"`, pulse)...)
+	case physical.TagRoleSetpoint:
+		errs = forbid(path, "must be absent for a Setpoint, which keeps its value: remove it, or change the role", holdValue, pulse)
+	case physical.TagRoleCommand:
+		errs = forbid(path, "must be absent for a Command, which is an event and not a level. To release a button, set pulse",
+			holdValue, onDifference, refreshPeriod)
+	case physical.TagRoleWatchdog:
+		errs = forbid(path, "must be absent for a watchdog, which gets a new value in each period, also while the Unit holds",
+			holdValue, pulse, onDifference, refreshPeriod)
+	}
+	if len(errs) > 0 {
+		return errs
+	}
+	return append(validateDuration(path.Child("pulse"), tag.Pulse, minPulse, maxPulse),
+		validateDuration(path.Child("refreshPeriod"), tag.RefreshPeriod, minRefreshPeriod, maxTagPeriod)...)
+}
+
+// validateWatchdog checks a watchdog tag. If it has no dataType, it has that of its channel.
+func validateWatchdog(tag *physical.Tag, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	if tag.DataType != "" && tag.DataType != physical.DataTypeBool && !driver.DataType(tag.DataType).Integer() {
+		errs = append(errs, field.Invalid(path.Child("dataType"), tag.DataType, "must be bool or an integer type for a watchdog"))
+	}
+	if tag.Scaling != nil {
+		errs = append(errs, field.Forbidden(path.Child("scaling"), "must be absent for a watchdog: its value has no unit"))
+	}
+	if tag.Range != nil {
+		errs = append(errs, field.Forbidden(path.Child("range"), "must be absent for a watchdog: it uses the whole range of its dataType"))
+	}
+	return errs
+}

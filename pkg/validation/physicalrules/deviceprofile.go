@@ -1,0 +1,62 @@
+package physicalrules
+
+import (
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+)
+
+// ValidateDeviceProfile checks a new DeviceProfile. Its channels have the same rules as those of an IOModule.
+func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
+	spec := &profile.Spec
+	path := field.NewPath("spec")
+	errs := validateName(&profile.ObjectMeta)
+	if spec.Protocol == physical.ProtocolSimulation {
+		names := protocol.NetworkNames()
+		last := len(names) - 1
+		rule := "must be " + strings.Join(names[:last], ", ") + " or " + names[last] + ": a simulation declares its own channels"
+		errs = append(errs, field.Invalid(path.Child("protocol"), spec.Protocol, rule))
+	}
+	for _, row := range protocol.All() {
+		if row.Name != spec.Protocol && row.Network != nil && row.Network.Profile != nil &&
+			row.Network.Profile.HasSettings(spec) {
+			errs = append(errs,
+				field.Forbidden(path.Child(string(row.Name)), `must be absent: spec.protocol is "`+string(spec.Protocol)+`"`))
+		}
+	}
+	module := protocol.SpecFor(&physical.FoundDevice{Protocol: spec.Protocol})
+	protocol.ApplyProfile(&module, spec)
+	if network := protocol.NetworkOf(&module); network != nil && network.Profile != nil {
+		errs = append(errs, network.Profile.Validate(&module, path.Child(string(spec.Protocol)))...)
+	}
+	for i, device := range spec.Devices {
+		at := path.Child("devices").Index(i)
+		if device == (physical.DeviceIdentity{}) {
+			errs = append(errs, field.Required(at, "set vendor or product"))
+		}
+		for name, pattern := range map[string]string{
+			"vendor": device.Vendor, "product": device.Product, "serial": device.Serial, "revision": device.Revision,
+		} {
+			if pattern != "" {
+				errs = append(errs, validatePattern(at.Child(name), pattern)...)
+			}
+		}
+	}
+	for i := range spec.Channels {
+		errs = append(errs, validateDeclaredChannel(&spec.Channels[i], &module, path.Child("channels").Index(i))...)
+	}
+	return append(errs, validateChannelNames(spec.Channels, false, path.Child("channels"))...)
+}
+
+// ValidateDeviceProfileUpdate refuses changes of the spec, because each change would affect all IOModules of the profile at once.
+func ValidateDeviceProfileUpdate(profile, stored *physical.DeviceProfile) field.ErrorList {
+	if equality.Semantic.DeepEqual(profile.Spec, stored.Spec) {
+		return nil
+	}
+	return field.ErrorList{field.Forbidden(field.NewPath("spec"),
+		"is immutable: create a DeviceProfile with another name, such as "+profile.Name+"-v2, and change spec.profileRef of each IOModule")}
+}

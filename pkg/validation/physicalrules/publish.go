@@ -1,0 +1,75 @@
+package physicalrules
+
+import (
+	"strings"
+	"unicode"
+
+	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+func validatePublish(publish *physical.UnitPublish, path *field.Path) field.ErrorList {
+	if publish == nil {
+		return nil
+	}
+	var errs field.ErrorList
+	if _, err := protocol.ParseBroker(publish.Broker); err != nil && publish.Broker != "" {
+		// The URL may contain a password.
+		errs = append(errs, field.Invalid(path.Child("broker"), field.OmitValueType{}, err.Error()))
+	}
+	for i, pattern := range publish.Tags {
+		errs = append(errs, validateTagPattern(path.Child("tags").Index(i), pattern)...)
+	}
+	for i, deadband := range publish.Deadbands {
+		at := path.Child("deadbands").Index(i)
+		if deadband.Tags != "" {
+			errs = append(errs, validateTagPattern(at.Child("tags"), deadband.Tags)...)
+		}
+		if !driver.Finite(deadband.Absolute) || deadband.Absolute < 0 {
+			errs = append(errs, field.Invalid(at.Child("absolute"), field.OmitValueType{}, "must be a finite number, 0 or more"))
+		}
+	}
+	if key := publish.CredentialsKey; key != "" {
+		for _, rule := range kubevalidation.IsConfigMapKey(key) {
+			errs = append(errs, field.Invalid(path.Child("credentialsKey"), Cut(key), rule))
+		}
+	}
+	switch host := publish.PrimaryHost; {
+	case host != "" && publish.Format == physical.PublishJSON:
+		errs = append(errs, field.Forbidden(path.Child("primaryHost"), "must be absent for format JSON"))
+	case !isPrintable(host) || strings.ContainsAny(host, "/+#"):
+		errs = append(errs, field.Invalid(path.Child("primaryHost"), Cut(host), "must be printable characters without /, + and #"))
+	}
+	if size := publish.QueueSize; size != "" && physical.PublishQueueBytes(size) == 0 {
+		errs = append(errs, field.Invalid(path.Child("queueSize"), Cut(size), "must be a whole number of Mi, from 1Mi to 256Mi"))
+	}
+	return append(errs, validateBrokerNames(publish, path)...)
+}
+
+// validateBrokerNames checks the topic and the client ID. They must not be those of another Unit's defaults.
+func validateBrokerNames(publish *physical.UnitPublish, path *field.Path) field.ErrorList {
+	const defaultPrefix = "fieldplane/"
+	var errs field.ErrorList
+	at := path.Child("topic")
+	switch topic := publish.Topic; {
+	case topic != "" && publish.Format != physical.PublishJSON:
+		errs = append(errs, field.Forbidden(at, "Sparkplug defines its own topics: remove it, or set format to JSON"))
+	case !isPrintable(topic) || strings.ContainsAny(topic, "+#"):
+		errs = append(errs, field.Invalid(at, Cut(topic), "must be printable characters without the wildcards + and #"))
+	case strings.HasPrefix(topic, "$") || strings.HasPrefix(topic, defaultPrefix) || strings.HasPrefix(topic, "spBv1.0/"):
+		errs = append(errs, field.Invalid(at, Cut(topic), "must not begin with $, fieldplane/ or spBv1.0/: these topics are reserved"))
+	}
+	if id := publish.ClientID; !isPrintable(id) || strings.HasPrefix(id, defaultPrefix) {
+		errs = append(errs, field.Invalid(path.Child("clientID"), Cut(id), "must be printable characters, and not begin with fieldplane/"))
+	}
+	return errs
+}
+
+// isPrintable reports whether a text is valid UTF-8 without control characters.
+func isPrintable(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar })
+}

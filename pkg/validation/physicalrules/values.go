@@ -1,0 +1,68 @@
+package physicalrules
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Limits of texts: their number, and the characters of each.
+const (
+	maxTexts = 256
+	maxText  = 64
+)
+
+// validateDescription checks the description in a spec, tag or channel. The generated validation checks its length.
+func validateDescription(text string, parent *field.Path) field.ErrorList {
+	return validateText(parent.Child("description"), text, len(text))
+}
+
+// validateNoValue checks the raw values that mean "no value".
+func validateNoValue(texts []string, dataType physical.DataType, path *field.Path) field.ErrorList {
+	if len(texts) > 0 && dataType == physical.DataTypeBool {
+		return field.ErrorList{field.Forbidden(path, "must be absent: every bool is a value")}
+	}
+	var errs field.ErrorList
+	for i, text := range texts {
+		if _, err := driver.ParseNoValue(text, driver.DataType(dataType)); err != nil {
+			errs = append(errs, field.Invalid(path.Index(i), Cut(text), err.Error()))
+		}
+	}
+	return errs
+}
+
+// validateTexts checks the texts for numbers.
+func validateTexts(texts map[string]string, dataType physical.DataType, path *field.Path) field.ErrorList {
+	switch {
+	case len(texts) > 0 && dataType == physical.DataTypeString:
+		return field.ErrorList{field.Forbidden(path, "must be absent for a string")}
+	case len(texts) > maxTexts:
+		return field.ErrorList{field.TooMany(path, len(texts), maxTexts)}
+	}
+	var errs field.ErrorList
+	for _, key := range slices.Sorted(maps.Keys(texts)) {
+		text := texts[key]
+		at := path.Key(Cut(key))
+		n, err := strconv.ParseInt(key, 10, 64)
+		switch {
+		case err != nil || strconv.FormatInt(n, 10) != key:
+			errs = append(errs, field.Invalid(at, Cut(key), `must be a whole number, such as "3"`))
+		case dataType == physical.DataTypeBool && n != 0 && n != 1:
+			errs = append(errs, field.Invalid(at, key, `must be "0" or "1" for dataType bool`))
+		}
+		if text == "" || strings.TrimSpace(text) != text || utf8.RuneCountInString(text) > maxText || !utf8.ValidString(text) ||
+			strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			errs = append(errs,
+				field.Invalid(at, Cut(text), "must be 1 to 64 printable characters, without spaces at the beginning or end"))
+		}
+	}
+	return errs
+}

@@ -28,7 +28,7 @@ func rules() []rule {
 		plantFloor = except(field, "pkg/talos")
 		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal", "pkg/validation/manifest"}, field...)
 		commands   = append([]string{"pkg/client", plugin + "/connection", plugin + "/terminal"}, field...)
-		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
+		frame      = append([]string{"pkg/controllers/internal/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
 	)
 	views := append([]string{plugin + "/alarms", plugin + "/journal", plugin + "/machines", plugin + "/units", plugin + "/devices"},
@@ -100,7 +100,7 @@ func rules() []rule {
 			imports:    append([]string{"pkg/controllers/physical", "pkg/controllers/talos"}, frame...),
 			kubernetes: true,
 		},
-		{path: "pkg/controllers/caches", imports: types, kubernetes: true},
+		{path: "pkg/controllers/internal/caches", imports: types, kubernetes: true},
 		{path: "pkg/controllers/failure", imports: types, kubernetes: true},
 		{path: "pkg/controllers/internal", imports: frame, kubernetes: true},
 		{path: "pkg/controllers/physical", imports: except(frame, "pkg/talos"), kubernetes: true},

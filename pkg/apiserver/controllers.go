@@ -20,13 +20,13 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/restored"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -161,8 +161,8 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 		Index:            s.index,
 		Host:             s.HostClient,
 		HostInformers:    s.HostInformers,
-		ProbeInformers:   ownObjects(fieldpod.KindLabel),
-		RuntimeInformers: ownObjects(fieldpod.RuntimeLabel),
+		ProbeInformers:   ownObjects(podspec.KindLabel),
+		RuntimeInformers: ownObjects(podspec.RuntimeLabel),
 		Namespace:        settings.Namespace,
 		Installation:     settings.Installation.ID,
 		Pods: controllers.PodSettings{

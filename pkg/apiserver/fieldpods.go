@@ -12,15 +12,15 @@ import (
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // CheckPodTemplate asks the host cluster, in a dry run, whether pods with these settings are valid. Otherwise a typing error would be found
 // only when running pods have been replaced. The namespace is the server's own.
 func CheckPodTemplate(ctx context.Context, pods typedcorev1.PodsGetter, namespace, image string, template corev1.PodTemplateSpec) error {
-	for _, kind := range []fieldpod.Kind{fieldpod.Network, fieldpod.Unit} {
-		pod := fieldpod.Build(fieldpod.Pod{
-			Namespace: namespace, Name: fieldpod.RuntimeName("dry-run"), Kind: kind, Image: image, Template: template,
+	for _, kind := range []podspec.Kind{podspec.Network, podspec.Unit} {
+		pod := podspec.Build(podspec.Pod{
+			Namespace: namespace, Name: podspec.RuntimeName("dry-run"), Kind: kind, Image: image, Template: template,
 		})
 		_, err := pods.Pods(namespace).Create(ctx, pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		switch {
@@ -47,7 +47,7 @@ type dockerConfig struct {
 	Auths map[string]json.RawMessage `json:"auths"`
 }
 
-// ensure creates or updates the Secret fieldpod.PullSecret of a namespace.
+// ensure creates or updates the Secret podspec.PullSecret of a namespace.
 func (p pullSecrets) ensure(ctx context.Context, namespace string) error {
 	if len(p.names) == 0 {
 		return nil
@@ -72,12 +72,12 @@ func (p pullSecrets) ensure(ctx context.Context, namespace string) error {
 	}
 
 	secrets := p.secrets.Secrets(namespace)
-	have, err := secrets.Get(ctx, fieldpod.PullSecret, metav1.GetOptions{})
+	have, err := secrets.Get(ctx, podspec.PullSecret, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		_, err = secrets.Create(ctx, &corev1.Secret{
 			ObjectMeta: metav1.ObjectMeta{
-				Name: fieldpod.PullSecret, Labels: map[string]string{fieldpod.ManagedByLabel: fieldpod.ManagedBy},
+				Name: podspec.PullSecret, Labels: map[string]string{podspec.ManagedByLabel: podspec.ManagedBy},
 			},
 			Type: corev1.SecretTypeDockerConfigJson, Data: map[string][]byte{corev1.DockerConfigJsonKey: data},
 		}, metav1.CreateOptions{})
@@ -86,7 +86,7 @@ func (p pullSecrets) ensure(ctx context.Context, namespace string) error {
 		_, err = secrets.Update(ctx, have, metav1.UpdateOptions{})
 	}
 	if err != nil {
-		return fmt.Errorf("copy the pull secret to Secret %s/%s: %w", namespace, fieldpod.PullSecret, err)
+		return fmt.Errorf("copy the pull secret to Secret %s/%s: %w", namespace, podspec.PullSecret, err)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 func pullSecret(name, config string) *corev1.Secret {
@@ -32,7 +32,7 @@ func TestPullSecretsAreMergedAndKeptUpToDate(t *testing.T) {
 	ensure := func() string {
 		t.Helper()
 		require.NoError(t, copies.ensure(t.Context(), "site"))
-		secret, err := host.CoreV1().Secrets("site").Get(t.Context(), fieldpod.PullSecret, metav1.GetOptions{})
+		secret, err := host.CoreV1().Secrets("site").Get(t.Context(), podspec.PullSecret, metav1.GetOptions{})
 		require.NoError(t, err)
 		require.Equal(t, corev1.SecretTypeDockerConfigJson, secret.Type)
 		return string(secret.Data[corev1.DockerConfigJsonKey])

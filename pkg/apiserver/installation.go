@@ -25,8 +25,8 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
@@ -219,7 +219,7 @@ func (i *Installation) compare(ctx context.Context, start bool) (err error) {
 			return err
 		}
 		for _, object := range objects {
-			current.labels = append(current.labels, object.GetLabels()[fieldpod.InstallationLabel])
+			current.labels = append(current.labels, object.GetLabels()[podspec.InstallationLabel])
 		}
 	}
 	if current.store, err = i.Store.Summary(ctx); err != nil {
@@ -319,7 +319,7 @@ func (i *Installation) writeRecord(ctx context.Context, have *corev1.ConfigMap, 
 
 // objects returns the pods and ConfigMaps of all probes, runtimes and scans in the host cluster, of all installations.
 func (i *Installation) objects(ctx context.Context) ([]metav1.Object, error) {
-	options := metav1.ListOptions{LabelSelector: fieldpod.ManagedByLabel + "=" + fieldpod.ManagedBy + "," + fieldpod.InstallationLabel}
+	options := metav1.ListOptions{LabelSelector: podspec.ManagedByLabel + "=" + podspec.ManagedBy + "," + podspec.InstallationLabel}
 	pods, err := i.Host.CoreV1().Pods(metav1.NamespaceAll).List(ctx, options)
 	if err != nil {
 		return nil, fmt.Errorf("list probes and runtimes: %w", err)
@@ -336,7 +336,7 @@ func (i *Installation) objects(ctx context.Context) ([]metav1.Object, error) {
 		objects = append(objects, &configMaps.Items[n])
 	}
 	return slices.DeleteFunc(objects, func(object metav1.Object) bool {
-		return !fieldpod.IsProbe(object) && !fieldpod.IsOurs(object, fieldpod.Unit) && !fieldpod.IsOurs(object, fieldpod.Scan)
+		return !podspec.IsProbe(object) && !podspec.IsOurs(object, podspec.Unit) && !podspec.IsOurs(object, podspec.Scan)
 	}), nil
 }
 
@@ -353,7 +353,7 @@ func (i *Installation) Claim(ctx context.Context) error {
 		return err
 	}
 	objects = slices.DeleteFunc(objects, func(object metav1.Object) bool {
-		id := object.GetLabels()[fieldpod.InstallationLabel]
+		id := object.GetLabels()[podspec.InstallationLabel]
 		return !slices.Contains(store.Identity.Replaced, id)
 	})
 	failed := make([]error, len(objects))
@@ -375,7 +375,7 @@ func (i *Installation) Claim(ctx context.Context) error {
 func (i *Installation) deleteBudgets(ctx context.Context, replaced []string) error {
 	budgets, err := i.Host.PolicyV1().PodDisruptionBudgets(metav1.NamespaceAll).List(ctx, metav1.ListOptions{
 		LabelSelector: fmt.Sprintf("%s=%s,%s in (%s)",
-			fieldpod.ManagedByLabel, fieldpod.ManagedBy, fieldpod.InstallationLabel, strings.Join(replaced, ",")),
+			podspec.ManagedByLabel, podspec.ManagedBy, podspec.InstallationLabel, strings.Join(replaced, ",")),
 	})
 	if err != nil {
 		return fmt.Errorf("list PodDisruptionBudgets of replaced installations: %w", err)
@@ -392,7 +392,7 @@ func (i *Installation) deleteBudgets(ctx context.Context, replaced []string) err
 func (i *Installation) claim(ctx context.Context, object metav1.Object) error {
 	// A runtime refuses desired states that are older than its last one, so the pod must be replaced. Removing the hash causes that.
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%q},"annotations":{%q:null}}}`,
-		object.GetUID(), fieldpod.InstallationLabel, i.current(), fieldpod.SpecHashAnnotation)
+		object.GetUID(), podspec.InstallationLabel, i.current(), podspec.SpecHashAnnotation)
 	var err error
 	if _, isPod := object.(*corev1.Pod); isPod {
 		_, err = i.Host.CoreV1().Pods(object.GetNamespace()).Patch(ctx, object.GetName(), types.MergePatchType, patch,
@@ -424,7 +424,7 @@ func (i *Installation) ID(ctx context.Context) (string, error) {
 // selectOwn returns list options for objects with this label that belong to the installation.
 func (i *Installation) selectOwn(label string) func(*metav1.ListOptions) {
 	return func(options *metav1.ListOptions) {
-		options.LabelSelector = label + "," + fieldpod.InstallationLabel + "=" + i.current()
+		options.LabelSelector = label + "," + podspec.InstallationLabel + "=" + i.current()
 	}
 }
 

@@ -25,8 +25,8 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // fakeStore simulates a store that several servers share.
@@ -87,10 +87,10 @@ func recordOf(id string, revision string) *corev1.ConfigMap {
 	}
 }
 
-func labelled(name, installation string, kind fieldpod.Kind) *corev1.Pod {
-	pod := fieldpod.Build(fieldpod.Pod{Namespace: "site", Name: name, Kind: kind})
+func labelled(name, installation string, kind podspec.Kind) *corev1.Pod {
+	pod := podspec.Build(podspec.Pod{Namespace: "site", Name: name, Kind: kind})
 	if installation != "" {
-		pod.Labels[fieldpod.InstallationLabel] = installation
+		pod.Labels[podspec.InstallationLabel] = installation
 	}
 	return pod
 }
@@ -108,7 +108,7 @@ func writes(host *fake.Clientset) (verbs []string) {
 func TestServerWaitsUntilStoreIsRecognised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &fakeStore{}
-		host := fake.NewSimpleClientset(recordOf("a", "7"), labelled("runtime", "a", fieldpod.Unit))
+		host := fake.NewSimpleClientset(recordOf("a", "7"), labelled("runtime", "a", podspec.Unit))
 		i, failed := server(store, host, "new", "wrong")
 		ctx, stop := context.WithCancel(t.Context())
 		served := make(chan struct{})
@@ -258,10 +258,10 @@ func TestClaimRestartsOnlyPodsOfReplacedInstallation(t *testing.T) {
 	store := &fakeStore{summary: etcd.Summary{Identity: etcd.Identity{ID: "a"}, HasObjects: true, Revision: 5}}
 	stranger := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: "stranger"}}
 	budget := func(name, installation string) *policyv1.PodDisruptionBudget {
-		return &policyv1.PodDisruptionBudget{ObjectMeta: labelled(name, installation, fieldpod.Unit).ObjectMeta}
+		return &policyv1.PodDisruptionBudget{ObjectMeta: labelled(name, installation, podspec.Unit).ObjectMeta}
 	}
 	host := fake.NewSimpleClientset(recordOf("b", "7"), stranger, budget("own", "a"), budget("replaced", "b"),
-		labelled("without-id", "", fieldpod.Unit), labelled("own", "a", fieldpod.Network), labelled("replaced", "b", fieldpod.Controller))
+		labelled("without-id", "", podspec.Unit), labelled("own", "a", podspec.Network), labelled("replaced", "b", podspec.Controller))
 	i, _ := server(store, host, "new", "b")
 	require.NoError(t, i.compare(t.Context(), true))
 	assert.Equal(t, 1, store.marks, "the store has no restore mark, so its Units would continue")
@@ -272,8 +272,8 @@ func TestClaimRestartsOnlyPodsOfReplacedInstallation(t *testing.T) {
 	}{"without-id": {"", false}, "own": {"a", false}, "replaced": {"a", true}, "stranger": {"", true}} {
 		pod, err := host.CoreV1().Pods("site").Get(t.Context(), name, metav1.GetOptions{})
 		require.NoError(t, err)
-		assert.Equal(t, want.id, pod.Labels[fieldpod.InstallationLabel], name)
-		assert.Equal(t, want.remade, pod.Annotations[fieldpod.SpecHashAnnotation] == "", name)
+		assert.Equal(t, want.id, pod.Labels[podspec.InstallationLabel], name)
+		assert.Equal(t, want.remade, pod.Annotations[podspec.SpecHashAnnotation] == "", name)
 	}
 	// The controller does not see those of other installations, so it would never delete them.
 	if budgets, err := host.PolicyV1().PodDisruptionBudgets("site").List(t.Context(), metav1.ListOptions{}); err != nil {

@@ -1,14 +1,14 @@
 package controllers
 
 import (
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/occupancy"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/nodeusage"
 )
 
 // newPlant returns the evacuation.Plant. It needs no controller, so it works on every replica.
-func newPlant(d Dependencies) *occupancy.Plant {
+func newPlant(d Dependencies) *nodeusage.Plant {
 	plant := d.Informers.Physical().V1alpha1()
-	return &occupancy.Plant{
+	return &nodeusage.Plant{
 		Client:      d.Client.PhysicalV1alpha1(),
 		Units:       caches.Of(plant.Units()),
 		Index:       d.Index,

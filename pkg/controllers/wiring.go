@@ -10,18 +10,18 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failurestatus"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/nodeusage"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/activeunits"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/controlmodule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/devicescan"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/heartbeat"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/iomodule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/occupancy"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unitruntime"
@@ -40,7 +40,7 @@ import (
 // shared has the values that exist before the first controller.
 type shared struct {
 	Dependencies
-	probes, runtimes hosted.Dependencies
+	probes, runtimes hostpods.Dependencies
 	alarms           caches.Alarms
 	units            caches.Units
 	controlModules   caches.ControlModules
@@ -50,7 +50,7 @@ type shared struct {
 	nodes            caches.Nodes
 
 	tracker       *failure.Tracker
-	rollout       *hosted.Rollout        // networkprobe and unitruntime share its slots
+	rollout       *hostpods.Rollout      // networkprobe and unitruntime share its slots
 	probeProblems networkprobe.Problems  // networkprobe → iomodule
 	backupProblem atomic.Pointer[string] // storebackup → alarm
 
@@ -81,7 +81,7 @@ func newWiring(d Dependencies, tracker *failure.Tracker) *wiring {
 		controllers:    caches.Of(plant.Controllers()),
 		nodes:          caches.Of(d.HostInformers.Core().V1().Nodes()),
 		tracker:        tracker,
-		rollout:        hosted.NewRollout(d.Clock),
+		rollout:        hostpods.NewRollout(d.Clock),
 	}
 	s.probes = s.program(d.Pods.ProbeImage, d.ProbeInformers.Core().V1())
 	s.runtimes = s.program(d.Pods.RuntimeImage, d.RuntimeInformers.Core().V1())
@@ -91,8 +91,8 @@ func newWiring(d Dependencies, tracker *failure.Tracker) *wiring {
 }
 
 // program returns the dependencies of a controller that runs pods with this image.
-func (s *shared) program(image string, own coreinformers.Interface) hosted.Dependencies {
-	return hosted.Dependencies{
+func (s *shared) program(image string, own coreinformers.Interface) hostpods.Dependencies {
+	return hostpods.Dependencies{
 		Image: image, Template: s.Pods.Template, EnsureCertificate: s.Pods.EnsureSecrets, Installation: s.Installation,
 		Host: s.Host, Pods: caches.Of(own.Pods()), ConfigMaps: caches.Of(own.ConfigMaps()),
 		Nodes: s.nodes, Namespaces: caches.Of(s.HostInformers.Core().V1().Namespaces()),
@@ -157,7 +157,7 @@ func newUnit(w *wiring) *unit.Controller {
 		Evidence:        w.ioModule,
 		ContactChanges:  &w.contactChanges,
 		UnstoredChanges: &w.unstoredChanges,
-		Outages:         occupancy.Outages{Plant: newPlant(w.Dependencies), Client: w.Client.TalosV1alpha1(), Clusters: clusters},
+		Outages:         nodeusage.Outages{Plant: newPlant(w.Dependencies), Client: w.Client.TalosV1alpha1(), Clusters: clusters},
 		OutageChanges:   &w.outageChanges,
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/bench/result"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -54,7 +54,7 @@ func BenchmarkManyModules(b *testing.B) {
 		fillStore(b, modules)
 		// Until its probe has a pod, the controller iomodule would write the status of each IOModule twice more.
 		startServer(b, "--controllers=networkprobe")
-		waitForPods(b, fieldpod.KindLabel, size/siteModules+1)
+		waitForPods(b, podspec.KindLabel, size/siteModules+1)
 		env.Installation.Stop(b.Context())
 
 		began := time.Now()
@@ -85,7 +85,7 @@ func BenchmarkLongManyUnits(b *testing.B) {
 			return createUnit(ctx, client, site, fmt.Sprintf("unit-%04d", i), module.Name)
 		}))
 		stored = size
-		waitForPods(b, fieldpod.RuntimeLabel, size)
+		waitForPods(b, podspec.RuntimeLabel, size)
 		waitUntilIdle(b)
 		report(b, serverPeak(b), fmt.Sprintf("MiB-with-%d", size), "")
 	}

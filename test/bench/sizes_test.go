@@ -19,10 +19,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
 
@@ -96,7 +96,7 @@ func BenchmarkHoldOnFullNode(b *testing.B) {
 	limitRow(b, "the same with idle cores", milliseconds(idle, 1), "ms", atMost(1000))
 }
 
-func (p *loadedProgram) load() fieldpod.Load {
+func (p *loadedProgram) load() podspec.Load {
 	specs := map[string]*v1alpha1.IOModuleSpec{}
 	for _, module := range p.modules {
 		specs[module.Name] = module.Spec
@@ -105,9 +105,9 @@ func (p *loadedProgram) load() fieldpod.Load {
 		}
 	}
 	if p.probe != nil {
-		return fieldpod.ProbeLoad(slices.Collect(maps.Values(specs)), p.text)
+		return podspec.ProbeLoad(slices.Collect(maps.Values(specs)), p.text)
 	}
-	return fieldpod.RuntimeLoad(p.configured, specs, p.text)
+	return podspec.RuntimeLoad(p.configured, specs, p.text)
 }
 
 // timeHolds runs and holds the Unit ten times. done is the number of previous holds.

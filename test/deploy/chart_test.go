@@ -20,7 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
@@ -176,12 +176,12 @@ func TestNetworkPoliciesSelectFieldPods(t *testing.T) {
 		policies++
 		selector, err := metav1.LabelSelectorAsSelector(&policy.Spec.PodSelector)
 		require.NoError(t, err)
-		for _, kind := range []fieldpod.Kind{fieldpod.Network, fieldpod.Controller, fieldpod.Unit} {
-			assert.True(t, selector.Matches(labels.Set(fieldpod.Labels(kind))), "%s does not select %s pods", policy.Name, kind)
+		for _, kind := range []podspec.Kind{podspec.Network, podspec.Controller, podspec.Unit} {
+			assert.True(t, selector.Matches(labels.Set(podspec.Labels(kind))), "%s does not select %s pods", policy.Name, kind)
 		}
 		require.Len(t, policy.Spec.Ingress, 2)
-		assert.Equal(t, fieldpod.APIPort, policy.Spec.Ingress[0].Ports[0].Port.IntValue())
-		assert.Equal(t, fieldpod.HealthPort, policy.Spec.Ingress[1].Ports[0].Port.IntValue())
+		assert.Equal(t, podspec.APIPort, policy.Spec.Ingress[0].Ports[0].Port.IntValue())
+		assert.Equal(t, podspec.HealthPort, policy.Spec.Ingress[1].Ports[0].Port.IntValue())
 		assert.Equal(t, "192.0.2.0/24", policy.Spec.Egress[0].To[0].IPBlock.CIDR)
 	}
 	assert.Equal(t, 2, policies, "want one for each namespace")

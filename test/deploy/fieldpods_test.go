@@ -11,7 +11,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Req: I-03
@@ -50,7 +50,7 @@ func checkFieldPods(t *testing.T, deployment *appsv1.Deployment, configMap func(
 			if mount.Name != volume.Name || volume.ConfigMap == nil || filepath.Dir(path) != mount.MountPath {
 				continue
 			}
-			template, err := fieldpod.ParseTemplate([]byte(configMap(volume.ConfigMap.Name).Data[filepath.Base(path)]))
+			template, err := podspec.ParseTemplate([]byte(configMap(volume.ConfigMap.Name).Data[filepath.Base(path)]))
 			require.NoError(t, err)
 			return template
 		}

@@ -19,8 +19,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/pki"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const (
@@ -66,7 +66,7 @@ func TestRolesNameTheServerSecrets(t *testing.T) {
 			named = append(named, rule.ResourceNames...)
 		}
 	}
-	assert.Equal(t, []string{pki.NamespaceSecretName, fieldpod.PullSecret, pki.ServingSecretName}, named, "secrets that may be updated")
+	assert.Equal(t, []string{pki.NamespaceSecretName, podspec.PullSecret, pki.ServingSecretName}, named, "secrets that may be updated")
 }
 
 // Req

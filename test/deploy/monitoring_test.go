@@ -26,9 +26,9 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/yaml"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const monitoring = "../../artifacts/monitoring"
@@ -74,17 +74,17 @@ func TestServiceMonitorFindsTheServer(t *testing.T) {
 
 // Req: I-06
 func TestPodMonitorsFindProbesAndRuntimes(t *testing.T) {
-	for file, port := range map[string]int32{"podmonitor.yaml": fieldpod.HealthPort, "tag-values.yaml": fieldpod.APIPort} {
+	for file, port := range map[string]int32{"podmonitor.yaml": podspec.HealthPort, "tag-values.yaml": podspec.APIPort} {
 		monitor := manifest[monitoringv1.PodMonitor](t, file)
 		endpoint := monitor.Spec.PodMetricsEndpoints[0]
-		for _, kind := range []fieldpod.Kind{fieldpod.Network, fieldpod.Controller, fieldpod.Unit} {
-			pod := fieldpod.Build(fieldpod.Pod{Namespace: "site-a", Name: "x", Kind: kind})
+		for _, kind := range []podspec.Kind{podspec.Network, podspec.Controller, podspec.Unit} {
+			pod := podspec.Build(podspec.Pod{Namespace: "site-a", Name: "x", Kind: kind})
 			assert.True(t, selects(t, &monitor.Spec.Selector, pod.Labels), "%s, %d, %s", file, port, kind)
 			assert.True(t, slices.ContainsFunc(pod.Spec.Containers[0].Ports, func(p corev1.ContainerPort) bool {
 				return p.Name == *endpoint.Port && p.ContainerPort == port
 			}), "%s, %d, %s", file, port, kind)
 		}
-		if port != fieldpod.APIPort {
+		if port != podspec.APIPort {
 			continue
 		}
 		tls := endpoint.TLSConfig
@@ -130,7 +130,7 @@ func TestPlainJobsAgreeWithTheMonitors(t *testing.T) {
 
 	ofPods := manifest[monitoringv1.PodMonitor](t, "podmonitor.yaml").Spec.PodMetricsEndpoints[0]
 	assert.Equal(t, *ofPods.Port, pods.Relabelings[0].Regex)
-	annotation := "__meta_kubernetes_pod_annotation_" + strings.NewReplacer(".", "_", "/", "_").Replace(fieldpod.UnitAnnotation)
+	annotation := "__meta_kubernetes_pod_annotation_" + strings.NewReplacer(".", "_", "/", "_").Replace(podspec.UnitAnnotation)
 	assert.Equal(t, []string{annotation}, pods.Relabelings[1].Sources)
 	assert.EqualValues(t, annotation, ofPods.RelabelConfigs[0].SourceLabels[0])
 	assert.Equal(t, ofPods.RelabelConfigs[0].TargetLabel, pods.Relabelings[1].Target)

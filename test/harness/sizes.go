@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // WaitForProbeSizes waits until the probes of a namespace run with a size for their checks. A test with more than 15 devices needs it:
@@ -34,9 +34,9 @@ func (e *Env) WaitForProbeSizes(t testing.TB, limit time.Duration, namespace str
 			if err != nil {
 				return err.Error()
 			}
-			size := fieldpod.ProbeLoad(probed, 0).Size()
-			if fieldpod.SizeOf(pod) < size || pod.Status.Phase != corev1.PodRunning {
-				return fmt.Sprintf("probe %s is %s with size %s, and needs size %s", name, pod.Status.Phase, fieldpod.SizeOf(pod), size)
+			size := podspec.ProbeLoad(probed, 0).Size()
+			if podspec.SizeOf(pod) < size || pod.Status.Phase != corev1.PodRunning {
+				return fmt.Sprintf("probe %s is %s with size %s, and needs size %s", name, pod.Status.Phase, podspec.SizeOf(pod), size)
 			}
 		}
 		return ""

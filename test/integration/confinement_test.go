@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
@@ -49,23 +49,23 @@ func TestServerAccountCreatesOnlyHarmlessPods(t *testing.T) {
 	t.Parallel()
 	server, namespace := asServer(t)
 	env.MustKubectl(t, "", "-n", namespace, "create", "serviceaccount", "other")
-	template, err := fieldpod.ParseTemplate([]byte(`{apiVersion: v1, kind: PodTemplate, template: {
+	template, err := podspec.ParseTemplate([]byte(`{apiVersion: v1, kind: PodTemplate, template: {
 		metadata: {labels: {a: b}, annotations: {a: b}},
 		spec: {imagePullSecrets: [{name: a}], nodeSelector: {a: b}, tolerations: [{operator: Exists}],
 			priorityClassName: system-cluster-critical, containers: [{name: unit-runtime, resources: {limits: {cpu: 2}}}]}}}`))
 	require.NoError(t, err)
-	create := func(kind fieldpod.Kind, change func(*corev1.Pod)) error {
-		pod := fieldpod.Build(fieldpod.Pod{
-			Namespace: namespace, Name: fieldpod.RuntimeName("a"), Kind: kind, Image: "ghcr.io/fieldplane/io-probe:v9", Template: template,
+	create := func(kind podspec.Kind, change func(*corev1.Pod)) error {
+		pod := podspec.Build(podspec.Pod{
+			Namespace: namespace, Name: podspec.RuntimeName("a"), Kind: kind, Image: "ghcr.io/fieldplane/io-probe:v9", Template: template,
 		})
 		change(pod)
 		_, err := server.CoreV1().Pods(namespace).Create(t.Context(), pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		return err
 	}
-	for _, kind := range []fieldpod.Kind{fieldpod.Network, fieldpod.Controller, fieldpod.Unit, fieldpod.Scan} {
+	for _, kind := range []podspec.Kind{podspec.Network, podspec.Controller, podspec.Unit, podspec.Scan} {
 		assert.NoError(t, create(kind, func(*corev1.Pod) {}), kind)
 	}
-	assert.NoError(t, create(fieldpod.Network, func(p *corev1.Pod) {
+	assert.NoError(t, create(podspec.Network, func(p *corev1.Pod) {
 		container := &p.Spec.Containers[0]
 		p.Spec.Volumes, container.VolumeMounts, container.Env, container.Ports = nil, nil, nil, nil
 	}), "the pod that pulls an image")
@@ -113,10 +113,10 @@ func TestServerAccountCreatesOnlyHarmlessPods(t *testing.T) {
 			p.Spec.Containers[0].Env[0].ValueFrom = &corev1.EnvVarSource{SecretKeyRef: key}
 		},
 	} {
-		assertConfined(t, create(fieldpod.Unit, change), attack)
+		assertConfined(t, create(podspec.Unit, change), attack)
 	}
 	// A cluster that allows no privileged pods refuses it earlier.
-	assert.Error(t, create(fieldpod.Unit, func(p *corev1.Pod) {
+	assert.Error(t, create(podspec.Unit, func(p *corev1.Pod) {
 		p.Spec.Containers[0].SecurityContext = &corev1.SecurityContext{Privileged: new(true)}
 	}))
 }
@@ -132,14 +132,14 @@ func TestServerAccountWritesOnlyItsOwnObjects(t *testing.T) {
 	dryRun := []string{metav1.DryRunAll}
 	create := metav1.CreateOptions{DryRun: dryRun}
 	remove := metav1.DeleteOptions{DryRun: dryRun}
-	ours := map[string]string{fieldpod.ManagedByLabel: fieldpod.ManagedBy}
+	ours := map[string]string{podspec.ManagedByLabel: podspec.ManagedBy}
 	named := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Name: name, Labels: ours} }
 
 	// The names are those of a runtime, but only one pod has the label.
 	const foreign = "unit-runtime-foreign"
 	unscheduled := `--overrides={"spec": {"nodeSelector": {"no": "node"}}}`
 	env.MustKubectl(t, "", "-n", namespace, "run", foreign, "--image=a", unscheduled)
-	label := fieldpod.ManagedByLabel + "=" + fieldpod.ManagedBy
+	label := podspec.ManagedByLabel + "=" + podspec.ManagedBy
 	env.MustKubectl(t, "", "-n", namespace, "run", "unit-runtime-own", "--image=a", unscheduled, "-l", label)
 	env.MustKubectl(t, "", "-n", namespace, "create", "configmap", foreign)
 	env.MustKubectl(t, "", "-n", namespace, "create", "poddisruptionbudget", foreign, "--selector=a=b", "--min-available=1")
@@ -166,7 +166,7 @@ func TestServerAccountWritesOnlyItsOwnObjects(t *testing.T) {
 
 	assert.NoError(t, patchPod("unit-runtime-own", `{"metadata": {"annotations": {"a": "b"}}}`))
 	assert.NoError(t, pods.Delete(ctx, "unit-runtime-own", remove))
-	for _, name := range []string{fieldpod.PullSecret, fieldpod.TLSSecret} {
+	for _, name := range []string{podspec.PullSecret, podspec.TLSSecret} {
 		assert.NoError(t, errorOf(system.Create(ctx, &corev1.Secret{ObjectMeta: named(name)}, create)))
 	}
 	for attack, err := range map[string]error{

@@ -23,9 +23,9 @@ import (
 	logsapi "k8s.io/component-base/logs/api/v1"
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 
@@ -171,7 +171,7 @@ func (o *Options) podTemplate(ctx context.Context, pods typedcorev1.PodsGetter) 
 	}
 	data, err := os.ReadFile(o.PodTemplateFile)
 	if err == nil {
-		template, err = fieldpod.ParseTemplate(data)
+		template, err = podspec.ParseTemplate(data)
 	}
 	if err == nil {
 		err = apiserver.CheckPodTemplate(ctx, pods, o.Namespace, o.RuntimeImage, template)

@@ -24,10 +24,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
@@ -95,7 +95,7 @@ type Controller struct {
 
 	queue     work.Queue
 	limiter   flowcontrol.RateLimiter
-	events    *hosted.Events
+	events    *hostpods.Events
 	startedAt time.Time
 	// yieldingSince belongs to the worker.
 	yieldingSince time.Time
@@ -129,7 +129,7 @@ func New(o Options) *Controller {
 		Options:    o,
 		queue:      work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		limiter:    flowcontrol.NewTokenBucketRateLimiter(writesPerSecond, writesPerBatch),
-		events:     hosted.NewEvents(o.Recorder, o.Clock),
+		events:     hostpods.NewEvents(o.Recorder, o.Clock),
 		namespaces: map[string]*namespace{},
 	}
 	o.ContactChanges.Subscribe(c.watchRuntime)

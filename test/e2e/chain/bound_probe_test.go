@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -57,7 +57,7 @@ func boundTo(controller string) func(*v1alpha1.IOModuleSpec) {
 func (s site) waitForCleanup(t *testing.T, limit time.Duration) {
 	t.Helper()
 	harness.Within(limit).Until(t, func() string {
-		selector := metav1.ListOptions{LabelSelector: fieldpod.KindLabel}
+		selector := metav1.ListOptions{LabelSelector: podspec.KindLabel}
 		pods, err := env.Host().CoreV1().Pods(s.name).List(t.Context(), selector)
 		require.NoError(t, err)
 		configMaps, err := env.Host().CoreV1().ConfigMaps(s.name).List(t.Context(), selector)
@@ -216,7 +216,7 @@ func TestControllersProbeIsRemovedInAnyDeletionOrder(t *testing.T) {
 			require.NoError(t, controllers.Delete(t.Context(), "cell-1", metav1.DeleteOptions{}))
 			again := s.addController(t, "cell-1", v1alpha1.ControllerSpec{NodeName: "node-a"})
 			harness.Within(firstLimit).Until(t, func() string {
-				pods, err := env.Host().CoreV1().Pods(s.name).List(t.Context(), metav1.ListOptions{LabelSelector: fieldpod.KindLabel})
+				pods, err := env.Host().CoreV1().Pods(s.name).List(t.Context(), metav1.ListOptions{LabelSelector: podspec.KindLabel})
 				require.NoError(t, err)
 				if len(pods.Items) != 1 || metav1.GetControllerOf(&pods.Items[0]).UID != again.UID {
 					return "no pod is the new Controller's"

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -67,7 +67,7 @@ func TestProbeWithForeignCertificateGetsNewOne(t *testing.T) {
 	states := s.recordStates(t, "mixer")
 
 	secret := func(namespace string) *corev1.Secret {
-		secret, err := env.Host().CoreV1().Secrets(namespace).Get(t.Context(), fieldpod.TLSSecret, metav1.GetOptions{})
+		secret, err := env.Host().CoreV1().Secrets(namespace).Get(t.Context(), podspec.TLSSecret, metav1.GetOptions{})
 		require.NoError(t, err)
 		return secret
 	}

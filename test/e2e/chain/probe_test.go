@@ -22,9 +22,9 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
@@ -116,10 +116,10 @@ func TestProbeAcceptsOnlyClientsOfItsNamespace(t *testing.T) {
 	foreign.addModule(t, "tank", d, 2)
 	own.waitForOnline(t, firstLimit, "mixer")
 	foreign.waitForOnline(t, firstLimit, "tank")
-	address := net.JoinHostPort(podOf(t, own.name, probeName).Status.PodIP, strconv.Itoa(fieldpod.APIPort))
+	address := net.JoinHostPort(podOf(t, own.name, probeName).Status.PodIP, strconv.Itoa(podspec.APIPort))
 
 	credentials := func(namespace string) wire.Credentials {
-		secret, err := env.Host().CoreV1().Secrets(namespace).Get(t.Context(), fieldpod.TLSSecret, metav1.GetOptions{})
+		secret, err := env.Host().CoreV1().Secrets(namespace).Get(t.Context(), podspec.TLSSecret, metav1.GetOptions{})
 		require.NoError(t, err)
 		c, err := wire.StaticCredentials(secret.Data["ca.crt"], secret.Data["tls.crt"], secret.Data["tls.key"])
 		require.NoError(t, err)
@@ -164,7 +164,7 @@ func freeze(t *testing.T, pod *corev1.Pod) (resume func()) {
 // keepFrozen stops a pod's process, and each process that replaces it, until the test ends.
 func keepFrozen(t *testing.T, pod *corev1.Pod) {
 	t.Helper()
-	pidFile := filepath.Join(env.Dir, "cluster", "run", fmt.Sprintf("pod-%s-%s.pid", pod.UID, fieldpod.ContainerName))
+	pidFile := filepath.Join(env.Dir, "cluster", "run", fmt.Sprintf("pod-%s-%s.pid", pod.UID, podspec.ContainerName))
 	pid := child.Alive(pidFile)
 	require.Equal(t, pidOf(t, pod), pid, "%s names process %d, not the pod's", pidFile, pid)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -22,10 +22,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -96,7 +96,7 @@ func (s site) waitForNewRuntime(t *testing.T, unit string, previous *corev1.Pod)
 // runtimeClient returns a client for a Unit's runtime with the namespace's certificate.
 func (s site) runtimeClient(t *testing.T, unit string) *runtimeclient.Client {
 	t.Helper()
-	secret, err := env.Host().CoreV1().Secrets(s.name).Get(t.Context(), fieldpod.TLSSecret, metav1.GetOptions{})
+	secret, err := env.Host().CoreV1().Secrets(s.name).Get(t.Context(), podspec.TLSSecret, metav1.GetOptions{})
 	require.NoError(t, err)
 	credentials, err := wire.StaticCredentials(secret.Data["ca.crt"], secret.Data["tls.crt"], secret.Data["tls.key"])
 	require.NoError(t, err)
@@ -141,7 +141,7 @@ func TestRuntimeFollowsItsUnit(t *testing.T) {
 	s.addTags(t, "drive", "mixing", registerTag("temperature", "mixer", 0), speed)
 
 	unit := s.waitForContact(t, "mixing")
-	name := fieldpod.RuntimeName("mixing")
+	name := podspec.RuntimeName("mixing")
 	assert.Equal(t, name, unit.Status.RuntimePodName)
 	pod := s.waitForProbe(t, name)
 	s.waitForTags(t, "mixing", "drive/speed=1480", "drive/temperature=215")
@@ -262,7 +262,7 @@ func TestServerRestartRaisesNoRuntimeAlarm(t *testing.T) {
 		}
 		return conditionProblem(u.Status.Conditions, "RuntimeReady", metav1.ConditionTrue)
 	})
-	pod := podOf(t, s.name, fieldpod.RuntimeName("mixing"))
+	pod := podOf(t, s.name, podspec.RuntimeName("mixing"))
 
 	env.Installation.Kill()
 	require.NoError(t, env.Installation.StartServer(t.Context()))
@@ -297,7 +297,7 @@ func TestRuntimeOfLostNodeMovesWithinOneMinute(t *testing.T) {
 	require.NoError(t, err)
 	s.addTags(t, "drive", "mixing", registerTag("temperature", "mixer", 0))
 	s.waitForContact(t, "mixing")
-	name := fieldpod.RuntimeName("mixing")
+	name := podspec.RuntimeName("mixing")
 	before := podOf(t, s.name, name)
 	require.Equal(t, "runtimes-1", before.Spec.NodeName)
 	env.MustKubectl(t, "", "taint", "node", "runtimes-1", "test.fieldplane.dev/full=:NoSchedule")

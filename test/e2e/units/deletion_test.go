@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -41,7 +41,7 @@ func TestRuntimeWritesHoldValuesWhenDeletedWithoutServer(t *testing.T) {
 	s, d := runAtSetpoint(t)
 	env.Installation.Kill()
 	pods := env.Host().CoreV1().Pods(s.name)
-	name := fieldpod.RuntimeName("mixer")
+	name := podspec.RuntimeName("mixer")
 	err := pods.Delete(t.Context(), name, metav1.DeleteOptions{})
 	if err == nil {
 		harness.Within(goneLimit).Until(t, func() string {
@@ -92,7 +92,7 @@ func TestDeletingUnitWritesHoldValues(t *testing.T) {
 	env.Unlock(t, s.name, "mixer", "")
 	require.NoError(t, s.units().Delete(t.Context(), "mixer", metav1.DeleteOptions{}))
 	harness.Within(goneLimit).Until(t, func() string {
-		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.RuntimeName("mixer"), metav1.GetOptions{})
+		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), podspec.RuntimeName("mixer"), metav1.GetOptions{})
 		if !apierrors.IsNotFound(err) {
 			return "the runtime is there: " + errorText(err)
 		}

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -81,7 +81,7 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	freeze(t, stuck)
 	s.waitForHoldCause(t, replaceLimit, "stuck", v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime, "")
 	harness.Within(replaceLimit).Until(t, func() string {
-		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.StandbyName("idle", idle.UID), metav1.GetOptions{})
+		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), podspec.StandbyName("idle", idle.UID), metav1.GetOptions{})
 		if err != nil {
 			return "the runtime that does not answer has no standby runtime: " + err.Error()
 		}

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -42,7 +42,7 @@ func TestPodsGrowWithTheirConfig(t *testing.T) {
 	moved := harness.GetUntil(t, contactLimit, "mixing", s.units().Get, func(unit *v1alpha1.Unit) string {
 		return testkit.Unless(unit.Status.RuntimePodUID != first, "has its first runtime")
 	})
-	assert.Equal(t, grown, fieldpod.DescribeSize(s.pod(t, moved.Status.RuntimePodName)))
+	assert.Equal(t, grown, podspec.DescribeSize(s.pod(t, moved.Status.RuntimePodName)))
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
 
@@ -56,7 +56,7 @@ func TestPodsGrowWithTheirConfig(t *testing.T) {
 	// A probe that has to wait for the end of the first runtime tries again after 10 s.
 	env.WaitForProbeSizes(t, contactLimit+10*time.Second, s.name)
 	next := s.pod(t, probe.Name)
-	assert.Equal(t, grown, fieldpod.DescribeSize(next))
+	assert.Equal(t, grown, podspec.DescribeSize(next))
 	assert.Equal(t, probe.Spec.NodeName, next.Spec.NodeName)
 	s.ready(t, "mixing")
 	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "mixing").Status.State)

@@ -10,7 +10,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/test/installation"
 )
 
@@ -22,7 +22,7 @@ func Remove(ctx context.Context, host kubernetes.Interface) error {
 	if err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
-	ourObjects := metav1.ListOptions{LabelSelector: fieldpod.ManagedByLabel + "=" + fieldpod.ManagedBy}
+	ourObjects := metav1.ListOptions{LabelSelector: podspec.ManagedByLabel + "=" + podspec.ManagedBy}
 	pods, err := core.Pods(metav1.NamespaceAll).List(ctx, ourObjects)
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -118,7 +118,7 @@ func affects(d history.Disturbance, pod *corev1.Pod) bool {
 		return false
 	}
 	if d.Program == history.Probe {
-		return fieldpod.IsProbe(pod)
+		return podspec.IsProbe(pod)
 	}
-	return pod.Annotations[fieldpod.UnitAnnotation] == d.Unit
+	return pod.Annotations[podspec.UnitAnnotation] == d.Unit
 }

@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
@@ -67,7 +67,7 @@ func TestMovingRuntimeEndsItsSequence(t *testing.T) {
 			}
 			end, _ := isa88.Completed(stateWith(move.Sequence))
 			assert.EqualValues(t, end, status.State)
-			assert.Equal(t, fieldpod.StandbyName(move.Plant.Units[0].Name, firstRuntime(h)), status.RuntimePodName)
+			assert.Equal(t, podspec.StandbyName(move.Plant.Units[0].Name, firstRuntime(h)), status.RuntimePodName)
 			if t.Failed() {
 				t.Logf("\n%s%s", move.Plant, h.Timeline(h.To))
 			}

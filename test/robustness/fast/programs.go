@@ -22,7 +22,6 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/ioprobe"
@@ -30,6 +29,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
@@ -58,7 +58,7 @@ func (c *Cluster) startProgram(pod *corev1.Pod, ip string) *program {
 	p.credentials = must(wire.StaticCredentials(c.authority.TrustPEM(), pair.CertPEM, pair.KeyPEM))
 	dial := func(v1alpha1.Protocol) func(context.Context, string, string) (net.Conn, error) { return p.dial }
 	p.drivers = device.NewDrivers(dial, driver.NewConnectLimit(maxConnects), c.dir, uint32(c.ids.last.Add(1))<<16)
-	if fieldpod.IsProbe(pod) {
+	if podspec.IsProbe(pod) {
 		p.startProbe()
 	} else {
 		p.startRuntime()
@@ -85,7 +85,7 @@ func (p *program) startProbe() {
 		instance.Apply(config)
 	}
 	p.terminate = p.exit
-	p.serve(fieldpod.APIPort, instance.Handler())
+	p.serve(podspec.APIPort, instance.Handler())
 	p.cluster.running.Go(func() {
 		p.work(load, instance.HealthHandler(metrics, p.ctx.Err))
 		instance.Stop()
@@ -171,7 +171,7 @@ func (p *program) work(load func(data []byte, hash string), health http.Handler)
 	var loaded []byte
 	for time.Sleep(time.Millisecond); p.ctx.Err() == nil; time.Sleep(syncPeriod) {
 		p.delayInput()
-		original := []byte(p.configMap.Load().Data[fieldpod.ConfigKey])
+		original := []byte(p.configMap.Load().Data[podspec.ConfigKey])
 		if data := p.cluster.newerConfig.apply(p.pod, original); !bytes.Equal(data, loaded) {
 			// A newer server would expect the hash of the file with the new field.
 			load(data, fmt.Sprintf("%x", sha256.Sum256(original)))

@@ -18,7 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -127,9 +127,9 @@ func affects(d history.Disturbance, pod *corev1.Pod) bool {
 		return false
 	}
 	if d.Program == history.Probe {
-		return fieldpod.IsProbe(pod)
+		return podspec.IsProbe(pod)
 	}
-	return pod.Annotations[fieldpod.UnitAnnotation] == d.Unit
+	return pod.Annotations[podspec.UnitAnnotation] == d.Unit
 }
 
 // processesOf returns handles, so that a later signal cannot reach another process with the same ID.

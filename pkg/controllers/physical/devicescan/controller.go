@@ -17,15 +17,15 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -59,7 +59,7 @@ func AskPods(controllers *authority.ControllerClient, dial wire.Dial, c clock.Cl
 
 // Options configure the controller. Every field is required.
 type Options struct {
-	hosted.Dependencies
+	hostpods.Dependencies
 	// Client writes the status of scans.
 	Client physicalclient.DeviceScansGetter
 	Scans  caches.DeviceScans
@@ -69,7 +69,7 @@ type Options struct {
 // Controller runs the scans of each namespace.
 type Controller struct {
 	Options
-	objects hosted.Objects
+	objects hostpods.Objects
 
 	sources []work.Source
 	// queue has the names of namespaces.
@@ -80,7 +80,7 @@ type Controller struct {
 func New(o Options) *Controller {
 	c := &Controller{
 		Options: o,
-		objects: hosted.Objects{Host: o.Host, Installation: o.Installation, Ours: isOurs, Program: "scan"},
+		objects: hostpods.Objects{Host: o.Host, Installation: o.Installation, Ours: isOurs, Program: "scan"},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.sources = []work.Source{
@@ -115,4 +115,4 @@ func (c *Controller) deployedChanged(object metav1.Object) {
 	}
 }
 
-func isOurs(object metav1.Object) bool { return fieldpod.IsOurs(object, fieldpod.Scan) }
+func isOurs(object metav1.Object) bool { return podspec.IsOurs(object, podspec.Scan) }

@@ -23,11 +23,11 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // PodName is the name of the pod and the ConfigMap of the scan that runs in a namespace.
@@ -36,7 +36,7 @@ const PodName = "device-scan"
 // reconcile runs the scans of a namespace one after the other, and updates the status of all.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	namespace := key.Name
-	if !hosted.TerminatingSince(c.Namespaces, namespace).IsZero() {
+	if !hostpods.TerminatingSince(c.Namespaces, namespace).IsZero() {
 		// The host cluster deletes all objects of the namespace and refuses new ones.
 		return work.Again{}, nil
 	}
@@ -51,7 +51,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	after := time.Duration(0)
 	if remaining {
 		// The node may be lost before the pod has ended.
-		after = hosted.NodeLostAfter
+		after = hostpods.NodeLostAfter
 	}
 	if len(scans) == 0 {
 		return work.After(after), nil
@@ -140,22 +140,22 @@ func (c *Controller) advance(
 		return 0, err
 	}
 	sum := sha256.Sum256(config)
-	want := fieldpod.Build(fieldpod.Pod{
+	want := podspec.Build(podspec.Pod{
 		Namespace:    scan.Namespace,
 		Name:         PodName,
-		Kind:         fieldpod.Scan,
+		Kind:         podspec.Scan,
 		Image:        c.Image,
 		Template:     c.Template,
 		ConfigHash:   hex.EncodeToString(sum[:]),
 		NodeSelector: scan.Spec.NodeSelector,
-		Owner:        hosted.Owner("DeviceScan", scan),
+		Owner:        hostpods.Owner("DeviceScan", scan),
 	})
 
-	silent := hosted.NodeLostAfter
+	silent := hostpods.NodeLostAfter
 	// A pod with another configuration may ask devices that are in use now. It is deleted below.
-	current := pod != nil && pod.Annotations[fieldpod.ConfigHashAnnotation] == want.Annotations[fieldpod.ConfigHashAnnotation]
+	current := pod != nil && pod.Annotations[podspec.ConfigHashAnnotation] == want.Annotations[podspec.ConfigHashAnnotation]
 	if current && pod.DeletionTimestamp == nil && pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != "" {
-		result, err := c.Ask(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(fieldpod.APIPort)))
+		result, err := c.Ask(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(podspec.APIPort)))
 		if err == nil {
 			c.record(status, result, len(used))
 			return pollPeriod, nil
@@ -163,27 +163,27 @@ func (c *Controller) advance(
 		status.Message = notice.Bounded(fmt.Sprintf("Pod %s does not answer yet: %v", PodName, err))
 	}
 
-	node := hosted.NodeHealth{}
+	node := hostpods.NodeHealth{}
 	if pod != nil {
 		// A scan ends soon, so an upgrade does not interrupt it.
-		hosted.KeepSpec(pod, want)
-		if node, err = hosted.NodeOf(ctx, c.Host, c.Nodes, pod); err != nil {
+		hostpods.KeepSpec(pod, want)
+		if node, err = hostpods.NodeOf(ctx, c.Host, c.Nodes, pod); err != nil {
 			return 0, err
 		}
 	}
-	d := hosted.Decide(pod, want, node, silent, c.Clock.Now())
-	if d.Action == hosted.Patch {
+	d := hostpods.Decide(pod, want, node, silent, c.Clock.Now())
+	if d.Action == hostpods.Patch {
 		d.Reason = "the IOModules at its addresses changed"
 	}
-	if d.Action == hosted.Keep {
+	if d.Action == hostpods.Keep {
 		if scan.Status.Phase == v1alpha1.ScanPending &&
 			(pod.Status.Phase == corev1.PodPending || c.Clock.Since(pod.CreationTimestamp.Time) < startTime) {
 			status.Message = "The pod starts"
-			if hosted.Unschedulable(pod) {
-				status.Message = "The pod " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")
+			if hostpods.Unschedulable(pod) {
+				status.Message = "The pod " + hostpods.Places(c.Nodes, want.Spec.NodeSelector, "")
 			}
 		}
-		return hosted.Earliest(d.After, pollPeriod), nil
+		return hostpods.Earliest(d.After, pollPeriod), nil
 	}
 	if scan.Status.Phase == v1alpha1.ScanRunning {
 		// A device may have caused the loss of the pod, so the scan is not repeated automatically.
@@ -193,12 +193,12 @@ func (c *Controller) advance(
 		return 0, nil
 	}
 	switch d.Action {
-	case hosted.Create:
+	case hostpods.Create:
 		status.Message = "The pod starts"
 		return c.start(ctx, scan, status, configMap, string(config), want)
-	case hosted.Recreate, hosted.ForceRecreate, hosted.Patch:
+	case hostpods.Recreate, hostpods.ForceRecreate, hostpods.Patch:
 		status.Message = notice.Sentence(d.Reason) + ". Another pod starts"
-		return d.After, c.objects.DeletePod(ctx, pod, d.Action == hosted.ForceRecreate, d.Reason)
+		return d.After, c.objects.DeletePod(ctx, pod, d.Action == hostpods.ForceRecreate, d.Reason)
 	}
 	return d.After, nil
 }
@@ -240,11 +240,11 @@ func (c *Controller) start(
 		return 0, err
 	}
 	_, foreignConfig, err := c.objects.EnsureConfigMap(ctx, scan.Namespace, PodName, configMap, func(configMap *corev1.ConfigMap) {
-		configMap.Data = map[string]string{fieldpod.ConfigKey: config}
+		configMap.Data = map[string]string{podspec.ConfigKey: config}
 		if configMap.Labels == nil {
 			configMap.Labels = map[string]string{}
 		}
-		maps.Copy(configMap.Labels, fieldpod.Labels(fieldpod.Scan))
+		maps.Copy(configMap.Labels, podspec.Labels(podspec.Scan))
 		configMap.OwnerReferences = want.OwnerReferences
 	})
 	if err != nil {
@@ -259,7 +259,7 @@ func (c *Controller) start(
 	if foreignConfig != nil || foreignPod != nil {
 		status.Message = fmt.Sprintf(
 			"A Pod or ConfigMap %s does not belong to fieldplane, but the scan needs its name. Rename or delete it", PodName)
-		return hosted.NameConflictRetry, nil
+		return hostpods.NameConflictRetry, nil
 	}
 	return 0, nil
 }

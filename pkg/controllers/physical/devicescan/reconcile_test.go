@@ -26,8 +26,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
@@ -57,7 +57,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	core := informers.NewSharedInformerFactory(p.host, 0).Core().V1()
 	physical := physicalinformers.NewSharedInformerFactory(p.ours, 0).Physical().V1alpha1()
 	p.c = New(Options{
-		Dependencies: hosted.Dependencies{
+		Dependencies: hostpods.Dependencies{
 			Image:             "io-probe:v1",
 			Host:              p.host,
 			Pods:              caches.Of(core.Pods()),
@@ -269,7 +269,7 @@ func TestLostPods(t *testing.T) {
 				p.expect("a", v1alpha1.ScanRunning, "")
 			}
 			tc.lose(p)
-			p.clock.Step(hosted.RecreateInterval)
+			p.clock.Step(hostpods.RecreateInterval)
 			p.step()
 			if lost := p.expect("a", tc.phase, tc.message); tc.running {
 				assert.Len(t, lost.Status.Devices, 1, "want what was found before")

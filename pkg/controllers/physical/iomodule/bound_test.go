@@ -15,10 +15,10 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // edgeProbe is the name of the probe of Controller edge in these tests.
@@ -42,8 +42,8 @@ func ofEdge(name string) *v1alpha1.IOModule {
 func edgeListing(modules string) *corev1.ConfigMap {
 	cm := listing(modules)
 	cm.Name = edgeProbe
-	cm.Labels = fieldpod.Labels(fieldpod.Controller)
-	cm.OwnerReferences = []metav1.OwnerReference{*hosted.Owner("Controller", &metav1.ObjectMeta{Name: "edge"})}
+	cm.Labels = podspec.Labels(podspec.Controller)
+	cm.OwnerReferences = []metav1.OwnerReference{*hostpods.Owner("Controller", &metav1.ObjectMeta{Name: "edge"})}
 	return cm
 }
 
@@ -51,7 +51,7 @@ func edgeListing(modules string) *corev1.ConfigMap {
 func edgePod(node string) *corev1.Pod {
 	pod := running("p-edge")
 	pod.Name = edgeProbe
-	pod.Labels = fieldpod.Labels(fieldpod.Controller)
+	pod.Labels = podspec.Labels(podspec.Controller)
 	pod.Spec.NodeName = node
 	pod.Status.PodIP = "192.0.2.101"
 	return pod

@@ -20,10 +20,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 )
 
@@ -46,7 +46,7 @@ type Options struct {
 	Client      physicalclient.IOModulesGetter
 	Modules     caches.IOModules
 	Controllers caches.Controllers
-	// Pods and ConfigMaps are informers for all namespaces. They may select by the label fieldpod.KindLabel.
+	// Pods and ConfigMaps are informers for all namespaces. They may select by the label podspec.KindLabel.
 	Pods       caches.Pods
 	ConfigMaps caches.ConfigMaps
 	Nodes      caches.Nodes
@@ -66,7 +66,7 @@ type Options struct {
 // Controller reconciles the status of IOModules.
 type Controller struct {
 	Options
-	events *hosted.Events
+	events *hostpods.Events
 
 	assignments *assignments
 	heartbeats  *heartbeats
@@ -89,7 +89,7 @@ type Controller struct {
 func New(o Options) *Controller {
 	c := &Controller{
 		Options:     o,
-		events:      hosted.NewEvents(o.Recorder, o.Clock),
+		events:      hostpods.NewEvents(o.Recorder, o.Clock),
 		assignments: newAssignments(),
 		heartbeats:  newHeartbeats(o.Clock),
 		paces:       newPaces(o.Clock),
@@ -209,7 +209,7 @@ func (c *Controller) podChanged(before, after *corev1.Pod) {
 
 // nodeChanged enqueues the IOModules whose probes are on a node that became healthy or unhealthy.
 func (c *Controller) nodeChanged(before, after *corev1.Node) {
-	if before == nil || after == nil || hosted.HealthOf(before).Reason == hosted.HealthOf(after).Reason {
+	if before == nil || after == nil || hostpods.HealthOf(before).Reason == hostpods.HealthOf(after).Reason {
 		return
 	}
 	for _, pod := range c.Pods.All() {

@@ -32,15 +32,15 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
@@ -312,13 +312,13 @@ func modbus(name string) *v1alpha1.IOModule {
 
 func listing(modules string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: networkprobe.BaseName, Labels: fieldpod.Labels(fieldpod.Network)},
-		Data:       map[string]string{fieldpod.ConfigKey: `{"modules":[` + modules + `]}`},
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: networkprobe.BaseName, Labels: podspec.Labels(podspec.Network)},
+		Data:       map[string]string{podspec.ConfigKey: `{"modules":[` + modules + `]}`},
 	}
 }
 
 func running(uid types.UID) *corev1.Pod {
-	pod := fieldpod.Build(fieldpod.Pod{Namespace: ns, Name: networkprobe.BaseName, Kind: fieldpod.Network, Image: "v1"})
+	pod := podspec.Build(podspec.Pod{Namespace: ns, Name: networkprobe.BaseName, Kind: podspec.Network, Image: "v1"})
 	pod.UID = uid
 	pod.CreationTimestamp = metav1.NewTime(begin().Add(time.Hour))
 	pod.Status.Phase = corev1.PodRunning
@@ -669,7 +669,7 @@ func TestThousandModulesOfOneProbe(t *testing.T) {
 		var certificateErrors work.Topic[string]
 		var problems networkprobe.Problems
 		probes := networkprobe.New(networkprobe.Options{
-			Dependencies: hosted.Dependencies{
+			Dependencies: hostpods.Dependencies{
 				Image:             "io-probe:v1",
 				Host:              s.host,
 				Pods:              caches.Of(core.Pods()),
@@ -684,7 +684,7 @@ func TestThousandModulesOfOneProbe(t *testing.T) {
 			},
 			CertificateErrors: &certificateErrors,
 			Problems:          &problems,
-			Rollout:           hosted.NewRollout(clock.RealClock{}),
+			Rollout:           hostpods.NewRollout(clock.RealClock{}),
 			Controllers:       caches.Of(s.informs.Physical().V1alpha1().Controllers()),
 			Silence:           func(*corev1.Pod) time.Duration { return 0 },
 			Recorder:          &kubekit.Events{},

@@ -9,11 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // facts are the inputs of weigh for a device with a probe.
@@ -221,7 +221,7 @@ func (c *Controller) lostNode(name string) string {
 	if node == nil {
 		return ""
 	}
-	return hosted.HealthOf(node).Reason
+	return hostpods.HealthOf(node).Reason
 }
 
 func (c *Controller) podOf(probe types.NamespacedName) podFacts {
@@ -233,7 +233,7 @@ const reasonEvicted = "Evicted"
 
 // factsOfPod returns the facts of a probe's pod. Other pods count as none.
 func factsOfPod(pod *corev1.Pod) podFacts {
-	if pod == nil || !fieldpod.IsProbe(pod) {
+	if pod == nil || !podspec.IsProbe(pod) {
 		return podFacts{}
 	}
 	f := podFacts{
@@ -245,7 +245,7 @@ func factsOfPod(pod *corev1.Pod) podFacts {
 	}
 	f.ended = pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded
 	f.evicted = f.ended && pod.Status.Reason == reasonEvicted
-	f.unschedulable = hosted.Unschedulable(pod)
+	f.unschedulable = hostpods.Unschedulable(pod)
 	return f
 }
 
@@ -255,7 +255,7 @@ func assignmentOf(configMap *corev1.ConfigMap) assignment {
 		controller: networkprobe.ControllerOf(configMap),
 		modules:    networkprobe.ListedModules(configMap),
 	}
-	if fieldpod.IsOurs(configMap, fieldpod.Network) || content.controller != "" {
+	if podspec.IsOurs(configMap, podspec.Network) || content.controller != "" {
 		return content
 	}
 	return assignment{}

@@ -12,10 +12,10 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const (
@@ -126,7 +126,7 @@ func (s *streams) stop() {
 
 // run follows the probe. After an error it connects again, with growing delays.
 func (s *streams) run(ctx context.Context, probe types.NamespacedName, st *stream) {
-	address := net.JoinHostPort(st.address, strconv.Itoa(fieldpod.APIPort))
+	address := net.JoinHostPort(st.address, strconv.Itoa(podspec.APIPort))
 	wire.Follower[probeclient.Update]{
 		Watch: func(ctx context.Context, handle func(probeclient.Update)) error {
 			return s.follow(ctx, probe.Namespace, address, handle)

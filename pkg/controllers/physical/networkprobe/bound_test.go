@@ -15,9 +15,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // edge returns a Controller with this node. With "", it waits for its node.
@@ -62,7 +62,7 @@ func TestControllerProbeLifecycle(t *testing.T) {
 	pod := p.pod(name)
 	term := pod.Spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms[0]
 	assert.Equal(t, "edge-1", term.MatchFields[0].Values[0])
-	assert.True(t, fieldpod.IsOurs(pod, fieldpod.Controller), pod)
+	assert.True(t, podspec.IsOurs(pod, podspec.Controller), pod)
 	cm, err := p.host.CoreV1().ConfigMaps(ns).Get(context.Background(), name, metav1.GetOptions{})
 	require.NoError(t, err)
 	for what, owners := range map[string][]metav1.OwnerReference{"pod": pod.OwnerReferences, "ConfigMap": cm.OwnerReferences} {
@@ -165,10 +165,10 @@ func TestControllerProbeStaysOnLostNode(t *testing.T) {
 		node("edge-1", nil, corev1.ConditionUnknown, p.clock.Now()), ""))
 	after, err := p.once()
 	require.NoError(t, err)
-	require.Equal(t, work.After(hosted.NodeLostAfter), after)
+	require.Equal(t, work.After(hostpods.NodeLostAfter), after)
 	require.Empty(t, p.writes)
 	assert.Empty(t, p.events())
-	p.clock.Step(hosted.NodeLostAfter)
+	p.clock.Step(hostpods.NodeLostAfter)
 	p.expect("no other node for the probe")
 	assert.Equal(t, 1, strings.Count(p.events(), "ProbeNodeLost Node edge-1 is unreachable. Probe "+name))
 

@@ -13,11 +13,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const (
@@ -32,14 +32,14 @@ const (
 func (c *Controller) ensureClientCertificate(ctx context.Context, modules []*v1alpha1.IOModule) time.Duration {
 	i := slices.IndexFunc(modules, protocol.UsesClientCertificate)
 	if i < 0 {
-		return hosted.ResyncAfter
+		return hostpods.ResyncAfter
 	}
 	ctx, cancel := context.WithTimeout(ctx, clientCertificateTimeout)
 	defer cancel()
 	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{
 		Namespace: modules[i].Namespace,
 		Name:      protocol.ClientCertificateName,
-		Labels:    map[string]string{fieldpod.ManagedByLabel: fieldpod.ManagedBy},
+		Labels:    map[string]string{podspec.ManagedByLabel: podspec.ManagedBy},
 	}}
 	keyPair, err := c.clientKeyPair(ctx, secret.DeepCopy())
 	if err == nil {
@@ -55,7 +55,7 @@ func (c *Controller) ensureClientCertificate(ctx context.Context, modules []*v1a
 			v1alpha1.ReasonClientCertificateUnavailable, notice.Sentence(err.Error()))
 		return clientCertificateRetry
 	}
-	return hosted.ResyncAfter
+	return hostpods.ResyncAfter
 }
 
 // clientKeyPair reads the Secret, or creates it. It never changes one: devices trust its certificate, and it may come from a user.

@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 func encodeEntry(module *v1alpha1.IOModule) ([]byte, error) {
@@ -80,7 +80,7 @@ func ListedModules(configMap *corev1.ConfigMap) []string {
 			Name string `json:"name"`
 		} `json:"modules"`
 	}
-	if json.Unmarshal([]byte(configMap.Data[fieldpod.ConfigKey]), &file) != nil {
+	if json.Unmarshal([]byte(configMap.Data[podspec.ConfigKey]), &file) != nil {
 		return nil
 	}
 	names := make([]string, len(file.Modules))
@@ -93,7 +93,7 @@ func ListedModules(configMap *corev1.ConfigMap) []string {
 // ControllerOf returns the Controller that a probe's ConfigMap belongs to, or "" for a shared probe.
 func ControllerOf(configMap *corev1.ConfigMap) string {
 	owner := metav1.GetControllerOf(configMap)
-	if owner == nil || !fieldpod.IsOurs(configMap, fieldpod.Controller) {
+	if owner == nil || !podspec.IsOurs(configMap, podspec.Controller) {
 		return ""
 	}
 	return owner.Name

@@ -18,11 +18,11 @@ import (
 	"k8s.io/client-go/tools/record"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -43,17 +43,17 @@ const (
 
 // Options configure the controller. Every field is required.
 type Options struct {
-	hosted.Dependencies
+	hostpods.Dependencies
 	// Controllers have their own probes.
 	Controllers caches.Controllers
 	// Silence returns the time since a probe last answered.
-	Silence hosted.Silence
+	Silence hostpods.Silence
 	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
 	CertificateErrors *work.Topic[string]
 	// Problems takes the reasons why probes have no pod.
 	Problems *Problems
 	// Rollout has the slots in which probes and runtimes are replaced.
-	Rollout *hosted.Rollout
+	Rollout *hostpods.Rollout
 	// PlanMove returns what the Units need of the next node of a shared probe. It returns false while they cannot do without the probe.
 	PlanMove func(probe *corev1.Pod) (Move, bool)
 	Recorder record.EventRecorder
@@ -62,9 +62,9 @@ type Options struct {
 // Controller keeps the probes of each namespace.
 type Controller struct {
 	Options
-	events  *hosted.Events
-	objects hosted.Objects
-	room    *hosted.Room
+	events  *hostpods.Events
+	objects hostpods.Objects
+	room    *hostpods.Room
 
 	sources []work.Source
 	// queue has the names of namespaces.
@@ -75,11 +75,11 @@ type Controller struct {
 func New(o Options) *Controller {
 	c := &Controller{
 		Options: o,
-		events:  hosted.NewEvents(o.Recorder, o.Clock),
-		objects: hosted.Objects{Host: o.Host, Installation: o.Installation, Ours: fieldpod.IsProbe, Program: "probe"},
+		events:  hostpods.NewEvents(o.Recorder, o.Clock),
+		objects: hostpods.Objects{Host: o.Host, Installation: o.Installation, Ours: podspec.IsProbe, Program: "probe"},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
-	c.room = hosted.NewRoom(c.objects, o.Template, o.Clock)
+	c.room = hostpods.NewRoom(c.objects, o.Template, o.Clock)
 	c.sources = []work.Source{
 		work.OnChange(o.Modules, c.moduleChanged),
 		work.OnChange(o.Pods, c.deployedChanged),
@@ -137,7 +137,7 @@ func (c *Controller) deployedChanged(before, after metav1.Object) {
 		if object == nil {
 			continue
 		}
-		if _, _, named := parseName(object.GetName()); named || fieldpod.IsProbe(object) {
+		if _, _, named := parseName(object.GetName()); named || podspec.IsProbe(object) {
 			c.enqueue(object.GetNamespace())
 			return
 		}
@@ -146,11 +146,11 @@ func (c *Controller) deployedChanged(before, after metav1.Object) {
 
 // nodeChanged enqueues the namespaces whose probes run on a node that changed, or wait for a node.
 func (c *Controller) nodeChanged(before, after *corev1.Node) {
-	if !hosted.NodeChanged(before, after) {
+	if !hostpods.NodeChanged(before, after) {
 		return
 	}
-	for _, pod := range hosted.AffectedPods(c.Pods, cmp.Or(after, before)) {
-		if fieldpod.IsProbe(pod) {
+	for _, pod := range hostpods.AffectedPods(c.Pods, cmp.Or(after, before)) {
+		if podspec.IsProbe(pod) {
 			c.enqueue(pod.Namespace)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Req: P-08, P-11
@@ -27,7 +27,7 @@ func TestWhichEventsEnqueueNamespaces(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Labels: labels}, Spec: corev1.PodSpec{NodeName: nodeName},
 		}
 	}
-	ours := fieldpod.Labels(fieldpod.Network)
+	ours := podspec.Labels(podspec.Network)
 	beats := edge("edge-1")
 	beats.Status.LastAlive = &metav1.Time{Time: begin()}
 	renewed := edge("edge-1")
@@ -84,9 +84,9 @@ func TestWhichEventsEnqueueNamespaces(t *testing.T) {
 			pods:   []*corev1.Pod{pod(BaseName, ours, "n1")},
 			want:   false,
 		},
-		{name: "probe pod of a Controller", source: 1, after: pod("x", fieldpod.Labels(fieldpod.Controller), ""), want: true},
+		{name: "probe pod of a Controller", source: 1, after: pod("x", podspec.Labels(podspec.Controller), ""), want: true},
 		{name: "node of a Controller's probe no longer ready", source: 3, before: well, after: ill,
-			pods: []*corev1.Pod{pod("x", fieldpod.Labels(fieldpod.Controller), "n1")}, want: true},
+			pods: []*corev1.Pod{pod("x", podspec.Labels(podspec.Controller), "n1")}, want: true},
 		{name: "Controller with a new node", source: 4, before: edge(""), after: edge("edge-1"), want: true},
 		{name: "Controller on another node", source: 4, before: edge("edge-1"), after: edge("edge-2"), want: true},
 		{name: "Controller without its previous node", source: 4, before: edge("edge-1"), after: edge(""), want: true},

@@ -14,7 +14,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 )
 
 func (p *plant) maintain(name string) {
@@ -96,7 +96,7 @@ func TestProbeMovesOnlyWhereItReachesDevices(t *testing.T) {
 	}
 	p.update(probe)
 	p.expect("the node may get room")
-	p.clock.Step(hosted.RecreateInterval)
+	p.clock.Step(hostpods.RecreateInterval)
 	p.settle()
 	assert.Empty(t, allowedNodes(p.pod(BaseName)), "any probe is better than none")
 }

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const (
@@ -148,9 +148,9 @@ func parseName(name string) (base string, n int, ok bool) {
 }
 
 // kind returns the kind of the group's probes.
-func (g *group) kind() fieldpod.Kind {
+func (g *group) kind() podspec.Kind {
 	if g.controller != nil {
-		return fieldpod.Controller
+		return podspec.Controller
 	}
-	return fieldpod.Network
+	return podspec.Network
 }

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/ioprobe"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Req: P-06
@@ -90,9 +90,9 @@ func TestConfigIsDeterministicAndReadable(t *testing.T) {
 	assert.Equal(t, string(pressure.UID), m.UID)
 	assert.Equal(t, pressure.Generation, m.Generation)
 	assert.Equal(t, pressure.Spec.Modbus.Endpoint, m.Spec.Modbus.Endpoint)
-	listed := ListedModules(&corev1.ConfigMap{Data: map[string]string{fieldpod.ConfigKey: string(config)}})
+	listed := ListedModules(&corev1.ConfigMap{Data: map[string]string{podspec.ConfigKey: string(config)}})
 	assert.Equal(t, "flow,pressure", strings.Join(listed, ","))
-	assert.Nil(t, ListedModules(&corev1.ConfigMap{Data: map[string]string{fieldpod.ConfigKey: "{"}}), "invalid ConfigMap")
+	assert.Nil(t, ListedModules(&corev1.ConfigMap{Data: map[string]string{podspec.ConfigKey: "{"}}), "invalid ConfigMap")
 	config, err = encodeConfig(nil, nil)
 	require.NoError(t, err)
 	_, err = ioprobe.ParseConfig(config)

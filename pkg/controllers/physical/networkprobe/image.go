@@ -13,15 +13,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const (
 	// imageKind is the kind of image pods.
-	imageKind = fieldpod.Kind("image")
+	imageKind = podspec.Kind("image")
 	// growthCheck is the time until the next attempt of a probe that is too small, but cannot be away now.
 	growthCheck = 10 * time.Second
 )
@@ -36,7 +36,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	if have == nil || have.Status.Phase != corev1.PodRunning || have.DeletionTimestamp != nil {
 		return c.followImage(ctx, image, have, want)
 	}
-	if fieldpod.IsOurs(have, fieldpod.Network) && hosted.Draining(c.Nodes, have) {
+	if podspec.IsOurs(have, podspec.Network) && hostpods.Draining(c.Nodes, have) {
 		return c.leave(ctx, configMap, image, have, want)
 	}
 	if err := c.recordAttempts(ctx, have, nil, ""); err != nil {
@@ -45,9 +45,9 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	grows, after := c.mayGrow(have, want)
 	switch {
 	case grows:
-	case hosted.Updated(have, want):
+	case hostpods.Updated(have, want):
 		return after, c.endReplacement(ctx, image, have)
-	case !hosted.Outdated(have, want):
+	case !hostpods.Outdated(have, want):
 		return after, nil
 	}
 	wanted := imagePod(configMap, want)
@@ -59,13 +59,13 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	misplaced := image != nil && image.Spec.NodeName != have.Spec.NodeName
 	pulled, err := c.pull(ctx, have, image, wanted, misplaced)
 	if pulled && c.Rollout.Begin(c.objects.Program, work.Key(want)) {
-		if hosted.SameSpec(have, want) {
+		if hostpods.SameSpec(have, want) {
 			return 0, c.objects.DeletePod(ctx, have, false, "its devices need a larger size")
 		}
 		return 0, nil
 	}
-	hosted.KeepSpec(have, want)
-	return hosted.SlotCheck, err
+	hostpods.KeepSpec(have, want)
+	return hostpods.SlotCheck, err
 }
 
 // mayGrow reports whether a probe is replaced now because it is too small. If it must wait, it returns the time until the next attempt.
@@ -85,18 +85,18 @@ func (c *Controller) mayGrow(have, want *corev1.Pod) (grows bool, after time.Dur
 
 // followImage keeps a new shared probe on the node that its image pod has prepared. Other nodes may not reach the devices.
 func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.Pod) (time.Duration, error) {
-	if image == nil || !isPrepared(image) || !slices.Contains(hosted.Destinations(c.Nodes, want), image.Spec.NodeName) {
+	if image == nil || !isPrepared(image) || !slices.Contains(hostpods.Destinations(c.Nodes, want), image.Spec.NodeName) {
 		return 0, nil
 	}
-	hosted.Restrict(want, image.Spec.NodeName)
+	hostpods.Restrict(want, image.Spec.NodeName)
 	switch {
-	case have == nil || !hosted.Unschedulable(have):
+	case have == nil || !hostpods.Unschedulable(have):
 		return 0, nil
-	case c.Clock.Since(have.CreationTimestamp.Time) < hosted.RecreateInterval:
-		return hosted.SlotCheck, nil
+	case c.Clock.Since(have.CreationTimestamp.Time) < hostpods.RecreateInterval:
+		return hostpods.SlotCheck, nil
 	default:
 		// Without any probe, the Units would be held for certain.
-		return hosted.SlotCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
+		return hostpods.SlotCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
 	}
 }
 
@@ -123,13 +123,13 @@ func (c *Controller) pull(ctx context.Context, probe, image, wanted *corev1.Pod,
 				"The probe keeps its image. "+notice.Sentence(err.Error()))
 		}
 		return false, err
-	case misplaced || !hosted.SameSpec(image, wanted):
+	case misplaced || !hostpods.SameSpec(image, wanted):
 		return false, c.objects.DeletePod(ctx, image, true, "the probe needs another image or node")
 	case HasImage(image):
 		return isPrepared(image), nil
 	}
 	c.reportPull(probe, image)
-	if image.Status.Phase == corev1.PodFailed && c.Clock.Since(image.CreationTimestamp.Time) >= hosted.RecreateInterval {
+	if image.Status.Phase == corev1.PodFailed && c.Clock.Since(image.CreationTimestamp.Time) >= hostpods.RecreateInterval {
 		return false, c.objects.DeletePod(ctx, image, true, "the kubelet did not start it")
 	}
 	return false, nil
@@ -164,8 +164,8 @@ func imagePod(configMap *corev1.ConfigMap, want *corev1.Pod) *corev1.Pod {
 	pod.ObjectMeta = metav1.ObjectMeta{
 		Namespace:   want.Namespace,
 		Name:        ImagePodName(want.Name),
-		Labels:      fieldpod.Labels(imageKind),
-		Annotations: map[string]string{fieldpod.SpecHashAnnotation: want.Annotations[fieldpod.SpecHashAnnotation]},
+		Labels:      podspec.Labels(imageKind),
+		Annotations: map[string]string{podspec.SpecHashAnnotation: want.Annotations[podspec.SpecHashAnnotation]},
 		OwnerReferences: []metav1.OwnerReference{{
 			APIVersion: "v1", Kind: "ConfigMap", Name: configMap.Name, UID: configMap.UID,
 		}},

@@ -10,10 +10,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const (
@@ -39,23 +39,23 @@ type Move struct {
 // leave moves a shared probe away from its drained node, if it can. Otherwise the probe also keeps its spec: a new pod would start on a
 // node that is not checked.
 func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, image, have, want *corev1.Pod) (time.Duration, error) {
-	defer hosted.KeepSpec(have, want)
+	defer hostpods.KeepSpec(have, want)
 	move, allowed := c.PlanMove(have)
-	nodes := slices.DeleteFunc(hosted.Destinations(c.Nodes, have), func(node string) bool { return move.Node != "" && node != move.Node })
+	nodes := slices.DeleteFunc(hostpods.Destinations(c.Nodes, have), func(node string) bool { return move.Node != "" && node != move.Node })
 	if !allowed || len(nodes) == 0 {
-		return hosted.DrainCheck, errors.Join(c.endReplacement(ctx, image, have), c.recordAttempts(ctx, have, nil, ""))
+		return hostpods.DrainCheck, errors.Join(c.endReplacement(ctx, image, have), c.recordAttempts(ctx, have, nil, ""))
 	}
 	prepared, err := c.prepareNode(ctx, have, image, c.checkingImagePod(configMap, want, move.Devices), nodes)
 	if prepared && err == nil && c.Rollout.Begin(c.objects.Program, work.Key(have)) {
 		err = c.objects.DeletePod(ctx, have, false, "its node is drained")
 	}
-	return hosted.SlotCheck, err
+	return hostpods.SlotCheck, err
 }
 
 // checkingImagePod returns an image pod that connects to devices. It has the size of a small probe, so its node has room for one.
 func (c *Controller) checkingImagePod(configMap *corev1.ConfigMap, want *corev1.Pod, devices []string) *corev1.Pod {
 	pod := imagePod(configMap, want)
-	fieldpod.SetSize(pod, c.Template, fieldpod.Smallest)
+	podspec.SetSize(pod, c.Template, podspec.Smallest)
 	if len(devices) > 0 {
 		pod.Spec.Containers[0].Args = append([]string{"reach"}, devices...)
 		pod.Annotations[devicesAnnotation] = configHash([]byte(strings.Join(devices, ",")))
@@ -71,16 +71,16 @@ func (c *Controller) prepareNode(ctx context.Context, probe, image, wanted *core
 		untried = nodes
 		failed = nil
 	}
-	hosted.Restrict(wanted, untried...)
+	hostpods.Restrict(wanted, untried...)
 	onOtherNode := image != nil && image.Spec.NodeName != "" && !slices.Contains(nodes, image.Spec.NodeName)
 	forOtherDevices := image != nil && image.Annotations[devicesAnnotation] != wanted.Annotations[devicesAnnotation]
-	misplaced := image != nil && (hosted.AvoidsOtherNodes(image, wanted) || onOtherNode || forOtherDevices)
+	misplaced := image != nil && (hostpods.AvoidsOtherNodes(image, wanted) || onOtherNode || forOtherDevices)
 	if image != nil && !misplaced && image.Status.Phase == corev1.PodFailed && !isPrepared(image) {
 		return false, c.rejectNode(ctx, probe, image, failed, untried)
 	}
 	prepared, err = c.pull(ctx, probe, image, wanted, misplaced)
 	switch {
-	case hosted.IsRefusal(err):
+	case hostpods.IsRefusal(err):
 		problem := notice.Printable("the host cluster refuses its image pod: "+err.Error(), notice.Max)
 		return false, c.objects.Annotate(ctx, probe, MoveProblemAnnotation, problem)
 	case err == nil && (prepared || probe.Annotations[failedNodesAnnotation] == ""):

@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/ioprobe"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // profileOf returns a profile whose channels have about size bytes in a config file.
@@ -46,7 +46,7 @@ func TestProbeHasEachProfileOnce(t *testing.T) {
 	for _, name := range []string{"network-io-probe", "network-io-probe-2"} {
 		configMap, err := p.host.CoreV1().ConfigMaps(ns).Get(t.Context(), name, metav1.GetOptions{})
 		require.NoError(t, err)
-		text := configMap.Data[fieldpod.ConfigKey]
+		text := configMap.Data[podspec.ConfigKey]
 		config, err := ioprobe.ParseConfig([]byte(text))
 		require.NoError(t, err, name)
 		require.LessOrEqual(t, len(text), MaxConfigBytes, name)

@@ -18,7 +18,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // After random events and failures, there are exactly the probes that the current devices
@@ -154,7 +154,7 @@ func (p *plant) isRight(modules map[string]*v1alpha1.IOModule, controllers map[s
 			probe = fmt.Sprintf("%s of %s on %s", owner.Name, owner.UID, term.MatchFields[0].Values[0])
 		}
 		have[probe] = listed[pod.Name]
-		assert.True(p.t, fieldpod.IsProbe(&pod), "pod %s: have no labels of a probe", pod.Name)
+		assert.True(p.t, podspec.IsProbe(&pod), "pod %s: have no labels of a probe", pod.Name)
 	}
 	assert.Equal(p.t, want, have)
 	assert.Len(p.t, configMaps.Items, len(want))

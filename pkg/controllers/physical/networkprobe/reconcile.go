@@ -15,12 +15,12 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -33,13 +33,13 @@ type shard struct {
 	name    string
 	modules []string
 	config  []byte
-	load    fieldpod.Load
+	load    podspec.Load
 }
 
 // reconcile updates the probes of a namespace to match its IOModules.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	namespace := key.Name
-	if !hosted.TerminatingSince(c.Namespaces, namespace).IsZero() {
+	if !hostpods.TerminatingSince(c.Namespaces, namespace).IsZero() {
 		// The host cluster deletes all objects of the namespace and refuses new ones.
 		return work.Again{}, nil
 	}
@@ -47,8 +47,8 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	configMaps := byName(c.ConfigMaps.In(namespace))
 	pods := byName(c.Pods.In(namespace))
 	controllers := byName(c.Controllers.In(namespace))
-	maps.DeleteFunc(configMaps, func(_ string, configMap *corev1.ConfigMap) bool { return !fieldpod.IsProbe(configMap) })
-	maps.DeleteFunc(pods, func(_ string, pod *corev1.Pod) bool { return !fieldpod.IsProbe(pod) })
+	maps.DeleteFunc(configMaps, func(_ string, configMap *corev1.ConfigMap) bool { return !podspec.IsProbe(configMap) })
+	maps.DeleteFunc(pods, func(_ string, pod *corev1.Pod) bool { return !podspec.IsProbe(pod) })
 	// A ConfigMap has up to a megabyte, so parse each only once.
 	contents := make(map[string][]string, len(configMaps))
 	for name, configMap := range configMaps {
@@ -83,7 +83,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			continue // A new pod cannot start without the Secret.
 		}
 		soon, err := c.ensure(ctx, namespace, s, configMaps[s.name], pods[s.name])
-		after = hosted.Earliest(after, soon)
+		after = hostpods.Earliest(after, soon)
 		errs = append(errs, err)
 	}
 	return work.After(after), errors.Join(errs...)
@@ -199,7 +199,7 @@ func (c *Controller) plan(
 			if err != nil {
 				return nil, err
 			}
-			load := fieldpod.ProbeLoad(probed, len(config))
+			load := podspec.ProbeLoad(probed, len(config))
 			shards = append(shards, shard{group: g, name: shardName(g.base, n), modules: byShard[n], config: config, load: load})
 		}
 	}
@@ -237,9 +237,9 @@ func (c *Controller) ensure(
 		c.events.Warn(notice.Reference("v1", "ConfigMap", foreign), v1alpha1.ReasonNameTaken, nameConflict("ConfigMap", s.name))
 	}
 	if err != nil || configMap == nil {
-		return hosted.NameConflictRetry, err
+		return hostpods.NameConflictRetry, err
 	}
-	probe := fieldpod.Pod{
+	probe := podspec.Pod{
 		Namespace:    namespace,
 		Name:         s.name,
 		Kind:         s.kind(),
@@ -251,18 +251,18 @@ func (c *Controller) ensure(
 		NodeName:     NodeOf(s.controller),
 	}
 	if s.controller != nil {
-		probe.Owner = hosted.Owner("Controller", s.controller)
+		probe.Owner = hostpods.Owner("Controller", s.controller)
 	}
-	want := fieldpod.Build(probe)
+	want := podspec.Build(probe)
 	recheck, replaceErr := c.replace(ctx, configMap, pod, want)
-	hosted.AvoidMaintenance(c.Nodes, want, false)
+	hostpods.AvoidMaintenance(c.Nodes, want, false)
 	problem, after, err := c.ensurePod(ctx, s, pod, want)
-	after = hosted.Earliest(after, recheck)
+	after = hostpods.Earliest(after, recheck)
 	if err := errors.Join(replaceErr, err); err != nil {
 		return after, err
 	}
 	if problem != "" {
-		after = hosted.Earliest(after, hosted.NameConflictRetry)
+		after = hostpods.Earliest(after, hostpods.NameConflictRetry)
 	}
 	c.Problems.Set(work.Key(configMap), problem)
 	return after, nil
@@ -270,66 +270,66 @@ func (c *Controller) ensure(
 
 // describe sets the content of the ConfigMap.
 func (s *shard) describe(configMap *corev1.ConfigMap) {
-	configMap.Data = map[string]string{fieldpod.ConfigKey: string(s.config)}
+	configMap.Data = map[string]string{podspec.ConfigKey: string(s.config)}
 	configMap.BinaryData = nil
 	if configMap.Labels == nil {
 		configMap.Labels = map[string]string{}
 	}
-	maps.Copy(configMap.Labels, fieldpod.Labels(s.kind()))
+	maps.Copy(configMap.Labels, podspec.Labels(s.kind()))
 	if s.controller == nil {
 		metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, SelectorAnnotation, labels.Set(s.selector).String())
 		return
 	}
-	configMap.OwnerReferences = []metav1.OwnerReference{*hosted.Owner("Controller", s.controller)}
+	configMap.OwnerReferences = []metav1.OwnerReference{*hostpods.Owner("Controller", s.controller)}
 }
 
 // ensurePod creates, updates or deletes the pod of a probe. It returns the problem that prevents a new pod, if any.
 func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.Pod) (problem string, after time.Duration, err error) {
-	node := hosted.NodeHealth{}
+	node := hostpods.NodeHealth{}
 	silent := time.Duration(0)
 	if have != nil {
-		if node, err = hosted.NodeOf(ctx, c.Host, c.Nodes, have); err != nil {
+		if node, err = hostpods.NodeOf(ctx, c.Host, c.Nodes, have); err != nil {
 			return "", 0, err
 		}
 		silent = c.Silence(have)
 	}
-	d := hosted.Decide(have, want, node, silent, c.Clock.Now())
+	d := hostpods.Decide(have, want, node, silent, c.Clock.Now())
 	switch d.Action {
-	case hosted.Create:
+	case hostpods.Create:
 		// A pod that is too small is reported when it runs.
-		foreign, _, err := c.room.Create(ctx, work.Key(want), want, fieldpod.Smallest)
+		foreign, _, err := c.room.Create(ctx, work.Key(want), want, podspec.Smallest)
 		if foreign != nil {
 			problem = nameConflict("Pod", want.Name)
 			c.events.Warn(notice.Reference("v1", "Pod", foreign), v1alpha1.ReasonNameTaken, problem)
 		}
 		return problem, d.After, err
-	case hosted.Patch:
-		if err := c.objects.PatchConfigHash(ctx, have, want.Annotations[fieldpod.ConfigHashAnnotation]); err != nil {
+	case hostpods.Patch:
+		if err := c.objects.PatchConfigHash(ctx, have, want.Annotations[podspec.ConfigHashAnnotation]); err != nil {
 			return "", d.After, err
 		}
-	case hosted.Recreate:
+	case hostpods.Recreate:
 		return "", d.After, c.objects.DeletePod(ctx, have, false, d.Reason)
-	case hosted.ForceRecreate:
+	case hostpods.ForceRecreate:
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeNodeLost,
 			fmt.Sprintf("%s. A new probe starts on another node", notice.Sentence(d.Reason)))
 		return "", d.After, c.objects.DeletePod(ctx, have, true, d.Reason)
-	case hosted.Wait:
+	case hostpods.Wait:
 		// DeletionTimestamp is the end of the grace period.
-		if remaining := hosted.NodeLostAfter - c.Clock.Since(have.DeletionTimestamp.Time); remaining > 0 {
-			return "", hosted.Earliest(d.After, remaining), nil
+		if remaining := hostpods.NodeLostAfter - c.Clock.Since(have.DeletionTimestamp.Time); remaining > 0 {
+			return "", hostpods.Earliest(d.After, remaining), nil
 		}
 		return fmt.Sprintf("Pod %s cannot be deleted: remove its finalizers %q, or start the kubelet of node %s",
 			have.Name, have.Finalizers, have.Spec.NodeName), d.After, nil
-	case hosted.Keep:
+	case hostpods.Keep:
 	}
-	if s.controller != nil && node.Lost && silent >= hosted.NodeLostAfter && c.Clock.Since(node.Since) >= hosted.NodeLostAfter {
+	if s.controller != nil && node.Lost && silent >= hostpods.NodeLostAfter && c.Clock.Since(node.Since) >= hostpods.NodeLostAfter {
 		c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "Controller", s.controller), v1alpha1.ReasonProbeNodeLost,
 			fmt.Sprintf("%s. Probe %s cannot run on another node, so its devices are Unknown", notice.Sentence(node.Reason), s.name))
 	}
-	if hosted.Unschedulable(have) {
-		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
+	if hostpods.Unschedulable(have) {
+		places := hostpods.Places(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+places)
-		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, fieldpod.Smallest)
+		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, podspec.Smallest)
 	}
 	return "", d.After, nil
 }

@@ -26,10 +26,10 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
@@ -73,7 +73,7 @@ func newPlant(t testing.TB, objects ...runtime.Object) *plant {
 	ours := physicalinformers.NewSharedInformerFactory(physicalfake.NewSimpleClientset(), 0)
 	core := hostInformers.Core().V1()
 	p.c = New(Options{
-		Dependencies: hosted.Dependencies{
+		Dependencies: hostpods.Dependencies{
 			Image:        "io-probe:v1",
 			Host:         p.host,
 			Pods:         caches.Of(core.Pods()),
@@ -93,7 +93,7 @@ func newPlant(t testing.TB, objects ...runtime.Object) *plant {
 		Silence:           func(*corev1.Pod) time.Duration { return p.silent },
 		CertificateErrors: &work.Topic[string]{},
 		Problems:          &Problems{},
-		Rollout:           hosted.NewRollout(p.clock),
+		Rollout:           hostpods.NewRollout(p.clock),
 		PlanMove:          func(*corev1.Pod) (Move, bool) { return p.move, !p.needed },
 		Recorder:          p.recorder,
 	})
@@ -255,7 +255,7 @@ func TestSharedProbeLifecycle(t *testing.T) {
 	assert.Equal(t, "flow,level", p.listed(BaseName))
 	again := p.pod(BaseName)
 	assert.Equal(t, pod.UID, again.UID, "want the same pod with a new hash")
-	assert.NotEqual(t, pod.Annotations[fieldpod.ConfigHashAnnotation], again.Annotations[fieldpod.ConfigHashAnnotation])
+	assert.NotEqual(t, pod.Annotations[podspec.ConfigHashAnnotation], again.Annotations[podspec.ConfigHashAnnotation])
 
 	changed := flow.DeepCopy()
 	changed.Generation = 2
@@ -295,7 +295,7 @@ func TestProbeIsReplacedWhenItsNewImageIsPulled(t *testing.T) {
 	assert.Equal(t, "edge-1", spec.NodeName)
 	assert.Equal(t, "io-probe:v2", spec.Containers[0].Image)
 	assert.Empty(t, spec.Volumes)
-	assert.False(t, fieldpod.IsProbe(image), image)
+	assert.False(t, podspec.IsProbe(image), image)
 
 	image.Status = corev1.PodStatus{Phase: corev1.PodPending, ContainerStatuses: []corev1.ContainerStatus{{
 		State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: "not found"}},
@@ -439,7 +439,7 @@ func TestForeignObjectsAreNotChanged(t *testing.T) {
 			p.add(modbus("flow", nil))
 			after, err := p.once()
 			require.NoError(t, err)
-			assert.Equal(t, work.After(hosted.NameConflictRetry), after)
+			assert.Equal(t, work.After(hostpods.NameConflictRetry), after)
 			assert.Equal(t, tc.writes, p.writes)
 			for range 3 {
 				_, err := p.once()
@@ -476,7 +476,7 @@ func TestPodThatCannotBeDeletedIsReported(t *testing.T) {
 	_, err = p.host.CoreV1().Pods(ns).Update(context.Background(), pod, metav1.UpdateOptions{})
 	require.NoError(t, err)
 	p.expect("within the time limit")
-	p.clock.Step(hosted.NodeLostAfter)
+	p.clock.Step(hostpods.NodeLostAfter)
 	p.expect("after the time limit")
 	assert.Contains(t, p.problem(), `remove its finalizers ["example.com/stuck"]`)
 }
@@ -521,7 +521,7 @@ func TestEndedProbeIsReplaced(t *testing.T) {
 	pod.Status.Reason = "Evicted"
 	p.update(pod)
 	p.expect("evicted immediately after its creation")
-	p.clock.Step(hosted.RecreateInterval)
+	p.clock.Step(hostpods.RecreateInterval)
 	p.expect("evicted some time ago", "delete pod "+BaseName, "create pod "+BaseName)
 }
 
@@ -543,8 +543,8 @@ func TestSilentProbeLeavesLostNode(t *testing.T) {
 		node("edge-1", zone, corev1.ConditionUnknown, p.clock.Now()), ""))
 	after, err := p.once()
 	require.NoError(t, err)
-	require.Equal(t, work.After(hosted.NodeLostAfter), after)
-	p.clock.Step(hosted.NodeLostAfter)
+	require.Equal(t, work.After(hostpods.NodeLostAfter), after)
+	p.clock.Step(hostpods.NodeLostAfter)
 	p.silent = time.Second
 	p.expect("node lost, probe responds")
 	p.silent = time.Hour
@@ -569,7 +569,7 @@ func TestSilentProbeLeavesLostNode(t *testing.T) {
 	assert.Equal(t, 1, strings.Count(got, "Warning ProbeUnschedulable"))
 	assert.Contains(t, got, "zone=a")
 	assert.Contains(t, got, "node edge-1 is unreachable")
-	p.clock.Step(hosted.RepeatEventAfter)
+	p.clock.Step(hostpods.RepeatEventAfter)
 	p.expect("an hour later")
 	assert.Equal(t, 1, strings.Count(p.events(), "Warning ProbeUnschedulable"))
 }

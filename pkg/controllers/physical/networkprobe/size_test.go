@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // outgrown returns a plant whose probe runs with the smallest size, and has got 100 more IOModules since the last reconcile.
@@ -29,7 +29,7 @@ func outgrown(t *testing.T) *plant {
 	return p
 }
 
-func (p *plant) size() string { return fieldpod.SizeOf(p.pod(BaseName)).String() }
+func (p *plant) size() string { return podspec.SizeOf(p.pod(BaseName)).String() }
 
 // findNoRoom lets the scheduler refuse the probe because of its size.
 func (p *plant) findNoRoom() {
@@ -64,7 +64,7 @@ func TestProbeGrowsOnlyIfUnitsCanSpareIt(t *testing.T) {
 	p.needed = true
 	p.expect("a Unit needs the probe", "update configmap "+BaseName, "patch pod "+BaseName)
 	assert.Contains(t, p.events(), "PodTooSmall Pod "+BaseName+" has size xs, but needs size m (125m CPU, 192Mi memory). The server")
-	_, after := p.c.mayGrow(p.pod(BaseName), fieldpod.Build(fieldpod.Pod{Kind: fieldpod.Network, Size: fieldpod.Smallest + 2}))
+	_, after := p.c.mayGrow(p.pod(BaseName), podspec.Build(podspec.Pod{Kind: podspec.Network, Size: podspec.Smallest + 2}))
 	assert.Equal(t, growthCheck, after, "no event reports that the Units can spare the probe")
 
 	p.needed = false
@@ -85,7 +85,7 @@ func TestProbeWithoutRoomIsReplacedOnce(t *testing.T) {
 		require.Equal(t, want, p.size(), "after %d refusals", refusals)
 		p.start(BaseName, "edge-1")
 		p.settle()
-		p.clock.Step(hosted.RepeatEventAfter)
+		p.clock.Step(hostpods.RepeatEventAfter)
 		p.events()
 		p.expect("the probe stays")
 		if want != "m" {
@@ -99,7 +99,7 @@ func TestProbeGetsLargestSizeThatQuotaAllows(t *testing.T) {
 	p := outgrown(t)
 	p.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
-		refused := fieldpod.SizeOf(pod) > fieldpod.Smallest+1
+		refused := podspec.SizeOf(pod) > podspec.Smallest+1
 		return refused, nil, apierrors.NewForbidden(corev1.Resource("pods"), pod.Name, errors.New("exceeded quota"))
 	})
 	p.check("edge-1", corev1.PodSucceeded)

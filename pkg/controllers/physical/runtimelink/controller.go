@@ -15,15 +15,15 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -59,7 +59,7 @@ func ConnectRuntimes(controllers *authority.ControllerClient, dial wire.Dial, c 
 
 // Options configure the controller. Every field is required.
 type Options struct {
-	// Pods is the informer for all namespaces. It may select by the label fieldpod.RuntimeLabel.
+	// Pods is the informer for all namespaces. It may select by the label podspec.RuntimeLabel.
 	Pods    caches.Pods
 	Units   caches.Units
 	Journal Journal
@@ -98,7 +98,7 @@ type Controller struct {
 func New(o Options) *Controller {
 	c := &Controller{
 		Options:       o,
-		podsByUnit:    hosted.PodsByUnit(o.Pods),
+		podsByUnit:    hostpods.PodsByUnit(o.Pods),
 		queue:         work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		progresses:    &progresses{clock: o.Clock, byUnit: map[types.UID]reportedProgress{}},
 		listening:     &listeningClock{clock: o.Clock},
@@ -130,7 +130,7 @@ func (c *Controller) unitOf(name types.NamespacedName, uid types.UID) *v1alpha1.
 
 func (c *Controller) podChanged(before, after *corev1.Pod) {
 	pod := cmp.Or(after, before)
-	if unit, ours := fieldpod.UnitOf(pod); ours {
+	if unit, ours := podspec.UnitOf(pod); ours {
 		c.queue.Add(types.NamespacedName{Namespace: pod.Namespace, Name: unit})
 	}
 }

@@ -29,10 +29,10 @@ import (
 
 	fieldplanefake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	fieldplaneinformers "github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -226,12 +226,12 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 func at(ip string) string { return ip + ":9443" }
 
 func podOf(unit, ip string, uid types.UID) *corev1.Pod {
-	pod := fieldpod.Build(fieldpod.Pod{
-		Namespace: ns, Name: fieldpod.RuntimeName(unit), Kind: fieldpod.Unit,
+	pod := podspec.Build(podspec.Pod{
+		Namespace: ns, Name: podspec.RuntimeName(unit), Kind: podspec.Unit,
 		Owner: &metav1.OwnerReference{Kind: "Unit", Name: unit, UID: types.UID("uid-of-" + unit), Controller: ptr.To(true)},
 	})
 	pod.UID = uid
-	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, fieldpod.UnitAnnotation, unit)
+	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, podspec.UnitAnnotation, unit)
 	pod.Status = corev1.PodStatus{Phase: corev1.PodRunning, PodIP: ip}
 	return pod
 }
@@ -497,7 +497,7 @@ func TestForeignPodIsNotContacted(t *testing.T) {
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		for name, change := range map[string]func(*corev1.Pod){
 			"copy with another name":         func(p *corev1.Pod) { p.Name = "copy" },
-			"foreign pod with the same name": func(p *corev1.Pod) { p.Labels[fieldpod.ManagedByLabel] = "Helm" },
+			"foreign pod with the same name": func(p *corev1.Pod) { p.Labels[podspec.ManagedByLabel] = "Helm" },
 		} {
 			pod := podOf("mixer", "192.0.2.1", "p1")
 			change(pod)

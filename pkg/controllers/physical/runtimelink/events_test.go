@@ -18,11 +18,11 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // fakeJournal stores each UID once, unless its database is away.
@@ -144,7 +144,7 @@ func withPair(t *testing.T, test func(t *testing.T, p pair)) {
 		defer p.stop()
 		for _, name := range []string{"a", "b"} {
 			pod := podOf("mixer", name, types.UID(name))
-			pod.Name = fieldpod.StandbyName("mixer", pod.UID)
+			pod.Name = podspec.StandbyName("mixer", pod.UID)
 			pod.CreationTimestamp = created
 			p.create(pod)
 		}
@@ -189,7 +189,7 @@ func TestDeletedUnitGetsItsLastGap(t *testing.T) {
 				p.a.report(observation(v1alpha1.ActionEnded, ""))
 			}
 			for _, uid := range []types.UID{"a", "b"} {
-				require.NoError(t, p.host.CoreV1().Pods(ns).Delete(t.Context(), fieldpod.StandbyName("mixer", uid), metav1.DeleteOptions{}))
+				require.NoError(t, p.host.CoreV1().Pods(ns).Delete(t.Context(), podspec.StandbyName("mixer", uid), metav1.DeleteOptions{}))
 			}
 			p.a.beat(30)
 			p.journal.with(func() {

@@ -1,8 +1,8 @@
 package runtimelink
 
 import (
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // ProbeAddresses returns a function that finds the host:port of the running probe of an IOModule, or "".
@@ -12,7 +12,7 @@ func ProbeAddresses(modules caches.IOModules, probes caches.Pods) func(namespace
 		if module == nil {
 			return ""
 		}
-		return fieldpod.ProbeAddress(probes.Get(namespace, module.Status.ProbePodName))
+		return podspec.ProbeAddress(probes.Get(namespace, module.Status.ProbePodName))
 	}
 }
 

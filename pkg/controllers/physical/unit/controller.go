@@ -14,10 +14,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
@@ -81,7 +81,7 @@ type Evidence interface {
 	Detected(module types.NamespacedName) time.Time
 }
 
-// Outages finds the operations of machines in which a Unit must not start. occupancy.Outages implements it.
+// Outages finds the operations of machines in which a Unit must not start. nodeusage.Outages implements it.
 type Outages interface {
 	// Blockers reads caches.
 	Blockers(unit types.NamespacedName) []v1alpha1.UnitBlocker

@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 )
 
 // runtimeOf returns the facts of the active runtime that a plan has chosen. In the grace period after the controllers have started, a

@@ -22,7 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"

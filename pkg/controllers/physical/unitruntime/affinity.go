@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 )
 
 // excludedNodeAnnotation marks a pod that must not run on the node of a slow standby runtime. Its value is that node.
@@ -21,9 +21,9 @@ func (s observedState) avoidSilentNodes(pod *corev1.Pod) {
 	for _, uid := range s.Silent {
 		nodes = append(nodes, s.pod(uid).Spec.NodeName)
 	}
-	hosted.Prefer(pod, hosted.NotOn(nodes...))
+	hostpods.Prefer(pod, hostpods.NotOn(nodes...))
 	if slow := s.pod(s.Slow); slow != nil {
 		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, excludedNodeAnnotation, slow.Spec.NodeName)
-		hosted.Exclude(pod, slow.Spec.NodeName)
+		hostpods.Exclude(pod, slow.Spec.NodeName)
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 func isActive(unit *v1alpha1.Unit) bool {
@@ -25,7 +25,7 @@ func isActive(unit *v1alpha1.Unit) bool {
 // ensureBudget keeps a PodDisruptionBudget while the Unit is active. With it, `kubectl drain` evicts the runtime only after a standby
 // runtime on another node is ready. A Unit at rest does not delay a drain. The Unit is nil if it is deleted.
 func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit) error {
-	name := fieldpod.RuntimeName(key.Name)
+	name := podspec.RuntimeName(key.Name)
 	have := ifOwned(c.Budgets.Get(key.Namespace, name))
 	if (have != nil) == isActive(unit) {
 		return nil
@@ -40,17 +40,17 @@ func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName,
 	} else {
 		budget := &policyv1.PodDisruptionBudget{
 			ObjectMeta: metav1.ObjectMeta{
-				Name: name, Labels: fieldpod.Labels(fieldpod.Unit), OwnerReferences: []metav1.OwnerReference{*hosted.Owner("Unit", unit)},
+				Name: name, Labels: podspec.Labels(podspec.Unit), OwnerReferences: []metav1.OwnerReference{*hostpods.Owner("Unit", unit)},
 			},
 			Spec: policyv1.PodDisruptionBudgetSpec{
 				MinAvailable: ptr.To(intstr.FromInt32(1)),
-				Selector:     &metav1.LabelSelector{MatchLabels: map[string]string{fieldpod.UnitUIDLabel: string(unit.UID)}},
+				Selector:     &metav1.LabelSelector{MatchLabels: map[string]string{podspec.UnitUIDLabel: string(unit.UID)}},
 				// A runtime that is not ready protects nothing.
 				UnhealthyPodEvictionPolicy: ptr.To(policyv1.AlwaysAllow),
 			},
 		}
-		budget.Labels[fieldpod.InstallationLabel] = installation
-		metav1.SetMetaDataAnnotation(&budget.ObjectMeta, fieldpod.UnitAnnotation, unit.Name)
+		budget.Labels[podspec.InstallationLabel] = installation
+		metav1.SetMetaDataAnnotation(&budget.ObjectMeta, podspec.UnitAnnotation, unit.Name)
 		_, err = client.Create(ctx, budget, metav1.CreateOptions{})
 	}
 	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsAlreadyExists(err) {

@@ -19,9 +19,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 const (
@@ -205,15 +205,15 @@ func pack(text []byte) ([]byte, error) {
 
 // fileIn returns the config file in a ConfigMap.
 func fileIn(configMap *corev1.ConfigMap) []byte {
-	if packed, ok := configMap.BinaryData[fieldpod.ConfigKey]; ok {
+	if packed, ok := configMap.BinaryData[podspec.ConfigKey]; ok {
 		return packed
 	}
-	return []byte(configMap.Data[fieldpod.ConfigKey])
+	return []byte(configMap.Data[podspec.ConfigKey])
 }
 
 // textIn returns the uncompressed config file in a ConfigMap, or nil if it is invalid.
 func textIn(configMap *corev1.ConfigMap) []byte {
-	packed, ok := configMap.BinaryData[fieldpod.ConfigKey]
+	packed, ok := configMap.BinaryData[podspec.ConfigKey]
 	if !ok {
 		return fileIn(configMap)
 	}
@@ -264,7 +264,7 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, previously
 	entry.Spec = &spec
 	entry.Baseline = module.Status.Baseline
 
-	address := fieldpod.ProbeAddress(c.ProbePods.Get(namespace, module.Status.ProbePodName))
+	address := podspec.ProbeAddress(c.ProbePods.Get(namespace, module.Status.ProbePodName))
 	if address == "" {
 		address = previously().probeOf(m.UID)
 	}

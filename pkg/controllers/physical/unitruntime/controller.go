@@ -20,14 +20,14 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -47,11 +47,11 @@ const (
 
 // Options configure the controller. Every field is required.
 type Options struct {
-	hosted.Dependencies
+	hostpods.Dependencies
 	// Client writes the Units' status.
 	Client  physicalclient.UnitsGetter
 	Budgets caches.Budgets
-	// ProbePods is the informer for the pods of probes. It may select by the label fieldpod.KindLabel.
+	// ProbePods is the informer for the pods of probes. It may select by the label podspec.KindLabel.
 	ProbePods caches.Pods
 	Units     caches.Units
 	Index     *sharedindex.Index
@@ -62,16 +62,16 @@ type Options struct {
 	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
 	CertificateErrors *work.Topic[string]
 	// Rollout has the slots in which probes and runtimes are replaced.
-	Rollout  *hosted.Rollout
+	Rollout  *hostpods.Rollout
 	Recorder record.EventRecorder
 }
 
 // Controller keeps the runtime of each Unit.
 type Controller struct {
 	Options
-	objects      hosted.Objects
-	room         *hosted.Room
-	events       *hosted.Events
+	objects      hostpods.Objects
+	room         *hostpods.Room
+	events       *hostpods.Events
 	certificates *certificates
 	podsByUnit   func(types.NamespacedName) []*corev1.Pod
 
@@ -86,16 +86,16 @@ type Controller struct {
 func New(o Options) *Controller {
 	c := &Controller{
 		Options: o,
-		objects: hosted.Objects{
+		objects: hostpods.Objects{
 			Host: o.Host, Installation: o.Installation, Program: "runtime",
-			Ours: func(object metav1.Object) bool { return fieldpod.IsOurs(object, fieldpod.Unit) },
+			Ours: func(object metav1.Object) bool { return podspec.IsOurs(object, podspec.Unit) },
 		},
-		events:       hosted.NewEvents(o.Recorder, o.Clock),
+		events:       hostpods.NewEvents(o.Recorder, o.Clock),
 		certificates: &certificates{renew: o.EnsureCertificate, clock: o.Clock, checkedAt: map[string]time.Time{}},
-		podsByUnit:   hosted.PodsByUnit(o.Pods),
+		podsByUnit:   hostpods.PodsByUnit(o.Pods),
 		queue:        work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
-	c.room = hosted.NewRoom(c.objects, o.Template, o.Clock)
+	c.room = hostpods.NewRoom(c.objects, o.Template, o.Clock)
 	c.wake = c.enqueue
 	c.sources = []work.Source{
 		work.OnChange(o.Units, c.unitChanged),
@@ -182,7 +182,7 @@ func (c *Controller) deployedChanged(before, after metav1.Object) {
 		if object == nil {
 			continue
 		}
-		if unit := object.GetAnnotations()[fieldpod.UnitAnnotation]; unit != "" && fieldpod.IsOurs(object, fieldpod.Unit) {
+		if unit := object.GetAnnotations()[podspec.UnitAnnotation]; unit != "" && podspec.IsOurs(object, podspec.Unit) {
 			c.wake(types.NamespacedName{Namespace: object.GetNamespace(), Name: unit})
 		}
 	}
@@ -191,7 +191,7 @@ func (c *Controller) deployedChanged(before, after metav1.Object) {
 // probeChanged enqueues the Units that read through a probe whose address changed.
 func (c *Controller) probeChanged(before, after *corev1.Pod) {
 	updated := before != nil && after != nil
-	if updated && fieldpod.ProbeAddress(before) == fieldpod.ProbeAddress(after) {
+	if updated && podspec.ProbeAddress(before) == podspec.ProbeAddress(after) {
 		return
 	}
 	probe := cmp.Or(after, before)
@@ -208,11 +208,11 @@ func (c *Controller) probeChanged(before, after *corev1.Pod) {
 
 // nodeChanged enqueues the Units whose runtimes run on a node that changed, or wait for a node.
 func (c *Controller) nodeChanged(before, after *corev1.Node) {
-	if !hosted.NodeChanged(before, after) {
+	if !hostpods.NodeChanged(before, after) {
 		return
 	}
-	for _, pod := range hosted.AffectedPods(c.Pods, cmp.Or(after, before)) {
-		if unit, ours := fieldpod.UnitOf(pod); ours {
+	for _, pod := range hostpods.AffectedPods(c.Pods, cmp.Or(after, before)) {
+		if unit, ours := podspec.UnitOf(pod); ours {
 			c.wake(types.NamespacedName{Namespace: pod.Namespace, Name: unit})
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -38,8 +38,8 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 	serviced := measured.DeepCopy()
 	serviced.ResourceVersion = "9"
 	serviced.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideOutOfService}}
-	own := fieldpod.Build(fieldpod.Pod{Namespace: ns, Name: "unit-runtime-mixer", Kind: fieldpod.Unit})
-	metav1.SetMetaDataAnnotation(&own.ObjectMeta, fieldpod.UnitAnnotation, "mixer")
+	own := podspec.Build(podspec.Pod{Namespace: ns, Name: "unit-runtime-mixer", Kind: podspec.Unit})
+	metav1.SetMetaDataAnnotation(&own.ObjectMeta, podspec.UnitAnnotation, "mixer")
 	bare := own.DeepCopy()
 	bare.Labels = nil
 	placed := own.DeepCopy()

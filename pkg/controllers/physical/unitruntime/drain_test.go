@@ -9,8 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // Req: L-03
@@ -25,7 +25,7 @@ func TestRuntimeLeavesMaintenanceOnlyForAnotherNode(t *testing.T) {
 	pod.Spec.NodeName = "edge-1"
 	pod.Status.Phase = corev1.PodRunning
 	p.update(pod)
-	standby := fieldpod.StandbyName("mixer", pod.UID)
+	standby := podspec.StandbyName("mixer", pod.UID)
 
 	assert.NotContains(t, p.settle("mixer"), "create pod "+standby, "no other node")
 	assert.Contains(t, p.events(), "RuntimeUnschedulable The runtime stays. It needs any node: node edge-1 is in maintenance")
@@ -37,7 +37,7 @@ func TestRuntimeLeavesMaintenanceOnlyForAnotherNode(t *testing.T) {
 
 	p.c.Rollout.End("probe", probe)
 	p.settle("mixer")
-	assert.Equal(t, []corev1.NodeSelectorTerm{hosted.NotOn("edge-1")},
+	assert.Equal(t, []corev1.NodeSelectorTerm{hostpods.NotOn("edge-1")},
 		p.pod(standby).Spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms)
 	assert.False(t, p.c.Rollout.Begin("probe", probe), "a probe may move together with the runtime")
 

@@ -11,9 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -76,7 +76,7 @@ func describeTags(names []string) string {
 
 // untouched reports whether a ConfigMap has the file that the server wrote. Other files are replaced at once.
 func untouched(configMap *corev1.ConfigMap) bool {
-	return configMap.Annotations[fieldpod.ConfigHashAnnotation] == configHash(fileIn(configMap))
+	return configMap.Annotations[podspec.ConfigHashAnnotation] == configHash(fileIn(configMap))
 }
 
 func (c content) holdPlan() plantconfig.HoldPlan {

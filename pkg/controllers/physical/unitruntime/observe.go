@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 )
 
 // observedState is the state of the pods of a Unit's runtime, and the plan for them.
@@ -32,7 +32,7 @@ type observedState struct {
 // observedPod is a pod and its node.
 type observedPod struct {
 	*corev1.Pod
-	node hosted.NodeHealth
+	node hostpods.NodeHealth
 	// move explains why it must move, or is empty.
 	move string
 	// noDestination is true if it stays on a drained node, because no other node would take it.
@@ -61,23 +61,23 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 	s := observedState{pods: map[types.UID]*observedPod{}}
 	if c.waitsForSlot(unit, pods, want) {
 		s.keepsSpec = true
-		s.after = hosted.SlotCheck
+		s.after = hostpods.SlotCheck
 		want = want.DeepCopy()
-		hosted.KeepSpec(pods[0], want)
+		hostpods.KeepSpec(pods[0], want)
 	}
 	named := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == unit.Status.RuntimePodUID })
 	described := make([]failover.Pod, len(pods))
 	for i, pod := range pods {
-		node, err := hosted.NodeOf(ctx, c.Host, c.Nodes, pod)
+		node, err := hostpods.NodeOf(ctx, c.Host, c.Nodes, pod)
 		if err != nil {
 			return observedState{}, err
 		}
 		observed := &observedPod{Pod: pod, node: node}
 		s.pods[pod.UID] = observed
 		switch {
-		case i < named || pod.DeletionTimestamp != nil || pod.Status.Phase != corev1.PodRunning || !hosted.SameOwner(pod, want):
+		case i < named || pod.DeletionTimestamp != nil || pod.Status.Phase != corev1.PodRunning || !hostpods.SameOwner(pod, want):
 			// It cannot switch over, or has done so.
-		case !hosted.SameSpec(pod, want):
+		case !hostpods.SameSpec(pod, want):
 			observed.move = fmt.Sprintf("pod %s has another image or other settings than the Unit needs", pod.Name)
 		case node.Drain != "":
 			if c.mayLeave(&s, unit, pod, pods[i+1:]) {
@@ -92,15 +92,15 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 			Bound:         pod.Spec.NodeName != "",
 			Ended:         pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed,
 			Terminating:   pod.DeletionTimestamp != nil,
-			NodeLost:      node.Lost && c.Clock.Since(node.Since) >= hosted.NodeLostAfter,
+			NodeLost:      node.Lost && c.Clock.Since(node.Since) >= hostpods.NodeLostAfter,
 			MustMove:      observed.move != "",
-			OfDeletedUnit: !hosted.SameOwner(pod, want),
-			Excluded:      hosted.Unschedulable(pod) && pod.Annotations[excludedNodeAnnotation] != "",
+			OfDeletedUnit: !hostpods.SameOwner(pod, want),
+			Excluded:      hostpods.Unschedulable(pod) && pod.Annotations[excludedNodeAnnotation] != "",
 		}
 	}
 	s.PodPlan = c.Failover.PlanPods(unit, described, c.quota.allows(unit, c.Clock.Now()))
 	s.second = len(pods) > 1 || s.Replaced != ""
-	s.after = hosted.Earliest(s.after, s.Recheck)
+	s.after = hostpods.Earliest(s.after, s.Recheck)
 	return s, nil
 }
 
@@ -109,10 +109,10 @@ func (c *Controller) waitsForSlot(unit *v1alpha1.Unit, pods []*corev1.Pod, want 
 	if len(pods) != 1 {
 		return false
 	}
-	if hosted.Updated(pods[0], want) && !hosted.Draining(c.Nodes, pods[0]) {
+	if hostpods.Updated(pods[0], want) && !hostpods.Draining(c.Nodes, pods[0]) {
 		c.Rollout.End(c.objects.Program, work.Key(unit))
 	}
-	return hosted.Outdated(pods[0], want) && !c.Rollout.Begin(c.objects.Program, work.Key(unit))
+	return hostpods.Outdated(pods[0], want) && !c.Rollout.Begin(c.objects.Program, work.Key(unit))
 }
 
 // mayLeave reports whether a runtime leaves its drained node now. Without a destination no standby runtime starts: that one would only
@@ -124,15 +124,15 @@ func (c *Controller) mayLeave(s *observedState, unit *v1alpha1.Unit, pod *corev1
 	switch {
 	case slices.ContainsFunc(standbys, elsewhere):
 		return true
-	case !hosted.HasDestination(c.Nodes, pod):
+	case !hostpods.HasDestination(c.Nodes, pod):
 		c.Rollout.End(c.objects.Program, work.Key(unit))
 		s.pods[pod.UID].noDestination = true
-		s.after = hosted.Earliest(s.after, hosted.DrainCheck)
+		s.after = hostpods.Earliest(s.after, hostpods.DrainCheck)
 		return false
 	case len(standbys) > 0 || c.Rollout.Begin(c.objects.Program, work.Key(unit)):
 		return true
 	default:
-		s.after = hosted.Earliest(s.after, hosted.SlotCheck)
+		s.after = hostpods.Earliest(s.after, hostpods.SlotCheck)
 		return false
 	}
 }

@@ -25,14 +25,14 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
@@ -92,7 +92,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	index, err := sharedindex.New(ours)
 	require.NoError(t, err)
 	p.c = New(Options{
-		Dependencies: hosted.Dependencies{
+		Dependencies: hostpods.Dependencies{
 			Image:        "unit-runtime:v1",
 			Host:         p.host,
 			Pods:         caches.Of(core.Pods()),
@@ -116,7 +116,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		End:               func(types.NamespacedName, types.UID) bool { return !p.writing },
 		Failover:          failover.NewOwner(p.contacts, func() time.Duration { return failover.StartGrace + p.clock.Since(begin()) }),
 		CertificateErrors: &p.certificateErrors,
-		Rollout:           hosted.NewRollout(p.clock),
+		Rollout:           hostpods.NewRollout(p.clock),
 		Recorder:          p.recorder,
 	})
 	t.Cleanup(p.c.queue.ShutDown)
@@ -335,9 +335,9 @@ func (p *plant) update(pod *corev1.Pod) {
 
 func (p *plant) config(unit string) string {
 	p.t.Helper()
-	configMap, err := p.host.CoreV1().ConfigMaps(ns).Get(context.Background(), fieldpod.RuntimeName(unit), metav1.GetOptions{})
+	configMap, err := p.host.CoreV1().ConfigMaps(ns).Get(context.Background(), podspec.RuntimeName(unit), metav1.GetOptions{})
 	require.NoError(p.t, err)
-	return configMap.Data[fieldpod.ConfigKey]
+	return configMap.Data[podspec.ConfigKey]
 }
 
 // deployed returns the condition RuntimeDeployed as "Status Reason", or "", and its message.
@@ -397,7 +397,7 @@ func node(name string, labels map[string]string, ready corev1.ConditionStatus, s
 }
 
 func probeAt(ip string) *corev1.Pod {
-	pod := fieldpod.Build(fieldpod.Pod{Namespace: ns, Name: "network-io-probe", Kind: fieldpod.Network})
+	pod := podspec.Build(podspec.Pod{Namespace: ns, Name: "network-io-probe", Kind: podspec.Network})
 	pod.Status = corev1.PodStatus{Phase: corev1.PodRunning, PodIP: ip}
 	return pod
 }

@@ -21,9 +21,9 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -146,7 +146,7 @@ func (w *world) happens() {
 	case 10:
 		w.probe()
 	case 11:
-		pods, err := w.p.host.CoreV1().Pods(ns).List(context.Background(), metav1.ListOptions{LabelSelector: fieldpod.RuntimeLabel})
+		pods, err := w.p.host.CoreV1().Pods(ns).List(context.Background(), metav1.ListOptions{LabelSelector: podspec.RuntimeLabel})
 		if err != nil || len(pods.Items) == 0 {
 			return
 		}
@@ -186,7 +186,7 @@ func (w *world) reconcile() {
 			// Each write causes an event.
 			w.woken[unit] = true
 		}
-		if err == nil && slices.Contains(w.p.writes[before:], "create pod "+fieldpod.RuntimeName(unit)) {
+		if err == nil && slices.Contains(w.p.writes[before:], "create pod "+podspec.RuntimeName(unit)) {
 			w.newPodHasItsSize(unit)
 		}
 	}
@@ -194,13 +194,13 @@ func (w *world) reconcile() {
 
 // newPodHasItsSize compares the size of a new pod with that of its config file.
 func (w *world) newPodHasItsSize(unit string) {
-	pod, err := w.p.host.Tracker().Get(corev1.SchemeGroupVersion.WithResource("pods"), ns, fieldpod.RuntimeName(unit))
+	pod, err := w.p.host.Tracker().Get(corev1.SchemeGroupVersion.WithResource("pods"), ns, podspec.RuntimeName(unit))
 	require.NoError(w.p.t, err)
-	configMap, err := w.p.host.Tracker().Get(corev1.SchemeGroupVersion.WithResource("configmaps"), ns, fieldpod.RuntimeName(unit))
+	configMap, err := w.p.host.Tracker().Get(corev1.SchemeGroupVersion.WithResource("configmaps"), ns, podspec.RuntimeName(unit))
 	require.NoError(w.p.t, err)
 	file := contentIn(configMap.(*corev1.ConfigMap))
-	load := fieldpod.RuntimeLoad(plantconfig.Config{Tags: file.Tags}, file.specs(), len(textIn(configMap.(*corev1.ConfigMap))))
-	assert.Equal(w.p.t, load.Size(), fieldpod.SizeOf(pod.(*corev1.Pod)), "Unit %s", unit)
+	load := podspec.RuntimeLoad(plantconfig.Config{Tags: file.Tags}, file.specs(), len(textIn(configMap.(*corev1.ConfigMap))))
+	assert.Equal(w.p.t, load.Size(), podspec.SizeOf(pod.(*corev1.Pod)), "Unit %s", unit)
 }
 
 func (w *world) settle() {
@@ -217,14 +217,14 @@ func (w *world) settle() {
 func (w *world) isRight() {
 	p := w.p
 	p.t.Helper()
-	pods, err1 := p.host.CoreV1().Pods(ns).List(context.Background(), metav1.ListOptions{LabelSelector: fieldpod.RuntimeLabel})
+	pods, err1 := p.host.CoreV1().Pods(ns).List(context.Background(), metav1.ListOptions{LabelSelector: podspec.RuntimeLabel})
 	configMaps, err2 := p.host.CoreV1().ConfigMaps(ns).List(context.Background(), metav1.ListOptions{})
 	require.NoError(p.t, errors.Join(err1, err2))
 	have := map[string]string{}
 	for _, pod := range pods.Items {
-		unit, _ := fieldpod.UnitOf(&pod)
+		unit, _ := podspec.UnitOf(&pod)
 		have[unit] = fmt.Sprintf("of %s in zone %q", metav1.GetControllerOf(&pod).UID, pod.Spec.NodeSelector["zone"])
-		assert.Equal(p.t, configHash([]byte(p.config(unit))), pod.Annotations[fieldpod.ConfigHashAnnotation], "Unit %s", unit)
+		assert.Equal(p.t, configHash([]byte(p.config(unit))), pod.Annotations[podspec.ConfigHashAnnotation], "Unit %s", unit)
 	}
 	want := map[string]string{}
 	for name, object := range p.known["units"] {

@@ -12,22 +12,22 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // reconcile updates the runtime of a Unit to match the Unit and its ControlModules.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	pods := c.podsOf(key)
-	configMap := ifOwned(c.ConfigMaps.Get(key.Namespace, fieldpod.RuntimeName(key.Name)))
+	configMap := ifOwned(c.ConfigMaps.Get(key.Namespace, podspec.RuntimeName(key.Name)))
 	unit := c.Units.ByKey(key)
 	if unit == nil {
 		c.Failover.Forget(key)
 	}
-	terminating := hosted.TerminatingSince(c.Namespaces, key.Namespace)
+	terminating := hostpods.TerminatingSince(c.Namespaces, key.Namespace)
 	if unit == nil || unit.DeletionTimestamp != nil || !terminating.IsZero() {
 		if ended, err := c.end(ctx, key, unit, pods, terminating); err != nil || !ended {
 			return work.After(endCheck), err
@@ -42,7 +42,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if p != nil {
 		err = errors.Join(err, c.recordConditions(ctx, unit, *p))
 	}
-	return work.After(hosted.Earliest(after, hosted.ResyncAfter)), err
+	return work.After(hostpods.Earliest(after, hostpods.ResyncAfter)), err
 }
 
 // ifOwned returns the object if the server created it for a runtime.
@@ -51,7 +51,7 @@ func ifOwned[T interface {
 	metav1.Object
 }](object T) T {
 	var none T
-	if object == none || !fieldpod.IsOurs(object, fieldpod.Unit) {
+	if object == none || !podspec.IsOurs(object, podspec.Unit) {
 		return none
 	}
 	return object
@@ -86,17 +86,17 @@ func (c *Controller) ensure(
 func (c *Controller) ensureRuntime(
 	ctx context.Context, unit *v1alpha1.Unit, configMap *corev1.ConfigMap, pods []*corev1.Pod,
 ) (time.Duration, *deployProblem, error) {
-	name := fieldpod.RuntimeName(unit.Name)
-	want := fieldpod.Build(fieldpod.Pod{
-		Namespace: unit.Namespace, Name: name, Config: name, Kind: fieldpod.Unit, Image: c.Image, Template: c.Template,
-		NodeSelector: unit.Spec.NodeSelector, Owner: hosted.Owner("Unit", unit),
+	name := podspec.RuntimeName(unit.Name)
+	want := podspec.Build(podspec.Pod{
+		Namespace: unit.Namespace, Name: name, Config: name, Kind: podspec.Unit, Image: c.Image, Template: c.Template,
+		NodeSelector: unit.Spec.NodeSelector, Owner: hostpods.Owner("Unit", unit),
 	})
 	second := len(pods) > 1
 	config, err := c.configOf(ctx, unit, configMap, second)
 	if err != nil {
 		return 0, nil, err
 	}
-	fieldpod.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
+	podspec.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
 	s, err := c.observe(ctx, unit, pods, want)
 	if err != nil {
 		return 0, nil, err
@@ -107,7 +107,7 @@ func (c *Controller) ensureRuntime(
 			return 0, nil, err
 		}
 		// The next reconcile uses this config, and deletes a pending pod that is too small for it.
-		fieldpod.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
+		podspec.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
 	}
 	p := config.problem
 	if config.tooLarge() {
@@ -123,14 +123,14 @@ func (c *Controller) ensureRuntime(
 	})
 	if foreign != nil {
 		p = nameConflict("ConfigMap", name)
-		return hosted.NameConflictRetry, &p, nil
+		return hostpods.NameConflictRetry, &p, nil
 	}
 	if err != nil || configMap == nil {
 		return 0, nil, err
 	}
-	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.ConfigHashAnnotation, configHash(config.file))
-	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.UnitAnnotation, unit.Name)
-	metav1.SetMetaDataLabel(&want.ObjectMeta, fieldpod.UnitUIDLabel, string(unit.UID))
+	metav1.SetMetaDataAnnotation(&want.ObjectMeta, podspec.ConfigHashAnnotation, configHash(config.file))
+	metav1.SetMetaDataAnnotation(&want.ObjectMeta, podspec.UnitAnnotation, unit.Name)
+	metav1.SetMetaDataLabel(&want.ObjectMeta, podspec.UnitUIDLabel, string(unit.UID))
 	after, podProblem, err := c.ensurePods(ctx, unit, s, want)
 	if p.reason == "" {
 		p = podProblem
@@ -143,17 +143,17 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 	configMap.Data = nil
 	configMap.BinaryData = nil
 	if utf8.Valid(file) {
-		configMap.Data = map[string]string{fieldpod.ConfigKey: string(file)}
+		configMap.Data = map[string]string{podspec.ConfigKey: string(file)}
 	} else {
-		configMap.BinaryData = map[string][]byte{fieldpod.ConfigKey: file}
+		configMap.BinaryData = map[string][]byte{podspec.ConfigKey: file}
 	}
 	if configMap.Labels == nil {
 		configMap.Labels = map[string]string{}
 	}
-	maps.Copy(configMap.Labels, fieldpod.Labels(fieldpod.Unit))
-	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, fieldpod.UnitAnnotation, unit.Name)
-	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, fieldpod.ConfigHashAnnotation, configHash(file))
-	configMap.OwnerReferences = []metav1.OwnerReference{*hosted.Owner("Unit", unit)}
+	maps.Copy(configMap.Labels, podspec.Labels(podspec.Unit))
+	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, podspec.UnitAnnotation, unit.Name)
+	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, podspec.ConfigHashAnnotation, configHash(file))
+	configMap.OwnerReferences = []metav1.OwnerReference{*hostpods.Owner("Unit", unit)}
 }
 
 // ensurePods executes the plan for the pods. A standby runtime has another name than the pod that it replaces, so it does not wait for it.
@@ -162,11 +162,11 @@ func (c *Controller) ensurePods(
 ) (time.Duration, deployProblem, error) {
 	replaced := s.pods[s.Replaced]
 	if replaced != nil {
-		want.Name = fieldpod.StandbyName(unit.Name, replaced.UID)
+		want.Name = podspec.StandbyName(unit.Name, replaced.UID)
 		s.avoidSilentNodes(want)
 	}
 	drained := s.Cause == failover.CauseMove && replaced.move != "" && replaced.move == replaced.node.Drain
-	hosted.AvoidMaintenance(c.Nodes, want, drained)
+	hostpods.AvoidMaintenance(c.Nodes, want, drained)
 	var errs []error
 	for _, uid := range s.End {
 		errs = append(errs, c.objects.DeletePod(ctx, s.pod(uid), false, "another runtime replaces it"))
@@ -177,10 +177,10 @@ func (c *Controller) ensurePods(
 	}
 	if next := s.pods[s.Next]; p.reason == "" && next != nil && next.noDestination {
 		p = deployProblem{
-			v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, ""),
+			v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hostpods.Places(c.Nodes, want.Spec.NodeSelector, ""),
 		}
 	}
-	return hosted.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
+	return hostpods.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
 }
 
 // ensurePod creates, updates or deletes the pod that is or becomes the runtime.
@@ -190,21 +190,21 @@ func (c *Controller) ensurePod(
 	have := s.pod(s.Next)
 	p := deployProblem{}
 	if s.keepsSpec && have != nil {
-		hosted.KeepSpec(have, want)
+		hostpods.KeepSpec(have, want)
 	}
 	// The plan has handled lost nodes. Decide only recreates a pod in which no runtime of this Unit can run.
-	d := hosted.Decide(have, want, hosted.NodeHealth{}, 0, c.Clock.Now())
+	d := hostpods.Decide(have, want, hostpods.NodeHealth{}, 0, c.Clock.Now())
 	switch d.Action {
-	case hosted.Create:
+	case hostpods.Create:
 		if s.Replaced != "" {
 			p = s.replacement()
 		}
 		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, s.leastSize())
 		switch {
 		case foreign != nil:
-			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
-		case hosted.IsRefusal(err):
-			p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
+			return hostpods.NameConflictRetry, nameConflict("Pod", want.Name), err
+		case hostpods.IsRefusal(err):
+			p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hostpods.Refused(want, err)}
 		case smaller != "":
 			c.events.Warn(unitReference(unit), v1alpha1.ReasonPodTooSmall, smaller)
 		}
@@ -212,21 +212,21 @@ func (c *Controller) ensurePod(
 			c.quota.use(unit, c.Clock.Now())
 		}
 		return d.After, p, err
-	case hosted.Patch:
-		if err := c.objects.PatchConfigHash(ctx, have, want.Annotations[fieldpod.ConfigHashAnnotation]); err != nil {
+	case hostpods.Patch:
+		if err := c.objects.PatchConfigHash(ctx, have, want.Annotations[podspec.ConfigHashAnnotation]); err != nil {
 			return d.After, p, err
 		}
-	case hosted.Recreate, hosted.ForceRecreate:
+	case hostpods.Recreate, hostpods.ForceRecreate:
 		// Never by force: a new leader can wait only for the leases of pods that it sees.
 		return d.After, p, c.objects.DeletePod(ctx, have, false, d.Reason)
-	case hosted.Keep, hosted.Wait:
+	case hostpods.Keep, hostpods.Wait:
 	}
-	if hosted.Unschedulable(have) {
-		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, "")
+	if hostpods.Unschedulable(have) {
+		places := hostpods.Places(c.Nodes, want.Spec.NodeSelector, "")
 		p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + places}
 	}
-	if hosted.LacksRoom(have) {
-		p.message = hosted.NoRoom(have)
+	if hostpods.LacksRoom(have) {
+		p.message = hostpods.NoRoom(have)
 	}
 	growsSoon := isIdle(unit) && c.room.Outgrown(have, want)
 	if warning := c.room.TooSmall(have, want); warning != "" && !growsSoon {

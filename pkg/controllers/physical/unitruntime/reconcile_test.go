@@ -19,11 +19,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
@@ -43,7 +43,7 @@ func TestRuntimeLifecycle(t *testing.T) {
 	assert.Equal(t, mixer.UID, owner.UID)
 	assert.Equal(t, "a", pod.Spec.NodeSelector["zone"])
 	assert.Equal(t, "unit-runtime:v1", pod.Spec.Containers[0].Image)
-	unit, ours := fieldpod.UnitOf(pod)
+	unit, ours := podspec.UnitOf(pod)
 	assert.Equal(t, "mixer", unit)
 	assert.True(t, ours)
 
@@ -53,7 +53,7 @@ func TestRuntimeLifecycle(t *testing.T) {
 	p.expect("new tags", "mixer", "update configmap unit-runtime-mixer", "patch pod unit-runtime-mixer")
 	again := p.pod("unit-runtime-mixer")
 	assert.Equal(t, pod.UID, again.UID, "want the same pod with the hash of the new config")
-	assert.Equal(t, configHash([]byte(p.config("mixer"))), again.Annotations[fieldpod.ConfigHashAnnotation])
+	assert.Equal(t, configHash([]byte(p.config("mixer"))), again.Annotations[podspec.ConfigHashAnnotation])
 
 	moved := next(mixer, func(u *v1alpha1.Unit) { u.Spec.NodeSelector = map[string]string{"zone": "b"} })
 	p.put(moved)
@@ -85,7 +85,7 @@ func TestActiveUnitHasDisruptionBudget(t *testing.T) {
 	selector, err := metav1.LabelSelectorAsSelector(created.Spec.Selector)
 	require.NoError(t, err)
 	assert.True(t, selector.Matches(labels.Set(p.pod("unit-runtime-mixer").Labels)), selector)
-	assert.False(t, selector.Matches(labels.Set(fieldpod.Labels(fieldpod.Unit))), selector)
+	assert.False(t, selector.Matches(labels.Set(podspec.Labels(podspec.Unit))), selector)
 	p.put(as(v1alpha1.UnitHeld))
 	p.expect("Unit held", "mixer")
 	p.put(as(v1alpha1.UnitStopped))
@@ -334,10 +334,10 @@ func TestLargeConfigIsCompressed(t *testing.T) {
 	p.expect("large config", "mixer", "create configmap unit-runtime-mixer", "create pod unit-runtime-mixer")
 	configMap, err := p.host.CoreV1().ConfigMaps(ns).Get(context.Background(), "unit-runtime-mixer", metav1.GetOptions{})
 	require.NoError(t, err)
-	file := configMap.BinaryData[fieldpod.ConfigKey]
+	file := configMap.BinaryData[podspec.ConfigKey]
 	assert.Empty(t, configMap.Data)
 	require.LessOrEqual(t, len(file), MaxConfigBytes)
-	assert.Equal(t, configHash(file), p.pod("unit-runtime-mixer").Annotations[fieldpod.ConfigHashAnnotation])
+	assert.Equal(t, configHash(file), p.pod("unit-runtime-mixer").Annotations[podspec.ConfigHashAnnotation])
 	is, err := runtimeconfig.Parse(file)
 	require.NoError(t, err, "config rejected by the runtime")
 	assert.Len(t, is.Tags, 20_000, "config rejected by the runtime")
@@ -418,7 +418,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 		after  time.Duration
 		reason string
 	}{
-		{"node lost", corev1.ConditionUnknown, hosted.NodeLostAfter, "RuntimeReplaced Node edge-1 is unreachable"},
+		{"node lost", corev1.ConditionUnknown, hostpods.NodeLostAfter, "RuntimeReplaced Node edge-1 is unreachable"},
 		{"no response", corev1.ConditionTrue, failover.SilentLimit, "RuntimeReplaced Pod unit-runtime-mixer does not answer"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -442,7 +442,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 			p.expect("short silence", "mixer")
 
 			p.silent = tc.after
-			standby := fieldpod.StandbyName("mixer", pod.UID)
+			standby := podspec.StandbyName("mixer", pod.UID)
 			p.expect("silence at the time limit", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
 			assert.Equal(t, 1, strings.Count(p.events(), tc.reason+". A new runtime starts"))
 			assert.Equal(t, "unit-runtime-mixer", p.pod(standby).Spec.Volumes[0].ConfigMap.Name)
@@ -468,7 +468,7 @@ func TestRuntimeThatSteppedDownIsReplaced(t *testing.T) {
 		contact.Silent = 0
 		contact.Reported.SteppedDown = contact.UID == first.UID
 	}
-	assert.Subset(t, c.settle("mixer"), []string{"delete pod " + first.Name, "create pod " + fieldpod.StandbyName("mixer", first.UID)})
+	assert.Subset(t, c.settle("mixer"), []string{"delete pod " + first.Name, "create pod " + podspec.StandbyName("mixer", first.UID)})
 	assert.Contains(t, c.events(), "RuntimeReplaced Pod unit-runtime-mixer cannot operate the Unit")
 }
 
@@ -512,7 +512,7 @@ func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
 
 			moves(p, mixer, p.pod("unit-runtime-mixer"))
 			writes := p.settle("mixer")
-			standby := fieldpod.StandbyName("mixer", pod.UID)
+			standby := podspec.StandbyName("mixer", pod.UID)
 			assert.Contains(t, writes, "create pod "+standby)
 			assert.False(t, slices.ContainsFunc(writes, func(w string) bool { return strings.HasPrefix(w, "delete") }), "%q", writes)
 			// The device allows two connections, and its probe has one.
@@ -568,7 +568,7 @@ func TestOnlyPodsOnNodesArePolledForSilence(t *testing.T) {
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
 	p.put(unitNamed("mixer"))
 	p.settle("mixer")
-	for name, want := range map[string]time.Duration{"": hosted.ResyncAfter, "edge-1": failover.PodCheck} {
+	for name, want := range map[string]time.Duration{"": hostpods.ResyncAfter, "edge-1": failover.PodCheck} {
 		pod := p.pod("unit-runtime-mixer")
 		pod.Spec.NodeName = name
 		p.update(pod)

@@ -6,8 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
 // mayGrow reports whether a runtime that is too small may move to a larger pod. Such a move begins only in Idle: an edit must not disturb a
@@ -22,19 +22,19 @@ func isIdle(unit *v1alpha1.Unit) bool {
 }
 
 // loadOf returns the load of the config that a runtime gets. configMap is the one in use, or nil.
-func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) fieldpod.Load {
+func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) podspec.Load {
 	if c.tooLarge() && configMap != nil {
 		c = config{content: contentIn(configMap), text: len(textIn(configMap))}
 	}
 	configured := plantconfig.Config{Unit: &unit.Spec, Tags: c.content.Tags, Sources: c.content.TagsFrom}
-	return fieldpod.RuntimeLoad(configured, c.content.specs(), c.text)
+	return podspec.RuntimeLoad(configured, c.content.specs(), c.text)
 }
 
 // leastSize returns the smallest size that a new pod gets if there is no room for the wanted one.
-func (s observedState) leastSize() fieldpod.Size {
+func (s observedState) leastSize() podspec.Size {
 	if s.CanWait {
 		// The move can wait, so it does not take requests away.
-		return fieldpod.SizeOf(s.pod(s.Replaced))
+		return podspec.SizeOf(s.pod(s.Replaced))
 	}
-	return fieldpod.Smallest
+	return podspec.Smallest
 }

@@ -20,9 +20,9 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -52,14 +52,14 @@ func (c *cluster) become(state v1alpha1.UnitState) {
 }
 
 func (c *cluster) activeRuntimeSize() string {
-	return fieldpod.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
+	return podspec.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
 }
 
 // refuseLarge refuses pods that are larger than the smallest size.
 func (c *cluster) refuseLarge(refusal error) {
 	c.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
-		return fieldpod.SizeOf(pod) > fieldpod.Smallest, nil, refusal
+		return podspec.SizeOf(pod) > podspec.Smallest, nil, refusal
 	})
 }
 
@@ -108,7 +108,7 @@ func TestStandbyGetsTheSizeOfItsOwnConfig(t *testing.T) {
 		padded := next(c.unit, pad(bytes))
 		rendered, err := c.c.configOf(t.Context(), padded, nil, false)
 		require.NoError(t, err)
-		return loadOf(padded, rendered, nil).Size() > fieldpod.Smallest
+		return loadOf(padded, rendered, nil).Size() > podspec.Smallest
 	})
 	require.Positive(t, firstTooLarge)
 	c.edit(pad(firstTooLarge - 1))
@@ -142,7 +142,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 	const noRoom = "No node has room for size l (250m CPU, 256Mi memory)"
 	t.Run("a hold does not wait for room", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitRunning)
-		c.maxSize = new(fieldpod.Smallest)
+		c.maxSize = new(podspec.Smallest)
 		c.queue(100)
 		c.hang()
 		c.run(quiet + tick)
@@ -153,7 +153,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 	})
 	t.Run("a runtime grows as far as it can, once", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
-		c.maxSize = new(fieldpod.Smallest + 2)
+		c.maxSize = new(podspec.Smallest + 2)
 		c.queue(100)
 		c.run(2 * switchover)
 		assert.Equal(t, "m", c.activeRuntimeSize())
@@ -167,12 +167,12 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.queue(32)
 		c.run(switchover)
 		c.become(v1alpha1.UnitRunning)
-		c.maxSize = new(fieldpod.Smallest)
+		c.maxSize = new(podspec.Smallest)
 		c.queue(100)
 		c.c.Image = "unit-runtime:v2"
 		c.run(2 * switchover)
 		require.Len(t, c.pods(), 2, "the standby runtime waits for room")
-		c.maxSize = new(fieldpod.Smallest + 1)
+		c.maxSize = new(podspec.Smallest + 1)
 		c.run(switchover)
 		c.wantOneRuntime()
 		assert.Equal(t, "unit-runtime:v2", c.pods()[0].Spec.Containers[0].Image)
@@ -205,9 +205,9 @@ func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 	c := newSizedCluster(t, v1alpha1.UnitIdle)
 	requests := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("70m"), corev1.ResourceMemory: resource.MustParse("90Mi")}
 	c.c.Template.Spec.Containers = []corev1.Container{
-		{Name: fieldpod.RuntimeContainerName, Resources: corev1.ResourceRequirements{Requests: requests}},
+		{Name: podspec.RuntimeContainerName, Resources: corev1.ResourceRequirements{Requests: requests}},
 	}
-	c.c.room = hosted.NewRoom(c.c.objects, c.c.Template, c.clock)
+	c.c.room = hostpods.NewRoom(c.c.objects, c.c.Template, c.clock)
 	c.run(switchover)
 	active := c.unit.Status.RuntimePodUID
 	c.queue(100)
@@ -240,7 +240,7 @@ func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 					// Early standby runtimes have a quota.
 					c.c.quota.used = nil
 				case 1, 2:
-					c.maxSize = new(fieldpod.Size(random.IntN(5)))
+					c.maxSize = new(podspec.Size(random.IntN(5)))
 				case 3, 4, 5:
 					c.queue(1 + random.Int64N(200))
 				default:
@@ -253,8 +253,8 @@ func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 			c.become(v1alpha1.UnitIdle)
 			c.run(3 * switchover)
 			c.wantOneRuntime()
-			load := fieldpod.Load{QueueBytes: v1alpha1.PublishQueueBytes(c.unit.Spec.Publish.QueueSize)}
-			assert.GreaterOrEqual(t, fieldpod.WantedSizeOf(c.pods()[0]), load.Size())
+			load := podspec.Load{QueueBytes: v1alpha1.PublishQueueBytes(c.unit.Spec.Publish.QueueSize)}
+			assert.GreaterOrEqual(t, podspec.WantedSizeOf(c.pods()[0]), load.Size())
 		})
 	}
 }

@@ -15,10 +15,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -33,7 +33,7 @@ type cluster struct {
 	hangs     map[types.UID]bool
 	heard     map[types.UID]time.Time
 	// maxSize is the largest size for which the nodes have room, or nil.
-	maxSize *fieldpod.Size
+	maxSize *podspec.Size
 	// switchesOver lets a standby runtime take over from an active runtime that answers.
 	switchesOver bool
 	// sent has all Events.
@@ -75,7 +75,7 @@ func (c *cluster) schedule(pod *corev1.Pod) {
 		nodes = append(without(nodes, affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution[0].Preference), nodes...)
 	}
 	message := ""
-	if c.maxSize != nil && fieldpod.SizeOf(pod) > *c.maxSize {
+	if c.maxSize != nil && podspec.SizeOf(pod) > *c.maxSize {
 		nodes = nil
 		message = "0/1 nodes are available: 1 Insufficient cpu."
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 )
 
 // deployProblem is the reason and message of a runtime that is not as wanted. The zero value means no problem.

@@ -1,0 +1,148 @@
+package hostpods
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/klog/v2"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
+)
+
+const (
+	// DrainCheck is the time until the next attempt of a pod that cannot leave its node yet.
+	DrainCheck = 5 * time.Second
+	// AvoidedNodesAnnotation lists the nodes that a pod must not use, because they were in maintenance when it was created.
+	AvoidedNodesAnnotation = "fieldplane.dev/avoided-nodes"
+	// AllowedNodesAnnotation lists the only nodes that a pod may use.
+	AllowedNodesAnnotation = "fieldplane.dev/allowed-nodes"
+)
+
+// drainOf returns why runtimes and probes must leave a node, or "".
+func drainOf(node *corev1.Node) string {
+	switch {
+	case node.Spec.Unschedulable:
+		return fmt.Sprintf("node %s is cordoned", node.Name)
+	case metav1.HasLabel(node.ObjectMeta, talos.MaintenanceLabel):
+		return fmt.Sprintf("node %s is in maintenance", node.Name)
+	default:
+		return ""
+	}
+}
+
+// Draining reports whether runtimes and probes must leave the node of a pod.
+func Draining(nodes caches.Nodes, pod *corev1.Pod) bool {
+	node := nodes.Get("", pod.Spec.NodeName)
+	return node != nil && drainOf(node) != ""
+}
+
+// HasDestination reports whether a ready node other than its own would take a pod. It does not know whether that node has room.
+func HasDestination(nodes caches.Nodes, pod *corev1.Pod) bool {
+	return slices.ContainsFunc(nodes.All(), func(node *corev1.Node) bool { return takes(node, pod) })
+}
+
+// Destinations returns the names of all such nodes, sorted.
+func Destinations(nodes caches.Nodes, pod *corev1.Pod) []string {
+	var names []string
+	for _, node := range nodes.All() {
+		if takes(node, pod) {
+			names = append(names, node.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func takes(node *corev1.Node, pod *corev1.Pod) bool {
+	if node.Name == pod.Spec.NodeName || podspec.IsOurs(pod, podspec.Controller) {
+		return false
+	}
+	repels := func(taint corev1.Taint) bool {
+		tolerates := func(t corev1.Toleration) bool { return t.ToleratesTaint(klog.Background(), &taint, true) }
+		return taint.Effect != corev1.TaintEffectPreferNoSchedule && !slices.ContainsFunc(pod.Spec.Tolerations, tolerates)
+	}
+	health := HealthOf(node)
+	selected := labels.SelectorFromSet(pod.Spec.NodeSelector).Matches(labels.Set(node.Labels))
+	return selected && !health.Lost && health.Drain == "" && !slices.ContainsFunc(node.Spec.Taints, repels)
+}
+
+// AvoidMaintenance keeps a new pod away from the nodes in maintenance. If no other node would take the pod, it may use them: a
+// program on such a node is better than none. This exception does not apply to a pod that only exists for a move away from such a node.
+//
+// The affinity names the nodes, and not the label. A kubelet checks the affinities of its pods again when it starts, and would end
+// those that had to stay.
+func AvoidMaintenance(nodes caches.Nodes, pod *corev1.Pod, leaves bool) {
+	var names []string
+	for _, node := range nodes.All() {
+		if metav1.HasLabel(node.ObjectMeta, talos.MaintenanceLabel) {
+			names = append(names, node.Name)
+		}
+	}
+	if len(names) == 0 || (!leaves && !HasDestination(nodes, pod)) {
+		return
+	}
+	slices.Sort(names)
+	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, AvoidedNodesAnnotation, strings.Join(names, ","))
+	Exclude(pod, names...)
+}
+
+// AvoidsOtherNodes reports whether a pod finds no node, and a new one would have other nodes to choose from.
+func AvoidsOtherNodes(have, want *corev1.Pod) bool {
+	differs := func(key string) bool { return have.Annotations[key] != want.Annotations[key] }
+	return Unschedulable(have) && (differs(AvoidedNodesAnnotation) || differs(AllowedNodesAnnotation))
+}
+
+// Restrict allows the scheduler to use only some nodes for a pod. Call it before Exclude.
+func Restrict(pod *corev1.Pod, nodes ...string) {
+	var allowed corev1.NodeSelector
+	for _, node := range nodes {
+		allowed.NodeSelectorTerms = append(allowed.NodeSelectorTerms, podspec.NodeTerm(node))
+	}
+	nodeAffinityOf(pod).RequiredDuringSchedulingIgnoredDuringExecution = &allowed
+	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, AllowedNodesAnnotation, strings.Join(nodes, ","))
+}
+
+// Exclude forbids the scheduler to use some nodes for a pod.
+func Exclude(pod *corev1.Pod, nodes ...string) {
+	affinity := nodeAffinityOf(pod)
+	if affinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
+		affinity.RequiredDuringSchedulingIgnoredDuringExecution = &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{}}}
+	}
+	terms := affinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
+	for i := range terms {
+		terms[i].MatchFields = append(terms[i].MatchFields, NotOn(nodes...).MatchFields...)
+	}
+}
+
+// Prefer makes the scheduler prefer some nodes for a pod.
+func Prefer(pod *corev1.Pod, nodes corev1.NodeSelectorTerm) {
+	const maxWeight = 100
+	preferred := &nodeAffinityOf(pod).PreferredDuringSchedulingIgnoredDuringExecution
+	*preferred = append(*preferred, corev1.PreferredSchedulingTerm{Weight: maxWeight, Preference: nodes})
+}
+
+// NotOn selects all nodes except some.
+func NotOn(nodes ...string) corev1.NodeSelectorTerm {
+	var term corev1.NodeSelectorTerm
+	for _, node := range nodes {
+		// A requirement for a field takes only one value.
+		term.MatchFields = append(term.MatchFields, corev1.NodeSelectorRequirement{
+			Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpNotIn, Values: []string{node},
+		})
+	}
+	return term
+}
+
+func nodeAffinityOf(pod *corev1.Pod) *corev1.NodeAffinity {
+	if pod.Spec.Affinity == nil {
+		pod.Spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{}}
+	}
+	return pod.Spec.Affinity.NodeAffinity
+}

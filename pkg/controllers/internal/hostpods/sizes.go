@@ -1,0 +1,143 @@
+package hostpods
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/podspec"
+)
+
+// noRoomFor is how long new pods of a program get a smaller size after one found no room.
+const noRoomFor = time.Minute
+
+// Room gives a new pod the largest size for which the nodes and quotas have room, up to the wanted one. A program with small requests is
+// better than none.
+type Room struct {
+	objects  Objects
+	template corev1.PodTemplateSpec
+	clock    clock.PassiveClock
+
+	mu sync.Mutex
+	// withdrawn has the last pod of each program that found no node.
+	withdrawn map[types.NamespacedName]withdrawal
+}
+
+type withdrawal struct {
+	size podspec.Size
+	at   time.Time
+}
+
+// NewRoom returns a Room for the pods that are built with a template.
+func NewRoom(objects Objects, template corev1.PodTemplateSpec, c clock.PassiveClock) *Room {
+	return &Room{objects: objects, template: template, clock: c, withdrawn: map[types.NamespacedName]withdrawal{}}
+}
+
+// Create is CreatePod, with a smaller size down to least if there is no room. It then returns why.
+func (r *Room) Create(
+	ctx context.Context, program types.NamespacedName, want *corev1.Pod, least podspec.Size,
+) (foreign *corev1.Pod, why string, err error) {
+	wanted := podspec.SizeOf(want)
+	size := wanted
+	if last, found := r.lastWithdrawal(program); found {
+		size = min(wanted, max(least, last.size-1))
+		why = NoRoom(want)
+	}
+	for ; ; size-- {
+		pod := want.DeepCopy()
+		if size < wanted {
+			podspec.SetSize(pod, r.template, size)
+			metav1.SetMetaDataAnnotation(&pod.ObjectMeta, podspec.WantedSizeAnnotation, wanted.String())
+		}
+		foreign, err = r.objects.CreatePod(ctx, pod)
+		if !IsRefusal(err) || !r.shrinks(pod, least) {
+			break
+		}
+		why = Refused(pod, err)
+	}
+	if foreign != nil || err != nil || size == wanted {
+		return foreign, "", err
+	}
+	return nil, fmt.Sprintf("The pod starts with size %s. %s", size, why), nil
+}
+
+// Withdraw deletes a pod that finds no room, if it is larger than least. The next Create then tries the next smaller size.
+func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, least podspec.Size) error {
+	if !LacksRoom(have) || have.DeletionTimestamp != nil {
+		return nil
+	}
+	built := want.DeepCopy()
+	podspec.SetSize(built, r.template, podspec.SizeOf(have))
+	if !r.shrinks(built, least) {
+		return nil
+	}
+	r.mu.Lock()
+	r.withdrawn[program] = withdrawal{size: podspec.SizeOf(have), at: r.clock.Now()}
+	r.mu.Unlock()
+	return r.objects.DeletePod(ctx, have, false, NoRoom(have))
+}
+
+// Outgrown reports whether the load of a running pod has grown beyond its size. A size that has found no room does not count, so a full
+// node causes no series of replacements.
+func (r *Room) Outgrown(have, want *corev1.Pod) bool {
+	return have.Status.Phase == corev1.PodRunning && r.shrinks(want, podspec.WantedSizeOf(have))
+}
+
+// TooSmall returns a warning if a running pod requests less than the wanted one, or "".
+func (r *Room) TooSmall(have, want *corev1.Pod) string {
+	size := podspec.SizeOf(have)
+	if have.Status.Phase != corev1.PodRunning || !r.shrinks(want, size) {
+		return ""
+	}
+	advice := "Make room for it. Then delete the pod while its Units are Idle"
+	if r.Outgrown(have, want) {
+		advice = "The server replaces it when no active Unit depends on it"
+	}
+	return fmt.Sprintf("Pod %s has size %s, but needs %s. %s", have.Name, size, podspec.DescribeSize(want), advice)
+}
+
+// shrinks reports whether a pod from podspec.Build would request less with a size.
+func (r *Room) shrinks(pod *corev1.Pod, size podspec.Size) bool {
+	return size < podspec.SizeOf(pod) && !podspec.SameRequests(pod, r.template, size)
+}
+
+func (r *Room) lastWithdrawal(program types.NamespacedName) (withdrawal, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.withdrawn, func(_ types.NamespacedName, w withdrawal) bool { return r.clock.Since(w.at) >= noRoomFor })
+	last, found := r.withdrawn[program]
+	return last, found
+}
+
+// LacksRoom reports whether the scheduler found a node too full for the requests of a pod, and no other one. Only its message shows that.
+func LacksRoom(pod *corev1.Pod) bool {
+	return Unschedulable(pod) && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return strings.Contains(c.Message, "Insufficient cpu") || strings.Contains(c.Message, "Insufficient memory")
+	})
+}
+
+// NoRoom explains that no node takes the requests of a pod.
+func NoRoom(pod *corev1.Pod) string {
+	return "No node has room for " + podspec.DescribeSize(pod) + ": add a node, or remove other pods"
+}
+
+// IsRefusal reports whether the host cluster does not admit a pod. A quota returns Forbidden, and a webhook BadRequest. A policy returns
+// Invalid, and so does a request above the default limit of a LimitRange.
+func IsRefusal(err error) bool {
+	return apierrors.IsForbidden(err) || apierrors.IsBadRequest(err) || apierrors.IsInvalid(err)
+}
+
+// Refused explains that the host cluster forbids a pod, for example because of a quota.
+func Refused(pod *corev1.Pod, err error) string {
+	return fmt.Sprintf("The host cluster refuses %s: %v", podspec.DescribeSize(pod), err)
+}

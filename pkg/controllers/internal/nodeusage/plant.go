@@ -1,0 +1,104 @@
+// Package nodeusage finds out what the Nodes of the host cluster do for the Units, and what keeps runtimes and probes from leaving one
+// without a hold (L-03). Except for the last check of the Units, it reads only caches.
+package nodeusage
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/podspec"
+)
+
+// Index has the IOModules of the Units. *sharedindex.Index implements it.
+type Index interface {
+	HasSynced() bool
+	RequiredBy(unit *v1alpha1.Unit) []string
+	SharesConnection(module types.NamespacedName, unitExists func(name string) bool, oneMore bool) bool
+}
+
+// Plant implements evacuation.Plant. Every field is required. The caller starts the informers.
+type Plant struct {
+	Client           physicalclient.UnitsGetter
+	Units            caches.Units
+	Index            Index
+	Modules          caches.IOModules
+	Profiles         caches.DeviceProfiles
+	Controllers      caches.Controllers
+	Nodes            caches.Nodes
+	Probes, Runtimes caches.Pods
+	Clock            clock.PassiveClock
+}
+
+var _ evacuation.Plant = &Plant{}
+
+// Synced reports whether all caches are filled. Until then, the other methods may miss Units.
+func (p *Plant) Synced() bool {
+	return p.Units.HasSynced() && p.Index.HasSynced() && p.Modules.HasSynced() && p.Profiles.HasSynced() &&
+		p.Controllers.HasSynced() && p.Nodes.HasSynced() && p.Probes.HasSynced() && p.Runtimes.HasSynced()
+}
+
+// Active implements evacuation.Plant.
+func (p *Plant) Active() []types.NamespacedName {
+	var active []types.NamespacedName
+	for _, unit := range p.Units.All() {
+		if isActive(unit) {
+			active = append(active, work.Key(unit))
+		}
+	}
+	slices.SortFunc(active, byName)
+	return active
+}
+
+// On implements evacuation.Plant.
+func (p *Plant) On(node string) evacuation.Usage {
+	var usage evacuation.Usage
+	if node == "" {
+		return usage
+	}
+	namespaces := map[string]bool{}
+	for _, unit := range p.Active() {
+		namespaces[unit.Namespace] = true
+	}
+	kept := map[types.NamespacedName]bool{}
+	for _, namespace := range slices.Sorted(maps.Keys(namespaces)) {
+		active := p.activeIn(namespace)
+		for _, u := range active {
+			d := p.dependence(u, active, node)
+			if d.exists {
+				usage.Units = append(usage.Units, evacuation.Unit{NamespacedName: work.Key(u), Blocker: d.blocker, Safe: isSafe(u.Unit)})
+			}
+			for _, pod := range d.pods {
+				kept[work.Key(pod)] = true
+			}
+		}
+	}
+	for _, pod := range slices.Concat(p.Probes.All(), p.Runtimes.All()) {
+		// After an eviction, such a pod would start on the same node again.
+		staysAnyway := pod.Spec.NodeName == node && !hostpods.HasDestination(p.Nodes, pod)
+		if staysAnyway && (podspec.IsProbe(pod) || podspec.IsOurs(pod, podspec.Unit)) {
+			kept[work.Key(pod)] = true
+		}
+	}
+	usage.Pods = slices.SortedFunc(maps.Keys(kept), byName)
+	return usage
+}
+
+func isActive(unit *v1alpha1.Unit) bool {
+	return unit.Status.State != "" && isa88.Active(isa88.State(unit.Status.State))
+}
+
+func byName(a, b types.NamespacedName) int {
+	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
+}

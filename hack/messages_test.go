@@ -23,12 +23,12 @@ var allowedReaders = map[string]string{
 	"pkg/talos/render/bundle.go oneLine":                   foreignText + "Talos's machinery",
 	"pkg/talos/render/patch.go loadPatch":                  foreignText + "Talos's machinery",
 	"pkg/controllers/internal/hostpods/sizes.go LacksRoom": foreignText + "the scheduler",
-	"pkg/client/errors.go Refusal":                         foreignText + "Kubernetes's library",
+	"pkg/frontend/errors.go Refusal":                       foreignText + "Kubernetes's library",
 	"pkg/driver/opcua/trust.go unreadable":                 foreignText + "package x509",
 
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":           anyWording + "removes the settings of the target",
-	"pkg/client/errors.go FirstLine":         anyWording + "shortens it",
+	"pkg/frontend/errors.go FirstLine":       anyWording + "shortens it",
 	"pkg/util/prose/prose.go WithFullStop":   anyWording + "adds a full stop",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",

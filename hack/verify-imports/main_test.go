@@ -49,8 +49,8 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		},
 		{name: "console imports the plugin", file: "pkg/console/a.go", imports: module + "/pkg/cli/terminal", want: "imports pkg/cli"},
 		{name: "console's program imports the plugin", file: "cmd/fieldplane-console/a.go", imports: module + "/pkg/cli", want: "may"},
-		{name: "client imports talos", file: "pkg/client/a.go", imports: module + "/pkg/talos/render", want: "imports pkg/talos"},
-		{name: "client imports cobra", file: "pkg/client/a.go", imports: "github.com/spf13/cobra", want: "pkg/client must do without"},
+		{name: "client imports talos", file: "pkg/frontend/a.go", imports: module + "/pkg/talos/render", want: "imports pkg/talos"},
+		{name: "client imports cobra", file: "pkg/frontend/a.go", imports: "github.com/spf13/cobra", want: "pkg/frontend must do without"},
 		{name: "types import the ranges", file: "pkg/validation/talosrules/a.go", imports: module + "/pkg/util/ranges"},
 		{
 			name:    "types import another talos package",

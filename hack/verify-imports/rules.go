@@ -27,7 +27,7 @@ func rules() []rule {
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
 		plantFloor = except(field, "pkg/talos")
 		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal", "pkg/validation/manifest"}, field...)
-		commands   = append([]string{"pkg/client", plugin + "/connection", plugin + "/terminal"}, field...)
+		commands   = append([]string{"pkg/frontend", plugin + "/connection", plugin + "/terminal"}, field...)
 		frame      = append([]string{"pkg/controllers/internal/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
 	)
@@ -110,8 +110,8 @@ func rules() []rule {
 
 		{path: "pkg/apiserver", imports: assembly, kubernetes: true},
 
-		{path: "pkg/client", imports: append([]string{"artifacts/profiles"}, console...), kubernetes: true, without: notInConsole},
-		{path: "pkg/console", imports: append([]string{"pkg/client", "pkg/version"}, console...), kubernetes: true, without: notInConsole},
+		{path: "pkg/frontend", imports: append([]string{"artifacts/profiles"}, console...), kubernetes: true, without: notInConsole},
+		{path: "pkg/console", imports: append([]string{"pkg/frontend", "pkg/version"}, console...), kubernetes: true, without: notInConsole},
 
 		{path: "cmd/fieldplane-apiserver", imports: append([]string{"pkg/apiserver"}, assembly...), kubernetes: true},
 		// Programs on the plant's floor and on a user's machine carry nothing
@@ -119,7 +119,7 @@ func rules() []rule {
 		{path: "cmd/io-probe", imports: field, kubernetes: true},
 		{path: "cmd/unit-runtime", imports: field, kubernetes: true},
 		{path: "cmd/kubectl-fieldplane", imports: []string{plugin}, kubernetes: true},
-		{path: "cmd/fieldplane-console", imports: []string{"pkg/client", "pkg/console", "pkg/version"}, kubernetes: true},
+		{path: "cmd/fieldplane-console", imports: []string{"pkg/frontend", "pkg/console", "pkg/version"}, kubernetes: true},
 		{
 			path: plugin,
 			imports: append([]string{
@@ -141,8 +141,8 @@ func rules() []rule {
 		{path: plugin + "/overrides", imports: commands, kubernetes: true},
 		{path: plugin + "/backups", imports: append([]string{"pkg/backup"}, commands...), kubernetes: true},
 		{path: plugin + "/uninstall", imports: commands, kubernetes: true},
-		{path: plugin + "/connection", imports: append([]string{"pkg/client", plugin + "/terminal"}, field...), kubernetes: true},
-		{path: plugin + "/terminal", imports: []string{"generated/clientset/versioned/scheme", "pkg/client", "pkg/util"}, kubernetes: true},
+		{path: plugin + "/connection", imports: append([]string{"pkg/frontend", plugin + "/terminal"}, field...), kubernetes: true},
+		{path: plugin + "/terminal", imports: []string{"generated/clientset/versioned/scheme", "pkg/frontend", "pkg/util"}, kubernetes: true},
 		{path: "hack", imports: clients, kubernetes: true},
 		{path: "hack/reference", imports: []string{"cmd", plugin, "pkg/apiserver", "pkg/talos/kinds"}, kubernetes: true},
 	}

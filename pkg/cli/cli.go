@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/uninstall"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 	"github.com/fieldplane/fieldplane/pkg/cli/validate"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/version"
@@ -30,9 +30,9 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 	term := terminal.New(streams)
 	cmd := newCommand(connection.Environment{
 		Terminal: term,
-		Connect:  func() (client.Target, error) { return connection.Open(flags, term.ErrOut) },
+		Connect:  func() (frontend.Target, error) { return connection.Open(flags, term.ErrOut) },
 		Contexts: flags.Contexts,
-		ConnectTo: func(context string) (client.Target, error) {
+		ConnectTo: func(context string) (frontend.Target, error) {
 			return connection.Open(flags.In(context), term.ErrOut)
 		},
 		ReadTalosCluster: adoption.Read,

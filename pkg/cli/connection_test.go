@@ -13,7 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -42,15 +42,15 @@ contexts:
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			flags := &connection.Flags{}
-			var have client.Target
+			var have frontend.Target
 			var out bytes.Buffer
 			cmd := newCommand(connection.Environment{
 				Terminal: terminal.Terminal{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}},
-				Connect: func() (client.Target, error) {
+				Connect: func() (frontend.Target, error) {
 					var err error
 					have, err = connection.Open(flags, &out)
 					require.NoError(t, err)
-					return client.Target{}, client.NewError("far enough", "")
+					return frontend.Target{}, frontend.NewError("far enough", "")
 				},
 			})
 			flags.Add(cmd.PersistentFlags())

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const consoleLong = `Serve the operator console to a browser on this computer: the state of the plant, its alarms, Units, devices and
@@ -45,7 +45,7 @@ func newConsoleCommand(env connection.Environment) *cobra.Command {
 			// Only this computer can connect.
 			listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 			if err != nil {
-				return client.NewError("cannot serve the console: "+err.Error(), "Choose another --port, or none for a free one.")
+				return frontend.NewError("cannot serve the console: "+err.Error(), "Choose another --port, or none for a free one.")
 			}
 			local := console.Local{Timers: env.Timers, Target: target, ConnectTo: env.ConnectTo}
 			if env.Contexts != nil {
@@ -55,7 +55,7 @@ func newConsoleCommand(env connection.Environment) *cobra.Command {
 			fmt.Fprintf(env.Out, "Open the console: %s\n", link)
 			fmt.Fprintln(env.ErrOut, "The link works once, in a browser on this computer. Press Ctrl-C to end the console.")
 			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-				return client.NewError("the console ended: "+err.Error(), "Run the command again.")
+				return frontend.NewError("the console ended: "+err.Error(), "Run the command again.")
 			}
 			return nil
 		},

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -68,9 +68,9 @@ func checkCommand(cmd *cobra.Command, args []string) error {
 	problem := fmt.Sprintf("unknown command %q", strings.Join(words[:len(path)+1], " "))
 	closest, score := closestCommands(cmd.Root(), words[:min(len(words), comparedWords)])
 	if score == 0 {
-		return client.NewError(problem, "List the commands with: kubectl fieldplane --help")
+		return frontend.NewError(problem, "List the commands with: kubectl fieldplane --help")
 	}
-	return client.NewError(problem, "Did you mean this?\n  "+strings.Join(closest, "\n  "))
+	return frontend.NewError(problem, "Did you mean this?\n  "+strings.Join(closest, "\n  "))
 }
 
 // verbBeforeNoun reports whether the words are VERB NOUN NAME for a verb that both the top level and the noun have.

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -108,7 +108,7 @@ func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops(
 func (a *Action) reads() bool { return a.Channels != nil || a.Trends != nil || a.Manifest != nil }
 
 // runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter.
-func (a *Action) runAs(ctx context.Context, timers client.Timers, site string, users []client.Target) (result any, err error) {
+func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string, users []frontend.Target) (result any, err error) {
 	for i, user := range users {
 		attempt, cancel := ctx, func() {}
 		if i < len(users)-1 {
@@ -130,7 +130,7 @@ func (a *Action) runAs(ctx context.Context, timers client.Timers, site string, u
 }
 
 // run executes the action in the namespace of the target.
-func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target) (any, error) {
+func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Target) (any, error) {
 	switch {
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{
@@ -144,18 +144,18 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 		if minutes := a.Command.ManualMinutes; minutes != nil {
 			spec.ManualFor = &metav1.Duration{Duration: time.Duration(*minutes) * time.Minute}
 		}
-		command := client.Command{Timers: timers, Target: t, Unit: a.Command.Unit, Spec: spec, Timeout: client.CommandTimeout}
+		command := frontend.Command{Timers: timers, Target: t, Unit: a.Command.Unit, Spec: spec, Timeout: frontend.CommandTimeout}
 		return nil, execute(ctx, command)
 	case a.Recover != nil:
 		spec := physical.UnitCommandSpec{
 			Command: physical.CommandRestart, Reason: strings.TrimSpace(a.Recover.Reason), ID: string(uuid.NewUUID()),
 		}
-		return nil, recoverUnit(ctx, client.Command{
-			Timers: timers, Target: t, Unit: a.Recover.Unit, Spec: spec, Timeout: client.CommandTimeout, ConfirmedHold: a.Recover.Hold,
+		return nil, recoverUnit(ctx, frontend.Command{
+			Timers: timers, Target: t, Unit: a.Recover.Unit, Spec: spec, Timeout: frontend.CommandTimeout, ConfirmedHold: a.Recover.Hold,
 		})
 	case a.Write != nil:
 		writes := []physical.TagWrite{{Tag: a.Write.Tag, Value: a.Write.Value}}
-		return nil, client.WriteTags(ctx, t, a.Write.Unit, strings.TrimSpace(a.Write.Reason), writes)
+		return nil, frontend.WriteTags(ctx, t, a.Write.Unit, strings.TrimSpace(a.Write.Reason), writes)
 	case a.Acknowledge != nil:
 		return acknowledge(ctx, t, a.Acknowledge.Alarms, strings.TrimSpace(a.Acknowledge.Reason))
 	case a.Shelve != nil:
@@ -172,22 +172,22 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 		if !spec.End {
 			spec.Duration = &metav1.Duration{Duration: time.Duration(o.Minutes) * time.Minute}
 		}
-		_, err := client.Override(ctx, t, o.Name, spec)
+		_, err := frontend.Override(ctx, t, o.Name, spec)
 		return nil, err
 	case a.Channels != nil:
-		channels, err := client.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
+		channels, err := frontend.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
 		if err != nil {
-			return nil, client.ExplainChannels(err, t.Namespace, a.Channels.Module)
+			return nil, frontend.ExplainChannels(err, t.Namespace, a.Channels.Module)
 		}
 		explainChannels(channels.Items)
 		return channels, nil
 	case a.Add != nil:
-		return add(ctx, client.Addition{Target: t, Scan: a.Add.Scan, Devices: []string{a.Add.Device}}, a.Add.Create)
+		return add(ctx, frontend.Addition{Target: t, Scan: a.Add.Scan, Devices: []string{a.Add.Device}}, a.Add.Create)
 	case a.Trends != nil:
 		return readTrends(ctx, t, a.Trends.Unit, a.Trends.Tags)
 	case a.Manifest != nil:
 		return controlModule(ctx, t, a.Manifest.Module, a.Manifest.Channels)
 	default:
-		return nil, client.NewError("the page is newer than the console", "Reload the page.")
+		return nil, frontend.NewError("the page is newer than the console", "Reload the page.")
 	}
 }

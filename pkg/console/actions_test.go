@@ -17,14 +17,14 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // problemOf runs an action of the page, and returns the problem that the page gets.
 func problemOf(t *testing.T, request string, server *fake.Clientset) string {
 	var action Action
 	require.NoError(t, json.Unmarshal([]byte(request), &action))
-	if _, err := action.run(t.Context(), client.RealTimers(), client.Target{Client: server, Namespace: "site-a"}); err != nil {
+	if _, err := action.run(t.Context(), frontend.RealTimers(), frontend.Target{Client: server, Namespace: "site-a"}); err != nil {
 		return explainError(err)
 	}
 	return ""
@@ -105,7 +105,7 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 		sent = append(sent, create.Name+" "+spec.OccurrenceID+" "+spec.Reason)
 		return true, create.Object, answers[create.Name]
 	})
-	target := client.Target{Client: server, Namespace: "site-a"}
+	target := frontend.Target{Client: server, Namespace: "site-a"}
 
 	begunAgain, err := acknowledge(t.Context(), target, []Occurrence{{"again", "1"}, {"gone", "2"}, {"hot", "3"}}, "seen")
 	require.NoError(t, err)
@@ -119,8 +119,8 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 // Req: F-08, U-03
 func TestPageAddsOneFoundDevice(t *testing.T) {
 	server := fake.NewSimpleClientset(&physical.DeviceScan{ObjectMeta: named("a"), Status: plugintest.Found()})
-	found := func(device string) client.Addition {
-		return client.Addition{Target: client.Target{Client: server, Namespace: "site-a"}, Scan: "a", Devices: []string{device}}
+	found := func(device string) frontend.Addition {
+		return frontend.Addition{Target: frontend.Target{Client: server, Namespace: "site-a"}, Scan: "a", Devices: []string{device}}
 	}
 	created := func() []string {
 		list, err := server.PhysicalV1alpha1().IOModules("site-a").List(t.Context(), metav1.ListOptions{})

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -124,7 +124,7 @@ func alarmsOf(s *snapshot) *alarms {
 // affectedUnits returns the Units that an Alarm or its consequences are about.
 func affectedUnits(s *snapshot, alarm *physical.Alarm) []string {
 	var units []string
-	for _, source := range client.AlarmSources(alarm) {
+	for _, source := range frontend.AlarmSources(alarm) {
 		switch source.Kind {
 		case isa18.KindUnit:
 			units = append(units, source.Name)
@@ -164,7 +164,7 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		alarm.Unit = spec.Name
 		alarm.NotSafe = spec.Reason == physical.ReasonNotSafe && source.Active()
 		// The Unit and its Alarm have their own watches, so the Unit can be safe already.
-		if unit := s.units[spec.Name]; alarm.NotSafe && unit != nil && client.Unsafe(unit) != nil {
+		if unit := s.units[spec.Name]; alarm.NotSafe && unit != nil && frontend.Unsafe(unit) != nil {
 			alarm.Command = offeredCommand(s, unit)
 		}
 		// The banner shows alarms on every page. CLEAR can start equipment, so users must not find it where they silence an alarm.

@@ -14,7 +14,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
@@ -157,7 +157,7 @@ func TestBannerPrefersUnacknowledgedAlarms(t *testing.T) {
 
 // Req: R-05, U-04
 func TestUnreadableAlarmsAreReported(t *testing.T) {
-	f := newFeed("site-a", []kind{{resource: resourceAlarms}}, client.RealTimers())
+	f := newFeed("site-a", []kind{{resource: resourceAlarms}}, frontend.RealTimers())
 	for _, step := range []struct {
 		problem error
 		want    string

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // fingerprintStart is the number of characters of a fingerprint that an approver has to type.
@@ -28,25 +28,25 @@ type Approval struct {
 }
 
 // approve returns the review of an approval. If the approval has the hash of this review, it also approves the machine.
-func approve(ctx context.Context, t client.Target, approval Approval) (*talos.MachineReview, error) {
-	machine, err := client.GetMachine(ctx, t, approval.Machine)
+func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.MachineReview, error) {
+	machine, err := frontend.GetMachine(ctx, t, approval.Machine)
 	if err != nil {
 		return nil, err
 	}
 	typed := strings.TrimSpace(approval.Fingerprint)
-	seen := client.HardwareOf(machine).Fingerprint
+	seen := frontend.HardwareOf(machine).Fingerprint
 	switch {
 	case len(typed) < fingerprintStart:
-		return nil, client.NewError(fmt.Sprintf("the first %d characters of the fingerprint are missing", fingerprintStart),
+		return nil, frontend.NewError(fmt.Sprintf("the first %d characters of the fingerprint are missing", fingerprintStart),
 			"Read them on the machine's own screen.")
 	case seen == "":
-		return nil, client.NewError("the fingerprint of the machine is not known yet", "Wait for the next search.")
+		return nil, frontend.NewError("the fingerprint of the machine is not known yet", "Wait for the next search.")
 	case !strings.HasPrefix(seen, typed):
-		return nil, client.NewError("DO NOT APPROVE: the machine at this address has another fingerprint than its screen shows",
+		return nil, frontend.NewError("DO NOT APPROVE: the machine at this address has another fingerprint than its screen shows",
 			"Read the last line \"server certificate issued\" again, and wait a minute for the next search. "+
 				"If they still differ, find out which machine answers.")
 	}
-	values := client.ApprovalValues{
+	values := frontend.ApprovalValues{
 		Role: approval.Role, Hostname: approval.Hostname, Fingerprint: seen, AcceptShared: approval.AcceptShared,
 	}
 	if approval.Disk != "" {
@@ -55,7 +55,7 @@ func approve(ctx context.Context, t client.Target, approval Approval) (*talos.Ma
 	if err := values.Check(); err != nil {
 		return nil, err
 	}
-	approver := client.Approver{Target: t}
+	approver := frontend.Approver{Target: t}
 	reviewed, err := approver.Review(ctx, machine, values, approval.Review, approval.Renew)
 	switch {
 	case err != nil:
@@ -63,7 +63,7 @@ func approve(ctx context.Context, t client.Target, approval Approval) (*talos.Ma
 	case approval.Review == "":
 		return reviewed.Review, nil
 	case reviewed.Review.Renewal != nil && !approval.Renew:
-		return nil, client.NewError("the approval needs a renewal, which erases the install disk again", "Accept the renewal.")
+		return nil, frontend.NewError("the approval needs a renewal, which erases the install disk again", "Accept the renewal.")
 	}
 	return reviewed.Review, approver.Write(ctx, reviewed)
 }

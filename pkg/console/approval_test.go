@@ -9,7 +9,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: U-03, T-18, I-13
@@ -23,7 +23,7 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 		Fingerprint: plugintest.Fingerprint[:8],
 	}
 	before := plugintest.NewSession(nil, shown, plugintest.PlantCluster())
-	review, err := approve(t.Context(), client.Target{Client: before.Client, Namespace: "site-a"}, approval)
+	review, err := approve(t.Context(), frontend.Target{Client: before.Client, Namespace: "site-a"}, approval)
 	require.NoError(t, err)
 	assert.Empty(t, before.Writes(), "approved without a review")
 	assert.Equal(t, []talos.ReviewedSetting{{Path: "machine.sysctls.a", Value: "b"}}, review.Patches[0].Settings)
@@ -65,7 +65,7 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 				test.edit(&asked)
 			}
 			s := plugintest.NewSession(nil, stored, plugintest.PlantCluster())
-			_, err := approve(t.Context(), client.Target{Client: s.Client, Namespace: "site-a"}, asked)
+			_, err := approve(t.Context(), frontend.Target{Client: s.Client, Namespace: "site-a"}, asked)
 			if test.problem != "" {
 				assert.ErrorContains(t, err, test.problem)
 				assert.Empty(t, s.Writes())

@@ -11,7 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -49,7 +49,7 @@ func newClusters(ctx context.Context, local Local) *clusters {
 	return all
 }
 
-func (c *clusters) add(name string, target client.Target) *cluster {
+func (c *clusters) add(name string, target frontend.Target) *cluster {
 	one := newCluster(c.context, c.Timers, target)
 	one.name = name
 	one.names = c.Contexts
@@ -70,7 +70,7 @@ func (c *clusters) get(name string) (*cluster, error) {
 		return c.selected, nil
 	}
 	if !slices.Contains(c.Contexts, name) {
-		return nil, fmt.Errorf("the kubeconfig has no context %s", client.Clean(name))
+		return nil, fmt.Errorf("the kubeconfig has no context %s", frontend.Clean(name))
 	}
 	target, err := c.ConnectTo(name)
 	if err != nil {
@@ -81,8 +81,8 @@ func (c *clusters) get(name string) (*cluster, error) {
 
 // cluster has what the open pages of one user of a cluster share.
 type cluster struct {
-	client.Timers
-	client.Target
+	frontend.Timers
+	frontend.Target
 	// context ends with the console.
 	context context.Context
 	// name is the context in the kubeconfig, and names are all of them.
@@ -106,7 +106,7 @@ type cluster struct {
 	delay time.Duration
 }
 
-func newCluster(ctx context.Context, timers client.Timers, target client.Target) *cluster {
+func newCluster(ctx context.Context, timers frontend.Timers, target frontend.Target) *cluster {
 	return &cluster{
 		Timers: timers, Target: target, context: ctx, refused: func() {},
 		readers: map[string]*reader{}, sites: []string{target.Namespace},
@@ -132,7 +132,7 @@ func (c *cluster) repeatLookup() {
 		if c.Clock.Now().Sub(last) >= lookupEvery && c.connected() {
 			now := c.Clock.Now()
 			// A refusal is an answer too. A lookup without an answer is repeated soon.
-			if err := c.lookup(); err == nil || client.Answered(err) {
+			if err := c.lookup(); err == nil || frontend.Answered(err) {
 				last = now
 			}
 		}
@@ -160,7 +160,7 @@ func (c *cluster) ping() {
 	if c.context.Err() != nil {
 		return
 	}
-	if err != nil && !client.Answered(err) {
+	if err != nil && !frontend.Answered(err) {
 		// Watches on a dead connection would be silent for up to a minute.
 		c.Live.Disconnect()
 	}
@@ -183,7 +183,7 @@ func (c *cluster) ping() {
 
 // lookup reads the name of the user and the names of the sites. Without an answer, it keeps the last ones.
 func (c *cluster) lookup() error {
-	ctx, cancel := context.WithTimeout(c.context, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(c.context, frontend.ReadTimeout)
 	defer cancel()
 	user, userErr := c.Live.UserName(ctx)
 	sites, sitesErr := siteNames(ctx, kindsOf(c.Client, metav1.NamespaceAll), c.Namespace)
@@ -212,7 +212,7 @@ func (c *cluster) checkRights(ctx context.Context, r *reader) {
 	var confirmedAt time.Time
 	for ctx.Err() == nil {
 		began := c.Clock.Now()
-		lookup, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+		lookup, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 		user, err := readRights(lookup, c.Live, r.feed.namespace, checked)
 		cancel()
 		// Without permissions, the page has no button for HOLD.
@@ -294,7 +294,7 @@ func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
 		Annunciation: annunciation, AlarmsProblem: s.alarmsProblem,
 	}
 	if f.Outage == nil && !s.lostAt.IsZero() && s.lostReason != "" {
-		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: client.Clean(s.lostReason)}
+		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: frontend.Clean(s.lostReason)}
 	}
 	return f
 }

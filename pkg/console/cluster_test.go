@@ -11,7 +11,7 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // A HOLD must never reach another cluster than the one that the page names.
@@ -20,7 +20,7 @@ import (
 func TestUnreachableClusterIsNotReplaced(t *testing.T) {
 	first := &cluster{name: "north"}
 	all := &clusters{Local: Local{Contexts: []string{"north", "south"}}, selected: first, open: map[string]*cluster{"north": first}}
-	all.ConnectTo = func(string) (client.Target, error) { return client.Target{}, errors.New("no credentials") }
+	all.ConnectTo = func(string) (frontend.Target, error) { return frontend.Target{}, errors.New("no credentials") }
 	for name, want := range map[string]*cluster{"": first, "north": first, "south": nil, "gone": nil} {
 		have, err := all.get(name)
 		assert.Same(t, want, have, "context %q", name)
@@ -32,7 +32,7 @@ func TestUnreachableClusterIsNotReplaced(t *testing.T) {
 func TestButtonsAppearAfterShortOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		requests := 0
-		live := client.Live{Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
+		live := frontend.Live{Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 			if requests++; requests <= 2 {
 				return authorizationv1.SubjectRulesReviewStatus{}, errors.New("connection refused")
 			}
@@ -42,7 +42,7 @@ func TestButtonsAppearAfterShortOutage(t *testing.T) {
 			}, nil
 		}}
 		ctx, cancel := context.WithCancel(t.Context())
-		site := newCluster(ctx, client.RealTimers(), client.Target{
+		site := newCluster(ctx, frontend.RealTimers(), frontend.Target{
 			Client: fake.NewSimpleClientset(), Live: live,
 		}).follow("site-a")
 		time.Sleep(5 * time.Second)
@@ -59,7 +59,7 @@ func TestLookupDoesNotHideLostConnection(t *testing.T) {
 		// The connection is lost when the second lookup begins.
 		secondLookup := time.Now().Add(lookupEvery)
 		lost := make(chan struct{})
-		live := client.Live{
+		live := frontend.Live{
 			UserName: func(ctx context.Context) (string, error) {
 				if time.Now().Before(secondLookup) {
 					return "operator", nil
@@ -78,7 +78,7 @@ func TestLookupDoesNotHideLostConnection(t *testing.T) {
 			},
 			Disconnect: func() {},
 		}
-		c := newCluster(t.Context(), client.RealTimers(), client.Target{
+		c := newCluster(t.Context(), frontend.RealTimers(), frontend.Target{
 			Client: fake.NewSimpleClientset(), Live: live,
 		})
 		go c.run()

@@ -9,8 +9,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/explain"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -52,7 +52,7 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		State:           string(cmp.Or(status.State, physical.ModuleUnknown)),
 		Mark:            markOf(module, out != nil),
 		Since:           milliseconds(status.LastTransitionTime),
-		Endpoint:        client.Endpoint(module),
+		Endpoint:        frontend.Endpoint(module),
 		Protocol:        string(module.Spec.Protocol),
 		Channels:        ptr.Deref(status.ChannelCount, 0),
 		Units:           s.neededBy[module.Name],
@@ -69,9 +69,9 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."
 		row.Todo = explanation.Todo
-	case client.Exchanged(module) != nil:
+	case frontend.Exchanged(module) != nil:
 		row.What = "was exchanged."
-		row.Todo = client.Exchanged(module).Message
+		row.Todo = frontend.Exchanged(module).Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
 		row.What = prose.Sentence(cmp.Or(status.Message, status.Reason))
 	}

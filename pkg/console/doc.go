@@ -5,7 +5,7 @@
 //	→ view (rows for the page) → session (changes over a WebSocket)
 //
 // Views are pure functions of a snapshot, and of the tags and journal records that the session follows for its page. The page in web/
-// shows them and sends actions, which use pkg/client, as the plugin's commands do. Alarms are the server's: the console only groups them.
+// shows them and sends actions, which use pkg/frontend, as the plugin's commands do. Alarms are the server's: the console only groups them.
 //
 // The exported types are the messages of the page, except those in local.go and visitors.go. hack/update-console.sh generates
 // web/src/model.ts from them.

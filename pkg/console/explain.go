@@ -6,7 +6,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -18,11 +18,11 @@ func explainError(err error) string {
 	case apierrors.IsUnauthorized(err):
 		return "The cluster no longer accepts your credentials."
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
-		return prose.Sentence(client.Refusal(err, nil))
-	case !client.Answered(err):
-		if _, explained := errors.AsType[*client.Error](err); !explained {
-			return "The cluster does not answer: " + client.FirstLine(err)
+		return prose.Sentence(frontend.Refusal(err, nil))
+	case !frontend.Answered(err):
+		if _, explained := errors.AsType[*frontend.Error](err); !explained {
+			return "The cluster does not answer: " + frontend.FirstLine(err)
 		}
 	}
-	return prose.Sentence(client.FirstLine(err))
+	return prose.Sentence(frontend.FirstLine(err))
 }

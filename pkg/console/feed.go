@@ -18,7 +18,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // kind is a kind of objects that a feed follows.
@@ -71,7 +71,7 @@ func kindsOf(server versioned.Interface, namespace string) []kind {
 
 // feed keeps one copy of the objects of a site up to date, for all its readers.
 type feed struct {
-	client.Timers
+	frontend.Timers
 	namespace string
 	// stop ends the feed, and waits for that.
 	stop func()
@@ -98,7 +98,7 @@ var (
 	errNoReader   = errors.New("it has not confirmed the rights of any user")
 )
 
-func newFeed(namespace string, kinds []kind, timers client.Timers) *feed {
+func newFeed(namespace string, kinds []kind, timers frontend.Timers) *feed {
 	f := &feed{
 		Timers:       timers,
 		namespace:    namespace,

@@ -12,7 +12,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 var now = plugintest.Now()
@@ -21,7 +21,7 @@ func named(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: 
 
 // plantOf returns a site with these objects.
 func plantOf(objects ...metav1.Object) *snapshot {
-	f := newFeed("site-a", nil, client.Timers{})
+	f := newFeed("site-a", nil, frontend.Timers{})
 	for _, object := range objects {
 		var resource string
 		switch object.(type) {

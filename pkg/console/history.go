@@ -6,7 +6,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -84,9 +84,9 @@ func (r records) entries(zone *time.Location) []Entry {
 		record := &r.items[i]
 		entries[i] = Entry{
 			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
-			User: record.Actor, Text: client.DescribeRecord(record, zone),
+			User: record.Actor, Text: frontend.DescribeRecord(record, zone),
 		}
-		if client.AlarmBegan(record) {
+		if frontend.AlarmBegan(record) {
 			entries[i].Priority = record.Priority.Rank()
 		}
 	}
@@ -97,14 +97,14 @@ func (r records) entries(zone *time.Location) []Entry {
 func (r records) oldestFirst() []physical.JournalRecord {
 	items := slices.Clone(r.items)
 	slices.Reverse(items)
-	client.SortRecords(items)
+	frontend.SortRecords(items)
 	return items
 }
 
 // journalOf returns the head and the entries of the page of the journal. run has the records of the type Run if a run is selected.
 func journalOf(listed, run records, zone *time.Location) (JournalHead, []Entry) {
 	head := listed.head()
-	if report := client.NewRunReport(run.oldestFirst()); report != nil {
+	if report := frontend.NewRunReport(run.oldestFirst()); report != nil {
 		for _, fact := range report.Facts(zone) {
 			head.Report = append(head.Report, RunFact(fact))
 		}
@@ -140,7 +140,7 @@ func historyOf(unit *physical.Unit, recent, states, writes records, now time.Tim
 		if record := &writes.items[i]; record.Type == physical.RecordWrite && record.Outcome != string(physical.WriteRefused) {
 			history.Events = append(history.Events, TrendEvent{
 				At: record.OccurredAt.UnixMilli(), Tag: record.Subject,
-				Text: client.DescribeRecord(record, now.Location()) + " (" + userLabel(record.Actor) + ")",
+				Text: frontend.DescribeRecord(record, now.Location()) + " (" + userLabel(record.Actor) + ")",
 			})
 		}
 	}

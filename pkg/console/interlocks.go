@@ -4,7 +4,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Interlock is an interlock on the page of its Unit.
@@ -32,7 +32,7 @@ type Condition struct {
 
 func interlocksOf(unit *physical.Unit, now time.Time) []Interlock {
 	var all []Interlock
-	for _, found := range client.Interlocks(unit, now) {
+	for _, found := range frontend.Interlocks(unit, now) {
 		all = append(all, Interlock{
 			Name: found.Name, Tag: found.Tag, Condition: found.Describe(), State: found.State,
 			OnlyRunning: found.Armed == physical.ArmedRunning, OnlyAutomatic: found.Manual == physical.ManualIgnore,
@@ -47,5 +47,5 @@ func completionOf(unit *physical.Unit) *Condition {
 	if when == nil {
 		return nil
 	}
-	return &Condition{Tag: when.Tag, Condition: client.DescribeCompletion(unit)}
+	return &Condition{Tag: when.Tag, Condition: frontend.DescribeCompletion(unit)}
 }

@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -40,7 +40,7 @@ type Filter struct {
 func (f Filter) fields() fields.Set {
 	set := fields.Set{}
 	if f.Batch != "" {
-		set = client.BatchSelectors(f.Batch)
+		set = frontend.BatchSelectors(f.Batch)
 	}
 	for field, value := range map[string]string{
 		physical.RecordUnitField: f.Unit, physical.RecordTypeField: string(f.Type), physical.RecordRunField: f.Run,
@@ -69,7 +69,7 @@ type records struct {
 
 // tail keeps the newest records of a filter up to date, with one list and one watch.
 type tail struct {
-	client.Timers
+	frontend.Timers
 	client lister[*physical.JournalRecordList]
 	filter Filter
 	// changed is called after each change.
@@ -169,7 +169,7 @@ func (t *tail) follow(ctx context.Context, limit int) error {
 
 // list returns the newest records, and the version from which a watch gets all later ones.
 func (t *tail) list(ctx context.Context, limit int) (records, string, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	selector := t.filter.fields()
 	selector[physical.RecordOrderField] = physical.RecordOrderNewestFirst

@@ -19,7 +19,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // numberedJournal has the records from 1 to newest. It lists them newest first, in pages of at most 150.
@@ -72,7 +72,7 @@ func TestTailHasNewestRecordsWithoutHoles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		journal := &numberedJournal{newest: 200}
 		followed := &tail{
-			Timers: client.RealTimers(), client: journal, filter: Filter{User: "a,b"}, limit: recordsPerPage,
+			Timers: frontend.RealTimers(), client: journal, filter: Filter{User: "a,b"}, limit: recordsPerPage,
 			changed: func() {},
 		}
 		go followed.run(t.Context())

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: R-01, U-02
@@ -34,7 +34,7 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 
 		s := &session{cluster: &cluster{}, streams: map[string]*stream{}, visibleUnits: []string{"mixing"}}
 		s.context = t.Context()
-		s.Timers = client.RealTimers()
+		s.Timers = frontend.RealTimers()
 		requested := make(chan []string, 2)
 		s.WatchTags = func(_ context.Context, _, _ string, patterns ...string) (watch.Interface, error) {
 			requested <- patterns

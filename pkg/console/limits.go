@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Limit is where an interlock trips or an alarm begins.
@@ -29,7 +29,7 @@ type Limit struct {
 func (s *snapshot) judge(
 	a *alarms, unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, values []TagValue, now time.Time,
 ) []TagValue {
-	interlocks := client.Interlocks(client.WithParameters(unit, client.Parameters(unit)), now)
+	interlocks := frontend.Interlocks(frontend.WithParameters(unit, frontend.Parameters(unit)), now)
 	limits := interlockLimits(interlocks, tags)
 	declared := s.declarations(unit.Name)
 	for i := range a.markTags(unit.Name, values) {
@@ -44,10 +44,10 @@ func (s *snapshot) judge(
 }
 
 // interlockLimits returns the limits of each tag. If a limit comes from another tag, that tag needs a Good value.
-func interlockLimits(interlocks []client.Interlock, tags map[physical.TagReference]physical.TagValue) map[string][]Limit {
+func interlockLimits(interlocks []frontend.Interlock, tags map[physical.TagReference]physical.TagValue) map[string][]Limit {
 	limits := map[string][]Limit{}
 	for _, interlock := range interlocks {
-		decides := interlock.State != client.InterlockNotArmed && len(interlock.And) == 0
+		decides := interlock.State != frontend.InterlockNotArmed && len(interlock.And) == 0
 		for _, c := range interlock.Comparisons() {
 			value := cmp.Or(c.Above, c.Below)
 			if other := tags[tagReference(c.LimitTag())]; other.Quality == physical.QualityGood {
@@ -79,7 +79,7 @@ func alarmLimits(alarm *physical.TagAlarm, state physical.UnitState) (limits []L
 }
 
 // markOutside names the most severe limit that a value is beyond. An active alarm keeps its mark inside the deadband.
-func (v *TagValue) markOutside(interlocks []client.Interlock) {
+func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 	for _, interlock := range interlocks {
 		if interlock.Tag == v.Name && interlock.Trip != nil && interlock.Trip.BlindTag == "" {
 			v.Outside = interlock.Name

@@ -10,14 +10,14 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // stream follows the tags of a Unit. It implements client.TagView.
 type stream struct {
 	clock clock.PassiveClock
-	board *client.TagBoard
+	board *frontend.TagBoard
 	// only has the tags that the stream follows, or nil for all.
 	only   []physical.TagReference
 	stop   context.CancelFunc
@@ -27,16 +27,16 @@ type stream struct {
 func (s *session) startStream(unit string, only []physical.TagReference) *stream {
 	ctx, cancel := context.WithCancel(s.context)
 	timers := s.Timers
-	one := &stream{clock: timers.Clock, board: client.NewTagBoard(timers.Clock.Now()), only: only, stop: cancel, wakeUp: s.wakeUp}
+	one := &stream{clock: timers.Clock, board: frontend.NewTagBoard(timers.Clock.Now()), only: only, stop: cancel, wakeUp: s.wakeUp}
 	target := s.Target
 	target.Namespace = s.place.Site
-	var selection client.TagSelection
+	var selection frontend.TagSelection
 	for _, reference := range only {
 		selection = append(selection, runtimeapi.ParseTagKey(reference.Tag))
 	}
 	go func() {
 		for ctx.Err() == nil {
-			if err := client.FollowTags(ctx, timers, target, unit, selection, one.board, one); err != nil {
+			if err := frontend.FollowTags(ctx, timers, target, unit, selection, one.board, one); err != nil {
 				one.board.Lose(timers.Clock.Now(), err)
 				one.wakeUp()
 			}
@@ -50,20 +50,20 @@ func (s *session) startStream(unit string, only []physical.TagReference) *stream
 // tags returns the last known values, whether they are current, and why the server refuses the stream. Without only, it returns all tags.
 func (s *stream) tags(only ...physical.TagReference) (tags map[physical.TagReference]physical.TagValue, live bool, problem string) {
 	tags, live, err := s.board.Tags(s.clock.Now(), only...)
-	if _, refused := errors.AsType[*client.Error](err); refused || apierrors.IsTooManyRequests(err) {
+	if _, refused := errors.AsType[*frontend.Error](err); refused || apierrors.IsTooManyRequests(err) {
 		problem = explainError(err)
 	}
 	return tags, live, problem
 }
 
-func (s *stream) Changed(*client.TagBoard, watch.EventType, *physical.UnitTags) error {
+func (s *stream) Changed(*frontend.TagBoard, watch.EventType, *physical.UnitTags) error {
 	s.wakeUp()
 	return nil
 }
 
-func (s *stream) Lost(*client.TagBoard) { s.wakeUp() }
+func (s *stream) Lost(*frontend.TagBoard) { s.wakeUp() }
 
-func (*stream) Found(*client.TagBoard, time.Duration) {}
+func (*stream) Found(*frontend.TagBoard, time.Duration) {}
 
 // Frame does nothing: the page is updated after each beat, and then shows that values have become old.
-func (*stream) Frame(*client.TagBoard) error { return nil }
+func (*stream) Frame(*frontend.TagBoard) error { return nil }

@@ -15,14 +15,14 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: U-04
 func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		streams := make(chan *watch.FakeWatcher, 2)
-		target := client.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+		target := frontend.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
 			select {
 			case stream := <-streams:
 				return stream, nil
@@ -33,7 +33,7 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		first := watch.NewFake()
 		second := watch.NewFake()
 		streams <- first
-		s := &session{cluster: newCluster(t.Context(), client.RealTimers(), target), wake: make(chan struct{}, 1)}
+		s := &session{cluster: newCluster(t.Context(), frontend.RealTimers(), target), wake: make(chan struct{}, 1)}
 		live := s.startStream("mixer", nil)
 		look := func(what string, count int, current bool) {
 			t.Helper()
@@ -46,14 +46,14 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		look("after the first values", 4, true)
 		first.Modify(&physical.UnitTags{Removed: []physical.TagReference{{Tag: "valve-1/open"}}})
 		look("after a tag was removed", 3, true)
-		time.Sleep(client.StreamQuiet + time.Second)
+		time.Sleep(frontend.StreamQuiet + time.Second)
 		look("after a silence", 3, false)
 		first.Action(watch.Bookmark, &physical.UnitTags{})
 		time.Sleep(time.Second)
 		look("after a bookmark", 3, true)
 		complete := &physical.UnitTags{ObservedAt: new(metav1.NowMicro())}
 		first.Modify(complete)
-		for range client.StreamQuiet/time.Second + 1 {
+		for range frontend.StreamQuiet/time.Second + 1 {
 			time.Sleep(time.Second)
 			first.Modify(&physical.UnitTags{Items: plugintest.MixerTags().Items[:1]})
 		}
@@ -74,11 +74,11 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 func TestLiveTagsWaitForBusyServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var requests atomic.Int32
-		target := client.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+		target := frontend.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
 			requests.Add(1)
 			return nil, apierrors.NewTooManyRequests("no room", 5)
 		}}
-		live := (&session{cluster: newCluster(t.Context(), client.RealTimers(), target)}).startStream("mixer", nil)
+		live := (&session{cluster: newCluster(t.Context(), frontend.RealTimers(), target)}).startStream("mixer", nil)
 		time.Sleep(8 * time.Second)
 		assert.EqualValues(t, 2, requests.Load())
 		_, _, problem := live.tags()
@@ -89,10 +89,10 @@ func TestLiveTagsWaitForBusyServer(t *testing.T) {
 // Req: U-04
 func TestRefusedTagsAreExplained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		target := client.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+		target := frontend.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
 			return nil, apierrors.NewForbidden(physical.Resource("units"), "mixer", errors.New("no role"))
 		}}
-		refused := (&session{cluster: newCluster(t.Context(), client.RealTimers(), target)}).startStream("mixer", nil)
+		refused := (&session{cluster: newCluster(t.Context(), frontend.RealTimers(), target)}).startStream("mixer", nil)
 		synctest.Wait()
 		_, live, problem := refused.tags()
 		assert.False(t, live)

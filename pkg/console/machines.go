@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -94,20 +94,20 @@ func machineRows(s *snapshot) []MachineRow {
 func deadSince(machine *talos.TalosMachine) *metav1.Time {
 	ready := meta.FindStatusCondition(machine.Status.Conditions, talos.ConditionReady)
 	if machine.Status.Phase != talos.MachineRunning || ready == nil || ready.Reason != talos.ReasonUnreachable ||
-		client.OperationOf(machine).TakesMachineDown() {
+		frontend.OperationOf(machine).TakesMachineDown() {
 		return nil
 	}
 	return &ready.LastTransitionTime
 }
 
 func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
-	summary := client.Summarize(machine)
+	summary := frontend.Summarize(machine)
 	row := MachineRow{
 		Name:       machine.Name,
 		Title:      summary.Name,
 		Serial:     machine.Spec.Identity.Serial,
 		Address:    machine.Spec.Endpoint,
-		Hardware:   client.Product(machine),
+		Hardware:   frontend.Product(machine),
 		Cluster:    machine.Spec.ClusterRef.Name,
 		Since:      milliseconds(cmp.Or(deadSince(machine), summary.Since, &machine.CreationTimestamp)),
 		Phase:      string(machine.Status.Phase),
@@ -118,7 +118,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		Failed:     summary.Failed,
 		Dead:       deadSince(machine) != nil,
 	}
-	if operation := client.OperationOf(machine); operation != nil {
+	if operation := frontend.OperationOf(machine); operation != nil {
 		row.Operation = operationOf(operation)
 		row.Since = milliseconds(cmp.Or(deadSince(machine), operation.Since))
 	}
@@ -134,19 +134,19 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		row.Problem = prose.Sentence(summary.Problem)
 	case summary.AwaitsApproval:
 		row.WaitsFor = WaitsForApproval
-		row.Shared = prose.Sentence(client.SharedWith(machine))
-		row.Renewal = client.BackInMaintenance(machine)
+		row.Shared = prose.Sentence(frontend.SharedWith(machine))
+		row.Renewal = frontend.BackInMaintenance(machine)
 		if row.Renewal {
 			row.Finding = "It is in maintenance mode again."
 		}
 		row.MayAct = s.permissions.allow(rightApprove, machine.Name)
-		for _, disk := range client.HardwareOf(machine).Disks {
-			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: client.DescribeDisk(&disk)})
+		for _, disk := range frontend.HardwareOf(machine).Disks {
+			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk)})
 		}
 		if machine.Spec.Install != nil {
 			row.Disk = machine.Spec.Install.Disk
 		}
-		row.Hostname = client.Hostname(machine)
+		row.Hostname = frontend.Hostname(machine)
 	}
 	return row
 }

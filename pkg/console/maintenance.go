@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -50,7 +50,7 @@ type Operation struct {
 	Command string `json:"command,omitempty"`
 }
 
-func operationOf(operation *client.Operation) *Operation {
+func operationOf(operation *frontend.Operation) *Operation {
 	row := &Operation{
 		State: operation.Title + ": " + string(operation.Step), Message: messageOf(operation.Message), Failed: operation.Failed(),
 		Command: operation.Command,
@@ -75,7 +75,7 @@ func clusterRows(s *snapshot) []ClusterRow {
 	for _, name := range slices.Sorted(maps.Keys(s.talosClusters)) {
 		cluster := s.talosClusters[name]
 		row := ClusterRow{Name: name, Backup: backupOf(cluster)}
-		for _, upgrade := range client.UpgradesOf(cluster) {
+		for _, upgrade := range frontend.UpgradesOf(cluster) {
 			row.Upgrades = append(row.Upgrades, Upgrade{
 				Title: upgrade.Title, Phase: string(upgrade.Phase), What: messageOf(upgrade.Describe(s.machines[upgrade.MachineName])),
 				Done: upgrade.Done, Total: upgrade.Total, Ended: milliseconds(upgrade.CompletedAt), Command: upgrade.Command,
@@ -96,7 +96,7 @@ func backupOf(cluster *talos.TalosCluster) *Backup {
 	if status := cluster.Status.Backup; status != nil {
 		backup.Taken = milliseconds(status.SucceededAt)
 	}
-	if failure := client.BackupFailure(cluster); failure != nil {
+	if failure := frontend.BackupFailure(cluster); failure != nil {
 		backup.Problem = messageOf(failure.Message)
 	}
 	return backup

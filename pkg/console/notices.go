@@ -8,7 +8,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -28,14 +28,14 @@ type Notice struct {
 func waitingMachines(s *snapshot) []Notice {
 	var approval, reboot, consent []string
 	for _, machine := range s.machines {
-		summary := client.Summarize(machine)
+		summary := frontend.Summarize(machine)
 		if summary.AwaitsApproval {
 			approval = append(approval, summary.Name)
 		}
 		if summary.AwaitsReboot {
 			reboot = append(reboot, summary.Name)
 		}
-		if operation := client.OperationOf(machine); operation != nil && operation.AwaitsConsent {
+		if operation := frontend.OperationOf(machine); operation != nil && operation.AwaitsConsent {
 			consent = append(consent, summary.Name)
 		}
 	}

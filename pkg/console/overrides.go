@@ -5,7 +5,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Overrides are the timed overrides of a Unit or an IOModule that are in effect, and what the user may do with them.
@@ -32,9 +32,9 @@ func overridesOf(p permissions, request right, name string, units []string, all 
 	// Any Unit may later use a device that has none yet.
 	hasVerb := !lacksVerb("") || (len(units) > 0 && !slices.ContainsFunc(units, lacksVerb))
 	shown := Overrides{MayEndOverride: p.allow(request, name), MayBeginOverride: p.allow(request, name) && hasVerb}
-	for _, o := range client.ActiveOverrides(all, now) {
+	for _, o := range frontend.ActiveOverrides(all, now) {
 		shown.TimedOverrides = append(shown.TimedOverrides, TimedOverride{
-			Type: o.Type, Subject: o.Subject, Effect: client.OverrideEffect("", o.Type, o.Subject, false),
+			Type: o.Type, Subject: o.Subject, Effect: frontend.OverrideEffect("", o.Type, o.Subject, false),
 			User: userLabel(o.Actor), Reason: o.Reason, Until: milliseconds(&o.Until),
 		})
 	}

@@ -9,7 +9,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // right is a verb on a resource, for example create on units/command.
@@ -107,7 +107,7 @@ func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 
 // readRights reads the user's permissions in a namespace, and which of these kinds the user may read, with one request.
 // It asks about each right only if the cluster has an authorizer that cannot list its rules, such as a webhook.
-func readRights(ctx context.Context, live client.Live, namespace string, kinds []kind) (rights, error) {
+func readRights(ctx context.Context, live frontend.Live, namespace string, kinds []kind) (rights, error) {
 	rules, err := live.Rules(ctx, namespace)
 	if err != nil {
 		return rights{}, err

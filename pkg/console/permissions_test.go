@@ -12,7 +12,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: U-01
@@ -58,7 +58,7 @@ func TestPermissionsFollowRules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			requests := 0
-			user, err := readRights(t.Context(), client.Live{
+			user, err := readRights(t.Context(), frontend.Live{
 				Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 					return authorizationv1.SubjectRulesReviewStatus{ResourceRules: test.rules, Incomplete: test.asked}, nil
 				},

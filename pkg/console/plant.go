@@ -9,8 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/explain"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
@@ -77,13 +77,13 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		Standing: standingOf(s, a, unit), Area: unit.Spec.Area, Since: milliseconds(unit.Status.LastTransitionTime),
 		Command:     offeredCommand(s, unit),
 		Recoverable: recoverableOf(s, unit),
-		Description: unit.Spec.Description, RunParameters: client.DescribeParameters(unit), Unlocked: client.UnlockedFor(unit, now),
-		Bypassed: unit.BypassedAt(now), OwedStops: client.DescribeOwedStops(unit),
+		Description: unit.Spec.Description, RunParameters: frontend.DescribeParameters(unit), Unlocked: frontend.UnlockedFor(unit, now),
+		Bypassed: unit.BypassedAt(now), OwedStops: frontend.DescribeOwedStops(unit),
 	}
-	if client.RunningSequence(unit) != nil {
+	if frontend.RunningSequence(unit) != nil {
 		row.Step = currentStep(s.labeled(unit))
 	}
-	for _, interlock := range client.Interlocks(unit, now) {
+	for _, interlock := range frontend.Interlocks(unit, now) {
 		if interlock.Tolerated {
 			row.Tolerated = append(row.Tolerated, interlock.Name)
 		}
@@ -101,7 +101,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	}
 	row.Subject, row.What = quietText(s, unit, now)
 	// The state suggests that the equipment has confirmed its safe state. Show if it has not.
-	if safe := client.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
+	if safe := frontend.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
 		row.What = strings.TrimSpace(row.What + " " + describeSafeState(unit))
 	}
 	return row
@@ -231,7 +231,7 @@ func nextCommand(unit *physical.Unit) (_ physical.UnitCommandName, manual bool) 
 	state := unit.Status.State
 	advised := unit.Status.Advice.Next()
 	endsRun := state == physical.UnitCompleting || state == physical.UnitResetting
-	switch unsafe := client.Unsafe(unit); {
+	switch unsafe := frontend.Unsafe(unit); {
 	case isa88.Holdable(isa88.State(state)), endsRun && plantconfig.HasSteps(unit, state):
 		return physical.CommandHold, false
 	case unsafe == nil, advised.Command == physical.CommandClear:

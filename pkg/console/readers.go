@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // feeds has the feed of each site that has readers.
@@ -46,7 +46,7 @@ func (f *feed) newReader(kinds []kind) *reader {
 }
 
 // join returns a new reader of a site. The first one starts the feed.
-func (all *feeds) join(namespace string, kinds []kind, timers client.Timers) *reader {
+func (all *feeds) join(namespace string, kinds []kind, timers frontend.Timers) *reader {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.sites == nil {

@@ -25,7 +25,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -93,7 +93,7 @@ func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.Resou
 		u.watches = append(u.watches, stream.(*watch.RaceFreeFakeWatcher))
 		return true, stream, err
 	})
-	c := newCluster(ctx, client.RealTimers(), client.Target{Client: server, Live: client.Live{
+	c := newCluster(ctx, frontend.RealTimers(), frontend.Target{Client: server, Live: frontend.Live{
 		Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 			return authorizationv1.SubjectRulesReviewStatus{ResourceRules: *u.rules.Load()}, *u.lookupErr.Load()
 		},
@@ -205,7 +205,7 @@ func TestPageGetsOnlyTheKindsOfItsUser(t *testing.T) {
 // Req: U-06
 func TestWebhookDecidesWhatAPageReads(t *testing.T) {
 	var failure error
-	live := client.Live{
+	live := frontend.Live{
 		Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 			return authorizationv1.SubjectRulesReviewStatus{ResourceRules: allRules, Incomplete: true}, nil
 		},
@@ -227,7 +227,7 @@ func TestOtherSiteHasItsOwnFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		room := smallRoom()
 		room.openNow(t, allRules)
-		other := room.feeds.join("site-b", kindsOf(fake.NewSimpleClientset(), "site-b"), client.RealTimers())
+		other := room.feeds.join("site-b", kindsOf(fake.NewSimpleClientset(), "site-b"), frontend.RealTimers())
 		defer room.feeds.leave(other)
 		other.permit(readingAll(nil))
 		synctest.Wait()
@@ -291,7 +291,7 @@ func TestNewPageGetsNothingBeforeItsRights(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		room := smallRoom()
 		room.openNow(t, allRules)
-		stranger := room.feeds.join("site-a", nil, client.RealTimers())
+		stranger := room.feeds.join("site-a", nil, frontend.RealTimers())
 		defer room.feeds.leave(stranger)
 		before, _ := stranger.snapshot()
 		stranger.freeze(assert.AnError)

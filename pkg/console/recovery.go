@@ -4,7 +4,7 @@ import (
 	"context"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Recoverable is a Unit held only by devices, and that the user may restart.
@@ -17,10 +17,10 @@ type Recoverable struct {
 
 // recoverableOf returns nil for all other Units.
 func recoverableOf(s *snapshot, unit *physical.Unit) *Recoverable {
-	if client.ExcludedFromRecovery(unit) != "" || !s.permissions.allowCommand(string(physical.CommandRestart), unit.Name) {
+	if frontend.ExcludedFromRecovery(unit) != "" || !s.permissions.allowCommand(string(physical.CommandRestart), unit.Name) {
 		return nil
 	}
-	found := &Recoverable{Hold: client.HoldVersion(unit), Causes: client.DescribeCauses(unit.Status.Hold.Causes)}
+	found := &Recoverable{Hold: frontend.HoldVersion(unit), Causes: frontend.DescribeCauses(unit.Status.Hold.Causes)}
 	if len(unit.Status.Blockers) > 0 {
 		found.Blocker = firstBlocker(unit)
 	}
@@ -28,13 +28,13 @@ func recoverableOf(s *snapshot, unit *physical.Unit) *Recoverable {
 }
 
 // recoverUnit sends a RESTART and waits for the end of its sequence, so that the page can then restart the next Unit.
-func recoverUnit(ctx context.Context, c client.Command) error {
+func recoverUnit(ctx context.Context, c frontend.Command) error {
 	if err := execute(ctx, c); err != nil {
 		return err
 	}
-	unknown := client.NewUnfinished("RESTART was executed, but it is unknown whether the Unit runs", "Watch the Unit.")
+	unknown := frontend.NewUnfinished("RESTART was executed, but it is unknown whether the Unit runs", "Watch the Unit.")
 	for started := c.Clock.Now(); ; {
-		unit, err := client.GetUnit(ctx, c.Target, c.Unit)
+		unit, err := frontend.GetUnit(ctx, c.Target, c.Unit)
 		if err != nil {
 			return unknown
 		}
@@ -43,10 +43,10 @@ func recoverUnit(ctx context.Context, c client.Command) error {
 			return nil
 		case physical.UnitRestarting:
 		default:
-			return client.NewUnfinished("the Unit did not reach Running: it is "+string(state), "Open the Unit.")
+			return frontend.NewUnfinished("the Unit did not reach Running: it is "+string(state), "Open the Unit.")
 		}
 		limit := c.Timeout + unit.Spec.Sequences.TotalWait(physical.SequenceRestart)
-		if c.Clock.Since(started) >= limit || c.Pause(ctx, client.FollowEvery) != nil {
+		if c.Clock.Since(started) >= limit || c.Pause(ctx, frontend.FollowEvery) != nil {
 			return unknown
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: U-01
@@ -27,7 +27,7 @@ func TestRecoveryOffersOnlyPermittedUnits(t *testing.T) {
 
 // Req: U-03
 func TestRecoveryWaitsForTheRestartSequence(t *testing.T) {
-	const sequenceTime = client.CommandTimeout + 10*time.Second
+	const sequenceTime = frontend.CommandTimeout + 10*time.Second
 	for _, end := range []physical.UnitState{physical.UnitRunning, physical.UnitHolding, physical.UnitRestarting} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
@@ -44,7 +44,7 @@ func TestRecoveryWaitsForTheRestartSequence(t *testing.T) {
 				}
 				return true, unit, nil
 			})
-			problem := problemOf(t, fmt.Sprintf(`{"recover": {"unit": "a", "hold": %q}}`, client.HoldVersion(unit)), server)
+			problem := problemOf(t, fmt.Sprintf(`{"recover": {"unit": "a", "hold": %q}}`, frontend.HoldVersion(unit)), server)
 			assert.Equal(t, end == physical.UnitRunning, problem == "", "%s: %s", end, problem)
 			assert.GreaterOrEqual(t, time.Since(began), sequenceTime)
 		})

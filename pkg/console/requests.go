@@ -13,18 +13,18 @@ import (
 	"sigs.k8s.io/yaml"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // execute sends a command, and returns an error unless the server has executed it. It does not wait for the new state.
-func execute(ctx context.Context, c client.Command) error {
+func execute(ctx context.Context, c frontend.Command) error {
 	response, err := c.Send(ctx, func(error) {})
 	if err != nil {
 		return err
 	}
 	// A start waits for its permissive. A user whose HOLD is late must know that at once.
-	for started := c.Clock.Now(); client.IsAccepted(response) && !c.Spec.Command.Stops() && c.Clock.Since(started) < c.Timeout; {
-		if c.Pause(ctx, client.FollowEvery) != nil {
+	for started := c.Clock.Now(); frontend.IsAccepted(response) && !c.Spec.Command.Stops() && c.Clock.Since(started) < c.Timeout; {
+		if c.Pause(ctx, frontend.FollowEvery) != nil {
 			break
 		}
 		if stored, err := c.Stored(ctx); err == nil && stored != nil {
@@ -32,10 +32,10 @@ func execute(ctx context.Context, c client.Command) error {
 		}
 	}
 	switch record := response.Status.Record; {
-	case record == nil || client.IsAccepted(response):
-		return client.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.Spec.Command), "Watch the Unit.")
+	case record == nil || frontend.IsAccepted(response):
+		return frontend.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.Spec.Command), "Watch the Unit.")
 	case record.Outcome != physical.CommandDone:
-		return client.NotExecuted(c.Spec.Command, record, response.Status.State, "Its page shows the next step.")
+		return frontend.NotExecuted(c.Spec.Command, record, response.Status.State, "Its page shows the next step.")
 	default:
 		return nil
 	}
@@ -43,19 +43,19 @@ func execute(ctx context.Context, c client.Command) error {
 
 // acknowledge acknowledges occurrences of alarms. It returns the number of alarms that have begun again, and so still wait for a user.
 // It sends one request at a time, so that a HOLD does not queue behind a flood.
-func acknowledge(ctx context.Context, t client.Target, seen []Occurrence, reason string) (int, error) {
+func acknowledge(ctx context.Context, t frontend.Target, seen []Occurrence, reason string) (int, error) {
 	begunAgain := 0
 	for _, occurrence := range seen {
 		request := &physical.AlarmAcknowledgeRequest{
 			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: reason},
 		}
-		attempt, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+		attempt, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 		_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Acknowledge(attempt, occurrence.Name, request, metav1.CreateOptions{})
 		cancel()
 		switch {
 		case apierrors.IsConflict(err):
 			begunAgain++
-		case client.NotFound(err, occurrence.Name):
+		case frontend.NotFound(err, occurrence.Name):
 			// The alarm has ended, and another user was faster.
 		case err != nil:
 			return 0, err
@@ -65,47 +65,47 @@ func acknowledge(ctx context.Context, t client.Target, seen []Occurrence, reason
 }
 
 // shelve shelves an alarm. Without a duration, it unshelves the alarm.
-func shelve(ctx context.Context, t client.Target, alarm, reason string, duration time.Duration) error {
+func shelve(ctx context.Context, t frontend.Target, alarm, reason string, duration time.Duration) error {
 	request := &physical.AlarmShelveRequest{Spec: physical.AlarmShelveRequestSpec{Unshelve: true}}
 	if duration != 0 {
 		request.Spec = physical.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
 	}
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, alarm, request, metav1.CreateOptions{})
 	return err
 }
 
-func reject(ctx context.Context, t client.Target, name, reason string) error {
-	if err := client.RequireRejectionReason(reason); err != nil {
+func reject(ctx context.Context, t frontend.Target, name, reason string) error {
+	if err := frontend.RequireRejectionReason(reason); err != nil {
 		return err
 	}
-	machine, err := client.GetMachine(ctx, t, name)
+	machine, err := frontend.GetMachine(ctx, t, name)
 	if err != nil {
 		return err
 	}
-	return client.Reject(ctx, t, machine, reason)
+	return frontend.Reject(ctx, t, machine, reason)
 }
 
 // reboot requests the reboot of a machine, unless a user has done that already.
-func reboot(ctx context.Context, t client.Target, name string) error {
-	machine, err := client.GetMachine(ctx, t, name)
-	if err != nil || client.RebootPending(machine) {
+func reboot(ctx context.Context, t frontend.Target, name string) error {
+	machine, err := frontend.GetMachine(ctx, t, name)
+	if err != nil || frontend.RebootPending(machine) {
 		return err
 	}
-	preview, err := client.RequestReboot(ctx, t, machine, false, metav1.DryRunAll)
+	preview, err := frontend.RequestReboot(ctx, t, machine, false, metav1.DryRunAll)
 	if err != nil {
 		return err
 	}
-	if err := client.RequireQuorum(preview); err != nil {
+	if err := frontend.RequireQuorum(preview); err != nil {
 		return err
 	}
-	_, err = client.RequestReboot(ctx, t, machine, false)
+	_, err = frontend.RequestReboot(ctx, t, machine, false)
 	return err
 }
 
 // add creates the objects for a found device. Without create, it returns their manifests.
-func add(ctx context.Context, addition client.Addition, create bool) (string, error) {
+func add(ctx context.Context, addition frontend.Addition, create bool) (string, error) {
 	objects, err := addition.Plan(ctx)
 	if err != nil {
 		return "", err
@@ -123,18 +123,18 @@ func add(ctx context.Context, addition client.Addition, create bool) (string, er
 }
 
 // controlModule returns the manifest of a ControlModule with a tag for each of these channels.
-func controlModule(ctx context.Context, t client.Target, module string, channels []string) (string, error) {
-	all, err := client.Channels(ctx, t, module, "", false)
+func controlModule(ctx context.Context, t frontend.Target, module string, channels []string) (string, error) {
+	all, err := frontend.Channels(ctx, t, module, "", false)
 	if err != nil {
-		return "", client.ExplainChannels(err, t.Namespace, module)
+		return "", frontend.ExplainChannels(err, t.Namespace, module)
 	}
 	var tags []physical.Tag
 	for _, channel := range all.Items {
-		if client.IsReadable(channel) && slices.Contains(channels, channel.Name) {
-			tags = append(tags, client.TagOf(module, channel))
+		if frontend.IsReadable(channel) && slices.Contains(channels, channel.Name) {
+			tags = append(tags, frontend.TagOf(module, channel))
 		}
 	}
-	object, err := client.NewControlModule(t.Namespace, module, "", tags, len(channels))
+	object, err := frontend.NewControlModule(t.Namespace, module, "", tags, len(channels))
 	if err != nil {
 		return "", err
 	}
@@ -143,7 +143,7 @@ func controlModule(ctx context.Context, t client.Target, module string, channels
 
 // manifestsOf returns objects as documents in YAML.
 func manifestsOf(objects ...runtime.Object) (string, error) {
-	manifests, err := client.Manifests(objects...)
+	manifests, err := frontend.Manifests(objects...)
 	if err != nil {
 		return "", err
 	}

@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
@@ -24,13 +24,13 @@ type SafeState struct {
 
 // safeStateOf returns the safe state of a Unit that holds or has safeWhen, or nil.
 func safeStateOf(unit *physical.Unit) *SafeState {
-	safe := client.SafeState(unit)
+	safe := frontend.SafeState(unit)
 	if safe == nil && len(unit.Spec.SafeWhen) == 0 {
 		return nil
 	}
-	state := &SafeState{Urgent: client.Unsafe(unit) != nil}
+	state := &SafeState{Urgent: frontend.Unsafe(unit) != nil}
 	if safe != nil {
-		state.Label = client.SafeStateLabel(unit)
+		state.Label = frontend.SafeStateLabel(unit)
 		state.Message = safe.Message
 		state.Open = safe.Status != metav1.ConditionTrue
 	}
@@ -43,9 +43,9 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 
 // describeSafeState returns a sentence such as "NOT SAFE: plc/state is not 2." The Unit must have the condition SafeState.
 func describeSafeState(unit *physical.Unit) string {
-	switch safe := client.SafeState(unit); {
+	switch safe := frontend.SafeState(unit); {
 	case safe.Status == metav1.ConditionFalse:
-		return prose.Sentence(client.SafeStateLabel(unit) + ": " + safe.Message)
+		return prose.Sentence(frontend.SafeStateLabel(unit) + ": " + safe.Message)
 	case safe.Status == metav1.ConditionUnknown && !plantconfig.NotSupervised(safe):
 		return prose.Sentence("safe state not confirmed: " + safe.Message)
 	default:

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
@@ -53,9 +53,9 @@ func scanRowOf(s *snapshot, scan *physical.DeviceScan) ScanRow {
 		MayAdd: s.permissions.allow(rightCreateModule, ""),
 	}
 	missing := 0
-	for _, found := range client.WithIncludedProfiles(status.Devices) {
+	for _, found := range frontend.WithIncludedProfiles(status.Devices) {
 		device := FoundDevice{
-			Name: client.FoundName(&found), Protocol: string(found.Protocol), Profile: found.Profile, Module: found.IOModule,
+			Name: frontend.FoundName(&found), Protocol: string(found.Protocol), Profile: found.Profile, Module: found.IOModule,
 		}
 		if found.Identity != nil {
 			device.Product = productOf(found.Identity)

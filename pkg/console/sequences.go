@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Sequence is a sequence that runs or has failed.
@@ -28,15 +28,15 @@ type Step struct {
 
 // labeled returns a Unit whose conditions and steps have the parameters of its run, and the texts of their values.
 func (d *dependencies) labeled(unit *physical.Unit) *physical.Unit {
-	return d.withTexts(client.WithParameters(unit, client.Parameters(unit)))
+	return d.withTexts(frontend.WithParameters(unit, frontend.Parameters(unit)))
 }
 
 // withTexts returns a Unit with the texts of the values in its conditions and steps. A bool has only its word.
 func (d *dependencies) withTexts(unit *physical.Unit) *physical.Unit {
 	unit = unit.DeepCopy()
-	texts := client.Texts{}
+	texts := frontend.Texts{}
 	// The references share their values with the Unit.
-	for _, r := range client.NamedValues(unit) {
+	for _, r := range frontend.NamedValues(unit) {
 		declared := d.declarations(unit.Name)[tagReference(r.Tag.Path())]
 		if len(declared.Texts) > 0 {
 			texts[r.Tag] = declared.Texts
@@ -63,7 +63,7 @@ func sequenceOf(unit *physical.Unit) *Sequence {
 		Failed:  status.Phase == physical.SequenceFailed,
 		Current: int(status.Step),
 		Since:   milliseconds(status.ChangedAt),
-		Steps:   stepsOf(client.StepsOf(unit, status)),
+		Steps:   stepsOf(frontend.StepsOf(unit, status)),
 	}
 }
 
@@ -86,7 +86,7 @@ func stepsOf(declared []physical.Step) []Step {
 func currentStep(unit *physical.Unit) string {
 	running := unit.Status.Sequence
 	text := running.Message
-	if steps := client.StepsOf(unit, running); running.Step >= 1 && int(running.Step) <= len(steps) {
+	if steps := frontend.StepsOf(unit, running); running.Step >= 1 && int(running.Step) <= len(steps) {
 		text = steps[running.Step-1].Describe()
 	}
 	return fmt.Sprintf("Step %d of %d: %s.", running.Step, running.Steps, text)

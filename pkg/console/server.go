@@ -12,7 +12,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // page has the files of the page. hack/update-console.sh makes them from web/.
@@ -128,7 +128,7 @@ func (s *server) authenticate(given Login) bool {
 
 // logIn answers the first message of a page, and reports whether the page may continue.
 func (s *server) logIn(socket *websocket.Conn) bool {
-	deadline := time.Now().Add(client.ReadTimeout)
+	deadline := time.Now().Add(frontend.ReadTimeout)
 	_ = socket.SetReadDeadline(deadline)
 	var given Login
 	if err := socket.ReadJSON(&given); err != nil {

@@ -28,20 +28,20 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // startServer serves the console for a site with these objects.
 func startServer(t *testing.T, objects ...runtime.Object) (*server, *fake.Clientset) {
 	t.Helper()
 	api := fake.NewSimpleClientset(objects...)
-	c := newClusters(t.Context(), Local{Timers: client.RealTimers(), Target: client.Target{
+	c := newClusters(t.Context(), Local{Timers: frontend.RealTimers(), Target: frontend.Target{
 		Client: api, Namespace: "site-a",
 		WatchTags: func(ctx context.Context, _, _ string, _ ...string) (watch.Interface, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		},
-		Live: client.Live{
+		Live: frontend.Live{
 			Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 				return authorizationv1.SubjectRulesReviewStatus{}, nil
 			},
@@ -229,7 +229,7 @@ func TestFeedKnowsWhenItIsOutdated(t *testing.T) {
 			},
 		}}
 		all := &feeds{}
-		r := all.join("site-a", kinds, client.RealTimers())
+		r := all.join("site-a", kinds, frontend.RealTimers())
 		defer all.leave(r)
 		r.permit(rights{readable: []string{resourceUnits}})
 		look := func(what string, lost bool) {
@@ -282,11 +282,11 @@ func TestErrorsAreExplainedForThePage(t *testing.T) {
 		}},
 	}
 	for want, err := range map[string]error{
-		`"5000" must be in the range of the tag: 0 to 1500.`: &client.Error{Problem: "the server refuses: long", Cause: invalid},
+		`"5000" must be in the range of the tag: 0 to 1500.`: &frontend.Error{Problem: "the server refuses: long", Cause: invalid},
 		"RESTART is refused: pump is Fault.": apierrors.NewConflict(unit, "mixing",
 			errors.New("RESTART is refused: pump is Fault")),
 		"The cluster does not answer.": context.DeadlineExceeded,
-		"The role is missing.":         client.NewError("the role is missing", "Add --role worker"),
+		"The role is missing.":         frontend.NewError("the role is missing", "Add --role worker"),
 	} {
 		assert.Equal(t, want, explainError(err))
 	}

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -42,7 +42,7 @@ type AbnormalUnits struct {
 func standingOf(s *snapshot, a *alarms, unit *physical.Unit) Standing {
 	standing := Standing{Name: unit.Name, State: plantconfig.DisplayState(unit), Mark: markOfUnit(s, unit)}
 	// After each edit, the hold plan is outdated for a moment. If that lasts, the alarm below marks the Unit.
-	if safe := client.SafeState(unit); safe != nil && safe.Reason != physical.ReasonHoldPlanOutdated {
+	if safe := frontend.SafeState(unit); safe != nil && safe.Reason != physical.ReasonHoldPlanOutdated {
 		standing.NotSafe = safe.Status == metav1.ConditionFalse
 	}
 	for _, alarm := range a.active(unit.Name) {

@@ -12,14 +12,14 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Req: U-04
 func TestRememberedRowsEqualNewOnes(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	f := newFeed("site-a", nil, client.Timers{})
+	f := newFeed("site-a", nil, frontend.Timers{})
 	for _, resource := range []string{resourceUnits, resourceModules, resourceControlModules, resourceAlarms} {
 		require.NoError(t, store{f, resource}.Replace(nil, ""))
 	}

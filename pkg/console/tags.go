@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -98,7 +98,7 @@ func keyValuesOf(
 	}
 	if len(keys) == 0 {
 		keys = slices.SortedFunc(maps.Keys(tags), func(x, y physical.TagReference) int {
-			return cmp.Or(cmp.Compare(keyRank(tags[x], declared[x]), keyRank(tags[y], declared[y])), client.CompareTags(x, y))
+			return cmp.Or(cmp.Compare(keyRank(tags[x], declared[x]), keyRank(tags[y], declared[y])), frontend.CompareTags(x, y))
 		})
 	}
 	var out []TagValue
@@ -143,7 +143,7 @@ func excerptOf(declared map[physical.TagReference]declaration) []physical.TagRef
 		return nil
 	}
 	var byRank [5][]physical.TagReference
-	for _, key := range slices.SortedFunc(maps.Keys(declared), client.CompareTags) {
+	for _, key := range slices.SortedFunc(maps.Keys(declared), frontend.CompareTags) {
 		rank := keyRank(physical.TagValue{}, declared[key])
 		byRank[rank] = append(byRank[rank], key)
 	}
@@ -161,7 +161,7 @@ func excerptOf(declared map[physical.TagReference]declaration) []physical.TagRef
 
 // tagRows returns the tags of a Unit, sorted by name. It leaves out tags that the runtime has not reported yet.
 func tagRows(tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration) []TagValue {
-	keys := slices.SortedFunc(maps.Keys(tags), client.CompareTags)
+	keys := slices.SortedFunc(maps.Keys(tags), frontend.CompareTags)
 	rows := make([]TagValue, len(keys))
 	for i, key := range keys {
 		tag := tags[key]

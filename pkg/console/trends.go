@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -16,7 +16,7 @@ const trendTime = "1h"
 type Interval [4]float64
 
 // readTrends returns the last hour of some tags of a Unit, in the time of its runtime. The page then continues them with the live values.
-func readTrends(ctx context.Context, t client.Target, unit string, tags []string) (map[string][]Interval, error) {
+func readTrends(ctx context.Context, t frontend.Target, unit string, tags []string) (map[string][]Interval, error) {
 	trends := map[string][]Interval{}
 	for some := range slices.Chunk(tags, runtimeapi.MaxPatterns) {
 		read, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).ListTags(ctx, unit,

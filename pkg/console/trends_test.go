@@ -14,7 +14,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: U-02
@@ -43,7 +43,7 @@ func TestTrendsAreReadForTagsOnTheScreen(t *testing.T) {
 	request, err := json.Marshal(map[string]any{"trends": map[string]any{"unit": "mixing", "tags": shown}})
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(request, &asked))
-	result, err := asked.run(t.Context(), client.Timers{}, client.Target{Client: server, Namespace: "site-a"})
+	result, err := asked.run(t.Context(), frontend.Timers{}, frontend.Target{Client: server, Namespace: "site-a"})
 	require.NoError(t, err)
 	trends := result.(map[string][]Interval)
 	assert.Equal(t, []int{64, 6}, requests)

@@ -10,8 +10,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/explain"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
@@ -119,24 +119,24 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	head := UnitHead{
 		UnitRow:    rowOf(s, a, unit, now),
 		Runtime:    status.RuntimePodName,
-		Run:        client.RunID(unit),
+		Run:        frontend.RunID(unit),
 		Batch:      ptr.Deref(unit.Status.Run, physical.UnitRun{}).BatchID,
 		SomeAlarms: firstOf(a.ofUnit[name]),
 		Overrides:  overridesOf(s.permissions, rightUnitOverrides, name, []string{name}, status.TimedOverrides, now),
 		Override:   s.permissions.allow(rightOverride, name),
 		Write:      s.permissions.allow(rightWrite, name),
 
-		WritableRoles:    client.WritableRoles(status.State),
-		ReservedTags:     client.ReservedTags(unit),
+		WritableRoles:    frontend.WritableRoles(status.State),
+		ReservedTags:     frontend.ReservedTags(unit),
 		Commanded:        map[string]string{},
 		Parameters:       parametersOf(unit),
-		FailedStop:       client.DescribeFailedStop(unit),
+		FailedStop:       frontend.DescribeFailedStop(unit),
 		Advice:           adviceOf(s, unit),
 		Sequence:         sequenceOf(labeled),
 		Interlocks:       interlocksOf(labeled, now),
 		Completion:       completionOf(labeled),
 		SafeState:        safeStateOf(labeled),
-		UnlistedBlockers: client.UnlistedBlockers(unit),
+		UnlistedBlockers: frontend.UnlistedBlockers(unit),
 	}
 	// The user can still change the parameters, so the steps of a command show their names.
 	for _, command := range commandsOf(s.withTexts(unit)) {
@@ -160,7 +160,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 
 func parametersOf(unit *physical.Unit) []Parameter {
 	var all []Parameter
-	values := client.Parameters(unit)
+	values := frontend.Parameters(unit)
 	for i, declared := range unit.Spec.Parameters {
 		limits := ptr.Deref(declared.Range, physical.ValueRange{})
 		all = append(all, Parameter{
@@ -177,12 +177,12 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 		return nil
 	}
 	state := unit.Status.State
-	safe := client.SafeState(unit)
+	safe := frontend.SafeState(unit)
 	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
 	if plantconfig.StopOf(unit).Clear == physical.ClearAllowed {
 		name := string(isa88.Clear)
-		out = append(out, AllowedCommand{Name: name, Label: name, To: string(state), Warning: client.ClearWarning})
+		out = append(out, AllowedCommand{Name: name, Label: name, To: string(state), Warning: frontend.ClearWarning})
 	}
 	for _, name := range plantconfig.AllowedCommands(state, nil) {
 		next, _ := isa88.Next(isa88.State(state), name)

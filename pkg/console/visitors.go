@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // silenceTimeout is the time after which a page that does not answer is closed.
@@ -26,7 +26,7 @@ type Visitor struct {
 	Name string
 	// Target has the credentials of the user. Its namespace is the site that the page shows first. The targets of a Visit share their
 	// connections, because only one of them is checked.
-	client.Target
+	frontend.Target
 }
 
 // PersonLogin is the login of a person.
@@ -40,7 +40,7 @@ type PersonLogin interface {
 
 // Replica has what the pages of a shared console share: one copy of each site.
 type Replica struct {
-	client.Timers
+	frontend.Timers
 	feeds feeds
 }
 
@@ -137,13 +137,13 @@ func (v *visitors) addPermissions(s *snapshot) *snapshot {
 
 // usersFor returns the users as whom an action is tried, in order. A login must never hinder a stop command, so the station sends it
 // if the cluster refuses the person or lets the person wait.
-func (v *visitors) usersFor(action *Action, viewer client.Target) []client.Target {
+func (v *visitors) usersFor(action *Action, viewer frontend.Target) []frontend.Target {
 	switch {
 	case !v.loggedIn() || v.person == nil || action.reads():
-		return []client.Target{viewer}
+		return []frontend.Target{viewer}
 	case action.stops():
-		return []client.Target{v.Person.Target, viewer}
+		return []frontend.Target{v.Person.Target, viewer}
 	default:
-		return []client.Target{v.Person.Target}
+		return []frontend.Target{v.Person.Target}
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: U-06
@@ -43,9 +43,9 @@ func TestStationSendsTheStopOfAStalledPerson(t *testing.T) {
 			}
 			var hold Action
 			require.NoError(t, json.Unmarshal([]byte(`{"command":{"name":"HOLD","unit":"mixing"}}`), &hold))
-			timers := client.RealTimers()
+			timers := frontend.RealTimers()
 			began := time.Now()
-			_, err := hold.runAs(t.Context(), timers, "site-a", []client.Target{{Client: user(test.answer)}, {Client: user(nil)}})
+			_, err := hold.runAs(t.Context(), timers, "site-a", []frontend.Target{{Client: user(test.answer)}, {Client: user(nil)}})
 			assert.Equal(t, test.station, err == nil, "%s: %v", name, err)
 			assert.LessOrEqual(t, time.Since(began), nextUserAfter, name)
 		})
@@ -57,8 +57,8 @@ func TestPageFollowsOneSiteAtATime(t *testing.T) {
 	noRules := func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 		return authorizationv1.SubjectRulesReviewStatus{}, nil
 	}
-	c := newCluster(t.Context(), client.RealTimers(),
-		client.Target{Client: fake.NewSimpleClientset(), Live: client.Live{Rules: noRules}})
+	c := newCluster(t.Context(), frontend.RealTimers(),
+		frontend.Target{Client: fake.NewSimpleClientset(), Live: frontend.Live{Rules: noRules}})
 	s := &session{all: &clusters{selected: c}, visitors: &visitors{}}
 	for _, site := range []string{"a", "b", "b", "c"} {
 		assert.NoError(t, s.show(Place{Site: site, View: PagePlant}))

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // setLabels gives a label to each tag that has a description. Tags with equal descriptions keep their names beside them.
@@ -28,7 +28,7 @@ func setLabels(declared map[physical.TagReference]declaration) {
 
 // userLabel returns the name by which operators know a user.
 func userLabel(user string) string {
-	if _, name, isStation := client.StationOfUser(user); isStation {
+	if _, name, isStation := frontend.StationOfUser(user); isStation {
 		return "Station " + name
 	}
 	return user

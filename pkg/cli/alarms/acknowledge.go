@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const acknowledgeLong = `Record that you have seen alarms. This ends no hold and no interlock. An active alarm stays listed.
@@ -31,7 +31,7 @@ const acknowledgeExample = `  # Acknowledge one alarm, with a note for the journ
 // acknowledgeCommand is one run of alarm acknowledge.
 type acknowledgeCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	names        []string
 	unit, reason string
@@ -50,7 +50,7 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			choices := slices.DeleteFunc([]bool{len(args) > 0, c.unit != "", c.all}, func(given bool) bool { return !given })
 			if len(choices) != 1 {
-				return client.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarm "+form)
+				return frontend.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarm "+form)
 			}
 			for _, arg := range args {
 				c.names = append(c.names, parseName(arg))
@@ -71,15 +71,15 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 func parseName(arg string) string { return strings.TrimPrefix(arg, resourceName("")) }
 
 func unknownAlarm(name, namespace string) error {
-	return client.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
+	return frontend.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
 		"It may have ended. List the alarms with: kubectl fieldplane alarm list -n "+namespace)
 }
 
 // explainWrite returns the error of a request to a subresource of an alarm.
-func explainWrite(err error, subresource, name string) *client.Error {
-	failed := client.Explain(err, subresource+" "+name,
+func explainWrite(err error, subresource, name string) *frontend.Error {
+	failed := frontend.Explain(err, subresource+" "+name,
 		"create on alarms/"+subresource+", as in the ClusterRole fieldplane-unit-operator")
-	failed.Unfinished = client.OutcomeUnknown(err)
+	failed.Unfinished = frontend.OutcomeUnknown(err)
 	return failed
 }
 
@@ -100,7 +100,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 	for _, alarm := range alarms {
 		err := c.send(ctx, &alarm)
 		// An alarm that is gone has ended, and another user has acknowledged it.
-		gone := err != nil && client.NotFound(err, alarm.Name) && !client.NotServed(err)
+		gone := err != nil && frontend.NotFound(err, alarm.Name) && !frontend.NotServed(err)
 		switch {
 		case err == nil || gone:
 			done = append(done, alarm.Name)
@@ -115,7 +115,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 	if len(again) == 0 {
 		return nil
 	}
-	return &client.Error{
+	return &frontend.Error{
 		Problem:    "these alarms have begun again, and are not acknowledged: " + strings.Join(again, ", "),
 		Advice:     "Look at them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
 		Unfinished: len(done) > 0,
@@ -144,7 +144,7 @@ func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, erro
 }
 
 func (c *acknowledgeCommand) send(ctx context.Context, alarm *v1alpha1.Alarm) error {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	_, err := c.Client.PhysicalV1alpha1().Alarms(c.Namespace).Acknowledge(ctx, alarm.Name, &v1alpha1.AlarmAcknowledgeRequest{
 		Spec: v1alpha1.AlarmAcknowledgeRequestSpec{OccurrenceID: alarm.Status.OccurrenceID, Reason: strings.TrimSpace(c.reason)},

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const listLong = `List the alarms, the most urgent first, each with what to do. An alarm stays until it has ended and is acknowledged.
@@ -40,7 +40,7 @@ const watchEvery = 2 * time.Second
 // listCommand is one run of alarm list.
 type listCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	unit                                     string
 	output                                   terminal.Output
@@ -65,7 +65,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 		Args:              units.OptionalUnit(&c.unit),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if c.watching && !c.output.IsTable() {
-				return client.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
+				return frontend.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
 					"Follow the journal instead: kubectl fieldplane journal --type Alarm -w -o json")
 			}
 			if c.Target, err = env.ConnectIn(c.everywhere); err != nil {
@@ -88,12 +88,12 @@ func newListCommand(env connection.Environment) *cobra.Command {
 }
 
 // list reads the alarms of a Unit, or all for "", the most urgent first.
-func list(ctx context.Context, t client.Target, unit string) ([]v1alpha1.Alarm, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+func list(ctx context.Context, t frontend.Target, unit string) ([]v1alpha1.Alarm, error) {
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	all, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, client.Explain(err, "read the alarms", "list on alarms, as in the ClusterRole fieldplane-view")
+		return nil, frontend.Explain(err, "read the alarms", "list on alarms, as in the ClusterRole fieldplane-view")
 	}
 	return Select(all.Items, unit), nil
 }
@@ -121,7 +121,7 @@ func (c *listCommand) show(ctx context.Context) error {
 		if err := c.checkUnit(ctx); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.ErrOut, "No alarms to show in %s.\n", client.DescribeNamespace(c.Namespace))
+		fmt.Fprintf(c.ErrOut, "No alarms to show in %s.\n", frontend.DescribeNamespace(c.Namespace))
 	} else if err := c.PrintLines(c.table(shown).Lines(c.noHeaders)); err != nil {
 		return err
 	}
@@ -136,8 +136,8 @@ func (c *listCommand) checkUnit(ctx context.Context) error {
 	if c.unit == "" || c.everywhere {
 		return nil
 	}
-	if _, err := client.GetUnit(ctx, c.Target, c.unit); client.NotFound(err, c.unit) {
-		return client.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", c.unit, c.Namespace),
+	if _, err := frontend.GetUnit(ctx, c.Target, c.unit); frontend.NotFound(err, c.unit) {
+		return frontend.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", c.unit, c.Namespace),
 			"List them with: kubectl get units -A")
 	}
 	return nil
@@ -156,14 +156,14 @@ func (c *listCommand) watch(ctx context.Context) error {
 	lost := false
 	for {
 		current, err := list(ctx, c.Target, c.unit)
-		now := c.Clock.Now().Format(client.RecordTimeFormat)
+		now := c.Clock.Now().Format(frontend.RecordTimeFormat)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !client.Retriable(err):
+		case err != nil && !frontend.Retriable(err):
 			return err
 		case err != nil && !lost:
-			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Trying again.\n", now, client.FirstLine(err))
+			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Trying again.\n", now, frontend.FirstLine(err))
 		case err == nil && lost:
 			fmt.Fprintln(c.ErrOut, now, "Connected again.")
 		}
@@ -216,11 +216,11 @@ func completeNames(env connection.Environment, several bool, offers func(v1alpha
 		if len(args) > 0 && !several {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			alarms, err := list(ctx, t, "")
 			for _, alarm := range alarms {
 				if strings.HasPrefix(alarm.Name, toComplete) && offers(alarm) && !slices.Contains(args, alarm.Name) {
-					out = append(out, cobra.CompletionWithDesc(alarm.Name, client.Clean(alarm.Status.Summary)))
+					out = append(out, cobra.CompletionWithDesc(alarm.Name, frontend.Clean(alarm.Status.Summary)))
 				}
 			}
 			return out, err

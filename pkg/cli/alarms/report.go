@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -36,7 +36,7 @@ const (
 // reportCommand is one run of alarm report.
 type reportCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	unit       string
 	everywhere bool
@@ -70,7 +70,7 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			if now.Sub(begin) < interval {
-				return client.NewError(fmt.Sprintf("--since %s is less than 10 minutes ago", since), "Use a time such as 24h.")
+				return frontend.NewError(fmt.Sprintf("--since %s is less than 10 minutes ago", since), "Use a time such as 24h.")
 			}
 			if c.Target, err = env.ConnectIn(c.everywhere); err != nil {
 				return err
@@ -101,7 +101,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 			gaps++
 		case record.Action == v1alpha1.ActionSuppressed:
 			suppressed[record.CorrelationID] = true
-		case client.AlarmBegan(record):
+		case frontend.AlarmBegan(record):
 			beginnings = append(beginnings, *record)
 		}
 	})
@@ -111,7 +111,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	began := map[string][]time.Time{}
 	for _, record := range beginnings {
 		if !suppressed[record.CorrelationID] {
-			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+client.AlarmSource(&record)))
+			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+frontend.AlarmSource(&record)))
 			for range min(max(record.Count, 1), maxRepeats) {
 				began[source] = append(began[source], record.OccurredAt.Time)
 			}
@@ -135,7 +135,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 		return c.output.Print(c.Out, report{Since: since.UTC(), Before: now.UTC(), figures: found, Stale: stale, Gaps: gaps})
 	}
 	fmt.Fprintf(c.Out, "Alarms from %s to %s\n\n",
-		since.In(now.Location()).Format(client.RecordTimeFormat), now.Format(client.RecordTimeFormat))
+		since.In(now.Location()).Format(frontend.RecordTimeFormat), now.Format(frontend.RecordTimeFormat))
 	c.printTables(found, stale)
 	return nil
 }

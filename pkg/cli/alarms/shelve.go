@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const shelveLong = `Put an alarm aside for a limited time, at most 7 days. Until then it makes no sound and is not counted. The journal
@@ -43,12 +43,12 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 			reason = strings.TrimSpace(reason)
 			switch {
 			case duration < time.Second:
-				return client.NewError("a shelf needs --for with a time of at least 1s", "Add a time such as --for 2h.")
+				return frontend.NewError("a shelf needs --for with a time of at least 1s", "Add a time such as --for 2h.")
 			case reason == "":
-				return client.NewError("a shelf needs --reason", "Add why the alarm needs no response now. The next shift reads it.")
+				return frontend.NewError("a shelf needs --reason", "Add why the alarm needs no response now. The next shift reads it.")
 			}
 			spec := v1alpha1.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
-			until := env.Clock.Now().Add(duration).Format(client.RecordTimeFormat)
+			until := env.Clock.Now().Add(duration).Format(frontend.RecordTimeFormat)
 			return sendShelf(cmd.Context(), env, parseName(args[0]), spec, "is shelved until "+until)
 		},
 	}
@@ -76,7 +76,7 @@ func newUnshelveCommand(env connection.Environment) *cobra.Command {
 
 func oneName(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return client.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarm "+cmd.Use)
+		return frontend.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarm "+cmd.Use)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func sendShelf(ctx context.Context, env connection.Environment, name string, spe
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		return unknownAlarm(name, t.Namespace)
 	}
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	request := &v1alpha1.AlarmShelveRequest{Spec: spec}
 	_, err = t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, name, request, metav1.CreateOptions{})
@@ -98,10 +98,10 @@ func sendShelf(ctx context.Context, env connection.Environment, name string, spe
 	case err == nil:
 		fmt.Fprintln(env.Out, name, result)
 		return nil
-	case client.NotFound(err, name) && !client.NotServed(err):
+	case frontend.NotFound(err, name) && !frontend.NotServed(err):
 		return unknownAlarm(name, t.Namespace)
 	case apierrors.IsBadRequest(err):
-		return client.NewError(client.Clean(err.Error()), "To acknowledge it: kubectl fieldplane alarm acknowledge "+name)
+		return frontend.NewError(frontend.Clean(err.Error()), "To acknowledge it: kubectl fieldplane alarm acknowledge "+name)
 	default:
 		return explainWrite(err, "shelve", name)
 	}

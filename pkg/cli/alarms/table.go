@@ -13,7 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -22,7 +22,7 @@ import (
 // that are Normal.
 func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
 	selected := slices.DeleteFunc(slices.Clone(all), func(alarm v1alpha1.Alarm) bool {
-		ofUnit := slices.ContainsFunc(client.AlarmSources(&alarm), func(source v1alpha1.AlarmSpec) bool {
+		ofUnit := slices.ContainsFunc(frontend.AlarmSources(&alarm), func(source v1alpha1.AlarmSpec) bool {
 			return source.Kind == isa18.KindUnit && source.Name == unit
 		})
 		return isa18.Normal(&alarm) || (unit != "" && !ofUnit)
@@ -116,7 +116,7 @@ func describe(alarm *v1alpha1.Alarm, wide bool, now time.Time) string {
 	}
 	switch seen := status.Acknowledgement; {
 	case status.Shelf != nil:
-		until := status.Shelf.Until.In(now.Location()).Format(client.RecordTimeFormat)
+		until := status.Shelf.Until.In(now.Location()).Format(frontend.RecordTimeFormat)
 		add(fmt.Sprintf("Shelved by %s until %s: %s", status.Shelf.Actor, until, status.Shelf.Reason))
 	case seen != nil && seen.Reason != "":
 		add("Acknowledged by " + seen.Actor + ": " + seen.Reason)

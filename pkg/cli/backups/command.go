@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const long = `Create, list and fetch backups. list and fetch also read the backups of fieldplane's store, and need neither a cluster nor
@@ -53,7 +53,7 @@ func (s *source) use(cmd *cobra.Command, call func(context.Context, backup.Targe
 		err = call(ctx, target)
 	}
 	if err != nil {
-		return &client.Error{Problem: client.Clean(err.Error()), Advice: "See " + cmd.Parent().CommandPath() + " --help", Cause: err}
+		return &frontend.Error{Problem: frontend.Clean(err.Error()), Advice: "See " + cmd.Parent().CommandPath() + " --help", Cause: err}
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func newFetchCommand(env connection.Environment) *cobra.Command {
 		Example: fetchExample,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 || identity == "" {
-				return client.NewError("fetch needs the name of a backup, a new file and --identity", "See "+cmd.CommandPath()+" --help")
+				return frontend.NewError("fetch needs the name of a backup, a new file and --identity", "See "+cmd.CommandPath()+" --help")
 			}
 			return from.use(cmd, func(ctx context.Context, target backup.Target) error {
 				identities, err := backup.ReadIdentities(identity)

@@ -11,7 +11,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 )
 
@@ -22,10 +22,10 @@ const completionTimeout = 3 * time.Second
 type Environment struct {
 	terminal.Terminal
 	// Connect opens the connection. Commands check their arguments first.
-	Connect func() (client.Target, error)
+	Connect func() (frontend.Target, error)
 	// Contexts returns the contexts of the kubeconfig and the selected one, and ConnectTo connects to one of them. Only console uses them.
 	Contexts  func() (names []string, selected string)
-	ConnectTo func(context string) (client.Target, error)
+	ConnectTo func(context string) (frontend.Target, error)
 	// GenerateSecrets creates the secrets of a new cluster for a Talos version.
 	GenerateSecrets func(talosVersion string) ([]byte, error)
 	// ReadTalosCluster reads the machines of a running cluster.
@@ -35,31 +35,31 @@ type Environment struct {
 }
 
 // Open returns the connection that the flags and the kubeconfig describe. Warnings of the server go to errOut.
-func Open(flags *Flags, errOut io.Writer) (client.Target, error) {
+func Open(flags *Flags, errOut io.Writer) (frontend.Target, error) {
 	const check = "Check the cluster that kubectl is set to: kubectl config current-context"
 	config := flags.Config()
 	namespace, _, err := config.Namespace()
 	if err != nil {
-		return client.Target{}, client.NewError("cannot read the kubeconfig: "+err.Error(), check)
+		return frontend.Target{}, frontend.NewError("cannot read the kubeconfig: "+err.Error(), check)
 	}
 	restConfig, err := config.ClientConfig()
 	if err != nil {
-		return client.Target{}, client.NewError("cannot read the kubeconfig: "+err.Error(), check)
+		return frontend.Target{}, frontend.NewError("cannot read the kubeconfig: "+err.Error(), check)
 	}
 	restConfig.WarningHandler = rest.NewWarningWriter(errOut, rest.WarningWriterOptions{Deduplicate: true})
 	// A HOLD for many Units must not wait in the client. The API servers limit requests themselves.
 	restConfig.QPS = -1
-	dialer := client.NewDialer()
+	dialer := frontend.NewDialer()
 	restConfig.Dial = dialer.DialContext
-	target, err := client.NewTarget(restConfig, namespace, dialer.CloseAll)
+	target, err := frontend.NewTarget(restConfig, namespace, dialer.CloseAll)
 	if err != nil {
-		return client.Target{}, client.NewError("cannot use the kubeconfig: "+err.Error(), check)
+		return frontend.Target{}, frontend.NewError("cannot use the kubeconfig: "+err.Error(), check)
 	}
 	return target, nil
 }
 
 // ConnectIn is Connect. If everywhere is true, the target has all namespaces.
-func (e Environment) ConnectIn(everywhere bool) (client.Target, error) {
+func (e Environment) ConnectIn(everywhere bool) (frontend.Target, error) {
 	t, err := e.Connect()
 	if everywhere {
 		t.Namespace = metav1.NamespaceAll
@@ -68,7 +68,7 @@ func (e Environment) ConnectIn(everywhere bool) (client.Target, error) {
 }
 
 // RunConnected connects a target, and calls run with a context that ends at Ctrl-C.
-func (e Environment) RunConnected(cmd *cobra.Command, t *client.Target, run func(context.Context) error) (err error) {
+func (e Environment) RunConnected(cmd *cobra.Command, t *frontend.Target, run func(context.Context) error) (err error) {
 	if *t, err = e.Connect(); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (e Environment) RunConnected(cmd *cobra.Command, t *client.Target, run func
 
 // Complete returns the completions that list reads from the server. After an error there are none, because a shell cannot show it.
 func (e Environment) Complete(
-	cmd *cobra.Command, list func(context.Context, client.Target) ([]cobra.Completion, error),
+	cmd *cobra.Command, list func(context.Context, frontend.Target) ([]cobra.Completion, error),
 ) []cobra.Completion {
 	t, err := e.Connect()
 	if err != nil {

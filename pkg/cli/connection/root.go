@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // NewRootCommand returns the root of the plugin without subcommands and texts.
@@ -22,7 +22,7 @@ func NewRootCommand(env Environment) *cobra.Command {
 	cmd.SetOut(env.Out)
 	cmd.SetErr(env.ErrOut)
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return client.NewError(err.Error(), "See "+cmd.CommandPath()+" --help")
+		return frontend.NewError(err.Error(), "See "+cmd.CommandPath()+" --help")
 	})
 	return cmd
 }
@@ -30,7 +30,7 @@ func NewRootCommand(env Environment) *cobra.Command {
 // NoArgs refuses all arguments.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return client.NewError(fmt.Sprintf("%s takes no argument, but got %q", cmd.Name(), args[0]), "See "+cmd.CommandPath()+" --help")
+		return frontend.NewError(fmt.Sprintf("%s takes no argument, but got %q", cmd.Name(), args[0]), "See "+cmd.CommandPath()+" --help")
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -52,12 +52,12 @@ func (c *acceptCommand) run(ctx context.Context) error {
 	}
 	allowed := plantconfig.IdentitiesOf(&module.Spec, module.Status.Baseline)
 	if allowed.Allow(identity) {
-		fmt.Fprintf(c.Out, "%s already accepts %s.\n", client.Clean(c.module), plantconfig.DescribeIdentity(identity))
+		fmt.Fprintf(c.Out, "%s already accepts %s.\n", frontend.Clean(c.module), plantconfig.DescribeIdentity(identity))
 		fmt.Fprintln(c.Out, "If another device has just replaced it, run the command again in 10 seconds.")
 		return nil
 	}
 	preview := c.Preview(c.yes)
-	fmt.Fprintf(preview, "Endpoint: %s\n", client.Clean(client.Endpoint(module)))
+	fmt.Fprintf(preview, "Endpoint: %s\n", frontend.Clean(frontend.Endpoint(module)))
 	for _, expected := range allowed {
 		fmt.Fprintf(preview, "Expected: %s\n", plantconfig.DescribeIdentity(expected))
 	}
@@ -100,14 +100,14 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 		return err
 	}
 	if identity != shown {
-		return client.NewError("nothing was changed: now "+plantconfig.DescribeIdentity(identity)+" answers",
+		return frontend.NewError("nothing was changed: now "+plantconfig.DescribeIdentity(identity)+" answers",
 			"Check that only one device has this address, and run the command again.")
 	}
 	spec := map[string]any{"allowedIdentities": append(module.Spec.AllowedIdentities, identity)}
 	if err := c.patchSpec(ctx, module, spec); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s now accepts %s.\n", client.Clean(c.module), plantconfig.DescribeIdentity(identity))
+	fmt.Fprintf(c.Out, "%s now accepts %s.\n", frontend.Clean(c.module), plantconfig.DescribeIdentity(identity))
 	return nil
 }
 
@@ -118,8 +118,8 @@ func (c *acceptCommand) read(ctx context.Context) (module *v1alpha1.IOModule, id
 		return nil, identity, err
 	}
 	if module.Status.Identity == nil {
-		name := client.Clean(c.module)
-		return nil, identity, client.NewError("the device of "+name+" has not reported an identity",
+		name := frontend.Clean(c.module)
+		return nil, identity, frontend.NewError("the device of "+name+" has not reported an identity",
 			"Check its connection with: kubectl fieldplane device doctor "+name)
 	}
 	return module, plantconfig.NormalIdentity(*module.Status.Identity), nil

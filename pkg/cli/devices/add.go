@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const addLong = `Create IOModules for devices that a scan has found. Without DEVICE, the command adds all devices that have no IOModule yet.
@@ -39,7 +39,7 @@ const addExample = `  # Add everything that the scan has found
 // addCommand is one run of the command.
 type addCommand struct {
 	connection.Environment
-	client.Addition
+	frontend.Addition
 
 	dryRun string
 	output terminal.Output
@@ -58,12 +58,12 @@ func newAddCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
-				return client.NewError("the DeviceScan is missing",
+				return frontend.NewError("the DeviceScan is missing",
 					"Write: kubectl fieldplane device add SCAN. List them with: kubectl get devicescans")
 			case command.dryRun != "none" && command.dryRun != "client":
-				return client.NewError(fmt.Sprintf("--dry-run=%s is not supported", command.dryRun), "Use --dry-run=client.")
+				return frontend.NewError(fmt.Sprintf("--dry-run=%s is not supported", command.dryRun), "Use --dry-run=client.")
 			case command.output.Structured() && command.dryRun == "none":
-				return client.NewError("-o "+command.output.Format+" needs --dry-run", "Use --dry-run=client -o yaml.")
+				return frontend.NewError("-o "+command.output.Format+" needs --dry-run", "Use --dry-run=client -o yaml.")
 			}
 			command.Scan = args[0]
 			command.Devices = args[1:]
@@ -122,7 +122,7 @@ func (c addCommand) run(ctx context.Context) error {
 // completeFound completes the scans of the namespace, and then the devices of the scan.
 func completeFound(env connection.Environment) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			scans, err := t.Client.PhysicalV1alpha1().DeviceScans(t.Namespace).List(ctx, metav1.ListOptions{})
 			if err != nil {
 				return nil, err
@@ -133,7 +133,7 @@ func completeFound(env connection.Environment) cobra.CompletionFunc {
 				}
 				for i := range scan.Status.Devices {
 					if len(args) > 0 && scan.Name == args[0] && scan.Status.Devices[i].IOModule == "" {
-						out = append(out, client.FoundName(&scan.Status.Devices[i]))
+						out = append(out, frontend.FoundName(&scan.Status.Devices[i]))
 					}
 				}
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const channelsLong = `List the channels of an IOModule's device: those that the device reports (OPC UA nodes, EtherNet/IP tags) and those
@@ -49,7 +49,7 @@ const channelsExample = `  # List the channels of a device
 // channelsCommand is one run of the command.
 type channelsCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	module   string
 	filter   string
@@ -77,13 +77,13 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 			}
 			switch {
 			case command.unit != "" && command.output.Format != "controlmodule":
-				return client.NewError("--unit is only for -o controlmodule", "Add -o controlmodule, or remove --unit.")
+				return frontend.NewError("--unit is only for -o controlmodule", "Add -o controlmodule, or remove --unit.")
 			case len(command.holdValues) > 0 && command.output.Format != "controlmodule":
-				return client.NewError("--hold-value is only for -o controlmodule", "Add -o controlmodule, or remove --hold-value.")
+				return frontend.NewError("--hold-value is only for -o controlmodule", "Add -o controlmodule, or remove --hold-value.")
 			case command.watching && !command.values:
-				return client.NewError("-w is only for values", "Add --values, or remove -w.")
+				return frontend.NewError("-w is only for values", "Add --values, or remove -w.")
 			case command.watching && !command.output.IsTable():
-				return client.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format), "Remove one of them.")
+				return frontend.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format), "Remove one of them.")
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err
@@ -108,9 +108,9 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 }
 
 func (c channelsCommand) run(ctx context.Context) error {
-	all, err := client.Channels(ctx, c.Target, c.module, c.filter, c.values)
+	all, err := frontend.Channels(ctx, c.Target, c.module, c.filter, c.values)
 	if err != nil {
-		return client.ExplainChannels(err, c.Namespace, c.module)
+		return frontend.ExplainChannels(err, c.Namespace, c.module)
 	}
 	if c.output.Structured() {
 		return c.output.Print(c.Out, all)
@@ -118,7 +118,7 @@ func (c channelsCommand) run(ctx context.Context) error {
 	switch c.output.Format {
 	case "address":
 		for _, channel := range all.Items {
-			fmt.Fprintln(terminal.Verbatim(c.Out), client.Clean(channel.Address))
+			fmt.Fprintln(terminal.Verbatim(c.Out), frontend.Clean(channel.Address))
 		}
 	case "controlmodule":
 		if err := c.printControlModule(ctx, all); err != nil {
@@ -146,9 +146,9 @@ func (c channelsCommand) print(all *v1alpha1.IOModuleChannels) {
 
 func (c channelsCommand) explainEmpty() string {
 	if c.filter != "" {
-		return fmt.Sprintf("%s has no channel that matches %s.", client.Clean(c.module), client.Clean(c.filter))
+		return fmt.Sprintf("%s has no channel that matches %s.", frontend.Clean(c.module), frontend.Clean(c.filter))
 	}
-	return client.Clean(c.module) + " has no channels."
+	return frontend.Clean(c.module) + " has no channels."
 }
 
 func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Table {

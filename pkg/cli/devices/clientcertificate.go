@@ -15,8 +15,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const clientCertificateLong = `Print the certificate with which the probes and runtimes of a namespace connect to OPC UA servers.
@@ -41,9 +41,9 @@ func newClientCertificateCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) > 0:
-				return client.NewError("client-certificate takes no arguments", "A namespace has one certificate. Choose it with -n.")
+				return frontend.NewError("client-certificate takes no arguments", "A namespace has one certificate. Choose it with -n.")
 			case output.Format == "der" && env.Display().Draws:
-				return client.NewError("a terminal cannot show DER", "Save it in a file: add > fieldplane.der")
+				return frontend.NewError("a terminal cannot show DER", "Save it in a file: add > fieldplane.der")
 			}
 			target, err := env.Connect()
 			if err != nil {
@@ -61,16 +61,16 @@ func newClientCertificateCommand(env connection.Environment) *cobra.Command {
 }
 
 // readClientCertificate returns the published certificate. It has an application URI.
-func readClientCertificate(ctx context.Context, target client.Target) (*x509.Certificate, error) {
+func readClientCertificate(ctx context.Context, target frontend.Target) (*x509.Certificate, error) {
 	configMap, err := target.ConfigMaps.ConfigMaps(target.Namespace).Get(ctx, protocol.ClientCertificateName, metav1.GetOptions{})
 	events := "kubectl -n " + target.Namespace + " events --types=Warning"
 	switch {
 	case apierrors.IsNotFound(err):
-		return nil, client.NewError("namespace "+target.Namespace+" has no client certificate yet",
+		return nil, frontend.NewError("namespace "+target.Namespace+" has no client certificate yet",
 			"Create an IOModule for OPC UA first. If you have one, see: "+events)
 	case err != nil:
-		return nil, &client.Error{
-			Problem: "cannot read the client certificate: " + client.Clean(err.Error()),
+		return nil, &frontend.Error{
+			Problem: "cannot read the client certificate: " + frontend.Clean(err.Error()),
 			Advice:  "It needs get on ConfigMap " + protocol.ClientCertificateName + ", as in the ClusterRole fieldplane-view.",
 			Cause:   err,
 		}
@@ -80,7 +80,7 @@ func readClientCertificate(ctx context.Context, target client.Target) (*x509.Cer
 			return certificate, nil
 		}
 	}
-	return nil, client.NewError("the client certificate of namespace "+target.Namespace+" is invalid", "Find out why with: "+events)
+	return nil, frontend.NewError("the client certificate of namespace "+target.Namespace+" is invalid", "Find out why with: "+events)
 }
 
 // clientCertificate is what the administrator of a server needs to know.

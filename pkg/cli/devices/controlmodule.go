@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // printControlModule prints a ControlModule with a tag for each channel that a tag can read or that has a hold value. It also prints the
@@ -22,7 +22,7 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	if err != nil {
 		return err
 	}
-	controlModule, err := client.NewControlModule(c.Namespace, c.module, c.unit, tags, len(all.Items))
+	controlModule, err := frontend.NewControlModule(c.Namespace, c.module, c.unit, tags, len(all.Items))
 	if err != nil {
 		return err
 	}
@@ -53,16 +53,16 @@ func (c channelsCommand) checkReplacement(ctx context.Context, tags []v1alpha1.T
 	case apierrors.IsNotFound(err):
 		return nil
 	case err != nil:
-		fmt.Fprintf(c.ErrOut, "The manifest may replace an existing ControlModule: %s\n", client.Clean(err.Error()))
+		fmt.Fprintf(c.ErrOut, "The manifest may replace an existing ControlModule: %s\n", frontend.Clean(err.Error()))
 		return nil
 	case existing.Spec.UnitRef.Name != c.unit:
-		return client.NewError(fmt.Sprintf("ControlModule %s belongs to Unit %s", existing.Name, existing.Spec.UnitRef.Name), rename)
+		return frontend.NewError(fmt.Sprintf("ControlModule %s belongs to Unit %s", existing.Name, existing.Spec.UnitRef.Name), rename)
 	}
 	for _, previous := range existing.Spec.Tags {
 		kept := slices.ContainsFunc(tags, func(tag v1alpha1.Tag) bool { return tag.Name == previous.Name && tag.HoldValue != nil })
 		if previous.HoldValue != nil && !kept {
-			return client.NewError(
-				fmt.Sprintf("the manifest would remove the hold value of %s/%s", existing.Name, client.Clean(previous.Name)),
+			return frontend.NewError(
+				fmt.Sprintf("the manifest would remove the hold value of %s/%s", existing.Name, frontend.Clean(previous.Name)),
 				"Repeat each --hold-value. "+rename)
 		}
 	}
@@ -79,10 +79,10 @@ func (c channelsCommand) missingUnit(ctx context.Context) []runtime.Object {
 	switch {
 	case apierrors.IsNotFound(err):
 		return []runtime.Object{
-			&v1alpha1.Unit{TypeMeta: client.TypeMeta("Unit"), ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.unit}},
+			&v1alpha1.Unit{TypeMeta: frontend.TypeMeta("Unit"), ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.unit}},
 		}
 	case err != nil:
-		fmt.Fprintf(c.ErrOut, "The Unit is not printed, because it may exist: %s\n", client.Clean(err.Error()))
+		fmt.Fprintf(c.ErrOut, "The Unit is not printed, because it may exist: %s\n", frontend.Clean(err.Error()))
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alp
 			return nil, nil, err
 		}
 		if outputs[tag.Name] {
-			return nil, nil, client.NewError(client.Clean(tag.Name)+" has two hold values", "Remove one --hold-value.")
+			return nil, nil, frontend.NewError(frontend.Clean(tag.Name)+" has two hold values", "Remove one --hold-value.")
 		}
 		outputs[tag.Name] = true
 		tags = append(tags, tag)
@@ -105,10 +105,10 @@ func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alp
 	for _, channel := range channels {
 		switch {
 		case outputs[channel.Name]:
-		case client.IsReadable(channel):
-			tags = append(tags, client.TagOf(c.module, channel))
+		case frontend.IsReadable(channel):
+			tags = append(tags, frontend.TagOf(c.module, channel))
 		default:
-			skipped = append(skipped, client.Clean(channel.Name))
+			skipped = append(skipped, frontend.Clean(channel.Name))
 		}
 	}
 	return tags, skipped, nil
@@ -117,9 +117,9 @@ func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alp
 // outputOf returns the writable tag for a text such as "speed=0". The server checks the value.
 func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string) (v1alpha1.Tag, error) {
 	refuse := func(problem, advice string) (v1alpha1.Tag, error) {
-		return v1alpha1.Tag{}, client.NewError(fmt.Sprintf("--hold-value %s: %s", client.Clean(text), problem), advice)
+		return v1alpha1.Tag{}, frontend.NewError(fmt.Sprintf("--hold-value %s: %s", frontend.Clean(text), problem), advice)
 	}
-	list := "List the channels with: kubectl fieldplane device channels " + client.Clean(c.module) + " -o wide"
+	list := "List the channels with: kubectl fieldplane device channels " + frontend.Clean(c.module) + " -o wide"
 	name, value, hasValue := strings.Cut(text, "=")
 	i := slices.IndexFunc(channels, func(channel v1alpha1.ModuleChannel) bool { return channel.Name == name })
 	switch {
@@ -131,11 +131,11 @@ func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string
 		return refuse("there is no such channel", list)
 	case channels[i].Access == v1alpha1.AccessRead:
 		return refuse("the channel is read-only", list)
-	case !client.IsSingleValue(channels[i]):
+	case !frontend.IsSingleValue(channels[i]):
 		return refuse("the channel cannot be written as one value", list)
 	}
 	channel := channels[i]
-	tag := client.TagOf(c.module, channel)
+	tag := frontend.TagOf(c.module, channel)
 	tag.Access = cmp.Or(channel.Access, v1alpha1.AccessReadWrite)
 	tag.HoldValue = &value
 	if channel.Source == v1alpha1.ChannelFromDevice {

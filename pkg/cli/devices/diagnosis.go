@@ -12,9 +12,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -138,7 +138,7 @@ func checksOf(module *v1alpha1.IOModule) []check {
 
 // withDifferences adds the checks that are shown only if the device differs from its baseline, or is halted.
 func withDifferences(checks []check, module *v1alpha1.IOModule) []check {
-	if client.Exchanged(module) != nil && module.Status.Identity != nil {
+	if frontend.Exchanged(module) != nil && module.Status.Identity != nil {
 		checks = append(checks, checkIdentity)
 	}
 	if meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionNamespacesChanged) {
@@ -213,7 +213,7 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 		f.advice = "To check values, you need the verb get on iomodules/channels. The ClusterRole fieldplane-view has it."
 		return f
 	case err != nil:
-		f.detail = client.FirstLine(err)
+		f.detail = frontend.FirstLine(err)
 		f.advice = "Run the command again. If it fails again: kubectl describe iomodule IOMODULE"
 		return f
 	case channels == nil || len(channels.Items) == 0:

@@ -12,9 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -77,7 +77,7 @@ type reportedCheck struct {
 	Advice string `json:"advice,omitempty"`
 }
 
-func examine(ctx context.Context, target client.Target, name string) (*examination, error) {
+func examine(ctx context.Context, target frontend.Target, name string) (*examination, error) {
 	module, err := readModule(ctx, target, name)
 	if err != nil {
 		return nil, err
@@ -152,7 +152,7 @@ func (e *examination) print(t terminal.Terminal) {
 		fmt.Fprintf(t.Out, "\n%s\n", untried)
 	}
 	for _, hint := range e.Hints {
-		fmt.Fprintf(t.Out, "\nHint: %s.\n%s\n", client.Clean(hint.Evidence), quirkAdvice(e.module, hint))
+		fmt.Fprintf(t.Out, "\nHint: %s.\n%s\n", frontend.Clean(hint.Evidence), quirkAdvice(e.module, hint))
 	}
 }
 
@@ -160,7 +160,7 @@ func (e *examination) print(t terminal.Terminal) {
 func (e *examination) failure() error {
 	for _, check := range e.Checks {
 		if check.Result == resultFailed {
-			return client.NewError(check.Name+": "+client.Clean(check.Found), check.Advice)
+			return frontend.NewError(check.Name+": "+frontend.Clean(check.Found), check.Advice)
 		}
 	}
 	return nil
@@ -175,10 +175,10 @@ func mayBeQuirk(module *v1alpha1.IOModule) bool {
 }
 
 // readQuirks lets the probe examine the device, and returns its findings.
-func readQuirks(ctx context.Context, target client.Target, module string) []v1alpha1.DeviceQuirk {
+func readQuirks(ctx context.Context, target frontend.Target, module string) []v1alpha1.DeviceQuirk {
 	page, err := target.ReadChannels(ctx, target.Namespace, module, v1alpha1.ChannelListOptions{Quirks: true})
 	if err != nil {
-		evidence := "no address was examined: " + client.FirstLine(err)
+		evidence := "no address was examined: " + frontend.FirstLine(err)
 		return []v1alpha1.DeviceQuirk{{Type: v1alpha1.QuirkIncomplete, Evidence: evidence, Remedy: runAgain}}
 	}
 	return page.Quirks
@@ -186,11 +186,11 @@ func readQuirks(ctx context.Context, target client.Target, module string) []v1al
 
 // quirkAdvice returns the remedy of a quirk, with the command that applies it.
 func quirkAdvice(module *v1alpha1.IOModule, q v1alpha1.DeviceQuirk) string {
-	remedy := client.Clean(q.Remedy)
+	remedy := frontend.Clean(q.Remedy)
 	if q.Patch == "" {
 		return remedy
 	}
 	// The patch comes from a probe. A quote in it must not end the argument in a shell.
-	patch := strings.ReplaceAll(client.Clean(q.Patch), "'", `\u0027`)
+	patch := strings.ReplaceAll(frontend.Clean(q.Patch), "'", `\u0027`)
 	return fmt.Sprintf("%s\nkubectl patch iomodule %s -n %s --type merge -p '%s'", remedy, module.Name, module.Namespace, patch)
 }

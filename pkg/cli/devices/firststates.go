@@ -11,9 +11,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // showFirstStates waits until new IOModules are measured, or until the timeout. Then it shows what to do next.
@@ -22,7 +22,7 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 	defer progress.End()
 	for c.Clock.Since(progress.Since) < c.timeout && slices.ContainsFunc(modules, awaitsMeasurement) {
 		progress.Show(0, 0, "waiting for the first measurement")
-		if err := c.Pause(ctx, client.PollInterval); err != nil {
+		if err := c.Pause(ctx, frontend.PollInterval); err != nil {
 			return err
 		}
 		c.refresh(ctx, modules)
@@ -35,14 +35,14 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 	case 1:
 		fmt.Fprintln(c.ErrOut, nextStep(notOnline[0]))
 	default:
-		fmt.Fprintf(c.ErrOut, "%d devices are not Online. See why:\n  %s\n", len(notOnline), client.PluginCommand(c.Namespace, "status"))
+		fmt.Fprintf(c.ErrOut, "%d devices are not Online. See why:\n  %s\n", len(notOnline), frontend.PluginCommand(c.Namespace, "status"))
 	}
 	return nil
 }
 
 // refresh reads the states of devices. If that fails, they keep the previous ones.
 func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	all, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices/channellist"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -114,12 +114,12 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 			hasCPU := command.options.Protocol == v1alpha1.ProtocolS7 && command.endpoint != ""
 			switch protocol := string(command.options.Protocol); {
 			case len(args) != 1:
-				return client.NewError(fmt.Sprintf("import takes one file, not %d arguments", len(args)),
+				return frontend.NewError(fmt.Sprintf("import takes one file, not %d arguments", len(args)),
 					"Write: "+cmd.CommandPath()+" FILE.csv")
 			case !slices.Contains(protocols, protocol):
-				return client.NewError(fmt.Sprintf("--protocol %s is not supported", protocol), "Use "+strings.Join(protocols, ", ")+".")
+				return frontend.NewError(fmt.Sprintf("--protocol %s is not supported", protocol), "Use "+strings.Join(protocols, ", ")+".")
 			case selectsCPU && !hasCPU:
-				return client.NewError("rack, slot and TSAPs are settings of an S7 device", "Add --protocol s7 and --endpoint.")
+				return frontend.NewError("rack, slot and TSAPs are settings of an S7 device", "Add --protocol s7 and --endpoint.")
 			}
 			return command.run(cmd, args[0])
 		},
@@ -149,11 +149,11 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 	}
 	list, err := channellist.Parse(data, c.options)
 	if err != nil {
-		return client.NewError(client.Clean(err.Error()), "Correct it. See: "+cmd.CommandPath()+" --help")
+		return frontend.NewError(frontend.Clean(err.Error()), "Correct it. See: "+cmd.CommandPath()+" --help")
 	}
 	c.printUnderstanding(list)
 	if len(list.Questions) > 0 {
-		return client.NewError(fmt.Sprintf("nothing was converted: %s is not clear", client.Clean(file)),
+		return frontend.NewError(fmt.Sprintf("nothing was converted: %s is not clear", frontend.Clean(file)),
 			questionsText(commandLine(cmd, file), list.Questions))
 	}
 	name := cmp.Or(c.name, nameOfFile(file))
@@ -163,11 +163,11 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 func readList(file string) ([]byte, error) {
 	data, err := readAtMost(file, maxList+1)
 	if len(data) > maxList {
-		return nil, client.NewError(fmt.Sprintf("%s is too large: a list has at most %d MiB", client.Clean(file), maxList>>20),
+		return nil, frontend.NewError(fmt.Sprintf("%s is too large: a list has at most %d MiB", frontend.Clean(file), maxList>>20),
 			"Remove what is not a channel.")
 	}
 	if err != nil {
-		return nil, client.NewError("cannot read the list: "+client.Clean(err.Error()),
+		return nil, frontend.NewError("cannot read the list: "+frontend.Clean(err.Error()),
 			"Save the list as CSV or xlsx, and name the file.")
 	}
 	return data, nil
@@ -202,7 +202,7 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 	settings := v1alpha1.ModbusSettings{Addressing: list.Addressing, WordOrder: extractWordOrder(list.Channels)}
 	if c.endpoint == "" {
 		profile := &v1alpha1.DeviceProfile{
-			TypeMeta:   client.TypeMeta("DeviceProfile"),
+			TypeMeta:   frontend.TypeMeta("DeviceProfile"),
 			ObjectMeta: metav1.ObjectMeta{Name: name},
 			Spec:       v1alpha1.DeviceProfileSpec{Protocol: c.options.Protocol, Channels: list.Channels},
 		}
@@ -212,7 +212,7 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 		return profile
 	}
 	module := &v1alpha1.IOModule{
-		TypeMeta:   client.TypeMeta("IOModule"),
+		TypeMeta:   frontend.TypeMeta("IOModule"),
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec:       protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: c.options.Protocol, Endpoint: c.endpoint, UnitID: ptr.To[int32](1)}),
 	}
@@ -277,8 +277,8 @@ func newExportCommand(env connection.Environment) *cobra.Command {
 				return output.Print(env.Out, terminal.List(channels))
 			}
 			if len(channels) == 0 {
-				return client.NewError(client.Clean(name)+" has no channels",
-					"See its state with: kubectl fieldplane device doctor "+client.Clean(name))
+				return frontend.NewError(frontend.Clean(name)+" has no channels",
+					"See its state with: kubectl fieldplane device doctor "+frontend.Clean(name))
 			}
 			text, err := channellist.Format(channels)
 			if err != nil {
@@ -292,17 +292,17 @@ func newExportCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func readProfile(ctx context.Context, target client.Target, name string) (*v1alpha1.DeviceProfile, error) {
+func readProfile(ctx context.Context, target frontend.Target, name string) (*v1alpha1.DeviceProfile, error) {
 	profile, err := target.Client.PhysicalV1alpha1().DeviceProfiles(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
-		return nil, &client.Error{
-			Problem: fmt.Sprintf("there is no DeviceProfile %s in namespace %s", client.Clean(name), target.Namespace),
+		return nil, &frontend.Error{
+			Problem: fmt.Sprintf("there is no DeviceProfile %s in namespace %s", frontend.Clean(name), target.Namespace),
 			Advice:  "List them with: kubectl get deviceprofiles -A", Cause: err,
 		}
 	case err != nil:
-		return nil, &client.Error{
-			Problem: "cannot read the DeviceProfile: " + client.Clean(err.Error()),
+		return nil, &frontend.Error{
+			Problem: "cannot read the DeviceProfile: " + frontend.Clean(err.Error()),
 			Advice:  "It needs get on deviceprofiles, as in the ClusterRole fieldplane-view.",
 			Cause:   err,
 		}
@@ -310,7 +310,7 @@ func readProfile(ctx context.Context, target client.Target, name string) (*v1alp
 	return profile, nil
 }
 
-func channelsOfProfile(ctx context.Context, target client.Target, name string) ([]v1alpha1.Channel, error) {
+func channelsOfProfile(ctx context.Context, target frontend.Target, name string) ([]v1alpha1.Channel, error) {
 	profile, err := readProfile(ctx, target, name)
 	if err != nil {
 		return nil, err
@@ -323,7 +323,7 @@ func channelsOfProfile(ctx context.Context, target client.Target, name string) (
 }
 
 // channelsOfModule returns the channels that the IOModule or its profile declares, and those that the device reports.
-func channelsOfModule(ctx context.Context, env connection.Environment, target client.Target, name string) ([]v1alpha1.Channel, error) {
+func channelsOfModule(ctx context.Context, env connection.Environment, target frontend.Target, name string) ([]v1alpha1.Channel, error) {
 	module, err := readModule(ctx, target, name)
 	if err != nil {
 		return nil, err
@@ -342,13 +342,13 @@ func channelsOfModule(ctx context.Context, env connection.Environment, target cl
 	if module.Spec.Protocol == v1alpha1.ProtocolSimulation {
 		return channels, nil
 	}
-	reported, err := client.Channels(ctx, target, name, "", false)
+	reported, err := frontend.Channels(ctx, target, name, "", false)
 	if err != nil {
-		fmt.Fprintf(env.ErrOut, "Without the channels that the device reports: %s\n", client.FirstLine(err))
+		fmt.Fprintf(env.ErrOut, "Without the channels that the device reports: %s\n", frontend.FirstLine(err))
 		return channels, nil
 	}
 	for _, channel := range reported.Items {
-		if channel.Source == v1alpha1.ChannelFromDevice && client.IsReadable(channel) {
+		if channel.Source == v1alpha1.ChannelFromDevice && frontend.IsReadable(channel) {
 			channels = append(channels, v1alpha1.Channel{
 				Name:            channel.Name,
 				Address:         channel.Address,

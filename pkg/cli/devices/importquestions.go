@@ -10,7 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/devices/channellist"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // printUnderstanding prints the meaning of each column, and the notes.
@@ -25,7 +25,7 @@ func (c importCommand) printUnderstanding(list channellist.List) {
 		table.Print(c.ErrOut)
 	}
 	for _, note := range list.Notes {
-		fmt.Fprintln(c.ErrOut, client.Clean(note))
+		fmt.Fprintln(c.ErrOut, frontend.Clean(note))
 	}
 }
 
@@ -53,7 +53,7 @@ func shellWord(text string) string {
 	if plainShellWord.MatchString(text) {
 		return text
 	}
-	return "'" + strings.ReplaceAll(client.Clean(text), "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(frontend.Clean(text), "'", `'\''`) + "'"
 }
 
 // questionsText returns all questions, and the command with a placeholder for each answer.
@@ -63,7 +63,7 @@ func questionsText(command string, questions []channellist.Question) string {
 	next := []string{"  " + command}
 	listed := map[string]bool{}
 	for _, question := range questions {
-		text = append(text, "* "+client.Clean(question.String()))
+		text = append(text, "* "+frontend.Clean(question.String()))
 		if answer := "--" + question.Flag + " " + shellWord(question.Answer); !listed[answer] {
 			listed[answer] = true
 			next = append(next, answer)

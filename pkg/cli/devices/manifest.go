@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // printManifests prints the manifests of objects. The default format is YAML.
@@ -16,7 +16,7 @@ func printManifests(out io.Writer, output terminal.Output, objects ...runtime.Ob
 			return err
 		}
 	}
-	manifests, err := client.Manifests(objects...)
+	manifests, err := frontend.Manifests(objects...)
 	if err != nil {
 		return err
 	}

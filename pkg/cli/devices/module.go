@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -25,7 +25,7 @@ const unlockTime = 15 * time.Second
 // moduleCommand is one run of a command about one IOModule.
 type moduleCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	module string
 }
@@ -46,10 +46,10 @@ func (c *moduleCommand) bind(env connection.Environment, cmd *cobra.Command, run
 	return cmd
 }
 
-func readModule(ctx context.Context, target client.Target, name string) (*v1alpha1.IOModule, error) {
+func readModule(ctx context.Context, target frontend.Target, name string) (*v1alpha1.IOModule, error) {
 	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return nil, client.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
+		return nil, frontend.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
 	}
 	return module, nil
 }
@@ -73,15 +73,15 @@ func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule
 		_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
 	}
 	if err != nil {
-		return client.ExplainModule(err, c.Namespace, c.module, "change the IOModule", writeRight)
+		return frontend.ExplainModule(err, c.Namespace, c.module, "change the IOModule", writeRight)
 	}
-	fmt.Fprint(c.ErrOut, client.ManifestWarning(module, spec))
+	fmt.Fprint(c.ErrOut, frontend.ManifestWarning(module, spec))
 	return nil
 }
 
 // unlock unlocks a Unit for an edit that the user has confirmed. If lock fails, the unlock expires.
 func (c *moduleCommand) unlock(ctx context.Context, unit string) (lock func(), err error) {
-	began, err := client.Override(ctx, c.Target, unit, v1alpha1.OverrideRequestSpec{
+	began, err := frontend.Override(ctx, c.Target, unit, v1alpha1.OverrideRequestSpec{
 		Type: v1alpha1.OverrideUnlock, Duration: &metav1.Duration{Duration: unlockTime}, Reason: "accept the device of " + c.module,
 	})
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *moduleCommand) unlock(ctx context.Context, unit string) (lock func(), e
 	c.Warn("Unit %s is unlocked for this edit.", unit)
 	// Without the subject, it would also end the unlocks of other users.
 	end := v1alpha1.OverrideRequestSpec{Type: v1alpha1.OverrideUnlock, Subject: began[0].Subject, End: true}
-	return func() { _, _ = client.Override(ctx, c.Target, unit, end) }, nil
+	return func() { _, _ = frontend.Override(ctx, c.Target, unit, end) }, nil
 }
 
 // parseModule returns the name of the only argument, which is "mixer" or "iomodule/mixer".
@@ -98,14 +98,14 @@ func parseModule(cmd *cobra.Command, args []string) (string, error) {
 	form := fmt.Sprintf("Write: %s IOMODULE. List them with: kubectl get iomodules", cmd.CommandPath())
 	switch len(args) {
 	case 0:
-		return "", client.NewError("the IOModule is missing", form)
+		return "", frontend.NewError("the IOModule is missing", form)
 	case 1:
 		if _, name, qualified := strings.Cut(args[0], "/"); qualified {
 			return name, nil
 		}
 		return args[0], nil
 	default:
-		return "", client.NewError(fmt.Sprintf("%s takes one IOModule, not %d arguments", cmd.Name(), len(args)), form)
+		return "", frontend.NewError(fmt.Sprintf("%s takes one IOModule, not %d arguments", cmd.Name(), len(args)), form)
 	}
 }
 
@@ -115,7 +115,7 @@ func completeModules(env connection.Environment) cobra.CompletionFunc {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			list, err := t.Client.PhysicalV1alpha1().IOModules(t.Namespace).List(ctx, metav1.ListOptions{})
 			if err != nil {
 				return nil, err

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/artifacts/profiles"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const profileLong = `List and show the DeviceProfiles that the plugin includes. This needs no cluster.
@@ -35,10 +35,10 @@ func newProfileListCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error {
 			if output.Structured() {
-				return output.Print(env.Out, terminal.List(client.IncludedProfiles()))
+				return output.Print(env.Out, terminal.List(frontend.IncludedProfiles()))
 			}
 			table := &terminal.Table{Header: append(terminal.Columns("NAME"), terminal.SentenceColumn("MODELS")), Wide: output.Wide()}
-			for _, profile := range client.IncludedProfiles() {
+			for _, profile := range frontend.IncludedProfiles() {
 				table.Add(terminal.Cells(profile.Name, profile.Annotations[descriptionAnnotation])...)
 			}
 			env.PrintTable(table, false)
@@ -60,11 +60,11 @@ func newProfileShowCommand(env connection.Environment) *cobra.Command {
 			name := strings.Join(args, " ")
 			manifest, err := profiles.Files.ReadFile(name + ".yaml")
 			if err != nil {
-				return client.NewError(fmt.Sprintf("no included profile has the name %q", name),
+				return frontend.NewError(fmt.Sprintf("no included profile has the name %q", name),
 					"List them with: kubectl fieldplane profile list")
 			}
 			if output.Structured() {
-				profile, err := client.IncludedProfile(name)
+				profile, err := frontend.IncludedProfile(name)
 				if err != nil {
 					return err
 				}
@@ -80,7 +80,7 @@ func newProfileShowCommand(env connection.Environment) *cobra.Command {
 
 func completeIncludedProfiles(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	var names []cobra.Completion
-	for _, profile := range client.IncludedProfiles() {
+	for _, profile := range frontend.IncludedProfiles() {
 		names = append(names, cobra.CompletionWithDesc(profile.Name, profile.Annotations[descriptionAnnotation]))
 	}
 	return names, cobra.ShellCompDirectiveNoFileComp

@@ -12,7 +12,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/artifacts/profiles"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: F-05
@@ -48,7 +48,7 @@ func TestIncludedProfilesAreOffered(t *testing.T) {
 		{"profile of the namespace", physical.FoundDevice{SunSpecModels: []int32{1, 103}, Profile: "ours"}, "ours"},
 	} {
 		c.device.Protocol = physical.ProtocolModbus
-		assert.Equal(t, c.want, client.WithIncludedProfiles([]physical.FoundDevice{c.device})[0].Profile, c.name)
+		assert.Equal(t, c.want, frontend.WithIncludedProfiles([]physical.FoundDevice{c.device})[0].Profile, c.name)
 	}
 }
 

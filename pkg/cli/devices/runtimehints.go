@@ -8,14 +8,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // runtimeHints returns what the Units of an IOModule report about their subscriptions. The probe does not see their sessions.
 // It returns none if the user may not read Units.
-func runtimeHints(ctx context.Context, target client.Target, module *v1alpha1.IOModule) (hints []v1alpha1.DeviceQuirk) {
+func runtimeHints(ctx context.Context, target frontend.Target, module *v1alpha1.IOModule) (hints []v1alpha1.DeviceQuirk) {
 	if !protocol.Subscribes(&module.Spec) {
 		return nil
 	}
@@ -27,14 +27,14 @@ func runtimeHints(ctx context.Context, target client.Target, module *v1alpha1.IO
 		health := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
 		if health != nil && health.Reason == v1alpha1.ReasonSubscriptionUnreliable && mayUse(ctx, target, unit.Name, module.Name) {
 			evidence := "the runtime of Unit " + unit.Name + " no longer trusts a subscription"
-			hints = append(hints, v1alpha1.DeviceQuirk{Evidence: evidence, Remedy: client.Clean(health.Message)})
+			hints = append(hints, v1alpha1.DeviceQuirk{Evidence: evidence, Remedy: frontend.Clean(health.Message)})
 		}
 	}
 	return hints
 }
 
 // mayUse reports whether a Unit has a tag of an IOModule. It returns true if it cannot list the ControlModules.
-func mayUse(ctx context.Context, target client.Target, unit, module string) bool {
+func mayUse(ctx context.Context, target frontend.Target, unit, module string) bool {
 	options := metav1.ListOptions{FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit}
 	list, err := target.Client.PhysicalV1alpha1().ControlModules(target.Namespace).List(ctx, options)
 	return err != nil || slices.ContainsFunc(list.Items, func(c v1alpha1.ControlModule) bool {

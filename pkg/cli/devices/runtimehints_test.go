@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: F-12
@@ -22,7 +22,7 @@ func TestDoctorShowsWhatOnlyRuntimesSee(t *testing.T) {
 	tank.Spec.UnitRef.Name = unit.Name
 	tank.Spec.Tags = make([]v1alpha1.Tag, 1)
 	tank.Spec.Tags[0].IOModuleRef.Name = "plc"
-	target := client.Target{Client: fake.NewSimpleClientset(unit, tank), Namespace: "site-a"}
+	target := frontend.Target{Client: fake.NewSimpleClientset(unit, tank), Namespace: "site-a"}
 	module := &v1alpha1.IOModule{Spec: v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolOPCUA, OPCUA: &v1alpha1.OPCUAConnection{}}}
 
 	module.Name = "other"

@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const scanLong = `Look for field devices at addresses and in ranges of at most 256 addresses, and list those that answer. You need the verb
@@ -44,7 +44,7 @@ const scanExample = `  # Look for devices of all protocols
 // scanCommand is one run of the command.
 type scanCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 	spec   v1alpha1.DeviceScanSpec
 	output terminal.Output
 }
@@ -61,7 +61,7 @@ func newScanCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return client.NewError("the addresses are missing", "Write for example: kubectl fieldplane device scan 192.0.2.0/24")
+				return frontend.NewError("the addresses are missing", "Write for example: kubectl fieldplane device scan 192.0.2.0/24")
 			}
 			for _, arg := range args {
 				if strings.Contains(arg, "/") {
@@ -98,7 +98,7 @@ func parseProtocols(texts []string, unitIDs string) ([]v1alpha1.ScanProtocol, er
 		if hasPort {
 			n, err := strconv.ParseInt(port, 10, 32)
 			if err != nil {
-				return nil, client.NewError(fmt.Sprintf("--protocol %s has no valid port", client.Clean(text)),
+				return nil, frontend.NewError(fmt.Sprintf("--protocol %s has no valid port", frontend.Clean(text)),
 					"Write for example: --protocol modbus:1502")
 			}
 			entry.Port = new(int32(n))
@@ -122,7 +122,7 @@ func (c scanCommand) run(ctx context.Context) error {
 	if scan, err = c.follow(ctx, scan.Name); err != nil {
 		return err
 	}
-	devices := client.WithIncludedProfiles(scan.Status.Devices)
+	devices := frontend.WithIncludedProfiles(scan.Status.Devices)
 	scan.Status.Devices = devices
 	if c.output.Structured() {
 		if err := c.output.Print(c.Out, scan); err != nil {
@@ -132,15 +132,15 @@ func (c scanCommand) run(ctx context.Context) error {
 		c.PrintTable(foundTable(devices, c.output.Wide()), false)
 	}
 	if scan.Status.Phase == v1alpha1.ScanFailed {
-		return client.NewUnfinished(fmt.Sprintf("the scan failed after %d addresses: %s",
-			scan.Status.Tried, client.Clean(scan.Status.Message)), "Run the command again.")
+		return frontend.NewUnfinished(fmt.Sprintf("the scan failed after %d addresses: %s",
+			scan.Status.Tried, frontend.Clean(scan.Status.Message)), "Run the command again.")
 	}
-	fmt.Fprintf(c.ErrOut, "%d addresses tried. %s.\n", scan.Status.Tried, client.Clean(scan.Status.Message))
-	add := client.PluginCommand(c.Namespace, "device add", scan.Name)
+	fmt.Fprintf(c.ErrOut, "%d addresses tried. %s.\n", scan.Status.Tried, frontend.Clean(scan.Status.Message))
+	add := frontend.PluginCommand(c.Namespace, "device add", scan.Name)
 	if i := slices.IndexFunc(devices, needsProfile); i >= 0 {
 		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Import its list, or choose a profile:\n"+
 			"  kubectl fieldplane profile list\nAdd each such device first:\n  %s %s --profile NAME\n",
-			add, shellWord(client.FoundName(&devices[i])))
+			add, shellWord(frontend.FoundName(&devices[i])))
 	}
 	if slices.ContainsFunc(devices, func(device v1alpha1.FoundDevice) bool { return device.IOModule == "" && !needsProfile(device) }) {
 		fmt.Fprintf(c.ErrOut, "Create IOModules for all devices that have none:\n  %s\n", add)
@@ -161,7 +161,7 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 	for {
 		scan, err := c.get(ctx, name)
 		switch {
-		case client.Retriable(err):
+		case frontend.Retriable(err):
 			shown.Show(0, 0, "no answer from the server; trying again")
 		case err != nil:
 			return nil, c.explain(err)
@@ -171,22 +171,22 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 			if message := scan.Status.Message; message != "" && message != explained {
 				// The line of the progress has no room for it.
 				shown.End()
-				fmt.Fprintln(c.ErrOut, client.Clean(message))
+				fmt.Fprintln(c.ErrOut, frontend.Clean(message))
 				explained = message
 			}
 			shown.Show(0, 0,
 				fmt.Sprintf("DeviceScan %s: %d addresses tried, %d devices answered", name, scan.Status.Tried, len(scan.Status.Devices)))
 		default:
-			shown.Show(0, 0, fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(client.Clean(scan.Status.Message), "waiting")))
+			shown.Show(0, 0, fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(frontend.Clean(scan.Status.Message), "waiting")))
 		}
-		if err := c.Pause(ctx, client.PollInterval); err != nil {
+		if err := c.Pause(ctx, frontend.PollInterval); err != nil {
 			return nil, err
 		}
 	}
 }
 
 func (c scanCommand) get(ctx context.Context, name string) (*v1alpha1.DeviceScan, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	return c.Client.PhysicalV1alpha1().DeviceScans(c.Namespace).Get(ctx, name, metav1.GetOptions{})
 }
@@ -199,7 +199,7 @@ func (c scanCommand) explain(err error) error {
 	case !apierrors.IsInvalid(err):
 		advice = fmt.Sprintf("See the scans with: kubectl -n %s get devicescans", c.Namespace)
 	}
-	return &client.Error{Problem: "cannot look for devices: " + client.Clean(err.Error()), Advice: advice, Cause: err}
+	return &frontend.Error{Problem: "cannot look for devices: " + frontend.Clean(err.Error()), Advice: advice, Cause: err}
 }
 
 func foundTable(devices []v1alpha1.FoundDevice, wide bool) *terminal.Table {
@@ -214,7 +214,7 @@ func foundTable(devices []v1alpha1.FoundDevice, wide bool) *terminal.Table {
 	for i := range devices {
 		device := &devices[i]
 		identity := ptr.Deref(device.Identity, v1alpha1.DeviceIdentity{})
-		table.Add(terminal.Cells(client.FoundName(device), string(device.Protocol), identity.Vendor, identity.Product, device.Profile,
+		table.Add(terminal.Cells(frontend.FoundName(device), string(device.Protocol), identity.Vendor, identity.Product, device.Profile,
 			device.IOModule)...)
 	}
 	return table

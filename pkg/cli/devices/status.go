@@ -10,7 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
@@ -31,7 +31,7 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	reason := status.Reason
 	message := status.Message
 	since := status.LastTransitionTime
-	if exchanged := client.Exchanged(module); exchanged != nil {
+	if exchanged := frontend.Exchanged(module); exchanged != nil {
 		rank = 0
 		emphasis = terminal.Alarm
 		reason = exchanged.Type
@@ -48,7 +48,7 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 		State: strings.TrimSpace(string(state) + " " + reason),
 		Rank:  rank,
 		Cells: []terminal.Span{
-			{Text: string(state), Tone: emphasis}, {Text: reason}, {Text: terminal.Since(now, since)}, {Text: client.Endpoint(module)},
+			{Text: string(state), Tone: emphasis}, {Text: reason}, {Text: terminal.Since(now, since)}, {Text: frontend.Endpoint(module)},
 		},
 		Wide: []terminal.Span{{Text: status.ProbePodName}, {Text: message}},
 	}

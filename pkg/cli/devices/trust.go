@@ -10,8 +10,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const trustLong = `Show the certificate that an OPC UA server presented, and ask whether to trust it.
@@ -53,7 +53,7 @@ func (c *trustCommand) run(ctx context.Context) error {
 	}
 	certificate := module.Status.ServerCertificate
 	if trustedThumbprint(module) == certificate.Thumbprint {
-		fmt.Fprintf(c.Out, "%s already trusts the certificate %s\n", client.Clean(c.module), client.Clean(certificate.Thumbprint))
+		fmt.Fprintf(c.Out, "%s already trusts the certificate %s\n", frontend.Clean(c.module), frontend.Clean(certificate.Thumbprint))
 		return nil
 	}
 	c.print(module, certificate)
@@ -65,30 +65,30 @@ func (c *trustCommand) run(ctx context.Context) error {
 		return err
 	}
 	if now := module.Status.ServerCertificate.Thumbprint; now != certificate.Thumbprint {
-		return client.NewError(
-			"nothing was changed: the server now presents another certificate, with the thumbprint "+client.Clean(now),
+		return frontend.NewError(
+			"nothing was changed: the server now presents another certificate, with the thumbprint "+frontend.Clean(now),
 			"Run the command again, and compare the new certificate.")
 	}
 	spec := map[string]any{"opcua": map[string]any{"trustedThumbprint": certificate.Thumbprint}}
 	if err := c.patchSpec(ctx, module, spec); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s now trusts the certificate %s\n", client.Clean(c.module), client.Clean(certificate.Thumbprint))
+	fmt.Fprintf(c.Out, "%s now trusts the certificate %s\n", frontend.Clean(c.module), frontend.Clean(certificate.Thumbprint))
 	return nil
 }
 
 // read returns an IOModule whose server has presented a certificate.
 func (c *trustCommand) read(ctx context.Context) (*v1alpha1.IOModule, error) {
 	module, err := readModule(ctx, c.Target, c.module)
-	name := client.Clean(c.module)
+	name := frontend.Clean(c.module)
 	switch {
 	case err != nil:
 		return nil, err
 	case module.Spec.OPCUA == nil:
-		return nil, client.NewError(fmt.Sprintf("%s has no certificate: its protocol is %s", name, module.Spec.Protocol),
+		return nil, frontend.NewError(fmt.Sprintf("%s has no certificate: its protocol is %s", name, module.Spec.Protocol),
 			"Only OPC UA servers have certificates.")
 	case module.Status.ServerCertificate == nil:
-		return nil, client.NewError("the server of "+name+" has not presented a certificate yet",
+		return nil, frontend.NewError("the server of "+name+" has not presented a certificate yet",
 			"Find out why with: kubectl fieldplane device doctor "+name)
 	}
 	return module, nil
@@ -109,8 +109,8 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 		}
 	}
 	fmt.Fprintf(c.Preview(c.yes), "Endpoint:   %s\nSubject:    %s\nExpires:    %s\nSHA-256:    %s\n",
-		client.Clean(module.Spec.OPCUA.Endpoint), client.OrUnknown(certificate.Subject), expires,
-		client.Clean(certificate.Thumbprint))
+		frontend.Clean(module.Spec.OPCUA.Endpoint), frontend.OrUnknown(certificate.Subject), expires,
+		frontend.Clean(certificate.Thumbprint))
 	trusted := trustedThumbprint(module)
 	// A SHA-1 thumbprint cannot be compared with this one, but the state shows whether it matches.
 	comparable := len(trusted) == len(certificate.Thumbprint)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // valuesEvery is the time between two reads of the values.
@@ -33,15 +33,15 @@ func (c channelsCommand) watch(ctx context.Context) error {
 		}
 	}()
 	for {
-		read, err := client.Channels(ctx, c.Target, c.module, c.filter, c.values)
+		read, err := frontend.Channels(ctx, c.Target, c.module, c.filter, c.values)
 		note := terminal.Span{Text: fmt.Sprintf("Read every %s. Press Ctrl-C to end.", valuesEvery), Tone: terminal.Good}
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && (last == nil || !client.Retriable(err)):
-			return client.ExplainChannels(err, c.Namespace, c.module)
+		case err != nil && (last == nil || !frontend.Retriable(err)):
+			return frontend.ExplainChannels(err, c.Namespace, c.module)
 		case err != nil:
-			note = terminal.Span{Text: "OUT OF DATE. Trying again: " + client.FirstLine(err), Tone: terminal.Alarm}
+			note = terminal.Span{Text: "OUT OF DATE. Trying again: " + frontend.FirstLine(err), Tone: terminal.Alarm}
 			if !to.Draws {
 				fmt.Fprintln(c.ErrOut, note.Text)
 			}

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const long = `Show what happened, oldest first: commands, states, holds, alarms, writes, edits and more, each with user, reason and result.
@@ -53,7 +53,7 @@ const shift = 8 * time.Hour
 // command is one run of journal.
 type command struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	unit, since, before, user       string
 	runID, batchID                  string
@@ -147,18 +147,18 @@ func (c *command) start(ctx context.Context) error {
 // readFlags checks the flags, and sets the cursor and the selectors.
 func (c *command) readFlags() (err error) {
 	if c.before != "" && (c.watching || c.cursorFile != "") {
-		return client.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
+		return frontend.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
 	}
 	continues := c.watching || c.cursorFile != "" || c.after != ""
 	both := c.runID != "" && c.batchID != ""
 	if c.reports() && (continues || both) {
-		return client.NewError("--run and --batch cannot be used together, or with -w, --after or --cursor-file", "Remove one of them.")
+		return frontend.NewError("--run and --batch cannot be used together, or with -w, --after or --cursor-file", "Remove one of them.")
 	}
 	known := recordTypes()
 	for i, name := range c.types {
 		found := slices.IndexFunc(known, func(recordType string) bool { return strings.EqualFold(recordType, name) })
 		if found < 0 {
-			return client.NewError(fmt.Sprintf("--type %q is not a type of records", name), "The types are: "+strings.Join(known, ", "))
+			return frontend.NewError(fmt.Sprintf("--type %q is not a type of records", name), "The types are: "+strings.Join(known, ", "))
 		}
 		c.types[i] = known[found]
 	}
@@ -190,7 +190,7 @@ func (c *command) selectTimes() (err error) {
 	}
 	switch {
 	case c.before != "" && !begin.Before(end):
-		return client.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
+		return frontend.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
 	case c.cursor.set:
 		// A follower that was stopped for long must not skip its older records.
 	case c.since != "" || (!c.reports() && c.cursorFile == ""):
@@ -207,7 +207,7 @@ func (c *command) printWanted(records []v1alpha1.JournalRecord) error {
 		return record.Type != v1alpha1.RecordGap && len(c.types) > 0 && !slices.Contains(c.types, string(record.Type))
 	})
 	if err := c.print(records); err != nil {
-		return client.NewError("cannot write the records: "+err.Error(), "Check the program or the file that gets the output.")
+		return frontend.NewError("cannot write the records: "+err.Error(), "Check the program or the file that gets the output.")
 	}
 	c.printed += len(records)
 	return nil

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // cursor is the number of a record. All selected records up to it are printed.
@@ -25,14 +25,14 @@ func openCursor(after, file string) (*cursor, error) {
 	source := "--after"
 	switch {
 	case after != "" && file != "":
-		return nil, client.NewError("--after cannot be used with --cursor-file", "Write the number into the file, and remove --after.")
+		return nil, frontend.NewError("--after cannot be used with --cursor-file", "Write the number into the file, and remove --after.")
 	case file != "":
 		content, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			return &cursor{file: file}, nil
 		}
 		if err != nil {
-			return nil, client.NewError("cannot read --cursor-file: "+err.Error(), "Name a file that you may read and write.")
+			return nil, frontend.NewError("cannot read --cursor-file: "+err.Error(), "Name a file that you may read and write.")
 		}
 		source = file
 		after = strings.TrimSpace(string(content))
@@ -41,7 +41,7 @@ func openCursor(after, file string) (*cursor, error) {
 	}
 	number, err := strconv.ParseUint(after, 10, 64)
 	if err != nil {
-		return nil, client.NewError(fmt.Sprintf("%s: %.40q is not the number of a record", source, after),
+		return nil, frontend.NewError(fmt.Sprintf("%s: %.40q is not the number of a record", source, after),
 			"Use the number of the last record that you have. -o wide, csv and json show it.")
 	}
 	return &cursor{file: file, number: number, set: true}, nil
@@ -68,7 +68,7 @@ func (c *cursor) advance(resourceVersion string) error {
 		return nil
 	}
 	if err := c.save(); err != nil {
-		return client.NewError("cannot write --cursor-file: "+err.Error(),
+		return frontend.NewError("cannot write --cursor-file: "+err.Error(),
 			fmt.Sprintf("Solve the problem, and write %d into the file. Otherwise the next run repeats records.", number))
 	}
 	return nil

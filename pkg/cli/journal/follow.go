@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // reconnectAfter is the time between the end of a stream and the next attempt.
@@ -33,11 +33,11 @@ func (c *command) follow(ctx context.Context) error {
 			return err
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !client.Retriable(err):
+		case err != nil && !frontend.Retriable(err):
 			return explain(err)
 		case err != nil && !lost:
 			lost = true
-			c.remark("Cannot read the journal: " + client.FirstLine(err) + ". Trying again.")
+			c.remark("Cannot read the journal: " + frontend.FirstLine(err) + ". Trying again.")
 		}
 		if c.Pause(ctx, reconnectAfter) != nil {
 			return nil
@@ -46,7 +46,7 @@ func (c *command) follow(ctx context.Context) error {
 }
 
 func (c *command) remark(text string) {
-	fmt.Fprintln(c.ErrOut, c.Clock.Now().Format(client.RecordTimeFormat), text)
+	fmt.Fprintln(c.ErrOut, c.Clock.Now().Format(frontend.RecordTimeFormat), text)
 }
 
 // catchUp prints the records that the journal has after the cursor.

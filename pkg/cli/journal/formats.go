@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // printer writes the next records. It keeps none of them.
@@ -44,7 +44,7 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 	}
 	header = slices.Concat(header, terminal.Columns("UNIT", "USER"), terminal.WideColumns("NUMBER", "TYPE", "RUN"))
 	header = append(header, terminal.SentenceColumn("WHAT"))
-	timeFormat := client.RecordTimeFormat
+	timeFormat := frontend.RecordTimeFormat
 	if wide {
 		timeFormat += ".000 -0700"
 	}
@@ -61,9 +61,9 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 				cells = append(cells, record.Namespace)
 			}
 			cells = append(cells, record.Unit, record.Actor, record.Name, string(record.Type), record.RunID)
-			text := client.DescribeRecord(record, zone)
-			if wide && client.ListsValues(record) && len(record.Changes) > 0 {
-				text += ": " + client.RecordChanges(record)
+			text := frontend.DescribeRecord(record, zone)
+			if wide && frontend.ListsValues(record) && len(record.Changes) > 0 {
+				text += ": " + frontend.RecordChanges(record)
 			}
 			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: text, Tone: Tone(record)})...)
 		}
@@ -95,7 +95,7 @@ func csvColumns(record *v1alpha1.JournalRecord) []csvColumn {
 		{"override", strconv.FormatBool(record.Override)},
 		{"outcome", record.Outcome},
 		{"message", record.Message},
-		{"changes", client.RecordChanges(record)},
+		{"changes", frontend.RecordChanges(record)},
 		{"priority", string(record.Priority)},
 		{"until", utc(record.Until)},
 		{"correlationID", record.CorrelationID},
@@ -159,7 +159,7 @@ func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 
 // Tone returns how urgent a record is.
 func Tone(record *v1alpha1.JournalRecord) terminal.Tone {
-	alarmBegan := client.AlarmBegan(record)
+	alarmBegan := frontend.AlarmBegan(record)
 	canFail := record.Type != v1alpha1.RecordRun && record.Type != v1alpha1.RecordAlarm
 	failed := canFail && record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
 	switch {

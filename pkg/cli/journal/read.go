@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 )
 
 // Each calls visit for each selected record, oldest first. Selectors without a value select everything.
-func Each(ctx context.Context, t client.Target, selectors fields.Set, visit func(*v1alpha1.JournalRecord)) error {
+func Each(ctx context.Context, t frontend.Target, selectors fields.Set, visit func(*v1alpha1.JournalRecord)) error {
 	return explain(readPages(ctx, t, selectors, "", func(page *v1alpha1.JournalRecordList) error {
 		for i := range page.Items {
 			visit(&page.Items[i])
@@ -34,7 +34,7 @@ func Each(ctx context.Context, t client.Target, selectors fields.Set, visit func
 
 // readPages calls visit for each page of the records after a number, or of all records if after is empty.
 func readPages(
-	ctx context.Context, t client.Target, selectors fields.Set, after string, visit func(*v1alpha1.JournalRecordList) error,
+	ctx context.Context, t frontend.Target, selectors fields.Set, after string, visit func(*v1alpha1.JournalRecordList) error,
 ) error {
 	options := metav1.ListOptions{FieldSelector: fieldSelector(selectors), Limit: pageSize, Continue: after}
 	for {
@@ -64,7 +64,7 @@ func fieldSelector(selectors fields.Set) string {
 
 // explained reports whether an error already has advice. Such an error comes from the plugin, not from the server.
 func explained(err error) bool {
-	_, ok := errors.AsType[*client.Error](err)
+	_, ok := errors.AsType[*frontend.Error](err)
 	return ok
 }
 
@@ -74,13 +74,13 @@ func explain(err error) error {
 	case err == nil || explained(err):
 		return err
 	case apierrors.IsResourceExpired(err) || apierrors.IsGone(err):
-		return &client.Error{
+		return &frontend.Error{
 			Cause:   err,
-			Problem: "the journal cannot continue at the cursor, so records may be missing: " + client.Clean(err.Error()),
+			Problem: "the journal cannot continue at the cursor, so records may be missing: " + frontend.Clean(err.Error()),
 			Advice:  "Note the loss. Remove --after or the cursor file, and begin again with --since and the time of your last record.",
 		}
 	default:
-		return client.Explain(err, "read the journal",
+		return frontend.Explain(err, "read the journal",
 			"list and watch on journalrecords, as in the ClusterRoles fieldplane-view and fieldplane-journal-reader")
 	}
 }
@@ -90,12 +90,12 @@ func ParseTime(flag, text string, now time.Time) (time.Time, error) {
 	if ago, err := connection.ParseDuration(text); err == nil && ago > 0 {
 		return now.Add(-ago), nil
 	}
-	for _, layout := range []string{time.RFC3339, client.RecordTimeFormat, "2006-01-02 15:04", time.DateOnly} {
+	for _, layout := range []string{time.RFC3339, frontend.RecordTimeFormat, "2006-01-02 15:04", time.DateOnly} {
 		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return at, nil
 		}
 	}
-	return time.Time{}, client.NewError(fmt.Sprintf("--%s %q is not a time", flag, text),
+	return time.Time{}, frontend.NewError(fmt.Sprintf("--%s %q is not a time", flag, text),
 		"Write how long ago it was, such as 8h, or a local time such as '2026-03-01 22:00'.")
 }
 

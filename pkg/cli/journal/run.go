@@ -10,14 +10,14 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const findRuns = "Check the Unit and the namespace. List the runs with: kubectl fieldplane journal -A --type Run --since 168h"
 
 // reportBatch prints the report of each run of a batch.
 func (c *command) reportBatch(ctx context.Context) error {
-	selectors := client.BatchSelectors(c.batchID)
+	selectors := frontend.BatchSelectors(c.batchID)
 	selectors[v1alpha1.RecordUnitField] = c.unit
 	runs, err := c.readSorted(ctx, selectors)
 	if err != nil {
@@ -25,7 +25,7 @@ func (c *command) reportBatch(ctx context.Context) error {
 	}
 	runs = slices.DeleteFunc(runs, func(record v1alpha1.JournalRecord) bool { return record.Type == v1alpha1.RecordGap })
 	if len(runs) == 0 {
-		return client.NewError(fmt.Sprintf("the journal has no run of batch %q", c.batchID), findRuns)
+		return frontend.NewError(fmt.Sprintf("the journal has no run of batch %q", c.batchID), findRuns)
 	}
 	for _, began := range runs {
 		if err := c.reportRun(ctx, began.RunID); err != nil {
@@ -42,9 +42,9 @@ func (c *command) reportRun(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	report := client.NewRunReport(records)
+	report := frontend.NewRunReport(records)
 	if report == nil {
-		return client.NewError(fmt.Sprintf("the journal has no run %q; for a batch, use --batch", id), findRuns)
+		return frontend.NewError(fmt.Sprintf("the journal has no run %q; for a batch, use --batch", id), findRuns)
 	}
 	if !c.noHeaders && c.output.IsTable() {
 		if err := c.printHead(report); err != nil {
@@ -64,11 +64,11 @@ func (c *command) reportRun(ctx context.Context, id string) error {
 func (c *command) readSorted(ctx context.Context, selectors fields.Set) ([]v1alpha1.JournalRecord, error) {
 	var records []v1alpha1.JournalRecord
 	err := Each(ctx, c.Target, selectors, func(record *v1alpha1.JournalRecord) { records = append(records, *record) })
-	client.SortRecords(records)
+	frontend.SortRecords(records)
 	return records, err
 }
 
-func (c *command) printHead(report *client.RunReport) error {
+func (c *command) printHead(report *frontend.RunReport) error {
 	table := terminal.NewDetails()
 	table.MaxWidth = c.TableWidth(c.output.Wide(), false)
 	for _, fact := range report.Facts(c.Clock.Now().Location()) {

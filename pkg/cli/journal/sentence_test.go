@@ -10,7 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -79,7 +79,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		{Type: "Backup"},
 		{Type: "Gap", Until: until},
 	} {
-		golden.Record(t, fmt.Sprintf("%-10s  %-10s  %s", r.Type, r.Action, client.DescribeRecord(&r, time.FixedZone("CET", 3600))))
+		golden.Record(t, fmt.Sprintf("%-10s  %-10s  %s", r.Type, r.Action, frontend.DescribeRecord(&r, time.FixedZone("CET", 3600))))
 		types = append(types, string(r.Type))
 	}
 	assert.Subset(t, types, recordTypes())

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 )
 
@@ -97,7 +97,7 @@ func (a *accessCommand) run(ctx context.Context) (err error) {
 		// Create the file first, so that no certificate is issued in vain.
 		file, openErr := os.OpenFile(a.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if openErr != nil {
-			return client.NewError("cannot create --file: "+client.Clean(openErr.Error()),
+			return frontend.NewError("cannot create --file: "+frontend.Clean(openErr.Error()),
 				"The command never replaces a file. Remove it, or choose another path.")
 		}
 		defer func() {
@@ -122,7 +122,7 @@ func (a *accessCommand) run(ctx context.Context) (err error) {
 	credentials := access.Credentials{CA: []byte(status.CertificateAuthority), Certificate: []byte(status.Certificate), Key: key.PrivatePEM}
 	pair, err := tls.X509KeyPair(credentials.Certificate, credentials.Key)
 	if err != nil {
-		return client.NewError("the server's answer has no certificate for the key", "Check the log of the fieldplane server.")
+		return frontend.NewError("the server's answer has no certificate for the key", "Check the log of the fieldplane server.")
 	}
 	text, err := a.render(credentials, pair.Leaf.Subject.CommonName, status.Endpoints)
 	if err != nil {
@@ -165,9 +165,9 @@ func (a *accessCommand) request(ctx context.Context, key access.Key) (*v1alpha1.
 
 func (a *accessCommand) explain(err error) error {
 	if apierrors.HasStatusCause(err, v1alpha1.CauseUserRefused) {
-		return client.NewError("the server refuses: "+client.Clean(err.Error()), "Check your user name: kubectl auth whoami")
+		return frontend.NewError("the server refuses: "+frontend.Clean(err.Error()), "Check your user name: kubectl auth whoami")
 	}
-	right := client.Permission{
+	right := frontend.Permission{
 		Verb: "create", Resource: "talosclusters", Subresource: a.subresource, Role: "fieldplane-" + a.subresource,
 		AllNamespaces: a.subresource == v1alpha1.SubresourceTalosconfig,
 	}
@@ -176,7 +176,7 @@ func (a *accessCommand) explain(err error) error {
 		right.Role = "fieldplane-access-escalate"
 		right.AllNamespaces = true
 	}
-	return client.MachineRequest{
+	return frontend.MachineRequest{
 		Operation: "get a " + a.subresource, Namespace: a.Namespace, Cluster: a.cluster, Permission: right,
 	}.Explain(err)
 }
@@ -186,15 +186,15 @@ func (a *accessCommand) render(credentials access.Credentials, user string, endp
 		return credentials.Talosconfig(a.cluster, endpoints)
 	}
 	if len(endpoints) == 0 {
-		return nil, client.NewError("the server's answer has no endpoint", "Check the log of the fieldplane server.")
+		return nil, frontend.NewError("the server's answer has no endpoint", "Check the log of the fieldplane server.")
 	}
 	return credentials.Kubeconfig(a.cluster, user, endpoints[0])
 }
 
 // report shows for whom the certificate is, until when, and what it allows.
 func (a *accessCommand) report(certificate *x509.Certificate, endpoints []string) {
-	user := client.Clean(certificate.Subject.CommonName)
-	groups := client.Clean(strings.Join(certificate.Subject.Organization, ", "))
+	user := frontend.Clean(certificate.Subject.CommonName)
+	groups := frontend.Clean(strings.Join(certificate.Subject.Organization, ", "))
 	owner := user
 	if groups != "" {
 		owner += " (" + groups + ")"
@@ -205,7 +205,7 @@ func (a *accessCommand) report(certificate *x509.Certificate, endpoints []string
 	case forTalos && len(endpoints) == 0:
 		fmt.Fprintln(a.ErrOut, "The cluster has no configured control plane. Give talosctl an address with --endpoints and --nodes.")
 	case forTalos:
-		fmt.Fprintf(a.ErrOut, "Choose a machine with --nodes, for example: talosctl --nodes %s version\n", client.Clean(endpoints[0]))
+		fmt.Fprintf(a.ErrOut, "Choose a machine with --nodes, for example: talosctl --nodes %s version\n", frontend.Clean(endpoints[0]))
 	case groups == "":
 		fmt.Fprintf(a.ErrOut, "It has no rights until a RoleBinding or ClusterRoleBinding in that cluster names the user %s.\n", user)
 		fmt.Fprintln(a.ErrOut, "The first administrator creates it with a kubeconfig from --group system:masters.")

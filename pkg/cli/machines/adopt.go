@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
@@ -45,7 +45,7 @@ const adoptExample = `  # Show the machines and the patches, and store nothing
 // adoptCommand is one run of the command.
 type adoptCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	source      adoption.Source
 	options     adoption.Options
@@ -77,10 +77,10 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 			}
 			const advice = "Name the file with which talosctl reaches the cluster, for example ~/.talos/config."
 			if file == "" {
-				return client.NewError("--talosconfig is missing", advice)
+				return frontend.NewError("--talosconfig is missing", advice)
 			}
 			if command.source.Talosconfig, err = os.ReadFile(file); err != nil {
-				return client.NewError("cannot read --talosconfig: "+err.Error(), advice)
+				return frontend.NewError("cannot read --talosconfig: "+err.Error(), advice)
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err
@@ -141,7 +141,7 @@ func explainRefusal(err error) error {
 	if !ok {
 		return err
 	}
-	return client.NewError(client.Clean(refusal.Problem), client.Clean(refusal.Advice)+" Nothing was written.")
+	return frontend.NewError(frontend.Clean(refusal.Problem), frontend.Clean(refusal.Advice)+" Nothing was written.")
 }
 
 // checkOnServer checks the rights, the stored objects and the rules of the server. It does not send the Secrets.
@@ -152,7 +152,7 @@ func (a adoptCommand) checkOnServer(ctx context.Context, plan adoption.Plan) err
 	}
 	for _, write := range writes {
 		if err := write.send(ctx, []string{metav1.DryRunAll}); err != nil {
-			return client.MachineRequest{Operation: "check " + write.object, Namespace: a.Namespace}.Explain(err)
+			return frontend.MachineRequest{Operation: "check " + write.object, Namespace: a.Namespace}.Explain(err)
 		}
 	}
 	return nil
@@ -178,7 +178,7 @@ func (a adoptCommand) show(out io.Writer, plan adoption.Plan, machines []adoptio
 		{"Installer", cmp.Or(spec.InstallImage, "follows each machine's boot medium")},
 		{"Secrets", a.options.SecretNamespace + "/" + spec.SecretsRef.Name},
 	} {
-		fmt.Fprintf(out, "  %-13s%s\n", line[0]+":", client.Clean(line[1]))
+		fmt.Fprintf(out, "  %-13s%s\n", line[0]+":", frontend.Clean(line[1]))
 	}
 
 	hostnames := xslices.ToMap(machines, func(m adoption.Machine) (uuid, hostname string) { return m.Identity.UUID, m.Hostname })
@@ -198,7 +198,7 @@ func (a adoptCommand) show(out io.Writer, plan adoption.Plan, machines []adoptio
 	}
 	for _, machine := range plan.Machines {
 		for _, patch := range machine.Spec.ConfigPatches {
-			showPatch(out, plan, patch, client.Clean(hostnames[machine.Name]))
+			showPatch(out, plan, patch, frontend.Clean(hostnames[machine.Name]))
 		}
 	}
 	warnOfEach(a.Terminal, "", plan.Notes)
@@ -214,6 +214,6 @@ func showPatch(out io.Writer, plan adoption.Plan, patch v1alpha1.ConfigPatch, su
 	fmt.Fprintf(out, "\nPatch for %s:\n", subject)
 	for _, line := range lines {
 		text := strings.TrimLeft(line, " ")
-		fmt.Fprintf(out, "  %*s%s\n", len(line)-len(text), "", client.Clean(text))
+		fmt.Fprintf(out, "  %*s%s\n", len(line)-len(text), "", frontend.Clean(text))
 	}
 }

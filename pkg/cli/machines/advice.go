@@ -2,17 +2,17 @@ package machines
 
 import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 // approvalAdvice names the flags and commands that solve the server's objections to an approval.
-func approvalAdvice(machine *v1alpha1.TalosMachine) client.AdviceByCause {
+func approvalAdvice(machine *v1alpha1.TalosMachine) frontend.AdviceByCause {
 	const readFingerprint = "Read the fingerprint on the console, in the last line \"server certificate issued\", and add --fingerprint."
 	chooseDisk := "Choose one disk with --install-disk or --install-disk-selector. It will be erased." +
-		listDisks(client.HardwareOf(machine).Disks)
+		listDisks(frontend.HardwareOf(machine).Disks)
 	name := machinename.Of(machine)
-	return client.AdviceByCause{
+	return frontend.AdviceByCause{
 		"spec.install":                     chooseDisk,
 		v1alpha1.ReasonInstallDiskNotFound: chooseDisk,
 		v1alpha1.ReasonNoFittingInstaller:  "Then run the command again. After a reboot, wait until discovery has seen the machine.",
@@ -23,10 +23,10 @@ func approvalAdvice(machine *v1alpha1.TalosMachine) client.AdviceByCause {
 			" If it still differs after a minute, find out which machine answers.",
 
 		"spec.approved": "To approve it anyway, withdraw the rejection first: " +
-			client.PluginCommand(machine.Namespace, "machine withdraw", name),
+			frontend.PluginCommand(machine.Namespace, "machine withdraw", name),
 		v1alpha1.ReasonSharedHardwareNotAccepted: "Compare both machines. To approve it anyway, add --accept-shared-hardware. " +
-			"To reject it: " + client.PluginCommand(machine.Namespace, "machine reject", name, "--reason TEXT"),
+			"To reject it: " + frontend.PluginCommand(machine.Namespace, "machine reject", name, "--reason TEXT"),
 		string(v1alpha1.CauseMachineTerminating): "After the deletion, discovery finds it again: " +
-			client.PluginCommand(machine.Namespace, "machine list --pending"),
+			frontend.PluginCommand(machine.Namespace, "machine list --pending"),
 	}
 }

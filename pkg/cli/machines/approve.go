@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -55,10 +55,10 @@ const approveExample = `  # Show a machine and approve it as a worker
 // approveCommand is one run of the command.
 type approveCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	machine string
-	values  client.ApprovalValues
+	values  frontend.ApprovalValues
 	dryRun  bool
 	yes     bool
 	renew   bool
@@ -90,7 +90,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 			command.dryRun, err = parseDryRun(flags.dryRun)
 			return err
 		},
-		run: func(ctx context.Context, t client.Target, machine string) error {
+		run: func(ctx context.Context, t frontend.Target, machine string) error {
 			command.Target = t
 			command.machine = machine
 			command.output.reserve(&command.Terminal)
@@ -146,48 +146,48 @@ func parseDryRun(value string) (bool, error) {
 	case "server":
 		return true, nil
 	default:
-		return false, client.NewError(fmt.Sprintf("--dry-run=%s is not supported", value),
+		return false, frontend.NewError(fmt.Sprintf("--dry-run=%s is not supported", value),
 			"Use --dry-run=server. Only the server can check the request.")
 	}
 }
 
 // parse checks the flags without the server.
-func (f approveFlags) parse() (client.ApprovalValues, error) {
-	w := client.ApprovalValues{
+func (f approveFlags) parse() (frontend.ApprovalValues, error) {
+	w := frontend.ApprovalValues{
 		Role: v1alpha1.MachineRole(f.role), Hostname: f.hostname, AcceptUnverified: f.acceptUnverified, AcceptShared: f.acceptShared,
 	}
 	var err error
 	if w.Labels, err = parseLabels(f.labels); err != nil {
-		return client.ApprovalValues{}, client.NewError("--label "+err.Error(), "Write it as KEY=VALUE, for example --label line=mixing")
+		return frontend.ApprovalValues{}, frontend.NewError("--label "+err.Error(), "Write it as KEY=VALUE, for example --label line=mixing")
 	}
 	if w.Taints, err = parseTaints(f.taints); err != nil {
-		return client.ApprovalValues{}, client.NewError("--taint "+err.Error(),
+		return frontend.ApprovalValues{}, frontend.NewError("--taint "+err.Error(),
 			"Write it as KEY=VALUE:EFFECT, for example --taint plant=mixing:NoSchedule")
 	}
 	switch {
 	case f.disk != "" && f.diskSelector != "":
-		return client.ApprovalValues{}, client.NewError("--install-disk and --install-disk-selector cannot be used together",
+		return frontend.ApprovalValues{}, frontend.NewError("--install-disk and --install-disk-selector cannot be used together",
 			"Use one of them.")
 	case f.disk != "":
 		w.Install = &v1alpha1.MachineInstall{Disk: f.disk}
 	case f.diskSelector != "":
 		selector, err := parseSelector(f.diskSelector)
 		if err != nil {
-			return client.ApprovalValues{}, client.NewError("--install-disk-selector: "+err.Error(),
+			return frontend.ApprovalValues{}, frontend.NewError("--install-disk-selector: "+err.Error(),
 				"Write it as KEY=VALUE,..., for example type=ssd,serial=S3Z9; the keys are "+selectorKeys)
 		}
 		w.Install = &v1alpha1.MachineInstall{DiskSelector: selector}
 	}
 	if err := w.Check(); err != nil {
-		return client.ApprovalValues{}, err
+		return frontend.ApprovalValues{}, err
 	}
 	if f.fingerprint != "" {
 		if f.acceptUnverified {
-			return client.ApprovalValues{}, client.NewError("--fingerprint and --accept-unverified-fingerprint cannot be used together",
+			return frontend.ApprovalValues{}, frontend.NewError("--fingerprint and --accept-unverified-fingerprint cannot be used together",
 				"Remove --accept-unverified-fingerprint.")
 		}
-		if _, err := client.DecodeFingerprint(f.fingerprint); err != nil {
-			return client.ApprovalValues{}, client.NewError("--fingerprint "+err.Error(),
+		if _, err := frontend.DecodeFingerprint(f.fingerprint); err != nil {
+			return frontend.ApprovalValues{}, frontend.NewError("--fingerprint "+err.Error(),
 				"Copy it from the last line \"server certificate issued\" on the machine's console.")
 		}
 		w.Fingerprint = strings.TrimSpace(f.fingerprint)
@@ -197,12 +197,12 @@ func (f approveFlags) parse() (client.ApprovalValues, error) {
 
 // run shows the machine and its review before it asks and writes, so that users approve only what they have seen.
 func (a approveCommand) run(ctx context.Context) error {
-	shown, err := client.GetMachine(ctx, a.Target, a.machine)
+	shown, err := frontend.GetMachine(ctx, a.Target, a.machine)
 	if err != nil {
 		return err
 	}
-	if a.expected != nil && !client.SameSpecAndHardware(a.expected, shown) {
-		return client.NewError("the machine changed after it was shown; nothing was written", "Look at the machine as it is now.")
+	if a.expected != nil && !frontend.SameSpecAndHardware(a.expected, shown) {
+		return frontend.NewError("the machine changed after it was shown; nothing was written", "Look at the machine as it is now.")
 	}
 	approval, err := a.approver(shown).Review(ctx, shown, a.values, a.reviewHash, a.renew)
 	if err != nil {
@@ -223,7 +223,7 @@ func (a approveCommand) run(ctx context.Context) error {
 			fmt.Fprintf(a.Out, "\n%s\n", describeRenewal(renewal))
 		}
 		fmt.Fprintf(a.Out, "\n%s can be approved as %s (server dry run: nothing was stored)\n", name, role)
-		fmt.Fprintf(a.Out, "To approve only what you see here, replace --dry-run with --review %s\n", client.Clean(approval.Review.Hash))
+		fmt.Fprintf(a.Out, "To approve only what you see here, replace --dry-run with --review %s\n", frontend.Clean(approval.Review.Hash))
 		return nil
 	}
 	if err := a.confirm(approval); err != nil {
@@ -245,7 +245,7 @@ func (a approveCommand) run(ctx context.Context) error {
 }
 
 // show prints the machine and its review, if a question follows or the user asks for a dry run.
-func (a approveCommand) show(approval *client.ReviewedApproval) error {
+func (a approveCommand) show(approval *frontend.ReviewedApproval) error {
 	answered := a.yes && (a.renew || approval.Review.Renewal == nil)
 	preview := a.Preview(!a.dryRun && (answered || approval.Unchanged()))
 	printHardware(preview, approval.Shown, approval.Wanted.Spec.Install, a.Clock.Now())
@@ -270,16 +270,16 @@ func (a approveCommand) warnWithoutControlPlane(ctx context.Context, cluster str
 }
 
 // approver returns the approver of a machine, with advice about the flags.
-func (a approveCommand) approver(machine *v1alpha1.TalosMachine) client.Approver {
-	return client.Approver{Target: a.Target, Advice: approvalAdvice(machine)}
+func (a approveCommand) approver(machine *v1alpha1.TalosMachine) frontend.Approver {
+	return frontend.Approver{Target: a.Target, Advice: approvalAdvice(machine)}
 }
 
 func describeRenewal(renewal *v1alpha1.ReviewWarning) string {
-	return "The approval needs a renewal: " + client.Clean(renewal.Message) + "."
+	return "The approval needs a renewal: " + frontend.Clean(renewal.Message) + "."
 }
 
 // confirm asks before anything is written. --yes does not confirm that a disk is erased a second time.
-func (a approveCommand) confirm(approval *client.ReviewedApproval) error {
+func (a approveCommand) confirm(approval *frontend.ReviewedApproval) error {
 	wanted := approval.Wanted
 	renewal := approval.Review.Renewal
 	disk := describeInstall(wanted.Spec.Install, approval.Review.InstallDisk)

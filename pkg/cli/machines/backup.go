@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const backupLong = `Back up the etcd of a TalosCluster now, and print the name of the backup.
@@ -55,9 +55,9 @@ func (b *backupCommand) run(ctx context.Context) error {
 	clusters := b.Client.TalosV1alpha1().TalosClusters(b.Namespace)
 	answer, err := clusters.RequestBackup(ctx, b.cluster, &v1alpha1.BackupRequest{}, metav1.CreateOptions{})
 	if err != nil {
-		return client.MachineRequest{
+		return frontend.MachineRequest{
 			Operation: "request the backup", Namespace: b.Namespace, Cluster: b.cluster, Writes: true,
-			Permission: client.OperatorRight("create", "talosclusters", "backup"),
+			Permission: frontend.OperatorRight("create", "talosclusters", "backup"),
 		}.Explain(err)
 	}
 	cluster, err := b.follow(ctx, answer.Status.RequestedAt)
@@ -65,8 +65,8 @@ func (b *backupCommand) run(ctx context.Context) error {
 		return err
 	}
 	saved := cluster.Status.Backup
-	fmt.Fprintln(b.Out, client.Clean(saved.Name))
-	fmt.Fprintf(b.ErrOut, "The backup has %d bytes and the SHA-256 %s\n", saved.SizeBytes, client.Clean(saved.Checksum))
+	fmt.Fprintln(b.Out, frontend.Clean(saved.Name))
+	fmt.Fprintf(b.ErrOut, "The backup has %d bytes and the SHA-256 %s\n", saved.SizeBytes, frontend.Clean(saved.Checksum))
 	if result := backupCondition(cluster); result.Reason == v1alpha1.ReasonRetentionFailed {
 		b.Warn("the server cannot delete old backups. %s", b.seeCondition())
 	}
@@ -79,23 +79,23 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 	defer shown.End()
 	answers := func(at *metav1.Time) bool { return at != nil && !at.Before(requested) }
 	for deadline := b.Clock.Now().Add(b.timeout); b.Clock.Now().Before(deadline); {
-		if err := b.Pause(ctx, client.PollInterval); err != nil {
+		if err := b.Pause(ctx, frontend.PollInterval); err != nil {
 			return nil, err
 		}
 		cluster, err := pollCluster(ctx, b.Target, b.cluster)
 		switch {
-		case err != nil && client.OutcomeUnknown(err):
+		case err != nil && frontend.OutcomeUnknown(err):
 			// The request is stored, so it survives a restart of the server.
 			shown.Show(0, 0, "no answer from the server; trying again")
 		case err != nil:
-			return nil, client.MachineRequest{Operation: "read the cluster", Namespace: b.Namespace, Cluster: b.cluster}.Explain(err)
+			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: b.Namespace, Cluster: b.cluster}.Explain(err)
 		case cluster.Status.Backup == nil:
-			return nil, client.NewError(fmt.Sprintf("spec.backup of TalosCluster %s/%s was removed", b.Namespace, b.cluster),
+			return nil, frontend.NewError(fmt.Sprintf("spec.backup of TalosCluster %s/%s was removed", b.Namespace, b.cluster),
 				"Set it again, and run the command again.")
 		case answers(cluster.Status.Backup.SucceededAt):
 			return cluster, nil
 		case answers(cluster.Status.Backup.FailedAt):
-			return nil, client.NewError("the backup failed: "+client.Clean(backupCondition(cluster).Message),
+			return nil, frontend.NewError("the backup failed: "+frontend.Clean(backupCondition(cluster).Message),
 				"The server tries again until it succeeds. "+b.seeCondition())
 		case answers(cluster.Status.Backup.AttemptedAt):
 			shown.Show(0, 0, "the server takes the backup")
@@ -103,7 +103,7 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 			shown.Show(0, 0, "waiting for the backup to begin")
 		}
 	}
-	return nil, client.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
+	return nil, frontend.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
 }
 
 func (b *backupCommand) seeCondition() string {

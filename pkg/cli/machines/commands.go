@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // machineVerb describes a command about one machine.
@@ -25,7 +25,7 @@ type machineVerb struct {
 }
 
 // machineRun runs a command for the TalosMachine with this name.
-type machineRun func(ctx context.Context, t client.Target, name string) error
+type machineRun func(ctx context.Context, t frontend.Target, name string) error
 
 func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {
 	use := c.name + " MACHINE"
@@ -65,9 +65,9 @@ func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {
 }
 
 // withMachine reads the machine, and runs a command with it.
-func withMachine(run func(context.Context, client.Target, *v1alpha1.TalosMachine) error) machineRun {
-	return func(ctx context.Context, t client.Target, name string) error {
-		machine, err := client.GetMachine(ctx, t, name)
+func withMachine(run func(context.Context, frontend.Target, *v1alpha1.TalosMachine) error) machineRun {
+	return func(ctx context.Context, t frontend.Target, name string) error {
+		machine, err := frontend.GetMachine(ctx, t, name)
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func withMachine(run func(context.Context, client.Target, *v1alpha1.TalosMachine
 // clusterCommand is one run of a command whose only argument is a TalosCluster.
 type clusterCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	cluster string
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // completeMachines completes machines by UUID or any other name.
@@ -18,7 +18,7 @@ func completeMachines(env connection.Environment, offers func(*v1alpha1.TalosMac
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			machines, err := listMachines(ctx, t)
 			for i := range machines {
 				machine := &machines[i]
@@ -46,8 +46,8 @@ func completeMachineFlag(env connection.Environment, offers func(*v1alpha1.Talos
 
 // describeMachine returns address, serial number and product.
 func describeMachine(machine *v1alpha1.TalosMachine) string {
-	return client.Clean(
-		strings.Join(strings.Fields(machine.Spec.Endpoint+" "+machine.Spec.Identity.Serial+" "+client.Product(machine)), " "))
+	return frontend.Clean(
+		strings.Join(strings.Fields(machine.Spec.Endpoint+" "+machine.Spec.Identity.Serial+" "+frontend.Product(machine)), " "))
 }
 
 // completeClusters completes TalosClusters.
@@ -56,7 +56,7 @@ func completeClusters(env connection.Environment) cobra.CompletionFunc {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			list, err := t.Client.TalosV1alpha1().TalosClusters(t.Namespace).List(ctx, metav1.ListOptions{})
 			if err != nil {
 				return nil, err

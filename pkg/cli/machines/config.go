@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const configLong = `Show the Talos configuration that the server would send to a machine now. Values from Secrets are replaced by ***.
@@ -36,7 +36,7 @@ func newConfigCommand(env connection.Environment) *cobra.Command {
 	cmd := newMachineVerb(env, machineVerb{
 		name: "config", short: "Show a machine's configuration without its secrets", long: configLong, example: configExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" },
-		run: func(ctx context.Context, t client.Target, machine string) error {
+		run: func(ctx context.Context, t frontend.Target, machine string) error {
 			return printConfiguration(ctx, env, t, machine, diff, output)
 		},
 	})
@@ -46,13 +46,13 @@ func newConfigCommand(env connection.Environment) *cobra.Command {
 }
 
 func printConfiguration(
-	ctx context.Context, env connection.Environment, t client.Target, machine string, diff bool, output terminal.Output,
+	ctx context.Context, env connection.Environment, t frontend.Target, machine string, diff bool, output terminal.Output,
 ) error {
 	text, err := t.ReadConfiguration(ctx, t.Namespace, machine, diff)
 	if err != nil {
-		return client.MachineRequest{
+		return frontend.MachineRequest{
 			Operation: "read the configuration", Namespace: t.Namespace, Machine: machine,
-			Permission: client.OperatorRight("get", "talosmachines", "config"),
+			Permission: frontend.OperatorRight("get", "talosmachines", "config"),
 		}.Explain(err)
 	}
 	switch {
@@ -66,7 +66,7 @@ func printConfiguration(
 	}
 	for line := range strings.Lines(string(text)) {
 		// The text may come from the machine.
-		fmt.Fprintln(terminal.Verbatim(env.Out), client.Clean(strings.TrimRight(line, "\r\n")))
+		fmt.Fprintln(terminal.Verbatim(env.Out), frontend.Clean(strings.TrimRight(line, "\r\n")))
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func printDocuments(out io.Writer, output terminal.Output, text []byte) error {
 		case errors.Is(err, io.EOF):
 			return output.Print(out, terminal.List(documents))
 		case err != nil:
-			return client.NewError("cannot convert the configuration: "+client.FirstLine(err), "Run the command without -o.")
+			return frontend.NewError("cannot convert the configuration: "+frontend.FirstLine(err), "Run the command without -o.")
 		case document != nil:
 			documents = append(documents, document)
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -34,7 +34,7 @@ const consentExample = `  # Show what the operation waits for, and accept it
 // consentCommand is one run of the command.
 type consentCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	machine, reason          string
 	yes, withdraw, skipDrain bool
@@ -47,10 +47,10 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 		long: consentLong, example: consentExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			hasConsent := machine.Status.Operation != nil && machine.Status.Operation.Consent != nil
-			return client.AwaitsConsent(machine.Status.Operation) || hasConsent
+			return frontend.AwaitsConsent(machine.Status.Operation) || hasConsent
 		},
 		check: command.check,
-		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			command.Target = t
 			command.machine = shown.Name
 			return command.run(ctx, shown)
@@ -67,7 +67,7 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 func (c *consentCommand) check() error {
 	c.reason = strings.TrimSpace(c.reason)
 	if c.withdraw && (c.skipDrain || c.reason != "") {
-		return client.NewError("--withdraw cannot be used with --skip-drain or --reason", "Use only --withdraw.")
+		return frontend.NewError("--withdraw cannot be used with --skip-drain or --reason", "Use only --withdraw.")
 	}
 	return nil
 }
@@ -75,8 +75,8 @@ func (c *consentCommand) check() error {
 func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) error {
 	operation := shown.Status.Operation
 	if operation == nil {
-		return client.NewError("the machine has no upgrade, reboot or removal that waits",
-			"List the operations with: "+client.PluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
+		return frontend.NewError("the machine has no upgrade, reboot or removal that waits",
+			"List the operations with: "+frontend.PluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
 	}
 	if c.withdraw {
 		return c.withdrawFrom(ctx, shown)
@@ -85,12 +85,12 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 	switch {
 	case operation.Step == v1alpha1.StepFailed:
 		printOperation(c.Out, shown)
-		return progressOfOperation(client.OperationOf(shown)).failure
+		return progressOfOperation(frontend.OperationOf(shown)).failure
 	case operation.Step == v1alpha1.StepWaiting && len(operation.Blockers) == 0 && operation.Consent == nil:
-		return client.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
+		return frontend.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
 	case c.skipDrain && !consent.SkipDrain:
-		return client.NewError("the server can drain the Node, and knows the health of the cluster", "Remove --skip-drain.")
-	case !client.AwaitsConsent(operation):
+		return frontend.NewError("the server can drain the Node, and knows the health of the cluster", "Remove --skip-drain.")
+	case !frontend.AwaitsConsent(operation):
 		fmt.Fprint(c.Out, "The operation does not wait for consent. Nothing to do.\n")
 		return nil
 	}
@@ -101,7 +101,7 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 	preview := c.Preview(c.yes && len(accepted) > 0)
 	printOperation(preview, shown)
 	if len(accepted) == 0 {
-		return client.NewError("the operation waits only because the server does not see all Nodes and control planes",
+		return frontend.NewError("the operation waits only because the server does not see all Nodes and control planes",
 			"Repair the cause above. To continue anyway, add --skip-drain.")
 	}
 	printList(preview, "With your consent:", accepted...)
@@ -169,9 +169,9 @@ func (c *consentCommand) send(ctx context.Context, operation *v1alpha1.MachineOp
 	if err == nil {
 		return nil
 	}
-	attempt := client.MachineRequest{
+	attempt := frontend.MachineRequest{
 		Operation: "store the consent", Namespace: c.Namespace, Machine: c.machine, Writes: true,
-		Permission: client.OperatorRight("create", "talosmachines", "consent"),
+		Permission: frontend.OperatorRight("create", "talosmachines", "consent"),
 	}
 	if len(consent.Namespaces) > 0 {
 		attempt.AlsoNeeds = "the verb override on units/command in " + strings.Join(consent.Namespaces, ", ") +

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
 )
 
@@ -36,5 +36,5 @@ func settingsByPath(spec *v1alpha1.TalosMachineSpec) map[string]string {
 }
 
 func orUnset(text string) string {
-	return cmp.Or(client.Clean(text), "(unset)")
+	return cmp.Or(frontend.Clean(text), "(unset)")
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const discoverLong = `Search the address ranges of a TalosCluster for machines now, instead of within a minute. The command lists the
@@ -76,14 +76,14 @@ func (d *discoverCommand) run(ctx context.Context) error {
 	request, err := d.Client.TalosV1alpha1().TalosClusters(d.Namespace).RequestDiscovery(ctx, d.cluster, &v1alpha1.DiscoveryRequest{},
 		metav1.CreateOptions{})
 	if err != nil {
-		return client.MachineRequest{
+		return frontend.MachineRequest{
 			Operation: "start the search", Namespace: d.Namespace, Cluster: d.cluster, Writes: true,
-			Permission: client.OperatorRight("create", "talosclusters", "discover"),
+			Permission: frontend.OperatorRight("create", "talosclusters", "discover"),
 		}.Explain(err)
 	}
 	if d.noWait {
 		fmt.Fprintf(d.Out, "The search of TalosCluster %s/%s was requested.\n", d.Namespace, d.cluster)
-		fmt.Fprintln(d.Out, "List the machines with:", client.PluginCommand(d.Namespace, "machine list --pending"))
+		fmt.Fprintln(d.Out, "List the machines with:", frontend.PluginCommand(d.Namespace, "machine list --pending"))
 		return d.output.print(request)
 	}
 	swept, err := d.follow(ctx, request.Status.RequestedAt, before.Status.Discovery)
@@ -119,13 +119,13 @@ func (d *discoverCommand) follow(
 	for {
 		cluster, err := pollCluster(ctx, d.Target, d.cluster)
 		// The request is stored, so it survives a restart of the server.
-		passes := err != nil && client.OutcomeUnknown(err)
+		passes := err != nil && frontend.OutcomeUnknown(err)
 		begun := false
 		switch {
 		case passes:
 			shown.Show(0, 0, "no answer from the server; trying again")
 		case err != nil:
-			return nil, client.MachineRequest{Operation: "read the cluster", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
+			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 		default:
 			swept := cluster.Status.Discovery
 			if begun = startedAfterRequest(swept, before, requestedAt); begun && swept.CompletedAt != nil {
@@ -137,7 +137,7 @@ func (d *discoverCommand) follow(
 			shown.End()
 			return nil, d.timedOut(err, begun)
 		}
-		if err := d.Pause(ctx, client.PollInterval); err != nil {
+		if err := d.Pause(ctx, frontend.PollInterval); err != nil {
 			return nil, err
 		}
 	}
@@ -171,14 +171,14 @@ func startedAfterRequest(swept, before *v1alpha1.DiscoveryStatus, requestedAt *m
 }
 
 func (d *discoverCommand) timedOut(err error, begun bool) error {
-	see := "List the machines later with: " + client.PluginCommand(d.Namespace, "machine list --pending")
+	see := "List the machines later with: " + frontend.PluginCommand(d.Namespace, "machine list --pending")
 	switch {
 	case err != nil:
-		return client.MachineRequest{Operation: "follow the search", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
+		return frontend.MachineRequest{Operation: "follow the search", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 	case begun:
-		return client.NewError(fmt.Sprintf("the search has not ended within %s", d.timeout), "It continues in the background. "+see)
+		return frontend.NewError(fmt.Sprintf("the search has not ended within %s", d.timeout), "It continues in the background. "+see)
 	default:
-		return client.NewError(fmt.Sprintf("the search has not begun within %s", d.timeout),
+		return frontend.NewError(fmt.Sprintf("the search has not begun within %s", d.timeout),
 			"It begins when the searches of other clusters have ended. If no search begins, read the server's log: "+
 				"kubectl -n fieldplane-system logs deployment/fieldplane-apiserver. "+see)
 	}
@@ -223,7 +223,7 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 	}
 	failed := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionDiscoveryReady)
 	if failed != nil && failed.Status == metav1.ConditionFalse {
-		return client.NewError("the search failed: "+client.Clean(failed.Message),
+		return frontend.NewError("the search failed: "+frontend.Clean(failed.Message),
 			"The next search, within a minute, tries again to register the other machines.")
 	}
 	return nil
@@ -245,7 +245,7 @@ func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[
 		case !known[machine.Name]:
 			fresh = append(fresh, sighting{machine, true})
 		case machine.Status.ObservedEndpoint != "" &&
-			(!v1alpha1.IsConfigured(machine) || client.BackInMaintenance(machine)):
+			(!v1alpha1.IsConfigured(machine) || frontend.BackInMaintenance(machine)):
 			old = append(old, sighting{machine, false})
 		}
 	}
@@ -283,7 +283,7 @@ func sightingTable(seen []sighting, all []v1alpha1.TalosMachine) *terminal.Table
 			found = "new"
 		}
 		machine := one.machine
-		table.Add(terminal.Cells(found, uniqueNames(machine, all)[0], machine.Spec.Endpoint, client.Product(machine),
+		table.Add(terminal.Cells(found, uniqueNames(machine, all)[0], machine.Spec.Endpoint, frontend.Product(machine),
 			waitingFor(machine))...)
 	}
 	return table

@@ -8,7 +8,7 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
@@ -65,7 +65,7 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 	table := printers.GetNewTabWriter(&lines)
 	for _, disk := range disks {
 		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\t%s\n",
-			client.Clean(disk.Path), client.DiskSize(disk.SizeBytes), diskType(disk), client.Clean(disk.Model), client.Clean(disk.Serial))
+			frontend.Clean(disk.Path), frontend.DiskSize(disk.SizeBytes), diskType(disk), frontend.Clean(disk.Model), frontend.Clean(disk.Serial))
 	}
 	_ = table.Flush()
 	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
@@ -74,7 +74,7 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 // describeErasure completes "This" with what a first configuration does to the install disk.
 func describeErasure(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
 	if disk != nil && disk.System {
-		return "uses the installation on " + client.DescribeDisk(disk)
+		return "uses the installation on " + frontend.DescribeDisk(disk)
 	}
 	return "erases " + describeInstall(install, disk)
 }
@@ -82,13 +82,13 @@ func describeErasure(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDis
 // describeInstall describes the install disk. disk is nil if it is not known which one install selects.
 func describeInstall(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
 	if disk != nil {
-		return client.DescribeDisk(disk)
+		return frontend.DescribeDisk(disk)
 	}
 	if install == nil {
 		return "its current disk" // The machine was adopted.
 	}
 	if install.Disk != "" {
-		return client.Clean(install.Disk)
+		return frontend.Clean(install.Disk)
 	}
 	return "the disk with " + describeSelector(install.DiskSelector)
 }
@@ -100,7 +100,7 @@ func describeSelector(selector *v1alpha1.DiskSelector) string {
 	var parts []string
 	for key := range strings.SplitSeq(selectorKeys, ", ") {
 		if value := *propertiesOf(selector)[key]; value != "" {
-			parts = append(parts, key+"="+client.Clean(value))
+			parts = append(parts, key+"="+frontend.Clean(value))
 		}
 	}
 	return strings.Join(parts, ",")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -32,7 +32,7 @@ func newEraseCommand(env connection.Environment) *cobra.Command {
 		suggestFor: []string{"reset", "wipe"},
 		completes:  v1alpha1.IsConfigured,
 		check:      r.check,
-		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			r.Target = t
 			r.machine = shown
 			return r.erase(ctx)

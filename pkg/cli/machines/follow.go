@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // refusalPatience is how long a follower retries reads that are refused. An API server that starts refuses them until it has read its
@@ -33,11 +33,11 @@ type progress struct {
 // follower waits for work of the server. The work is stored, so it survives the loss of the server and of the Kubernetes API.
 type follower struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	timeout time.Duration
 	// request describes the reads.
-	request client.MachineRequest
+	request frontend.MachineRequest
 	// unfinished is the problem at the timeout, and advice is the advice for it.
 	unfinished, advice string
 }
@@ -50,20 +50,20 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 	warned := ""
 	notRefusedAt := started
 	for {
-		readCtx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+		readCtx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 		current, err := read(readCtx)
 		cancel()
 		now := f.Clock.Now()
 		if !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) {
 			notRefusedAt = now
 		}
-		deleted := apierrors.IsNotFound(err) && !client.NotServed(err)
+		deleted := apierrors.IsNotFound(err) && !frontend.NotServed(err)
 		switch {
 		case deleted, now.Sub(notRefusedAt) >= refusalPatience:
 			return "", f.request.Explain(err)
 		case err != nil:
 			shown.Show(0, 0, "no answer from the server; trying again")
-			if !client.Answered(err) {
+			if !frontend.Answered(err) {
 				f.Live.Disconnect()
 			}
 		case current.failure != nil:
@@ -75,19 +75,19 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 			shown.End()
 			f.Warn("%s", current.text)
 		default:
-			shown.Show(0, 0, client.Clean(current.text))
+			shown.Show(0, 0, frontend.Clean(current.text))
 		}
 		if now.Sub(started) >= f.timeout {
 			problem := fmt.Sprintf("%s after %s", f.unfinished, f.timeout)
 			if err != nil {
-				problem += ": " + client.FirstLine(err)
+				problem += ": " + frontend.FirstLine(err)
 			} else if !current.needsUser {
 				// Without a terminal, the user has not seen any step.
-				problem += " (" + client.Clean(current.text) + ")"
+				problem += " (" + frontend.Clean(current.text) + ")"
 			}
-			return "", client.NewUnfinished(problem, f.advice)
+			return "", frontend.NewUnfinished(problem, f.advice)
 		}
-		if err := f.Pause(ctx, client.PollInterval); err != nil {
+		if err := f.Pause(ctx, frontend.PollInterval); err != nil {
 			return "", err
 		}
 	}
@@ -122,7 +122,7 @@ func (w *waitFlags) check() error {
 
 func checkTimeout(timeout time.Duration, advice string) error {
 	if timeout <= 0 {
-		return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", timeout), advice)
+		return frontend.NewError(fmt.Sprintf("--timeout %s is not a valid time", timeout), advice)
 	}
 	return nil
 }

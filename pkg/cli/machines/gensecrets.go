@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -85,9 +85,9 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 func checkManifestFlags(output terminal.Output, dryRun bool, secretNamespace string) error {
 	switch {
 	case output.Structured() && !dryRun:
-		return client.NewError("-o "+output.Format+" needs --dry-run", "Use --dry-run -o yaml.")
+		return frontend.NewError("-o "+output.Format+" needs --dry-run", "Use --dry-run -o yaml.")
 	case len(validation.IsDNS1123Label(secretNamespace)) > 0:
-		return client.NewError(fmt.Sprintf("--server-namespace %q is not the name of a namespace", secretNamespace),
+		return frontend.NewError(fmt.Sprintf("--server-namespace %q is not the name of a namespace", secretNamespace),
 			"Use the namespace in which the fieldplane server runs.")
 	}
 	return nil
@@ -99,11 +99,11 @@ func (g *genSecretsCommand) run(ctx context.Context) error {
 		return err
 	}
 	if cluster.DeletionTimestamp != nil {
-		return client.NewError(fmt.Sprintf("TalosCluster %s/%s is being deleted", g.Namespace, g.cluster), "It needs no secrets.")
+		return frontend.NewError(fmt.Sprintf("TalosCluster %s/%s is being deleted", g.Namespace, g.cluster), "It needs no secrets.")
 	}
 	label := bundle.LabelOf(cluster)
 	if problems := validation.IsValidLabelValue(label); len(problems) > 0 {
-		return client.NewError(fmt.Sprintf("no Secret can carry the label %s: %s: %s", bundle.ClusterLabel, label, problems[0]),
+		return frontend.NewError(fmt.Sprintf("no Secret can carry the label %s: %s: %s", bundle.ClusterLabel, label, problems[0]),
 			"Use a shorter name for the TalosCluster.")
 	}
 	machines, err := listMachines(ctx, g.Target)
@@ -132,28 +132,28 @@ func (g *genSecretsCommand) run(ctx context.Context) error {
 func (g *genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1alpha1.TalosMachine) ([]byte, error) {
 	if g.file == "" {
 		if name := machineWithOtherSecrets(cluster, machines, ""); name != "" {
-			return nil, client.NewError(fmt.Sprintf(
+			return nil, frontend.NewError(fmt.Sprintf(
 				"machine %s has the old secrets of TalosCluster %s/%s; new secrets would lock you out of it", name, g.Namespace, g.cluster),
 				"Restore the old secrets from your copy with --from-file. "+
 					"If you no longer need the machine, withdraw its approval and delete its TalosMachine.")
 		}
 		content, err := g.GenerateSecrets(cluster.Spec.VersionContract)
 		if err != nil {
-			return nil, client.NewError("cannot create the secrets: "+client.Clean(err.Error()), "Nothing was written.")
+			return nil, frontend.NewError("cannot create the secrets: "+frontend.Clean(err.Error()), "Nothing was written.")
 		}
 		return content, nil
 	}
 	const form = "Use a complete file from talosctl gen secrets. Nothing was written."
 	content, err := g.readFile()
 	if err != nil {
-		return nil, client.NewError("cannot read --from-file: "+err.Error(), form)
+		return nil, frontend.NewError("cannot read --from-file: "+err.Error(), form)
 	}
 	hash, err := hashOfBundle(content)
 	if err != nil {
-		return nil, client.NewError("--from-file "+g.file+": "+client.Clean(err.Error()), form)
+		return nil, frontend.NewError("--from-file "+g.file+": "+frontend.Clean(err.Error()), form)
 	}
 	if name := machineWithOtherSecrets(cluster, machines, hash); name != "" {
-		return nil, client.NewError(
+		return nil, frontend.NewError(
 			fmt.Sprintf("--from-file %s: machine %s has other secrets; with these you could not reach it", g.file, name),
 			"Use the file of this cluster. If you no longer need the machine, withdraw its approval and delete its TalosMachine.")
 	}
@@ -232,20 +232,20 @@ func (g *genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Se
 }
 
 func (g *genSecretsCommand) explain(name string, err error) error {
-	failed := &client.Error{Cause: err, Problem: "cannot create the Secret: " + client.Clean(err.Error())}
+	failed := &frontend.Error{Cause: err, Problem: "cannot create the Secret: " + frontend.Clean(err.Error())}
 	switch {
 	case apierrors.IsAlreadyExists(err):
 		failed.Problem = fmt.Sprintf("Secret %s/%s already exists and is never replaced: machines with its secrets would be out of reach",
 			g.secretNamespace, name)
 		failed.Advice = fmt.Sprintf("Check condition BundleReady: kubectl -n %s describe taloscluster %s", g.Namespace, g.cluster)
 	case apierrors.IsForbidden(err):
-		failed.Problem = "the server refuses: " + client.Clean(err.Error())
+		failed.Problem = "the server refuses: " + frontend.Clean(err.Error())
 		failed.Advice = fmt.Sprintf(
 			"Creating it needs create on secrets in namespace %s; check with: kubectl auth can-i create secrets -n %s. "+
 				"A user with this right can apply the output of --dry-run -o yaml.", g.secretNamespace, g.secretNamespace)
 	case apierrors.IsNotFound(err):
 		failed.Advice = "Name the namespace in which the fieldplane server runs with --server-namespace."
-	case !g.dryRun && client.OutcomeUnknown(err):
+	case !g.dryRun && frontend.OutcomeUnknown(err):
 		failed.Advice = fmt.Sprintf(
 			"It is unknown whether the Secret was created. Check before you try again: kubectl -n %s get secret %s",
 			g.secretNamespace, name)

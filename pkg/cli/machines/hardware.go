@@ -8,7 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
@@ -16,15 +16,15 @@ import (
 // printHardware prints what an approver compares and chooses from. It marks the disks that install selects.
 func printHardware(out io.Writer, machine *v1alpha1.TalosMachine, install *v1alpha1.MachineInstall, now time.Time) {
 	printIdentity(out, machine, now)
-	printLinks(out, client.HardwareOf(machine).Links)
-	printDisks(out, client.HardwareOf(machine).Disks, install)
+	printLinks(out, frontend.HardwareOf(machine).Links)
+	printDisks(out, frontend.HardwareOf(machine).Disks, install)
 }
 
 // printIdentity prints identity and state of the machine.
 func printIdentity(out io.Writer, machine *v1alpha1.TalosMachine, now time.Time) {
 	spec := &machine.Spec
 	status := &machine.Status
-	hardware := client.HardwareOf(machine)
+	hardware := frontend.HardwareOf(machine)
 	table := terminal.NewDetails()
 	line := func(name, value string) {
 		if value != "" {
@@ -59,16 +59,16 @@ func describeApproval(machine *v1alpha1.TalosMachine, now time.Time) string {
 	spec := &machine.Spec
 	switch given := machine.Status.Approval; {
 	case spec.Rejected != nil:
-		return "rejected: " + client.Clean(spec.Rejected.Reason)
+		return "rejected: " + frontend.Clean(spec.Rejected.Reason)
 	case !v1alpha1.IsApproved(machine) && v1alpha1.IsConfigured(machine):
 		return "none: the machine keeps its configuration and gets no changes"
 	case !v1alpha1.IsApproved(machine):
 		return "none: the machine waits and is unchanged"
 	case given == nil:
-		return "approved as " + client.Clean(string(spec.Role))
+		return "approved as " + frontend.Clean(string(spec.Role))
 	default:
 		return fmt.Sprintf("approved as %s by %s, %s ago",
-			client.Clean(string(spec.Role)), client.Clean(given.User), terminal.Age(now, given.ApprovedAt))
+			frontend.Clean(string(spec.Role)), frontend.Clean(given.User), terminal.Age(now, given.ApprovedAt))
 	}
 }
 
@@ -76,9 +76,9 @@ func describeAddress(machine *v1alpha1.TalosMachine) string {
 	endpoint := machine.Spec.Endpoint
 	observed := machine.Status.ObservedEndpoint
 	if observed == "" || observed == endpoint {
-		return client.Clean(endpoint)
+		return frontend.Clean(endpoint)
 	}
-	return fmt.Sprintf("%s  (last answered at %s)", client.Clean(endpoint), client.Clean(observed))
+	return fmt.Sprintf("%s  (last answered at %s)", frontend.Clean(endpoint), frontend.Clean(observed))
 }
 
 func printLinks(out io.Writer, links []v1alpha1.MachineLink) {
@@ -113,10 +113,10 @@ func printDisks(out io.Writer, disks []v1alpha1.MachineDisk, install *v1alpha1.M
 		case picked.Chosen[i]:
 			mark = "*"
 		}
-		table.Add(terminal.Cells("  "+mark+" "+disk.Path, client.DiskSize(disk.SizeBytes), diskType(disk), disk.Model, disk.Serial)...)
+		table.Add(terminal.Cells("  "+mark+" "+disk.Path, frontend.DiskSize(disk.SizeBytes), diskType(disk), disk.Model, disk.Serial)...)
 	}
 	table.Print(out)
 	if system := installdisk.System(disks); system != nil {
-		fmt.Fprintf(out, "Talos is already installed on %s.\n", client.Clean(system.Path))
+		fmt.Fprintf(out, "Talos is already installed on %s.\n", frontend.Clean(system.Path))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
@@ -19,7 +19,7 @@ import (
 // --disk-role.
 func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
 	spec := old.Spec.DeepCopy()
-	newMACs, err := mapLinks(old, client.HardwareOf(newMachine).Links, links)
+	newMACs, err := mapLinks(old, frontend.HardwareOf(newMachine).Links, links)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 			return cmp.Or(newMACs[strings.ToLower(mac)], mac)
 		})
 	}
-	return spec, mapDiskRoles(spec.DiskRoles, client.HardwareOf(newMachine).Disks, diskRoles)
+	return spec, mapDiskRoles(spec.DiskRoles, frontend.HardwareOf(newMachine).Disks, diskRoles)
 }
 
 // choosesInstallDisk reports whether a patch has only an install section with a disk, as an adopted machine may have.
@@ -80,16 +80,16 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 		})
 		switch {
 		case !slices.Contains(used, from):
-			return nil, client.NewError(fmt.Sprintf("--link %q: the old machine has no settings for this MAC address", flag),
+			return nil, frontend.NewError(fmt.Sprintf("--link %q: the old machine has no settings for this MAC address", flag),
 				"It has settings for: "+orUnset(strings.Join(used, ", ")))
 		case i < 0 || links[i].PermanentMAC == "":
-			return nil, client.NewError(fmt.Sprintf("--link %q: the new machine has no such link", flag), advice)
+			return nil, frontend.NewError(fmt.Sprintf("--link %q: the new machine has no such link", flag), advice)
 		}
 		newMACs[from] = links[i].PermanentMAC
 	}
 	cabled := slices.DeleteFunc(slices.Clone(links), func(link v1alpha1.MachineLink) bool { return !link.Up || link.PermanentMAC == "" })
 	oldNames := map[string]string{}
-	for _, link := range client.HardwareOf(old).Links {
+	for _, link := range frontend.HardwareOf(old).Links {
 		oldNames[link.PermanentMAC] = link.Name
 	}
 	taken := map[string]string{}
@@ -101,10 +101,10 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 		case len(used) == 1 && len(cabled) == 1:
 			newMACs[mac] = cabled[0].PermanentMAC
 		default:
-			return nil, client.NewError("it is not clear which link of the new machine gets the settings of "+client.Clean(mac), advice)
+			return nil, frontend.NewError("it is not clear which link of the new machine gets the settings of "+frontend.Clean(mac), advice)
 		}
 		if other := taken[newMACs[mac]]; other != "" {
-			return nil, client.NewError(fmt.Sprintf("%s and %s would both go to the link %s", other, mac, client.Clean(newMACs[mac])),
+			return nil, frontend.NewError(fmt.Sprintf("%s and %s would both go to the link %s", other, mac, frontend.Clean(newMACs[mac])),
 				advice)
 		}
 		taken[newMACs[mac]] = mac
@@ -124,20 +124,20 @@ func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags
 		name, text, _ := strings.Cut(flag, ":")
 		i := slices.IndexFunc(roles, func(role v1alpha1.DiskRole) bool { return role.Role == name })
 		if i < 0 {
-			return client.NewError(fmt.Sprintf("--disk-role: the old machine has no disk role %q", name),
+			return frontend.NewError(fmt.Sprintf("--disk-role: the old machine has no disk role %q", name),
 				"Write it as ROLE:KEY=VALUE,..., with a role from its spec.diskRoles.")
 		}
 		selector, err := parseSelector(text)
 		if err != nil {
-			return client.NewError("--disk-role: "+err.Error(), "Write it as ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
+			return frontend.NewError("--disk-role: "+err.Error(), "Write it as ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
 		}
 		roles[i].DiskSelector = *selector
 	}
 	for i := range roles {
 		role := &roles[i]
 		if installdisk.Choose(&v1alpha1.MachineInstall{DiskSelector: &role.DiskSelector}, disks).Count == 0 {
-			name := client.Clean(role.Role)
-			return client.NewError(
+			name := frontend.Clean(role.Role)
+			return frontend.NewError(
 				fmt.Sprintf("the new machine has no disk with %s for the disk role %s", describeSelector(&role.DiskSelector), name),
 				"Choose one with --disk-role "+name+":KEY=VALUE."+listDisks(disks))
 		}

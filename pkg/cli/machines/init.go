@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
@@ -71,7 +71,7 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 				args = []string{"cluster"}
 			}
 			if len(args) != 1 {
-				return client.NewError("init needs one name for the new cluster", "See "+cmd.CommandPath()+" --help")
+				return frontend.NewError("init needs one name for the new cluster", "See "+cmd.CommandPath()+" --help")
 			}
 			// The namespace of the kubeconfig belongs to another cluster.
 			namespace, _ := cmd.Flags().GetString("namespace")
@@ -83,7 +83,7 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 				return listImages(cmd.Context(), env, request, flags.output)
 			}
 			if flags.output.Structured() {
-				return client.NewError("-o needs --list-images", "Add it, or remove -o.")
+				return frontend.NewError("-o needs --list-images", "Add it, or remove -o.")
 			}
 			return clusterinit.Run(cmd.Context(), flags.options(env, request), request)
 		},
@@ -141,18 +141,18 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 	r.StaticAddress, _ = netip.ParsePrefix(f.staticAddress)
 	switch {
 	case !f.listImages && !r.Address.Is4():
-		return r, client.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address),
+		return r, frontend.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address),
 			"Use the address on the machine's console.")
 	case f.staticAddress != "" && !r.StaticAddress.Addr().Is4():
-		return r, client.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
+		return r, frontend.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
 			"Write it like 192.0.2.10/24.")
 	case f.staticAddress == "" && (r.Link != "" || r.Gateway != ""):
-		return r, client.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
+		return r, frontend.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
 	case !registryPath.MatchString(r.Registry):
-		return r, client.NewError("--registry is not HOST[/PATH]",
+		return r, frontend.NewError("--registry is not HOST[/PATH]",
 			"Write it like registry.example.com/fieldplane. Use --patch for a login.")
 	case r.Mirror != "" && !registryPath.MatchString(strings.TrimPrefix(r.Mirror, "http://")):
-		return r, client.NewError("--mirror is not [http://]HOST[/PATH]", "Write it like registry.example.com. Use --patch for a login.")
+		return r, frontend.NewError("--mirror is not [http://]HOST[/PATH]", "Write it like registry.example.com. Use --patch for a login.")
 	}
 	if r.Patches, err = readPatches(f.patches); err != nil {
 		return r, err
@@ -170,7 +170,7 @@ func readPatches(paths []string) ([][]byte, error) {
 		// talosctl marks files with @.
 		patch, err := os.ReadFile(strings.TrimPrefix(path, "@"))
 		if err != nil {
-			return nil, client.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")
+			return nil, frontend.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")
 		}
 		patches = append(patches, patch)
 	}
@@ -191,7 +191,7 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 		Review: func(shown *v1alpha1.TalosMachine, review *v1alpha1.MachineReview) error {
 			preview := env.Preview(f.approval.yes)
 			printHardware(preview, shown, request.Install, env.Clock.Now())
-			if err := validateDisk(request.Install, client.HardwareOf(shown).Disks); err != nil {
+			if err := validateDisk(request.Install, frontend.HardwareOf(shown).Disks); err != nil {
 				return err
 			}
 			printReview(env.Terminal, preview, review)
@@ -199,7 +199,7 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 				env.Warn("the machine must keep the address %s. Reserve it in DHCP, or use --static-address.", request.Address)
 			}
 			if request.Fingerprint == "" && !f.approval.acceptUnverified {
-				return client.NewError("a control plane needs the fingerprint from the machine's own console",
+				return frontend.NewError("a control plane needs the fingerprint from the machine's own console",
 					"Read it in the last line \"server certificate issued\", and add --fingerprint. "+
 						"Or add --accept-unverified-fingerprint.")
 			}
@@ -216,7 +216,7 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 // validateDisk explains a wrong choice of the install disk. init has no server that could do that.
 func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) error {
 	if install == nil || (install.Disk == "" && install.DiskSelector == nil) {
-		return client.NewError("the install disk is missing",
+		return frontend.NewError("the install disk is missing",
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
 	}
 	if len(disks) == 0 {
@@ -225,12 +225,12 @@ func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk
 	picked := installdisk.Choose(install, disks)
 	switch {
 	case install.Disk != "" && picked.Count == 0:
-		return client.NewError("the machine has no disk "+client.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
+		return frontend.NewError("the machine has no disk "+frontend.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
 	case install.Disk == "" && picked.Count == 0:
-		return client.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
+		return frontend.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
 			"Choose one of its disks."+listDisks(disks))
 	case install.Disk == "" && picked.Count > 1:
-		return client.NewError(
+		return frontend.NewError(
 			fmt.Sprintf("%d disks have %s, but exactly one must", picked.Count, describeSelector(install.DiskSelector)),
 			"Add a property that only one disk has, for example the serial number."+listDisks(disks))
 	}

@@ -13,14 +13,14 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 )
 
 // newCluster is the Kubernetes API of the cluster that init creates.
 type newCluster struct {
 	env     connection.Environment
-	target  client.Target
+	target  frontend.Target
 	objects dynamic.Interface
 	pods    corev1client.PodInterface
 	timeout time.Duration

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const listLong = `List the machines, and what each one waits for. MACHINE is the name in all commands and messages: the host name, else the
@@ -37,7 +37,7 @@ const listExample = `  # List the machines in the current namespace
 // listCommand is one run of the command.
 type listCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	name      string
 	output    terminal.Output
@@ -104,7 +104,7 @@ func (c listCommand) run(ctx context.Context) error {
 		fmt.Fprintln(c.ErrOut, "Machines without a usable identity are not shown: you may not list talosclusters.")
 		clusters = &v1alpha1.TalosClusterList{}
 	case err != nil:
-		return client.MachineRequest{Operation: "list clusters", Namespace: c.Namespace}.Explain(err)
+		return frontend.MachineRequest{Operation: "list clusters", Namespace: c.Namespace}.Explain(err)
 	}
 	found := findings(clusters.Items)
 
@@ -131,7 +131,7 @@ func (c listCommand) explainEmpty(clusters []v1alpha1.TalosCluster) {
 	if c.pending {
 		none = "No machine waits for approval"
 	}
-	fmt.Fprintf(c.ErrOut, "%s in %s.\n", none, client.DescribeNamespace(c.Namespace))
+	fmt.Fprintf(c.ErrOut, "%s in %s.\n", none, frontend.DescribeNamespace(c.Namespace))
 	namespace := cmp.Or(c.Namespace, "NAMESPACE")
 	for _, cluster := range clusters {
 		fmt.Fprintf(c.ErrOut, "TalosCluster %s/%s %s.\n", cluster.Namespace, cluster.Name, describeSearch(&cluster, c.Clock.Now()))
@@ -145,7 +145,7 @@ func describeSearch(cluster *v1alpha1.TalosCluster, now time.Time) string {
 	if len(declared.Addresses)+len(declared.Cidrs) == 0 {
 		return "declares no addresses to search"
 	}
-	text := "declares " + client.Clean(strings.Join(append(slices.Clone(declared.Cidrs), declared.Addresses...), ", "))
+	text := "declares " + frontend.Clean(strings.Join(append(slices.Clone(declared.Cidrs), declared.Addresses...), ", "))
 	switch swept := cluster.Status.Discovery; {
 	case cluster.Spec.Paused:
 		return text + "; it is paused and not searched"

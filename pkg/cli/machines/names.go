@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -22,7 +22,7 @@ const shortestPrefix = 4
 const nameHelp = "\n\nMACHINE is the host name, the serial number or the UUID of a machine. A unique beginning of the UUID is enough."
 
 // resolveMachine returns the name of the TalosMachine that a user means.
-func resolveMachine(ctx context.Context, t client.Target, name string) (string, error) {
+func resolveMachine(ctx context.Context, t frontend.Target, name string) (string, error) {
 	// A UUID needs no right to list machines, and no machine can claim it as its serial number. Firmware shows it in upper case.
 	if machinename.IsUUID(name) {
 		return strings.ToLower(name), nil
@@ -30,7 +30,7 @@ func resolveMachine(ctx context.Context, t client.Target, name string) (string, 
 	machines, err := listMachines(ctx, t)
 	switch {
 	case apierrors.IsForbidden(err):
-		return "", client.NewError(fmt.Sprintf("cannot look up %q: you may not list talosmachines in namespace %s", name, t.Namespace),
+		return "", frontend.NewError(fmt.Sprintf("cannot look up %q: you may not list talosmachines in namespace %s", name, t.Namespace),
 			"Use the complete UUID of the machine, or ask for the ClusterRole fieldplane-view.")
 	case err != nil:
 		return "", err
@@ -49,17 +49,17 @@ func resolveMachine(ctx context.Context, t client.Target, name string) (string, 
 		if v1alpha1.IsApproved(machine) {
 			details = "approved"
 		}
-		if host := client.Hostname(machine); host != "" {
-			details += ", host name " + client.Clean(host)
+		if host := frontend.Hostname(machine); host != "" {
+			details += ", host name " + frontend.Clean(host)
 		}
 		advice += fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, details, describeMachine(machine))
 	}
-	return "", client.NewError(
-		fmt.Sprintf("%q is the name of %d machines in namespace %s", client.Clean(name), len(found), t.Namespace), advice)
+	return "", frontend.NewError(
+		fmt.Sprintf("%q is the name of %d machines in namespace %s", frontend.Clean(name), len(found), t.Namespace), advice)
 }
 
 func unknownMachine(namespace, name string) error {
-	return client.NewError(fmt.Sprintf("no machine in %s has the name %q", client.DescribeNamespace(namespace), name),
+	return frontend.NewError(fmt.Sprintf("no machine in %s has the name %q", frontend.DescribeNamespace(namespace), name),
 		fmt.Sprintf("Use a UUID or at least its first %d characters, a serial number or a host name. List the machines: "+
 			"kubectl fieldplane machine list -A", shortestPrefix))
 }
@@ -99,16 +99,16 @@ func uniqueNames(machine *v1alpha1.TalosMachine, all []v1alpha1.TalosMachine) []
 // passedOn reports whether name is the host name of a removed machine that an approved machine has now, as after a replacement.
 // A host name that is also the serial number still names the removed machine.
 func passedOn(machine *v1alpha1.TalosMachine, name string, all []v1alpha1.TalosMachine) bool {
-	onlyHostname := strings.EqualFold(client.Hostname(machine), name) && !strings.EqualFold(machine.Spec.Identity.Serial, name)
+	onlyHostname := strings.EqualFold(frontend.Hostname(machine), name) && !strings.EqualFold(machine.Spec.Identity.Serial, name)
 	return removed(machine) && onlyHostname &&
 		slices.ContainsFunc(all, func(other v1alpha1.TalosMachine) bool {
-			return other.Namespace == machine.Namespace && v1alpha1.IsApproved(&other) && strings.EqualFold(client.Hostname(&other), name)
+			return other.Namespace == machine.Namespace && v1alpha1.IsApproved(&other) && strings.EqualFold(frontend.Hostname(&other), name)
 		})
 }
 
 // otherNames returns the host names and the serial number of a machine.
 func otherNames(machine *v1alpha1.TalosMachine) []string {
-	names := []string{client.Hostname(machine), machine.Status.NodeName, machine.Spec.Identity.Serial}
+	names := []string{frontend.Hostname(machine), machine.Status.NodeName, machine.Spec.Identity.Serial}
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
@@ -117,9 +117,9 @@ func parseMachine(verb string, args []string) (string, error) {
 	form := "Write: kubectl fieldplane machine " + verb + " MACHINE. List machines with: kubectl fieldplane machine list"
 	switch {
 	case len(args) == 0 || args[0] == "":
-		return "", client.NewError("the machine is missing", form)
+		return "", frontend.NewError("the machine is missing", form)
 	case len(args) > 1:
-		return "", client.NewError(fmt.Sprintf("machine %s takes one machine, not %d arguments", verb, len(args)), form)
+		return "", frontend.NewError(fmt.Sprintf("machine %s takes one machine, not %d arguments", verb, len(args)), form)
 	}
 	kind, name, found := strings.Cut(args[0], "/")
 	kind = strings.TrimSuffix(strings.ToLower(kind), "."+v1alpha1.GroupName)
@@ -136,9 +136,9 @@ func parseCluster(command string, args []string) (string, error) {
 	switch len(args) {
 	case 1:
 	case 0:
-		return "", client.NewError("the cluster is missing", form)
+		return "", frontend.NewError("the cluster is missing", form)
 	default:
-		return "", client.NewError(fmt.Sprintf("%s takes one cluster, not %d arguments", command, len(args)), form)
+		return "", frontend.NewError(fmt.Sprintf("%s takes one cluster, not %d arguments", command, len(args)), form)
 	}
 	kind, name, ok := strings.Cut(args[0], "/")
 	if !ok {
@@ -149,30 +149,30 @@ func parseCluster(command string, args []string) (string, error) {
 	otherGroup := group != "" && group != v1alpha1.GroupName
 	otherResource := resource != "cluster" && resource != "taloscluster" && resource != "talosclusters" && resource != "tc"
 	if otherGroup || otherResource {
-		return "", client.NewError(fmt.Sprintf("%s needs a TalosCluster, not %q", command, kind), form)
+		return "", frontend.NewError(fmt.Sprintf("%s needs a TalosCluster, not %q", command, kind), form)
 	}
 	if problems := validation.IsDNS1123Subdomain(name); len(problems) > 0 {
-		return "", client.NewError(fmt.Sprintf("%q is not the name of a TalosCluster", name), form)
+		return "", frontend.NewError(fmt.Sprintf("%q is not the name of a TalosCluster", name), form)
 	}
 	return name, nil
 }
 
-func getCluster(ctx context.Context, t client.Target, name string) (*v1alpha1.TalosCluster, error) {
+func getCluster(ctx context.Context, t frontend.Target, name string) (*v1alpha1.TalosCluster, error) {
 	cluster, err := t.Client.TalosV1alpha1().TalosClusters(t.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return nil, client.MachineRequest{Operation: "read the cluster", Namespace: t.Namespace, Cluster: name}.Explain(err)
+		return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: t.Namespace, Cluster: name}.Explain(err)
 	}
 	return cluster, nil
 }
 
 // pollCluster reads a cluster within ReadTimeout, and does not explain errors.
-func pollCluster(ctx context.Context, t client.Target, name string) (*v1alpha1.TalosCluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+func pollCluster(ctx context.Context, t frontend.Target, name string) (*v1alpha1.TalosCluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	return t.Client.TalosV1alpha1().TalosClusters(t.Namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
 // printFollowHint prints the command that shows what a machine does.
 func printFollowHint(out io.Writer, machine *v1alpha1.TalosMachine) {
-	fmt.Fprintln(out, "Follow it with:", client.PluginCommand(machine.Namespace, "machine list", machinename.Of(machine)))
+	fmt.Fprintln(out, "Follow it with:", frontend.PluginCommand(machine.Namespace, "machine list", machinename.Of(machine)))
 }

@@ -6,16 +6,16 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
 // progressOfOperation returns the step as one line, or the failure.
-func progressOfOperation(o *client.Operation) progress {
+func progressOfOperation(o *frontend.Operation) progress {
 	if o.Failed() {
-		return progress{failure: client.NewUnfinished(client.Clean(client.JoinParts(o.Title+" failed", o.Message)), client.Clean(o.Advice))}
+		return progress{failure: frontend.NewUnfinished(frontend.Clean(frontend.JoinParts(o.Title+" failed", o.Message)), frontend.Clean(o.Advice))}
 	}
-	return progress{text: withCommand(client.JoinParts(string(o.Step), o.Summary), o.Command), needsUser: o.Command != ""}
+	return progress{text: withCommand(frontend.JoinParts(string(o.Step), o.Summary), o.Command), needsUser: o.Command != ""}
 }
 
 func consentOf(operation *v1alpha1.MachineOperation) v1alpha1.Consent {
@@ -35,11 +35,11 @@ func withCommand(message, command string) string {
 
 // printOperation prints what the operation of a machine does, what it waits for, and its effects.
 func printOperation(out io.Writer, machine *v1alpha1.TalosMachine) {
-	operation := client.OperationOf(machine)
-	heading := client.JoinParts(machinename.Of(machine), operation.Title, string(operation.Step), operation.Message)
-	fmt.Fprintln(out, client.Clean(heading))
+	operation := frontend.OperationOf(machine)
+	heading := frontend.JoinParts(machinename.Of(machine), operation.Title, string(operation.Step), operation.Message)
+	fmt.Fprintln(out, frontend.Clean(heading))
 	printItems(out, operation.Effects...)
 	if given := consentOf(machine.Status.Operation); given.User != "" {
-		printItems(out, client.JoinParts(given.User+" has given consent", given.Reason))
+		printItems(out, frontend.JoinParts(given.User+" has given consent", given.Reason))
 	}
 }

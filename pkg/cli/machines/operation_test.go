@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -109,8 +109,8 @@ func TestAdviceAfterFailureNamesWhatContinues(t *testing.T) {
 	} {
 		machine := member()
 		machine.Status.Operation = &v1alpha1.MachineOperation{Type: kind, Step: v1alpha1.StepFailed}
-		golden.Record(t, string(kind)+": "+client.OperationOf(machine).Advice)
+		golden.Record(t, string(kind)+": "+frontend.OperationOf(machine).Advice)
 		machine.Status.Operation.Step = v1alpha1.StepWaiting
-		assert.Empty(t, client.OperationOf(machine).Advice, kind)
+		assert.Empty(t, frontend.OperationOf(machine).Advice, kind)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // printList prints a heading and its items, or nothing if there are no items.
@@ -24,12 +24,12 @@ func warnOfEach(t terminal.Terminal, prefix string, items []string) {
 }
 
 func printParagraph(out io.Writer, text string) {
-	fmt.Fprintf(out, "\n%s\n", client.Clean(text))
+	fmt.Fprintf(out, "\n%s\n", frontend.Clean(text))
 }
 
 func printItems(out io.Writer, items ...string) {
 	for _, item := range items {
-		fmt.Fprintln(out, "* "+client.Clean(item))
+		fmt.Fprintln(out, "* "+frontend.Clean(item))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -38,7 +38,7 @@ const rebootTimeout = 20 * time.Minute
 // rebootCommand is one run of the command.
 type rebootCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 	waitFlags
 
 	yes, acceptQuorumLoss bool
@@ -50,7 +50,7 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 		name: "reboot", short: "Reboot a machine, into its new configuration if one waits", long: rebootLong, example: rebootExample,
 		completes: canReboot,
 		check:     command.check,
-		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			command.Target = t
 			return command.run(ctx, shown)
 		}),
@@ -63,16 +63,16 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 }
 
 func canReboot(machine *v1alpha1.TalosMachine) bool {
-	runs := machine.Status.Phase == v1alpha1.MachineRunning && !client.BackInMaintenance(machine)
+	runs := machine.Status.Phase == v1alpha1.MachineRunning && !frontend.BackInMaintenance(machine)
 	return v1alpha1.IsApproved(machine) && runs
 }
 
 func (r rebootCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) error {
-	addsConsent := r.acceptQuorumLoss && !consentOf(client.RebootOperation(shown)).AcceptQuorumLoss
+	addsConsent := r.acceptQuorumLoss && !consentOf(frontend.RebootOperation(shown)).AcceptQuorumLoss
 	result := "The reboot of " + machinename.Of(shown) + " was requested."
-	if operation := shown.Status.Operation; client.RebootPending(shown) && !addsConsent {
+	if operation := shown.Status.Operation; frontend.RebootPending(shown) && !addsConsent {
 		result = fmt.Sprintf("%s requested the reboot %s ago. Nothing to do.",
-			client.OrUnknown(operation.RequestedBy), terminal.Age(r.Clock.Now(), operation.CreatedAt))
+			frontend.OrUnknown(operation.RequestedBy), terminal.Age(r.Clock.Now(), operation.CreatedAt))
 	} else if err := r.request(ctx, shown); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (r rebootCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) er
 
 // request shows the server's dry run, asks, and requests the reboot.
 func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine) error {
-	preview, err := client.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss, metav1.DryRunAll)
+	preview, err := frontend.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss, metav1.DryRunAll)
 	if err != nil {
 		return err
 	}
@@ -95,14 +95,14 @@ func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine
 		r.Warn("this is a control plane. Its etcd member and its Kubernetes API are down during the reboot.")
 	}
 	warnOfEach(r.Terminal, "the reboot will wait: ", v1alpha1.Messages(preview.Blockers))
-	warnOfEach(r.Terminal, "", client.WarningsOf(&preview.Assessment))
-	if err := client.RequireQuorum(preview); err != nil {
+	warnOfEach(r.Terminal, "", frontend.WarningsOf(&preview.Assessment))
+	if err := frontend.RequireQuorum(preview); err != nil {
 		return err
 	}
 	if err := r.ConfirmUnless(r.yes, "Reboot it now?", "rebooted"); err != nil {
 		return err
 	}
-	_, err = client.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss)
+	_, err = frontend.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss)
 	return err
 }
 
@@ -114,10 +114,10 @@ func (r rebootCommand) printChange(out io.Writer, machine *v1alpha1.TalosMachine
 		return
 	}
 	printParagraph(out, "The machine gets the configuration "+machine.Status.PendingConfigHash+".")
-	if found := client.TrueCondition(machine, v1alpha1.ConditionRebootRequired); found != nil {
+	if found := frontend.TrueCondition(machine, v1alpha1.ConditionRebootRequired); found != nil {
 		printItems(out, found.Message)
 	}
-	fmt.Fprintln(out, "See what changes:", client.PluginCommand(r.Namespace, "machine config", machinename.Of(machine), "--diff"))
+	fmt.Fprintln(out, "See what changes:", frontend.PluginCommand(r.Namespace, "machine config", machinename.Of(machine), "--diff"))
 }
 
 // follow waits until the machine is back.
@@ -130,11 +130,11 @@ func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine)
 	begun := false
 	took, err := follower{
 		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
-		request:    client.MachineRequest{Operation: "read the machine", Namespace: r.Namespace, Machine: shown.Name},
+		request:    frontend.MachineRequest{Operation: "read the machine", Namespace: r.Namespace, Machine: shown.Name},
 		unfinished: unfinished,
-		advice:     "The reboot continues. Follow it with: " + client.PluginCommand(r.Namespace, "machine list", machinename.Of(shown)),
+		advice:     "The reboot continues. Follow it with: " + frontend.PluginCommand(r.Namespace, "machine list", machinename.Of(shown)),
 	}.followMachine(ctx, func(machine *v1alpha1.TalosMachine) progress {
-		if operation := client.RebootOperation(machine); operation != nil {
+		if operation := frontend.RebootOperation(machine); operation != nil {
 			begun = operation.Underway()
 		}
 		return r.progressOf(machine, hash, begun)
@@ -147,23 +147,23 @@ func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine)
 
 // progressOf returns the current step of the reboot. begun is true if it was underway when the command last saw it.
 func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, begun bool) progress {
-	fail := func(problem, advice string) progress { return progress{failure: client.NewError(problem, advice)} }
-	operation := client.RebootOperation(machine)
+	fail := func(problem, advice string) progress { return progress{failure: frontend.NewError(problem, advice)} }
+	operation := frontend.RebootOperation(machine)
 	reached := begun
 	if hash != "" {
 		reached = machine.Status.ConfigHash == hash
 	}
 	switch {
 	case !v1alpha1.IsApproved(machine):
-		return fail("the machine is no longer approved", "List machines with: "+client.PluginCommand(r.Namespace, "machine list"))
+		return fail("the machine is no longer approved", "List machines with: "+frontend.PluginCommand(r.Namespace, "machine list"))
 	case operation == nil && reached && !machine.Status.Operation.Removes():
 		return progress{done: true}
 	case operation == nil:
 		return fail("the reboot was replaced or cancelled"+upToDateMessage(machine), "Run the command again to see what waits now.")
 	case operation.BlockedBy(v1alpha1.ReasonQuorumLoss):
-		return fail("the reboot waits, because etcd would lose its quorum", client.QuorumAdvice)
+		return fail("the reboot waits, because etcd would lose its quorum", frontend.QuorumAdvice)
 	default:
-		return progressOfOperation(client.OperationOf(machine))
+		return progressOfOperation(frontend.OperationOf(machine))
 	}
 }
 
@@ -173,5 +173,5 @@ func upToDateMessage(machine *v1alpha1.TalosMachine) string {
 	if found == nil || found.Status == metav1.ConditionTrue || found.Message == "" {
 		return ""
 	}
-	return ": " + client.Clean(found.Message)
+	return ": " + frontend.Clean(found.Message)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -32,9 +32,9 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 		},
 		check: func() error {
 			reason = strings.TrimSpace(reason)
-			return client.RequireRejectionReason(reason)
+			return frontend.RequireRejectionReason(reason)
 		},
-		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			return reject(ctx, env, t, shown, reason)
 		}),
 	})
@@ -43,12 +43,12 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func reject(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine, reason string) error {
+func reject(ctx context.Context, env connection.Environment, t frontend.Target, shown *v1alpha1.TalosMachine, reason string) error {
 	if shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == reason {
 		fmt.Fprintf(env.Out, "%s is already rejected for this reason. Nothing to do.\n", machinename.Of(shown))
 		return nil
 	}
-	if err := client.Reject(ctx, t, shown, reason); err != nil {
+	if err := frontend.Reject(ctx, t, shown, reason); err != nil {
 		return err
 	}
 	fmt.Fprintf(env.Out, "%s is rejected\n", machinename.Of(shown))

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: T-13
@@ -76,7 +76,7 @@ func TestWithdrawExplainsConsequences(t *testing.T) {
 			sent := s.Approval(t).GetObject().(*v1alpha1.TalosMachine)
 			assert.Equal(t, "4711", sent.ResourceVersion)
 			assert.False(t, v1alpha1.IsApproved(sent))
-			assert.Equal(t, client.WithoutApproval(plugintest.PendingMachine(asWorker)).Spec, sent.Spec)
+			assert.Equal(t, frontend.WithoutApproval(plugintest.PendingMachine(asWorker)).Spec, sent.Spec)
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -23,7 +23,7 @@ const removalTimeout = 20 * time.Minute
 // removal takes a machine out of its cluster. The commands erase and replace share it.
 type removal struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 	waitFlags
 
 	// kind is Reset or Replace.
@@ -56,14 +56,14 @@ func (r *removal) preview(ctx context.Context, out io.Writer) error {
 	printIdentity(out, r.machine, r.Clock.Now())
 	printList(out, "This is erased or deleted:", status.Erased...)
 	printList(out, "This is kept:", status.Kept...)
-	warnOfEach(r.Terminal, "", client.EffectsOf(&status.Assessment))
+	warnOfEach(r.Terminal, "", frontend.EffectsOf(&status.Assessment))
 	refusals := status.FinalBlockers()
 	if len(refusals) == 0 {
 		return nil
 	}
 	var reasons strings.Builder
 	printItems(&reasons, v1alpha1.Messages(refusals)...)
-	return client.NewError("the server refuses to remove the machine",
+	return frontend.NewError("the server refuses to remove the machine",
 		reasons.String()+"Nothing was written. Solve this, then run the command again.")
 }
 
@@ -81,7 +81,7 @@ func (r *removal) confirm(statement, done string) error {
 		}
 	}
 	if !slices.ContainsFunc(append(otherNames(r.machine), r.machine.Name), func(one string) bool { return strings.EqualFold(one, typed) }) {
-		return client.NewError(fmt.Sprintf("nothing was %s: %q is not the name of this machine", done, typed),
+		return frontend.NewError(fmt.Sprintf("nothing was %s: %q is not the name of this machine", done, typed),
 			fmt.Sprintf("Check that you have chosen the right machine. It is %s.", name))
 	}
 	return nil
@@ -102,9 +102,9 @@ func (r *removal) post(ctx context.Context, confirmation string, dryRun ...strin
 	body := &v1alpha1.RemovalRequest{Spec: v1alpha1.RemovalRequestSpec{Confirm: confirmation}}
 	response, err := send(ctx, r.machine.Name, body, metav1.CreateOptions{DryRun: dryRun})
 	if err != nil {
-		return nil, client.MachineRequest{
+		return nil, frontend.MachineRequest{
 			Operation: "remove the machine", Namespace: r.Namespace, Machine: r.machine.Name, Writes: len(dryRun) == 0,
-			Permission: client.Permission{
+			Permission: frontend.Permission{
 				Verb: "create", Resource: "talosmachines", Subresource: strings.ToLower(string(r.kind)), Role: "fieldplane-machine-remover",
 			},
 		}.Explain(err)
@@ -116,7 +116,7 @@ func (r *removal) post(ctx context.Context, confirmation string, dryRun ...strin
 func (r *removal) await(ctx context.Context) error {
 	took, err := follower{
 		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
-		request:    client.MachineRequest{Operation: "read the machine", Namespace: r.Namespace, Machine: r.machine.Name},
+		request:    frontend.MachineRequest{Operation: "read the machine", Namespace: r.Namespace, Machine: r.machine.Name},
 		unfinished: "the machine is still in its cluster",
 		advice:     "The removal continues in the background. Run the command again to follow it.",
 	}.followMachine(ctx, removalProgress)
@@ -131,11 +131,11 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 	case removed(machine):
 		return progress{done: true}
 	case machine.Status.Operation.Removes():
-		return progressOfOperation(client.OperationOf(machine))
+		return progressOfOperation(frontend.OperationOf(machine))
 	case machine.Status.Configuration == nil:
 		return progress{text: "Removing: withdrawing the approval"}
 	default:
-		return progress{failure: client.NewUnfinished("the operation has ended, but the machine is still in its cluster",
+		return progress{failure: frontend.NewUnfinished("the operation has ended, but the machine is still in its cluster",
 			fmt.Sprintf("See its Events: kubectl -n %s describe talosmachine %s", machine.Namespace, machine.Name))}
 	}
 }
@@ -144,18 +144,18 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 func (r *removal) warnOfControllers(ctx context.Context, newMachine *v1alpha1.TalosMachine) {
 	list, err := r.Client.PhysicalV1alpha1().Controllers(r.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		r.Warn("cannot list the Controllers. Check whether one names this machine or its Node: %s", client.FirstLine(err))
+		r.Warn("cannot list the Controllers. Check whether one names this machine or its Node: %s", frontend.FirstLine(err))
 		return
 	}
 	for i := range list.Items {
 		spec := &list.Items[i].Spec
 		name := list.Items[i].Name
-		byNode := spec.NodeName != "" && (spec.NodeName == r.machine.Status.NodeName || spec.NodeName == client.Hostname(r.machine))
+		byNode := spec.NodeName != "" && (spec.NodeName == r.machine.Status.NodeName || spec.NodeName == frontend.Hostname(r.machine))
 		switch {
 		case !byNode && (spec.MachineRef == nil || spec.MachineRef.Name != r.machine.Name):
 		case newMachine == nil:
 			r.Warn("Controller %s is on this machine. It has no Node until you change it or the machine joins again.", name)
-		case byNode && spec.NodeName == client.Hostname(newMachine):
+		case byNode && spec.NodeName == frontend.Hostname(newMachine):
 			r.Warn("Controller %s names the Node %s, so it moves to the new machine.", name, spec.NodeName)
 		default:
 			r.Warn("Controller %s names the old machine, so it loses its Node. After the approval, run: "+

@@ -16,7 +16,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 )
@@ -64,7 +64,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 		short: "Remove a dead machine and approve its replacement", long: replaceLong, example: replaceExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" },
 		check:     func() error { return r.checkFlags(forNewMachine) },
-		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			r.Target = t
 			r.machine = shown
 			return r.run(ctx)
@@ -86,7 +86,7 @@ func (r *replaceCommand) checkFlags(forNewMachine *pflag.FlagSet) error {
 	var err error
 	forNewMachine.VisitAll(func(flag *pflag.Flag) {
 		if flag.Changed && r.with == "" {
-			err = client.NewError("--"+flag.Name+" is for the new machine, which is missing",
+			err = frontend.NewError("--"+flag.Name+" is for the new machine, which is missing",
 				"Add --with, or remove the flag. Only --confirm answers the question about the old machine.")
 		}
 	})
@@ -116,7 +116,7 @@ func (r *replaceCommand) run(ctx context.Context) error {
 		return nil
 	}
 	if next != nil && !r.approval.yes && !r.Interactive() {
-		return client.NewError("nothing was replaced: no terminal to confirm on",
+		return frontend.NewError("nothing was replaced: no terminal to confirm on",
 			"Read the text above, then run the command again with --confirm "+machinename.Of(r.machine)+" --yes.")
 	}
 	due := !removed(r.machine) && !r.requested()
@@ -148,7 +148,7 @@ func (r *replaceCommand) run(ctx context.Context) error {
 type succession struct {
 	// stored is the new machine as it is, and wanted as it will be.
 	stored, wanted *v1alpha1.TalosMachine
-	values         client.ApprovalValues
+	values         frontend.ApprovalValues
 	// patch has the patches for the new machine, which an approval cannot write. It is nil if the machine has them.
 	patch map[string]any
 }
@@ -163,12 +163,12 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := client.GetMachine(ctx, r.Target, name)
+	stored, err := frontend.GetMachine(ctx, r.Target, name)
 	if err != nil {
 		return nil, err
 	}
 	if v1alpha1.IsApproved(stored) && removed(r.machine) && stored.Spec.Role == r.machine.Spec.Role &&
-		client.Hostname(stored) == client.Hostname(r.machine) {
+		frontend.Hostname(stored) == frontend.Hostname(r.machine) {
 		fmt.Fprintf(r.Out, "The old machine is removed, and %s is approved. Nothing to do.\n", machinename.Of(stored))
 		return nil, nil
 	}
@@ -206,19 +206,19 @@ func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) er
 }
 
 func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
-	pending := "List the machines that wait: " + client.PluginCommand(r.Namespace, "machine list --pending")
+	pending := "List the machines that wait: " + frontend.PluginCommand(r.Namespace, "machine list --pending")
 	switch {
 	case machine.Name == r.machine.Name:
-		return client.NewError("the old and the new machine are both "+machinename.Of(machine),
+		return frontend.NewError("the old and the new machine are both "+machinename.Of(machine),
 			"Name both by their UUIDs. After a replacement, the host name means the new machine.")
 	case r.machine.Spec.Role == "":
-		return client.NewError("the old machine has no role to pass on",
+		return frontend.NewError("the old machine has no role to pass on",
 			"Check the order: kubectl fieldplane machine replace OLD --with NEW")
 	case machine.Spec.ClusterRef != r.machine.Spec.ClusterRef:
-		return client.NewError(fmt.Sprintf("the new machine belongs to TalosCluster %s, not to %s",
+		return frontend.NewError(fmt.Sprintf("the new machine belongs to TalosCluster %s, not to %s",
 			machine.Spec.ClusterRef.Name, r.machine.Spec.ClusterRef.Name), pending)
 	case !removed(machine):
-		return client.NewError("the new machine is already approved or installed", pending)
+		return frontend.NewError("the new machine is already approved or installed", pending)
 	}
 	return nil
 }
@@ -281,9 +281,9 @@ func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) erro
 	name := next.stored.Name
 	_, err = r.Client.TalosV1alpha1().TalosMachines(r.Namespace).Patch(ctx, name, types.MergePatchType, body, metav1.PatchOptions{})
 	if err != nil {
-		return client.MachineRequest{
+		return frontend.MachineRequest{
 			Operation: "copy the patches", Namespace: r.Namespace, Machine: name, Writes: true,
-			Permission: client.EditRight("talosmachines"),
+			Permission: frontend.EditRight("talosmachines"),
 		}.Explain(err)
 	}
 	next.stored.Spec.ConfigPatches = next.wanted.Spec.ConfigPatches
@@ -297,7 +297,7 @@ func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
 		expected: next.stored,
 	}.run(ctx)
 	if err != nil {
-		return &client.Error{
+		return &frontend.Error{
 			Problem: err.Error(), Cause: err, Unfinished: true,
 			Advice: "The old machine is out of its cluster. Run the command again to approve the new one.",
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -28,7 +28,7 @@ func newRevertCommand(env connection.Environment) *cobra.Command {
 		long: revertLong, example: revertExample,
 		suggestFor: []string{"accept-drift"},
 		completes:  func(machine *v1alpha1.TalosMachine) bool { return machine.Status.Drift != "" },
-		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			return revert(ctx, env, t, shown, yes)
 		}),
 	})
@@ -36,7 +36,7 @@ func newRevertCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func revert(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine, yes bool) error {
+func revert(ctx context.Context, env connection.Environment, t frontend.Target, shown *v1alpha1.TalosMachine, yes bool) error {
 	switch shown.Status.Drift {
 	case "":
 		fmt.Fprintf(env.Out, "The server has seen no drift on %s. Nothing to do.\n", machinename.Of(shown))
@@ -56,7 +56,7 @@ func revert(ctx context.Context, env connection.Environment, t client.Target, sh
 	}
 	wanted := shown.DeepCopy()
 	wanted.Spec.AcceptedDrift = shown.Status.Drift
-	if err := client.ReplaceApproval(ctx, t, "accept the difference", shown, wanted); err != nil {
+	if err := frontend.ReplaceApproval(ctx, t, "accept the difference", shown, wanted); err != nil {
 		return err
 	}
 	fmt.Fprintf(env.Out, "The server overwrites the configuration of %s.\n", machinename.Of(shown))
@@ -64,9 +64,9 @@ func revert(ctx context.Context, env connection.Environment, t client.Target, sh
 	return nil
 }
 
-func printDrift(ctx context.Context, env connection.Environment, t client.Target, machine *v1alpha1.TalosMachine) error {
+func printDrift(ctx context.Context, env connection.Environment, t frontend.Target, machine *v1alpha1.TalosMachine) error {
 	printIdentity(env.Out, machine, env.Clock.Now())
-	if found := client.TrueCondition(machine, v1alpha1.ConditionDrifted); found != nil {
+	if found := frontend.TrueCondition(machine, v1alpha1.ConditionDrifted); found != nil {
 		printParagraph(env.Out, "Drift: "+found.Message+".")
 	}
 	printParagraph(env.Out, "The machine will lose the lines with - and get the lines with +:")

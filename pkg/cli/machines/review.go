@@ -8,14 +8,14 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 )
 
 // printReview prints a review, except for the identity. Its warnings go to the terminal. It shortens no value.
 func printReview(t terminal.Terminal, out io.Writer, review *v1alpha1.MachineReview) {
 	fmt.Fprint(out, "\nThe machine gets:\n")
-	line := func(name, value string) { fmt.Fprintf(out, "  %-14s%s\n", name+":", client.OrUnknown(value)) }
+	line := func(name, value string) { fmt.Fprintf(out, "  %-14s%s\n", name+":", frontend.OrUnknown(value)) }
 	line("Sent to", review.Endpoint)
 	line("Disk", describeErasedDisk(review))
 	line("Booted", inventory.DescribeMedium(review.BootMedium))
@@ -30,7 +30,7 @@ func printReview(t terminal.Terminal, out io.Writer, review *v1alpha1.MachineRev
 		if ref := patch.SecretRef; ref != nil {
 			source += fmt.Sprintf(", from key %s of Secret %s", ref.Key, ref.Name)
 		}
-		fmt.Fprintf(out, "\nPatch %s:\n", client.Clean(source))
+		fmt.Fprintf(out, "\nPatch %s:\n", frontend.Clean(source))
 		printSettings(out, patch.Settings)
 	}
 	for _, warning := range review.Warnings {
@@ -45,7 +45,7 @@ func describeErasedDisk(review *v1alpha1.MachineReview) string {
 	case review.InstallDisk == nil:
 		return "the one that spec.install selects is erased"
 	}
-	return client.DescribeDisk(review.InstallDisk) + " is erased"
+	return frontend.DescribeDisk(review.InstallDisk) + " is erased"
 }
 
 func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
@@ -55,9 +55,9 @@ func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
 		fmt.Fprint(out, "  no settings\n")
 	}
 	for _, s := range settings {
-		name := client.Clean(s.Path)
+		name := frontend.Clean(s.Path)
 		if s.Mark != "" {
-			name = fmt.Sprintf("[%s] %s", client.Clean(string(s.Mark)), name)
+			name = fmt.Sprintf("[%s] %s", frontend.Clean(string(s.Mark)), name)
 		}
 		switch {
 		case s.Removed:
@@ -66,10 +66,10 @@ func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
 			fmt.Fprintf(out, "  %s:\n", name)
 			// The bar shows where a value ends, so that it cannot imitate other parts of the review.
 			for line := range strings.Lines(s.Value) {
-				fmt.Fprintf(out, "    | %s\n", client.Clean(strings.TrimSuffix(line, "\n")))
+				fmt.Fprintf(out, "    | %s\n", frontend.Clean(strings.TrimSuffix(line, "\n")))
 			}
 		default:
-			fmt.Fprintf(out, "  %s: %s\n", name, cmp.Or(client.Clean(s.Value), `""`))
+			fmt.Fprintf(out, "  %s: %s\n", name, cmp.Or(frontend.Clean(s.Value), `""`))
 		}
 	}
 }

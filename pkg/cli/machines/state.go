@@ -2,7 +2,7 @@ package machines
 
 import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -31,8 +31,8 @@ func stateOfCluster(cluster *v1alpha1.TalosCluster, members []v1alpha1.TalosMach
 	state := clusterState{
 		Name:              cluster.Name,
 		UpgradesPaused:    cluster.Spec.Upgrade.PauseBeforeNextMachine,
-		TalosUpgrade:      client.ProgressOfTalos(cluster),
-		KubernetesUpgrade: client.ProgressOfKubernetes(cluster),
+		TalosUpgrade:      frontend.ProgressOfTalos(cluster),
+		KubernetesUpgrade: frontend.ProgressOfKubernetes(cluster),
 		Machines:          make([]machineState, len(members)),
 	}
 	for i := range members {

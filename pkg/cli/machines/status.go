@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // MachineRow returns the row of a machine, and true if the machine waits for a user, has a problem or failed.
@@ -27,44 +27,44 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 			{Text: string(machine.Status.Phase), Tone: emphasis},
 			{Text: waits},
 		},
-		Wide: terminal.Cells(machine.Name, seenAt(machine), machine.Spec.Identity.Serial, client.Product(machine)),
+		Wide: terminal.Cells(machine.Name, seenAt(machine), machine.Spec.Identity.Serial, frontend.Product(machine)),
 	}, waits != "" || machine.Status.Phase == v1alpha1.MachineFailed
 }
 
 // attention returns what a machine waits for or its problem, and how urgent that is.
 func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
-	waits := client.ApprovalReason(machine)
+	waits := frontend.ApprovalReason(machine)
 	rank := 2
 	emphasis := terminal.Warning
-	if client.BackInMaintenance(machine) {
+	if frontend.BackInMaintenance(machine) {
 		rank = 1
 	}
 	if machine.Status.Phase == v1alpha1.MachineFailed {
 		rank = 0
 		emphasis = terminal.Alarm
 		if waits == "" {
-			waits = client.FailureReason(machine)
+			waits = frontend.FailureReason(machine)
 		}
 	}
-	switch operation := client.OperationOf(machine); {
+	switch operation := frontend.OperationOf(machine); {
 	case operation == nil || waits != "":
 	case operation.Failed():
 		rank = 0
 		emphasis = terminal.Alarm
-		waits = client.JoinParts(operation.Title+" failed", operation.Message)
+		waits = frontend.JoinParts(operation.Title+" failed", operation.Message)
 	case operation.AwaitsConsent:
-		waits = client.JoinParts("consent", operation.Title, operation.Summary)
+		waits = frontend.JoinParts("consent", operation.Title, operation.Summary)
 	case machine.Status.Operation.Underway() || machine.Status.Operation.Requested():
 		// Machines that only wait for the lock in a rollout would fill the table.
 		rank = 3
-		waits = client.JoinParts(operation.Title, string(operation.Step), operation.Message)
+		waits = frontend.JoinParts(operation.Title, string(operation.Step), operation.Message)
 	}
-	reboot := client.TrueCondition(machine, v1alpha1.ConditionRebootRequired)
+	reboot := frontend.TrueCondition(machine, v1alpha1.ConditionRebootRequired)
 	if waits == "" && reboot != nil && v1alpha1.IsApproved(machine) {
 		rank = 3
 		waits = "reboot: " + reboot.Message
 	}
-	if problem := client.RunningProblem(machine); waits == "" && problem != nil {
+	if problem := frontend.RunningProblem(machine); waits == "" && problem != nil {
 		rank = 1
 		waits = problem.Reason + ": " + problem.Message
 	}
@@ -109,19 +109,19 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 			message = cmp.Or(message, found.Message)
 		}
 	}
-	if failure := client.BackupFailure(cluster); failure != nil && reason == "" {
+	if failure := frontend.BackupFailure(cluster); failure != nil && reason == "" {
 		reason = failure.Reason
 		message = failure.Message
 		rank = 1
 		emphasis = terminal.Warning
 	}
-	for _, upgrade := range client.UpgradesOf(cluster) {
+	for _, upgrade := range frontend.UpgradesOf(cluster) {
 		outranked := reason != "" && !upgrade.Failed()
 		if rank == 0 || outranked || upgrade.Phase == v1alpha1.UpgradeComplete {
 			continue
 		}
 		reason = string(v1alpha1.OperationUpgrade) + string(upgrade.Phase)
-		message = client.JoinParts(upgrade.Title, upgrade.Describe(nil))
+		message = frontend.JoinParts(upgrade.Title, upgrade.Describe(nil))
 		if upgrade.Phase == v1alpha1.UpgradeFailed {
 			rank = 0
 			emphasis = terminal.Alarm

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
@@ -38,7 +38,7 @@ func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
 			row, shown := MachineRow(machine, time.Time{})
 			assert.Equal(t, tc.shown, shown)
 			assert.Equal(t, tc.shown, row.State == "Running "+tc.reason+": why")
-			assert.Equal(t, tc.shown, client.Summarize(machine).Problem == "why")
+			assert.Equal(t, tc.shown, frontend.Summarize(machine).Problem == "why")
 		})
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -29,16 +29,16 @@ import (
 
 // storePlan stores the objects of a running cluster, and waits until the server has adopted all machines. It approves them with
 // the mode Adopt, so that none is installed. It keeps objects that agree with the plan, so it can be repeated.
-func storePlan(ctx context.Context, env connection.Environment, t client.Target, plan adoption.Plan, timeout time.Duration) error {
+func storePlan(ctx context.Context, env connection.Environment, t frontend.Target, plan adoption.Plan, timeout time.Duration) error {
 	writes, err := missingWrites(ctx, t, plan)
 	if err != nil {
 		return err
 	}
 	for _, write := range writes {
 		if err := write.send(ctx, nil); err != nil {
-			return &client.Error{
+			return &frontend.Error{
 				Cause:   err,
-				Problem: fmt.Sprintf("cannot store %s: %s", write.object, client.Clean(err.Error())),
+				Problem: fmt.Sprintf("cannot store %s: %s", write.object, frontend.Clean(err.Error())),
 				Advice:  "Solve the problem and run the command again. It keeps the objects that are stored.",
 			}
 		}
@@ -56,7 +56,7 @@ type plannedWrite struct {
 
 // missingWrites returns the writes that a plan still needs, in their order. It fails if the user lacks a right for one of them, or if a
 // stored object contradicts the plan.
-func missingWrites(ctx context.Context, t client.Target, plan adoption.Plan) ([]plannedWrite, error) {
+func missingWrites(ctx context.Context, t frontend.Target, plan adoption.Plan) ([]plannedWrite, error) {
 	namespace := plan.Cluster.Namespace
 	reads := []right{talosRight("get", "talosclusters", "", namespace), talosRight("get", "talosmachines", "", namespace)}
 	for _, secret := range plan.Secrets {
@@ -89,13 +89,13 @@ func missingWrites(ctx context.Context, t client.Target, plan adoption.Plan) ([]
 }
 
 // checkOtherNamespaces refuses machines that another namespace manages, if the user may see them.
-func checkOtherNamespaces(ctx context.Context, t client.Target, plan adoption.Plan) error {
+func checkOtherNamespaces(ctx context.Context, t frontend.Target, plan adoption.Plan) error {
 	list, err := t.Client.TalosV1alpha1().TalosMachines(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if apierrors.IsForbidden(err) {
 		return nil
 	}
 	if err != nil {
-		return client.MachineRequest{Operation: "list machines", Namespace: plan.Cluster.Namespace}.Explain(err)
+		return frontend.MachineRequest{Operation: "list machines", Namespace: plan.Cluster.Namespace}.Explain(err)
 	}
 	for i := range list.Items {
 		stored := &list.Items[i]
@@ -110,7 +110,7 @@ func checkOtherNamespaces(ctx context.Context, t client.Target, plan adoption.Pl
 
 // writePlanner compares the objects of a plan with the stored ones.
 type writePlanner struct {
-	client.Target
+	frontend.Target
 	writes []plannedWrite
 	// discovery has the ranges that the cluster declares.
 	discovery v1alpha1.TalosDiscovery
@@ -135,9 +135,9 @@ func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) err
 			},
 		})
 	case err != nil:
-		return client.MachineRequest{Operation: "read " + object, Namespace: secret.Namespace}.Explain(err)
+		return frontend.MachineRequest{Operation: "read " + object, Namespace: secret.Namespace}.Explain(err)
 	case !sameSecret(stored, secret):
-		return client.NewError(
+		return frontend.NewError(
 			fmt.Sprintf("Secret %s/%s has other content or is for another cluster. It is never replaced", secret.Namespace, secret.Name),
 			"Nothing was written. Use another name for the cluster, or delete the Secret if no cluster needs it.")
 	}
@@ -165,7 +165,7 @@ func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCl
 	object := "taloscluster/" + cluster.Name
 	stored, err := objects.Get(ctx, cluster.Name, metav1.GetOptions{})
 	switch {
-	case apierrors.IsNotFound(err) && !client.NotServed(err):
+	case apierrors.IsNotFound(err) && !frontend.NotServed(err):
 		p.discovery = cluster.Spec.Discovery
 		p.writes = append(p.writes, plannedWrite{
 			object: object,
@@ -182,7 +182,7 @@ func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCl
 		})
 		return nil
 	case err != nil:
-		return client.MachineRequest{Operation: "read " + object, Namespace: cluster.Namespace}.Explain(err)
+		return frontend.MachineRequest{Operation: "read " + object, Namespace: cluster.Namespace}.Explain(err)
 	}
 	p.discovery = stored.Spec.Discovery
 	wanted := cluster.Spec
@@ -220,7 +220,7 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 			return err
 		}
 	case err != nil:
-		return client.MachineRequest{Operation: "read " + write.object, Namespace: machine.Namespace}.Explain(err)
+		return frontend.MachineRequest{Operation: "read " + write.object, Namespace: machine.Namespace}.Explain(err)
 	case stored.DeletionTimestamp == nil && equality.Semantic.DeepEqual(stored.Spec, machine.Spec):
 		return nil
 	default:
@@ -269,7 +269,7 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 		return contradiction(object, "has another serial number or other MAC addresses", remove)
 	case stored.Spec.Rejected != nil:
 		return contradiction(object, "is rejected",
-			"Withdraw the rejection first: "+client.PluginCommand(stored.Namespace, "machine withdraw", machinename.Of(stored)))
+			"Withdraw the rejection first: "+frontend.PluginCommand(stored.Namespace, "machine withdraw", machinename.Of(stored)))
 	case v1alpha1.IsApproved(stored), stored.Status.Configuration != nil:
 		return contradiction(object, "was approved with another spec", "Withdraw its approval, and delete the TalosMachine.")
 	}
@@ -277,7 +277,7 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 }
 
 func contradiction(object, problem, advice string) error {
-	return client.NewError(object+" "+problem, "Nothing was replaced. "+advice)
+	return frontend.NewError(object+" "+problem, "Nothing was replaced. "+advice)
 }
 
 type right = authorizationv1.ResourceAttributes
@@ -287,7 +287,7 @@ func talosRight(verb, resource, subresource, namespace string) right {
 }
 
 // requireRights returns an error with all rights that the user lacks.
-func requireRights(ctx context.Context, t client.Target, rights []right) error {
+func requireRights(ctx context.Context, t frontend.Target, rights []right) error {
 	var missing []string
 	for i, r := range rights {
 		if slices.Contains(rights[:i], r) {
@@ -295,7 +295,7 @@ func requireRights(ctx context.Context, t client.Target, rights []right) error {
 		}
 		allowed, err := t.Live.Allowed(ctx, r)
 		if err != nil {
-			return client.MachineRequest{Operation: "check your rights", Namespace: r.Namespace}.Explain(err)
+			return frontend.MachineRequest{Operation: "check your rights", Namespace: r.Namespace}.Explain(err)
 		}
 		if !allowed {
 			resource := strings.TrimSuffix(r.Resource+"/"+r.Subresource, "/")
@@ -303,25 +303,25 @@ func requireRights(ctx context.Context, t client.Target, rights []right) error {
 		}
 	}
 	if len(missing) > 0 {
-		return client.NewError("you lack rights: "+strings.Join(missing, "; "),
+		return frontend.NewError("you lack rights: "+strings.Join(missing, "; "),
 			"Nothing was written. Ask an administrator for these rights, or to run the command.")
 	}
 	return nil
 }
 
 // awaitAdoption waits until the server has seen that each machine runs the configuration that it renders.
-func awaitAdoption(ctx context.Context, env connection.Environment, t client.Target, plan adoption.Plan, timeout time.Duration) error {
+func awaitAdoption(ctx context.Context, env connection.Environment, t frontend.Target, plan adoption.Plan, timeout time.Duration) error {
 	start := env.Clock.Now()
 	shown := env.NewProgress()
 	defer shown.End()
 	for _, planned := range plan.Machines {
 		inspect := fmt.Sprintf("kubectl -n %s describe talosmachine %s", planned.Namespace, planned.Name)
 		for {
-			readCtx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+			readCtx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 			machine, err := t.Client.TalosV1alpha1().TalosMachines(planned.Namespace).Get(readCtx, planned.Name, metav1.GetOptions{})
 			cancel()
-			if err != nil && !client.Retriable(err) {
-				return client.MachineRequest{
+			if err != nil && !frontend.Retriable(err) {
+				return frontend.MachineRequest{
 					Operation: "follow the adoption", Namespace: planned.Namespace, Machine: planned.Name,
 				}.Explain(err)
 			}
@@ -329,15 +329,15 @@ func awaitAdoption(ctx context.Context, env connection.Environment, t client.Tar
 			if blocker == "" {
 				break
 			}
-			problem := fmt.Sprintf("machine %s is not adopted: %s", machinename.Of(planned), client.Clean(blocker))
+			problem := fmt.Sprintf("machine %s is not adopted: %s", machinename.Of(planned), frontend.Clean(blocker))
 			if final {
-				return client.NewError(problem, "The server sends it nothing. Check it: "+inspect)
+				return frontend.NewError(problem, "The server sends it nothing. Check it: "+inspect)
 			}
 			if env.Clock.Since(start) >= timeout {
-				return client.NewUnfinished(problem, fmt.Sprintf("The server still tries after %s. Check it: %s", timeout, inspect))
+				return frontend.NewUnfinished(problem, fmt.Sprintf("The server still tries after %s. Check it: %s", timeout, inspect))
 			}
-			shown.Show(0, 0, client.Clean(machinename.Of(planned)+": "+blocker))
-			if err := env.Pause(ctx, client.PollInterval); err != nil {
+			shown.Show(0, 0, frontend.Clean(machinename.Of(planned)+": "+blocker))
+			if err := env.Pause(ctx, frontend.PollInterval); err != nil {
 				return err
 			}
 		}
@@ -354,7 +354,7 @@ func adoptionBlocker(machine *v1alpha1.TalosMachine, readErr error) (blocker str
 	drifted := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionDrifted)
 	switch {
 	case v1alpha1.FindBlocker(machine.Status.Blockers, v1alpha1.ReasonFingerprintMismatch) != nil,
-		client.BackInMaintenance(machine):
+		frontend.BackInMaintenance(machine):
 		return "it is in maintenance mode", true
 	case isConfigured == nil:
 		return "the server has not contacted it yet", false

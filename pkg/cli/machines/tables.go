@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // machineTable returns the table of some machines. Their names are unique among all.
@@ -26,14 +26,14 @@ func machineTable(shown []*v1alpha1.TalosMachine, all []v1alpha1.TalosMachine, n
 		terminal.WideColumns("UUID", "SERIAL", "CLUSTER", "AGE", "SEEN AT", "HARDWARE", "DISKS", "MACS", "FINGERPRINT"))
 	for _, machine := range shown {
 		spec := &machine.Spec
-		hardware := client.HardwareOf(machine)
+		hardware := frontend.HardwareOf(machine)
 		var row []string
 		if namespaces {
 			row = []string{machine.Namespace}
 		}
 		row = append(row, uniqueNames(machine, all)[0], spec.Endpoint, string(spec.Role), string(machine.Status.Phase), waitingFor(machine))
 		row = append(row, machine.Name, spec.Identity.Serial, spec.ClusterRef.Name, terminal.Age(now, machine.CreationTimestamp),
-			seenAt(machine), client.Product(machine), disks(hardware.Disks), strings.Join(spec.Identity.MACAddresses, ","),
+			seenAt(machine), frontend.Product(machine), disks(hardware.Disks), strings.Join(spec.Identity.MACAddresses, ","),
 			hardware.Fingerprint)
 		table.Add(terminal.Cells(row...)...)
 	}
@@ -49,7 +49,7 @@ func seenAt(machine *v1alpha1.TalosMachine) string {
 }
 
 func disks(disks []v1alpha1.MachineDisk) string {
-	shown := xslices.Map(disks, func(disk v1alpha1.MachineDisk) string { return disk.Path + " " + client.DiskSize(disk.SizeBytes) })
+	shown := xslices.Map(disks, func(disk v1alpha1.MachineDisk) string { return disk.Path + " " + frontend.DiskSize(disk.SizeBytes) })
 	return strings.Join(shown, ", ")
 }
 
@@ -113,7 +113,7 @@ func printHints(t terminal.Terminal, all []finding) {
 	for _, one := range all {
 		if one.hint != "" {
 			hint := one.address + ": " + strings.TrimPrefix(one.hint, "the machine at "+one.address+" ")
-			_ = t.PrintLines(terminal.Span{Text: client.Clean(hint)}.Fold(t.Display().Width()))
+			_ = t.PrintLines(terminal.Span{Text: frontend.Clean(hint)}.Fold(t.Display().Width()))
 		}
 	}
 }

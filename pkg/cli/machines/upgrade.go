@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const upgradeLong = `Show the plan of an upgrade and, after confirmation, start it. This needs the verb approve.
@@ -49,7 +49,7 @@ const upgradeTimeout = 12 * time.Hour
 // upgradeCommand is one run of upgrade, status, pause or resume.
 type upgradeCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 	waitFlags
 
 	// cluster is the cluster at the start of the command.
@@ -124,7 +124,7 @@ func (u *upgradeCommand) subcommand(cmd *cobra.Command, check func() error, run 
 
 func (u *upgradeCommand) checkVersions() error {
 	if u.versions == (v1alpha1.UpgradePlanSpec{}) {
-		return client.NewError("the version is missing", "Add --talos-version or --kubernetes-version, or both.")
+		return frontend.NewError("the version is missing", "Add --talos-version or --kubernetes-version, or both.")
 	}
 	if err := cmp.Or(normaliseVersion("--talos-version", &u.versions.TalosVersion, "v1.14.1"),
 		normaliseVersion("--kubernetes-version", &u.versions.KubernetesVersion, "v1.36.2")); err != nil {
@@ -140,7 +140,7 @@ func normaliseVersion(flag string, value *string, example string) error {
 	}
 	parsed, err := version.ParseSemantic(*value)
 	if err != nil {
-		return client.NewError(fmt.Sprintf("%s %q is not a full version", flag, *value), "Use a version such as "+example+".")
+		return frontend.NewError(fmt.Sprintf("%s %q is not a full version", flag, *value), "Use a version such as "+example+".")
 	}
 	*value = "v" + parsed.String()
 	return nil
@@ -154,9 +154,9 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 	plan, err := u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
 		PlanUpgrade(ctx, u.cluster.Name, &v1alpha1.UpgradePlan{Spec: u.versions}, metav1.CreateOptions{})
 	if err != nil {
-		return client.MachineRequest{
+		return frontend.MachineRequest{
 			Operation: "plan the upgrade", Namespace: u.Namespace, Cluster: u.cluster.Name,
-			Permission: client.Permission{
+			Permission: frontend.Permission{
 				Verb: "create", Resource: "talosclusters", Subresource: "upgradeplan", Role: "fieldplane-approver",
 			},
 		}.Explain(err)
@@ -181,10 +181,10 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 		return nil
 	}
 	awaited := u.versions
-	if len(plan.Status.Machines) == 0 && !unfinished(client.ProgressOfTalos(u.cluster)) {
+	if len(plan.Status.Machines) == 0 && !unfinished(frontend.ProgressOfTalos(u.cluster)) {
 		awaited.TalosVersion = ""
 	}
-	if sameVersion(awaited.KubernetesVersion, u.cluster.Spec.KubernetesVersion) && !unfinished(client.ProgressOfKubernetes(u.cluster)) {
+	if sameVersion(awaited.KubernetesVersion, u.cluster.Spec.KubernetesVersion) && !unfinished(frontend.ProgressOfKubernetes(u.cluster)) {
 		awaited.KubernetesVersion = ""
 	}
 	return u.finish(ctx, awaited)
@@ -197,9 +197,9 @@ func (u *upgradeCommand) explainOrder(blockers []v1alpha1.Blocker) error {
 		return nil
 	}
 	talos := cmp.Or(u.versions.TalosVersion, u.cluster.Spec.Upgrade.TalosVersion)
-	return client.NewError(client.Clean("Talos comes first: "+blockers[i].Message),
+	return frontend.NewError(frontend.Clean("Talos comes first: "+blockers[i].Message),
 		fmt.Sprintf("Run one after the other:\n  %[1]s --talos-version %[2]s --wait\n  %[1]s --kubernetes-version %[3]s --wait",
-			client.PluginCommand(u.Namespace, "cluster upgrade", u.cluster.Name), client.Clean(talos), u.versions.KubernetesVersion))
+			frontend.PluginCommand(u.Namespace, "cluster upgrade", u.cluster.Name), frontend.Clean(talos), u.versions.KubernetesVersion))
 }
 
 // change returns the merge patch for the spec. It is empty if the spec has the versions.
@@ -220,7 +220,7 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 		return err
 	}
 	if len(plan.Blockers) > 0 {
-		return client.NewError("the plan has problems that would stop the upgrade",
+		return frontend.NewError("the plan has problems that would stop the upgrade",
 			"Nothing was written. Solve the problems above, then run the command again.")
 	}
 	if u.dryRun {
@@ -236,13 +236,13 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 }
 
 // sameCluster returns an error if the cluster changed after it was shown.
-func sameCluster(ctx context.Context, t client.Target, shown *v1alpha1.TalosCluster) error {
+func sameCluster(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosCluster) error {
 	now, err := getCluster(ctx, t, shown.Name)
 	if err != nil {
 		return err
 	}
 	if now.UID != shown.UID || !equality.Semantic.DeepEqual(now.Spec, shown.Spec) {
-		return client.NewError(fmt.Sprintf("TalosCluster %s changed after it was shown; nothing was written", shown.Name),
+		return frontend.NewError(fmt.Sprintf("TalosCluster %s changed after it was shown; nothing was written", shown.Name),
 			"Run the command again to see the cluster as it is now.")
 	}
 	return nil
@@ -257,20 +257,20 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(u.Out, "Upgrades of cluster %s are paused. A machine that already reboots finishes.\nTo continue: %s\n",
-		u.cluster.Name, client.ResumeCommand(u.Namespace, u.cluster.Name))
+		u.cluster.Name, frontend.ResumeCommand(u.Namespace, u.cluster.Name))
 	return nil
 }
 
 func (u *upgradeCommand) resume(ctx context.Context) error {
 	paused := u.cluster.Spec.Upgrade.PauseBeforeNextMachine
-	failed := slices.ContainsFunc(client.UpgradesOf(u.cluster), client.Upgrade.Failed)
+	failed := slices.ContainsFunc(frontend.UpgradesOf(u.cluster), frontend.Upgrade.Failed)
 	change := u.cluster.Status.UnverifiedChange
 	rolledBack := change != nil && change.RolledBack
 	abandoned := change != nil && u.cluster.Status.Lock == nil
 	stopped := rolledBack || abandoned
 	if !paused && !failed && !stopped {
 		if u.cluster.Spec.Paused {
-			return client.NewError("spec.paused stops all work on TalosCluster "+u.cluster.Name, "Set spec.paused to false.")
+			return frontend.NewError("spec.paused stops all work on TalosCluster "+u.cluster.Name, "Set spec.paused to false.")
 		}
 		fmt.Fprintf(u.Out, "Upgrades of cluster %s are not paused, and none has failed. Nothing to do.\n", u.cluster.Name)
 		return u.finish(ctx, unfinishedVersions(u.cluster))
@@ -311,14 +311,14 @@ func (u *upgradeCommand) patch(ctx context.Context, operation string, spec map[s
 	_, err = u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
 		Patch(ctx, u.cluster.Name, types.MergePatchType, body, metav1.PatchOptions{DryRun: dryRun})
 	if err != nil {
-		return client.MachineRequest{
+		return frontend.MachineRequest{
 			Operation: operation, Namespace: u.Namespace, Cluster: u.cluster.Name, Writes: len(dryRun) == 0,
-			Permission: client.EditRight("talosclusters"),
+			Permission: frontend.EditRight("talosclusters"),
 			AlsoNeeds:  "the verb approve on talosmachines/approval, as in the ClusterRole fieldplane-approver",
 		}.Explain(err)
 	}
 	if len(dryRun) == 0 {
-		fmt.Fprint(u.ErrOut, client.ManifestWarning(u.cluster, spec))
+		fmt.Fprint(u.ErrOut, frontend.ManifestWarning(u.cluster, spec))
 	}
 	return nil
 }

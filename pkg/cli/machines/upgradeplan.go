@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -26,9 +26,9 @@ func (u *upgradeCommand) printPlan(plan *v1alpha1.UpgradePlanStatus, machines []
 		if machine := machineNamed(machines, name); machine != nil {
 			name = machinename.Of(machine)
 		}
-		heading := fmt.Sprintf("%d. %s, %s, runs %s", i+1, name, planned.Role, client.OrUnknown(planned.TalosVersion))
+		heading := fmt.Sprintf("%d. %s, %s, runs %s", i+1, name, planned.Role, frontend.OrUnknown(planned.TalosVersion))
 		effects := effectsOfPlanned(planned)
-		printList(out, heading, append([]string{"image: " + client.OrUnknown(planned.Image)}, effects...)...)
+		printList(out, heading, append([]string{"image: " + frontend.OrUnknown(planned.Image)}, effects...)...)
 		if u.yes && !u.dryRun {
 			warnOfEach(u.Terminal, name+": ", effects)
 		}
@@ -47,7 +47,7 @@ func (u *upgradeCommand) printPlan(plan *v1alpha1.UpgradePlanStatus, machines []
 		case v1alpha1.WarningTalosChanges, v1alpha1.WarningNewerTalos:
 			text = "check before you start: " + warning.Message + "."
 		case v1alpha1.ReasonUpgradePaused:
-			text = withCommand(text, client.ResumeCommand(u.Namespace, u.cluster.Name))
+			text = withCommand(text, frontend.ResumeCommand(u.Namespace, u.cluster.Name))
 		}
 		u.Warn("%s", text)
 	}
@@ -59,7 +59,7 @@ func effectsOfPlanned(planned *v1alpha1.PlannedMachine) []string {
 	for _, blocker := range planned.Blockers {
 		items = append(items, "needs consent: "+blocker.Message)
 	}
-	return append(items, client.WarningsOf(&planned.Assessment)...)
+	return append(items, frontend.WarningsOf(&planned.Assessment)...)
 }
 
 // machineNamed returns the machine with a UUID, or nil.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -23,11 +23,11 @@ func unfinished(upgrade *v1alpha1.UpgradeProgress) bool {
 // unfinishedVersions returns the versions in the spec that the cluster has not reached yet.
 func unfinishedVersions(cluster *v1alpha1.TalosCluster) v1alpha1.UpgradePlanSpec {
 	var versions v1alpha1.UpgradePlanSpec
-	talos := client.ProgressOfTalos(cluster)
+	talos := frontend.ProgressOfTalos(cluster)
 	if wanted := cluster.Spec.Upgrade.TalosVersion; talos == nil || unfinished(talos) || !sameVersion(talos.Version, wanted) {
 		versions.TalosVersion = wanted
 	}
-	kubernetes := client.ProgressOfKubernetes(cluster)
+	kubernetes := frontend.ProgressOfKubernetes(cluster)
 	if wanted := cluster.Spec.KubernetesVersion; unfinished(kubernetes) || (kubernetes != nil && !sameVersion(kubernetes.Version, wanted)) {
 		versions.KubernetesVersion = wanted
 	}
@@ -60,25 +60,25 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(u.Out, "Upgrades of TalosCluster %s in namespace %s:\n", u.cluster.Name, u.Namespace)
-	upgrades := client.UpgradesOf(u.cluster)
+	upgrades := frontend.UpgradesOf(u.cluster)
 	if len(upgrades) == 0 {
 		printItems(u.Out, "none so far")
 	}
 	for _, upgrade := range upgrades {
 		machine := machineNamed(machines, upgrade.MachineName)
-		text := client.JoinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
+		text := frontend.JoinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
 		if upgrade.Phase == v1alpha1.UpgradeComplete && upgrade.CompletedAt != nil {
 			text += ", " + terminal.Age(u.Clock.Now(), *upgrade.CompletedAt) + " ago"
 		}
 		printItems(u.Out, text)
 		// A failed operation has the command in its details.
-		hasDetails := machine != nil && client.OperationOf(machine).Failed()
+		hasDetails := machine != nil && frontend.OperationOf(machine).Failed()
 		if upgrade.Failed() && !hasDetails {
 			printCommand(u.Out, upgrade.Command)
 		}
 	}
 	if u.cluster.Spec.Upgrade.PauseBeforeNextMachine {
-		printParagraph(u.Out, withCommand("Upgrades are paused", client.ResumeCommand(u.Namespace, u.cluster.Name)))
+		printParagraph(u.Out, withCommand("Upgrades are paused", frontend.ResumeCommand(u.Namespace, u.cluster.Name)))
 	}
 	u.printMachines(machines)
 	if !u.wait {
@@ -105,7 +105,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 		machine := &machines[i]
 		cells := terminal.Cells(machinename.Of(machine), string(machine.Spec.Role),
 			machine.Status.TalosVersion, machine.Status.KubernetesVersion)
-		if operation := client.OperationOf(machine); operation != nil {
+		if operation := frontend.OperationOf(machine); operation != nil {
 			cells = append(cells, terminal.Cells(string(machine.Status.Operation.Type), string(operation.Step),
 				terminal.Since(u.Clock.Now(), operation.Since), operation.Summary)...)
 			if operation.Step != v1alpha1.StepWaiting || operation.AwaitsConsent || machine.Status.Operation.Consent != nil {
@@ -121,7 +121,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	for _, machine := range detailed {
 		fmt.Fprintln(u.Out)
 		printOperation(u.Out, machine)
-		if command := client.OperationOf(machine).Command; command != "" {
+		if command := frontend.OperationOf(machine).Command; command != "" {
 			printCommand(u.Out, command)
 		}
 	}
@@ -129,7 +129,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 
 // printCommand prints the command that lets work continue.
 func printCommand(out io.Writer, command string) {
-	fmt.Fprintf(out, "To continue:\n  %s\n", client.Clean(command))
+	fmt.Fprintf(out, "To continue:\n  %s\n", frontend.Clean(command))
 }
 
 // finish waits until the cluster has the versions, or prints how to follow the upgrade.
@@ -137,14 +137,14 @@ func (u *upgradeCommand) finish(ctx context.Context, awaited v1alpha1.UpgradePla
 	if awaited == (v1alpha1.UpgradePlanSpec{}) {
 		return nil
 	}
-	status := client.PluginCommand(u.Namespace, "cluster status", u.cluster.Name)
+	status := frontend.PluginCommand(u.Namespace, "cluster status", u.cluster.Name)
 	if !u.wait {
 		fmt.Fprintf(u.Out, "Follow it with: %s --wait\n", status)
 		return nil
 	}
 	took, err := follower{
 		Environment: u.Environment, Target: u.Target, timeout: u.timeout,
-		request:    client.MachineRequest{Operation: "read the cluster", Namespace: u.Namespace, Cluster: u.cluster.Name},
+		request:    frontend.MachineRequest{Operation: "read the cluster", Namespace: u.Namespace, Cluster: u.cluster.Name},
 		unfinished: "the upgrade is not complete",
 		advice:     "It continues in the background. See what it waits for: " + status,
 	}.follow(ctx, func(ctx context.Context) (progress, error) {
@@ -162,21 +162,21 @@ func (u *upgradeCommand) finish(ctx context.Context, awaited v1alpha1.UpgradePla
 
 // progressOf returns the progress of the awaited upgrades.
 func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.TalosCluster, awaited v1alpha1.UpgradePlanSpec) progress {
-	upgrades := client.UpgradesOf(cluster)
+	upgrades := frontend.UpgradesOf(cluster)
 	var texts []string
 	for _, target := range []struct{ product, version, spec string }{
 		{"Talos", awaited.TalosVersion, cluster.Spec.Upgrade.TalosVersion},
 		{"Kubernetes", awaited.KubernetesVersion, cluster.Spec.KubernetesVersion},
 	} {
 		title := target.product + " " + target.version
-		i := slices.IndexFunc(upgrades, func(upgrade client.Upgrade) bool {
+		i := slices.IndexFunc(upgrades, func(upgrade frontend.Upgrade) bool {
 			return strings.HasPrefix(upgrade.Title, target.product) && sameVersion(upgrade.Version, target.version)
 		})
 		switch {
 		case target.version == "":
 		case !sameVersion(target.spec, target.version):
-			return progress{failure: client.NewUnfinished(client.Clean("the spec of the cluster no longer has "+title),
-				"See the current upgrade: "+client.PluginCommand(u.Namespace, "cluster status", cluster.Name))}
+			return progress{failure: frontend.NewUnfinished(frontend.Clean("the spec of the cluster no longer has "+title),
+				"See the current upgrade: "+frontend.PluginCommand(u.Namespace, "cluster status", cluster.Name))}
 		// The status still shows the previous upgrade.
 		case i < 0:
 			texts = append(texts, title+": waiting for the server")
@@ -192,20 +192,20 @@ func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.Talos
 }
 
 // progressOfUpgrade returns the step of an unfinished upgrade with the command that helps, or its failure.
-func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade client.Upgrade) progress {
+func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade frontend.Upgrade) progress {
 	var machine *v1alpha1.TalosMachine
 	if upgrade.MachineName != "" {
 		// The machine only adds its name and a hint, so an error does not matter.
-		machine, _ = client.GetMachine(ctx, u.Target, upgrade.MachineName)
+		machine, _ = frontend.GetMachine(ctx, u.Target, upgrade.MachineName)
 	}
-	if upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && client.AwaitsConsent(machine.Status.Operation) {
-		operation := client.OperationOf(machine)
+	if upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && frontend.AwaitsConsent(machine.Status.Operation) {
+		operation := frontend.OperationOf(machine)
 		upgrade.Message = operation.Summary
 		upgrade.Command = operation.Command
 	}
-	text := client.JoinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
+	text := frontend.JoinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
 	if upgrade.Failed() {
-		return progress{failure: client.NewUnfinished(client.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
+		return progress{failure: frontend.NewUnfinished(frontend.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
 	}
 	return progress{text: withCommand(text, upgrade.Command), needsUser: upgrade.Command != ""}
 }

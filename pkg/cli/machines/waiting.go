@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // waitingFor returns what a machine waits for, or why it was rejected.
@@ -21,16 +21,16 @@ func waitingFor(machine *v1alpha1.TalosMachine) string {
 		if v1alpha1.IsConfigured(machine) {
 			return "its installation"
 		}
-		return client.JoinParts("its configuration", client.JoinBlockers(machine.Status.Blockers))
+		return frontend.JoinParts("its configuration", frontend.JoinBlockers(machine.Status.Blockers))
 	}
 	return waits
 }
 
 // listMachines lists all machines by name. Approved machines can wait too, in any phase.
-func listMachines(ctx context.Context, t client.Target) ([]v1alpha1.TalosMachine, error) {
+func listMachines(ctx context.Context, t frontend.Target) ([]v1alpha1.TalosMachine, error) {
 	list, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, client.MachineRequest{Operation: "list machines", Namespace: t.Namespace}.Explain(err)
+		return nil, frontend.MachineRequest{Operation: "list machines", Namespace: t.Namespace}.Explain(err)
 	}
 	slices.SortStableFunc(list.Items, func(a, b v1alpha1.TalosMachine) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
@@ -32,7 +32,7 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			return v1alpha1.IsApproved(machine) || machine.Spec.Rejected != nil
 		},
-		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+		run: withMachine(func(ctx context.Context, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 			return withdraw(ctx, env, t, shown, yes)
 		}),
 	})
@@ -40,7 +40,7 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func withdraw(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine, yes bool) error {
+func withdraw(ctx context.Context, env connection.Environment, t frontend.Target, shown *v1alpha1.TalosMachine, yes bool) error {
 	if shown.Spec.Rejected != nil {
 		return withdrawRejection(ctx, env, t, shown)
 	}
@@ -53,19 +53,19 @@ func withdraw(ctx context.Context, env connection.Environment, t client.Target, 
 	if err := env.ConfirmUnless(yes, "Withdraw the approval?", "withdrawn"); err != nil {
 		return err
 	}
-	wanted := client.WithoutApproval(shown)
+	wanted := frontend.WithoutApproval(shown)
 	// The resourceVersion is that of the machine that was shown.
-	if _, err := client.UpdateApproval(ctx, t, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
+	if _, err := frontend.UpdateApproval(ctx, t, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
 	fmt.Fprintf(env.Out, "%s is no longer approved\n", machinename.Of(shown))
 	return nil
 }
 
-func withdrawRejection(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine) error {
+func withdrawRejection(ctx context.Context, env connection.Environment, t frontend.Target, shown *v1alpha1.TalosMachine) error {
 	wanted := shown.DeepCopy()
 	wanted.Spec.Rejected = nil
-	if _, err := client.UpdateApproval(ctx, t, "withdraw the rejection", wanted, metav1.UpdateOptions{}); err != nil {
+	if _, err := frontend.UpdateApproval(ctx, t, "withdraw the rejection", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
 	fmt.Fprintf(env.Out, "%s is no longer rejected and waits for approval\n", machinename.Of(shown))

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const commonLong = `It lasts at most 7 days, and no apply of a manifest sets or ends it. All users who can read the object see the reason.
@@ -23,7 +23,7 @@ You need the ClusterRole fieldplane-unit-override. For --end, fieldplane-unit-op
 // Command is one run of a command that begins or ends a timed override.
 type Command struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	Type v1alpha1.OverrideType
 	// Name is that of the Unit or IOModule. The check of the arguments sets it, and the Subject.
@@ -42,11 +42,11 @@ func (c *Command) Bind(cmd *cobra.Command, run func(context.Context) error) *cob
 		c.reason = strings.TrimSpace(c.reason)
 		switch {
 		case c.end && (c.duration != 0 || c.reason != ""):
-			return client.NewError("--end cannot be used with --for or --reason", "Remove one of them.")
+			return frontend.NewError("--end cannot be used with --for or --reason", "Remove one of them.")
 		case !c.end && c.duration < time.Second:
-			return client.NewError(cmd.Name()+" needs --for with a time of at least 1s", "Add a time such as --for 30m, or use --end.")
+			return frontend.NewError(cmd.Name()+" needs --for with a time of at least 1s", "Add a time such as --for 30m, or use --end.")
 		case !c.end && c.reason == "":
-			return client.NewError(cmd.Name()+" needs --reason", "Add why it is needed and safe. The next shift reads it.")
+			return frontend.NewError(cmd.Name()+" needs --reason", "Add why it is needed and safe. The next shift reads it.")
 		}
 		return c.RunConnected(cmd, &c.Target, run)
 	}
@@ -68,7 +68,7 @@ func (c *Command) Send(ctx context.Context) error {
 	if !c.end {
 		spec.Duration = &metav1.Duration{Duration: c.duration}
 	}
-	changed, err := client.Override(ctx, c.Target, c.Name, spec)
+	changed, err := frontend.Override(ctx, c.Target, c.Name, spec)
 	switch {
 	case err != nil:
 		return err
@@ -79,10 +79,10 @@ func (c *Command) Send(ctx context.Context) error {
 		for _, ended := range changed {
 			subjects = append(subjects, ended.Subject)
 		}
-		fmt.Fprintln(c.Out, client.Clean(client.OverrideEffect(c.Name, c.Type, strings.Join(subjects, ", "), true)))
+		fmt.Fprintln(c.Out, frontend.Clean(frontend.OverrideEffect(c.Name, c.Type, strings.Join(subjects, ", "), true)))
 	default:
-		effect := client.OverrideEffect(c.Name, c.Type, changed[0].Subject, false)
-		fmt.Fprintln(c.Out, client.Clean(effect), "until", changed[0].Until.UTC().Format(time.RFC3339))
+		effect := frontend.OverrideEffect(c.Name, c.Type, changed[0].Subject, false)
+		fmt.Fprintln(c.Out, frontend.Clean(effect), "until", changed[0].Until.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

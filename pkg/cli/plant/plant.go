@@ -23,7 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
@@ -37,7 +37,7 @@ type plant struct {
 	machines    []talos.TalosMachine
 	clusters    []talos.TalosCluster
 	// texts are those of the Unit that the user named.
-	texts client.Texts
+	texts frontend.Texts
 	// missing has the kinds that could not be read. notes explain why.
 	missing map[string]bool
 	notes   []string
@@ -62,7 +62,7 @@ type section struct {
 // read reads all kinds in parallel, or only the Unit that the user named and its alarms. It fails only if no kind can be read, because a
 // user may have rights on only some.
 func (c *statusCommand) read(ctx context.Context) (*plant, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	plant := &plant{missing: map[string]bool{}, now: c.Clock.Now()}
 	ofPhysical := c.Client.PhysicalV1alpha1()
@@ -96,7 +96,7 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	if c.unit != "" {
 		plant.units = slices.DeleteFunc(plant.units, func(unit physical.Unit) bool { return unit.Name != c.unit })
 		if len(plant.units) == 0 {
-			return nil, client.NewError(fmt.Sprintf("%s: there is no Unit %s", c.scope(), c.unit), "List them with: kubectl get units -A")
+			return nil, frontend.NewError(fmt.Sprintf("%s: there is no Unit %s", c.scope(), c.unit), "List them with: kubectl get units -A")
 		}
 		if len(plant.units) == 1 {
 			plant.texts = units.ReadTexts(ctx, c.Target, &plant.units[0])
@@ -135,10 +135,10 @@ func (p *plant) noteMissing(reads []kindReader, errs []error) {
 			continue
 		case apierrors.IsForbidden(err):
 			forbidden = append(forbidden, resource)
-		case client.NotServed(err):
+		case frontend.NotServed(err):
 			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. This cluster does not serve them.", resource))
 		default:
-			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. Cannot read them: %s", resource, client.Clean(err.Error())))
+			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. Cannot read them: %s", resource, frontend.Clean(err.Error())))
 		}
 		p.missing[resource] = true
 	}
@@ -149,12 +149,12 @@ func (p *plant) noteMissing(reads []kindReader, errs []error) {
 
 // explain returns the error for a plant that cannot be read.
 func (c *statusCommand) explain(err error) error {
-	failed := &client.Error{Cause: err, Problem: "cannot read the state of the plant: " + client.Clean(err.Error())}
+	failed := &frontend.Error{Cause: err, Problem: "cannot read the state of the plant: " + frontend.Clean(err.Error())}
 	switch {
-	case client.NotServed(err):
+	case frontend.NotServed(err):
 		failed.Problem = "this cluster does not serve the API groups of fieldplane"
 		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
-			client.PhysicalAPIService
+			frontend.PhysicalAPIService
 	case apierrors.IsForbidden(err):
 		failed.Advice = "You need list on units, alarms, iomodules, controllers, talosmachines and talosclusters, " +
 			"as in the ClusterRole fieldplane-view."
@@ -163,8 +163,8 @@ func (c *statusCommand) explain(err error) error {
 		}
 	case apierrors.IsUnauthorized(err):
 		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
-	case client.Unavailable(err):
-		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + client.PhysicalAPIService
+	case frontend.Unavailable(err):
+		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + frontend.PhysicalAPIService
 	default:
 		failed.Advice = "Check that the cluster answers: kubectl version"
 	}
@@ -235,7 +235,7 @@ func (p *plant) sections() []section {
 	}
 	for i := range p.modules {
 		module := &p.modules[i]
-		if module.Status.State != physical.ModuleOnline || module.OutOfServiceAt(p.now) != nil || client.Exchanged(module) != nil {
+		if module.Status.State != physical.ModuleOnline || module.OutOfServiceAt(p.now) != nil || frontend.Exchanged(module) != nil {
 			add(moduleSection, module, devices.ModuleRow(module, p.now))
 		}
 	}
@@ -304,9 +304,9 @@ func (p *plant) overrides(namespaces bool) *terminal.Table {
 		{Name: "NAMESPACE", Wide: !namespaces}, {Name: "OVERRIDE"}, terminal.SentenceColumn("DETAILS"),
 	}}
 	add := func(object metav1.Object, overrides []physical.TimedOverride) {
-		for _, override := range client.ActiveOverrides(overrides, p.now) {
+		for _, override := range frontend.ActiveOverrides(overrides, p.now) {
 			table.Add(terminal.Span{Text: object.GetNamespace()}, terminal.Span{Text: string(override.Type), Tone: terminal.Warning},
-				terminal.Span{Text: client.DescribeOverride(object.GetName(), override, p.now)})
+				terminal.Span{Text: frontend.DescribeOverride(object.GetName(), override, p.now)})
 		}
 	}
 	for i := range p.units {
@@ -372,7 +372,7 @@ func (p *plant) summary(where string) terminal.Line {
 	order := []string{}
 	tones := map[string]terminal.Tone{}
 	for _, row := range sections[unitSection].rows {
-		state := cmp.Or(client.Clean(row.Cells[0].Text), "without state")
+		state := cmp.Or(frontend.Clean(row.Cells[0].Text), "without state")
 		if states[state]++; states[state] == 1 {
 			order = append(order, state)
 		}
@@ -418,5 +418,5 @@ func (p *plant) summary(where string) terminal.Line {
 	count("talosclusters", "TalosCluster", "TalosClusters", len(p.clusters), map[string]int{"with a problem": unsettled},
 		[]string{"with a problem"},
 		map[string]terminal.Tone{"with a problem": terminal.Warning})
-	return terminal.Line{{Text: client.Clean(where + ": " + strings.Join(parts, "; ")), Tone: emphasis}}
+	return terminal.Line{{Text: frontend.Clean(where + ": " + strings.Join(parts, "; ")), Tone: emphasis}}
 }

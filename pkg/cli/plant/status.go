@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const statusLong = `Show the state of the plant, worst first: all Units, alarms, IOModules that are not Online, Controllers that are
@@ -43,7 +43,7 @@ const statusExample = `  # Show the current namespace
 // statusCommand is one run of status.
 type statusCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	// unit is the only Unit to show, or "" for the plant.
 	unit      string
@@ -64,7 +64,7 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 		Args:              units.OptionalUnit(&command.unit),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if command.watching && !command.output.IsTable() {
-				return client.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format),
+				return frontend.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format),
 					"Watch the kinds themselves: kubectl get units,iomodules -o json --watch")
 			}
 			var err error

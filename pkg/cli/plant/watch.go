@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // statusEvery is the time between two reads of the plant.
@@ -44,7 +44,7 @@ func (c *statusCommand) watch(ctx context.Context) error {
 			switch {
 			case ctx.Err() != nil:
 				return nil
-			case read.err != nil && !client.Retriable(errors.Unwrap(read.err)):
+			case read.err != nil && !frontend.Retriable(errors.Unwrap(read.err)):
 				return read.err
 			}
 			view.read(read.plant, read.err)
@@ -88,7 +88,7 @@ func (v *statusView) read(plant *plant, err error) {
 	if err != nil {
 		if v.err == nil && !v.display.Draws {
 			fmt.Fprintf(v.ErrOut, "%s Cannot read the plant: %s. Trying again.\n",
-				v.Clock.Now().UTC().Format(terminal.TimeFormat), client.FirstLine(err))
+				v.Clock.Now().UTC().Format(terminal.TimeFormat), frontend.FirstLine(err))
 		}
 		v.err = err
 		return
@@ -124,16 +124,16 @@ func (v *statusView) logChanges() {
 			if _, ambiguous := states[name]; ambiguous {
 				name += " (" + row.name + ")"
 			}
-			state := client.Clean(row.State)
+			state := frontend.Clean(row.State)
 			states[name] = state
 			if old, had := v.states[name]; !had || old != state {
-				fmt.Fprintf(v.Out, "%s %s: %s\n", now, client.Clean(name), client.OrUnknown(state))
+				fmt.Fprintf(v.Out, "%s %s: %s\n", now, frontend.Clean(name), frontend.OrUnknown(state))
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.states)) {
 		if _, still := states[name]; !still && !v.readFailed(name) {
-			fmt.Fprintf(v.Out, "%s %s: no longer listed\n", now, client.Clean(name))
+			fmt.Fprintf(v.Out, "%s %s: no longer listed\n", now, frontend.Clean(name))
 		}
 	}
 	// Objects that could not be read keep their last state.
@@ -172,10 +172,10 @@ func (v *statusView) render(width, height int) []terminal.Line {
 	}}
 	switch {
 	case v.err != nil && v.plant == nil:
-		header = terminal.Line{{Text: "Cannot read the plant yet. Trying again: " + client.FirstLine(v.err), Tone: terminal.Alarm}}
+		header = terminal.Line{{Text: "Cannot read the plant yet. Trying again: " + frontend.FirstLine(v.err), Tone: terminal.Alarm}}
 	case v.err != nil:
 		header = terminal.Line{{
-			Text: "OUT OF DATE FOR " + terminal.Age(now, metav1.NewTime(v.since)) + ". Trying again: " + client.FirstLine(v.err),
+			Text: "OUT OF DATE FOR " + terminal.Age(now, metav1.NewTime(v.since)) + ". Trying again: " + frontend.FirstLine(v.err),
 			Tone: terminal.Alarm,
 		}}
 	case v.plant == nil:

@@ -37,7 +37,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
@@ -233,7 +233,7 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 				}
 				return ctx, s.Interrupt
 			},
-			Timers: client.Timers{
+			Timers: frontend.Timers{
 				Clock: s.Clock,
 				Pause: func(ctx context.Context, duration time.Duration) error {
 					s.Clock.SetTime(s.Clock.Now().Add(duration))
@@ -246,7 +246,7 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 				Ticks: func(time.Duration) (<-chan time.Time, func()) { return s.Ticks, func() {} },
 			},
 		},
-		Connect:          func() (client.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
+		Connect:          func() (frontend.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
 		GenerateSecrets:  s.GenerateSecrets,
 		ReadTalosCluster: func(context.Context, adoption.Source) ([]adoption.Machine, error) { return s.Running, nil },
 		NewID:            func() string { s.ids++; return fmt.Sprintf("id-%d", s.ids) },
@@ -257,11 +257,11 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 }
 
 // connect returns the fake server. It records the requests that the fake clientset does not know.
-func (s *Session) connect(namespace string) client.Target {
-	return client.Target{
+func (s *Session) connect(namespace string) frontend.Target {
+	return frontend.Target{
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
 		ServiceAccounts: s.Core.CoreV1(), RoleBindings: s.Core.RbacV1(),
-		Live: client.Live{
+		Live: frontend.Live{
 			Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
 				return s.Denied == nil || !s.Denied(right), nil
 			},

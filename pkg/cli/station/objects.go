@@ -13,7 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -27,8 +27,8 @@ const (
 )
 
 // create creates the objects of a station, and returns its token. The Secret owns the other two.
-func create(ctx context.Context, t client.Target, name string) (*authenticationv1.TokenRequestStatus, error) {
-	meta := metav1.ObjectMeta{Name: client.StationPrefix + name, Labels: map[string]string{label: name}}
+func create(ctx context.Context, t frontend.Target, name string) (*authenticationv1.TokenRequestStatus, error) {
+	meta := metav1.ObjectMeta{Name: frontend.StationPrefix + name, Labels: map[string]string{label: name}}
 	secret, err := t.Secrets.Secrets(t.Namespace).Create(ctx, &corev1.Secret{ObjectMeta: meta}, metav1.CreateOptions{})
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func create(ctx context.Context, t client.Target, name string) (*authenticationv
 }
 
 // remove deletes the objects of a station, and reports whether it had one.
-func remove(ctx context.Context, t client.Target, name string) (bool, error) {
+func remove(ctx context.Context, t frontend.Target, name string) (bool, error) {
 	hadSecret, secretErr := removeObject(ctx, t.Secrets.Secrets(t.Namespace), "Secret", name)
 	hadAccount, accountErr := removeObject(ctx, t.ServiceAccounts.ServiceAccounts(t.Namespace), "ServiceAccount", name)
 	hadBinding, bindingErr := removeObject(ctx, t.RoleBindings.RoleBindings(t.Namespace), "RoleBinding", name)
@@ -71,14 +71,14 @@ type deleter[T metav1.Object] interface {
 
 // removeObject deletes an object of a station. It leaves an object alone that only has the same name.
 func removeObject[T metav1.Object](ctx context.Context, objects deleter[T], kind, name string) (bool, error) {
-	object, err := objects.Get(ctx, client.StationPrefix+name, metav1.GetOptions{})
+	object, err := objects.Get(ctx, frontend.StationPrefix+name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		return false, nil
 	case err != nil:
 		return false, err
 	case object.GetLabels()[label] != name:
-		return false, client.NewError(fmt.Sprintf("%s %s does not belong to a station", kind, object.GetName()), "Choose another name.")
+		return false, frontend.NewError(fmt.Sprintf("%s %s does not belong to a station", kind, object.GetName()), "Choose another name.")
 	}
 	err = objects.Delete(ctx, object.GetName(), *metav1.NewPreconditionDeleteOptions(string(object.GetUID())))
 	if apierrors.IsNotFound(err) {
@@ -89,8 +89,8 @@ func removeObject[T metav1.Object](ctx context.Context, objects deleter[T], kind
 
 // explain adds advice to an error of the cluster.
 func explain(err error, operation string) error {
-	if _, hasAdvice := errors.AsType[*client.Error](err); hasAdvice {
+	if _, hasAdvice := errors.AsType[*frontend.Error](err); hasAdvice {
 		return err
 	}
-	return client.Explain(err, operation, "to manage Secrets, ServiceAccounts and RoleBindings, and the rights of the role "+role)
+	return frontend.Explain(err, operation, "to manage Secrets, ServiceAccounts and RoleBindings, and the rights of the role "+role)
 }

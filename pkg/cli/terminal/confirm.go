@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Question is a request for confirmation.
@@ -38,7 +38,7 @@ func (t Terminal) Confirm(q Question) error {
 	case "y", "yes":
 		return nil
 	default:
-		return client.NewError("nothing was "+q.Done+": the answer was not yes", "Answer yes to continue; nothing was written.")
+		return frontend.NewError("nothing was "+q.Done+": the answer was not yes", "Answer yes to continue; nothing was written.")
 	}
 }
 
@@ -53,13 +53,13 @@ func (t Terminal) ConfirmUnless(yes bool, text, done string) error {
 // Ask returns the line that the user types.
 func (t Terminal) Ask(q Question) (string, error) {
 	if !t.Interactive() {
-		return "", client.NewError("nothing was "+q.Done+": no terminal to confirm on",
+		return "", frontend.NewError("nothing was "+q.Done+": no terminal to confirm on",
 			"Read the text above, then run the command again with "+q.Flag+".")
 	}
 	fmt.Fprintf(t.Out, "\n%s: ", q.Text)
 	answer, err := readLine(t.In)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return "", client.NewError("nothing was "+q.Done+": the answer cannot be read: "+err.Error(),
+		return "", frontend.NewError("nothing was "+q.Done+": the answer cannot be read: "+err.Error(),
 			"Run the command again, or add "+q.Flag+".")
 	}
 	return strings.TrimSpace(answer), nil

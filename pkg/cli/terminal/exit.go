@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Exit codes of the plugin.
@@ -19,7 +19,7 @@ const (
 
 // ExitCode returns the exit code for an error; nil means ExitDone.
 func ExitCode(err error) int {
-	var failed *client.Error
+	var failed *frontend.Error
 	switch {
 	case err == nil:
 		return ExitDone

@@ -7,7 +7,7 @@ import (
 
 	unicodewidth "golang.org/x/text/width"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Tone is the urgency of a text. Colours show it, but never as the only sign.
@@ -36,7 +36,7 @@ type Span struct {
 // Line is a line of output.
 type Line []Span
 
-func TextLine(pieces ...string) Line { return Line{{Text: client.Clean(strings.Join(pieces, ""))}} }
+func TextLine(pieces ...string) Line { return Line{{Text: frontend.Clean(strings.Join(pieces, ""))}} }
 
 // Render returns the line, cut to a width; 0 means no limit.
 func (l Line) Render(width int, colours bool) string {

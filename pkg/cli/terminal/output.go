@@ -17,7 +17,7 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Output is the flag -o. It has no go-template: with text/template, the linker keeps every method of every type.
@@ -98,7 +98,7 @@ func (o *Output) Print(out io.Writer, value any) error {
 	}
 	var text strings.Builder
 	if err := o.printer.PrintObj(object, &text); err != nil {
-		return client.NewError("cannot print the result: "+client.FirstLine(err), "Look at its fields with -o json.")
+		return frontend.NewError("cannot print the result: "+frontend.FirstLine(err), "Look at its fields with -o json.")
 	}
 	printed := text.String()
 	// YAML has its own escapes.

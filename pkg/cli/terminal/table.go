@@ -3,7 +3,7 @@ package terminal
 import (
 	"io"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Column is a column of a table.
@@ -56,7 +56,7 @@ type Table struct {
 func (t *Table) Add(cells ...Span) {
 	row := make(Line, len(t.Header))
 	for i, cell := range cells {
-		row[i] = Span{Text: client.Clean(cell.Text), Tone: cell.Tone}
+		row[i] = Span{Text: frontend.Clean(cell.Text), Tone: cell.Tone}
 	}
 	t.Rows = append(t.Rows, row)
 }

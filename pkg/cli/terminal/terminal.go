@@ -19,13 +19,13 @@ import (
 	"golang.org/x/term"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Terminal is what a command reads from and writes to. Tests replace each part.
 type Terminal struct {
 	genericiooptions.IOStreams
-	client.Timers
+	frontend.Timers
 	// Interactive reports whether a user can answer a question.
 	Interactive func() bool
 	// Draws reports whether ErrOut is a terminal, on which a line can be overwritten.
@@ -40,7 +40,7 @@ type Terminal struct {
 func New(streams genericiooptions.IOStreams) Terminal {
 	return Terminal{
 		IOStreams:   genericiooptions.IOStreams{In: streams.In, Out: fitted(streams.Out), ErrOut: fitted(streams.ErrOut)},
-		Timers:      client.RealTimers(),
+		Timers:      frontend.RealTimers(),
 		Interactive: func() bool { return isTerminal(streams.In) },
 		Draws:       func() bool { return displayOf(streams.ErrOut, os.Getenv).Draws },
 		Display:     func() Display { return displayOf(streams.Out, os.Getenv) },
@@ -60,7 +60,7 @@ func fitted(out io.Writer) io.Writer {
 
 // Warn prints what a user must know even if the command succeeds.
 func (t Terminal) Warn(format string, args ...any) {
-	fmt.Fprintln(t.ErrOut, "Warning: "+client.Clean(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(t.ErrOut, "Warning: "+frontend.Clean(fmt.Sprintf(format, args...)))
 }
 
 // Silent returns a terminal without a user: it discards all output and answers no question.

@@ -6,7 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -19,7 +19,7 @@ func Names(names []string) string {
 	for count < len(names) && TextWidth(shortlist.Join(names[:count+1], count+1)) <= namesWidth {
 		count++
 	}
-	return client.Clean(shortlist.Join(names, count))
+	return frontend.Clean(shortlist.Join(names, count))
 }
 
 func Age(now time.Time, then metav1.Time) string {

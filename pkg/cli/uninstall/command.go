@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
@@ -49,7 +49,7 @@ const (
 // uninstallCommand is one run of the command.
 type uninstallCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	serverNamespace string
 	deleteData, yes bool
@@ -86,7 +86,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 	}
 	// After an interrupted run, the cluster may no longer know the namespace.
 	if namespace != "" && namespace != u.serverNamespace {
-		return client.NewError(fmt.Sprintf("the server is in namespace %s, not in %s", namespace, u.serverNamespace),
+		return frontend.NewError(fmt.Sprintf("the server is in namespace %s, not in %s", namespace, u.serverNamespace),
 			"Add --server-namespace="+namespace)
 	}
 	active, served, err := u.unitsNotAtRest(ctx)
@@ -103,7 +103,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 				". If the server is lost, bring the plant to a safe state, delete ConfigMap %s/%s and run the command again.",
 				u.serverNamespace, activeUnits)
 		}
-		return client.NewError("these Units are not at rest: "+names, advice)
+		return frontend.NewError("these Units are not at rest: "+names, advice)
 	}
 	question := "Remove fieldplane from this cluster?"
 	if u.deleteData {
@@ -157,7 +157,7 @@ func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, 
 		}
 		return active, true, nil
 	}
-	if !client.NotServed(err) && !client.Unavailable(err) {
+	if !frontend.NotServed(err) && !frontend.Unavailable(err) {
 		return nil, false, err
 	}
 	configMap, err := u.ConfigMaps.ConfigMaps(u.serverNamespace).Get(ctx, activeUnits, metav1.GetOptions{})
@@ -212,5 +212,5 @@ func explain(err error, exitCode int) error {
 	if apierrors.IsForbidden(err) && !apierrors.HasStatusCause(err, plantconfig.CauseUnitLocked) {
 		advice = "You need the rights of a cluster administrator."
 	}
-	return &client.Error{Cause: err, Problem: client.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished}
+	return &frontend.Error{Cause: err, Problem: frontend.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished}
 }

@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -168,7 +168,7 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 		if err := errors.Join(failed...); err != nil {
 			return err
 		}
-		if err := u.Pause(ctx, client.PollInterval); err != nil {
+		if err := u.Pause(ctx, frontend.PollInterval); err != nil {
 			return err
 		}
 	}

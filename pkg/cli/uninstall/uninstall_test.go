@@ -28,7 +28,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -127,7 +127,7 @@ func (c cluster) left(t *testing.T, objects []runtime.Object) []string {
 
 // apiService returns an APIService as the server creates it.
 func apiService() runtime.Object {
-	return object("apiregistration.k8s.io/v1", "APIService", "", client.PhysicalAPIService, "app.kubernetes.io/part-of", "fieldplane")
+	return object("apiregistration.k8s.io/v1", "APIService", "", frontend.PhysicalAPIService, "app.kubernetes.io/part-of", "fieldplane")
 }
 
 // installed returns everything that an installation with one site has.

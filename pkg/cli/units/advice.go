@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -61,13 +61,13 @@ func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
 	if step.Override {
 		words = append(words, "--override --reason TEXT")
 	}
-	return client.PluginCommand(unit.Namespace, words...)
+	return frontend.PluginCommand(unit.Namespace, words...)
 }
 
 // nextSteps returns the advice of the server for an error, or else where to find it. The Unit may be nil.
 func (c *unitCommand) nextSteps(unit *v1alpha1.Unit) string {
 	if unit == nil || unit.Status.Advice == nil {
-		return "For the next step: " + client.PluginCommand(c.Namespace, "status", c.unit)
+		return "For the next step: " + frontend.PluginCommand(c.Namespace, "status", c.unit)
 	}
 	var lines []string
 	for _, detail := range AdviceDetails(unit) {
@@ -84,7 +84,7 @@ func (c *unitCommand) awaitAdvice(ctx context.Context, unit *v1alpha1.Unit) *v1a
 		if !holding || c.Pause(ctx, c.readEvery) != nil {
 			break
 		}
-		read, err := client.GetUnit(ctx, c.Target, c.unit)
+		read, err := frontend.GetUnit(ctx, c.Target, c.unit)
 		unit = ifRead(read, err)
 	}
 	return unit
@@ -92,7 +92,7 @@ func (c *unitCommand) awaitAdvice(ctx context.Context, unit *v1alpha1.Unit) *v1a
 
 // withCommandLines replaces the advice in a refusal by one with command lines, if the user may read the Unit.
 func (c *unitCommand) withCommandLines(ctx context.Context, err error) error {
-	refusal, ok := errors.AsType[*client.Error](err)
+	refusal, ok := errors.AsType[*frontend.Error](err)
 	if !ok || !apierrors.IsConflict(refusal.Cause) {
 		return err
 	}
@@ -100,7 +100,7 @@ func (c *unitCommand) withCommandLines(ctx context.Context, err error) error {
 	if !advised {
 		return err
 	}
-	if unit, readErr := client.GetUnit(ctx, c.Target, c.unit); readErr == nil {
+	if unit, readErr := frontend.GetUnit(ctx, c.Target, c.unit); readErr == nil {
 		refusal.Problem = problem
 		refusal.Advice = c.nextSteps(unit)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -15,12 +15,12 @@ import (
 func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 	var all []Detail
 	add := func(text string) {
-		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: client.Clean(text), Tone: terminal.Warning}})
+		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: frontend.Clean(text), Tone: terminal.Warning}})
 	}
 	for _, blocker := range unit.Status.Blockers {
 		add(blocker.Message)
 	}
-	if unlisted := client.UnlistedBlockers(unit); unlisted > 0 {
+	if unlisted := frontend.UnlistedBlockers(unit); unlisted > 0 {
 		add(fmt.Sprintf("and %d more", unlisted))
 	}
 	return all
@@ -52,7 +52,7 @@ func (c *unitCommand) warnOfOverride(ctx context.Context) error {
 				c.Warn("--override does not ignore: %s", blocker.Message)
 			}
 		}
-		if unlisted := client.UnlistedBlockers(unit); unlisted > 0 {
+		if unlisted := frontend.UnlistedBlockers(unit); unlisted > 0 {
 			c.Warn("the Unit has %d more blockers.", unlisted)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/overrides"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const bypassLong = `Let a Unit ignore a broken sensor for a limited time. Name an interlock, or a tag of safeWhen. The bypass also ends if
@@ -43,7 +43,7 @@ func newBypassCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction: c.complete,
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) != 2 {
-				return client.NewError("bypass takes a Unit and one interlock or tag", "Write: kubectl fieldplane "+cmd.Use)
+				return frontend.NewError("bypass takes a Unit and one interlock or tag", "Write: kubectl fieldplane "+cmd.Use)
 			}
 			c.Subject = args[1]
 			c.Name, err = ParseUnit(cmd.Use, args)
@@ -53,19 +53,19 @@ func newBypassCommand(env connection.Environment) *cobra.Command {
 }
 
 func (c *bypassCommand) run(ctx context.Context) error {
-	unit, err := client.GetUnit(ctx, c.Target, c.Name)
+	unit, err := frontend.GetUnit(ctx, c.Target, c.Name)
 	if err != nil {
-		return client.ReadRequest("read the Unit", c.Namespace, c.Name).Explain(err)
+		return frontend.ReadRequest("read the Unit", c.Namespace, c.Name).Explain(err)
 	}
 	// With --end, the server would accept a mistyped name.
 	if !slices.Contains(unit.BypassSubjects(), c.Subject) {
-		return client.NewError(fmt.Sprintf("Unit %s has no interlock or tag of safeWhen %q", c.Name, c.Subject),
-			"List its conditions with: "+client.PluginCommand(c.Namespace, "status", c.Name))
+		return frontend.NewError(fmt.Sprintf("Unit %s has no interlock or tag of safeWhen %q", c.Name, c.Subject),
+			"List its conditions with: "+frontend.PluginCommand(c.Namespace, "status", c.Name))
 	}
 	if err := c.Send(ctx); err != nil {
 		return err
 	}
-	for _, interlock := range client.Interlocks(unit, c.Clock.Now()) {
+	for _, interlock := range frontend.Interlocks(unit, c.Clock.Now()) {
 		if interlock.Name == c.Subject && interlock.Trip != nil {
 			c.Warn("the interlock is tripped: %s", interlock.Trip.Message)
 		}
@@ -82,15 +82,15 @@ func (c *bypassCommand) complete(cmd *cobra.Command, args []string, toComplete s
 	if err != nil || len(args) > 1 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return c.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
-		unit, err := client.GetUnit(ctx, t, name)
+	return c.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
+		unit, err := frontend.GetUnit(ctx, t, name)
 		if err != nil {
 			return nil, err
 		}
 		offer := func(subject, description string) {
 			applies := !c.Ends() || unit.BypassAt(subject, c.Clock.Now()) != nil
 			if applies && strings.HasPrefix(subject, toComplete) {
-				out = append(out, cobra.CompletionWithDesc(subject, client.Clean(description)))
+				out = append(out, cobra.CompletionWithDesc(subject, frontend.Clean(description)))
 			}
 		}
 		for _, interlock := range unit.Spec.Interlocks {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -18,15 +18,15 @@ func (c *unitCommand) confirmClear(ctx context.Context) error {
 		return err
 	}
 	if unit != nil && unit.Status.FailedStop != nil {
-		fmt.Fprintln(c.Preview(c.yes), "The stop has failed: "+client.Clean(unit.Status.FailedStop.Message))
+		fmt.Fprintln(c.Preview(c.yes), "The stop has failed: "+frontend.Clean(unit.Status.FailedStop.Message))
 	}
 	if stop := plantconfig.StopOf(unit); stop.Clear == v1alpha1.ClearNeedsOverride {
 		if !c.override {
-			return client.NewError("CLEAR is refused: "+client.Clean(stop.Message), c.adviceIfUnsafe(unit))
+			return frontend.NewError("CLEAR is refused: "+frontend.Clean(stop.Message), c.adviceIfUnsafe(unit))
 		}
 		c.Warn("--override ignores: %s", stop.Message)
 	}
-	c.Warn(client.ClearWarning)
+	c.Warn(frontend.ClearWarning)
 	return c.ConfirmUnless(c.yes, fmt.Sprintf("Clear the failed stop of %s?", c.unit), "sent")
 }
 
@@ -34,18 +34,18 @@ func (c *unitCommand) confirmClear(ctx context.Context) error {
 func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) error {
 	limit := c.timeout
 	for {
-		unit, err := client.GetUnit(ctx, c.Target, c.unit)
+		unit, err := frontend.GetUnit(ctx, c.Target, c.unit)
 		switch {
-		case err != nil && !client.Retriable(err):
+		case err != nil && !frontend.Retriable(err):
 			return c.unconfirmed(err)
 		case err != nil:
 			c.progress.Show(0, 0, "no answer from the server; trying again")
 		case unit.Status.FailedStop == nil && !plantconfig.StopOf(unit).ClearUnconfirmed:
 			return nil
 		case unit.Status.FailedStop.Latched():
-			return client.NewUnfinished("the stop has failed again: "+client.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
+			return frontend.NewUnfinished("the stop has failed again: "+frontend.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
 		case plantconfig.StopOf(unit).Clear == v1alpha1.ClearNeedsOverride:
-			return client.NewUnfinished("the watchdogs pause again: "+client.Clean(unit.Status.Stop.Message), c.adviceIfUnsafe(unit))
+			return frontend.NewUnfinished("the watchdogs pause again: "+frontend.Clean(unit.Status.Stop.Message), c.adviceIfUnsafe(unit))
 		default:
 			safeWithin := plantconfig.LogicOf(&unit.Spec).TimeToStop()
 			if !c.timeoutGiven {
@@ -57,8 +57,8 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 			c.progress.Show(0, 0, fmt.Sprintf("waiting until the equipment has stood still for %s", safeWithin))
 		}
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
-			return client.NewUnfinished("CLEAR was executed, but the equipment has not stood still long enough yet",
-				"RESET and RESTART wait for that. Check it with: "+client.PluginCommand(c.Namespace, "status", c.unit))
+			return frontend.NewUnfinished("CLEAR was executed, but the equipment has not stood still long enough yet",
+				"RESET and RESTART wait for that. Check it with: "+frontend.PluginCommand(c.Namespace, "status", c.unit))
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
@@ -166,7 +166,7 @@ same id again, and the server executes the command only once.`
 // unitCommand is one run of a command to a Unit.
 type unitCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 	unitVerb
 	selection
 	runOptions
@@ -201,7 +201,7 @@ type unitCommand struct {
 func newUnitCommands(env connection.Environment) []*cobra.Command {
 	var commands []*cobra.Command
 	for _, verb := range unitVerbs() {
-		command := &unitCommand{Environment: env, unitVerb: verb, readEvery: client.FollowEvery}
+		command := &unitCommand{Environment: env, unitVerb: verb, readEvery: frontend.FollowEvery}
 		cmd := &cobra.Command{
 			Use:               verb.name() + " UNIT",
 			Short:             verb.short,
@@ -268,7 +268,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	}
 	cmd.Flags().StringVar(&c.id, "id", "", "Id of the command. The server executes an id only once. The default is a new id")
 	cmd.Flags().BoolVar(&c.noWait, "no-wait", false, "Do not wait until the Unit reaches the new state")
-	cmd.Flags().DurationVar(&c.timeout, "timeout", client.CommandTimeout,
+	cmd.Flags().DurationVar(&c.timeout, "timeout", frontend.CommandTimeout,
 		"Longest time to wait for an answer, and then for the new state. The default grows by the sequence and safeWithin")
 	c.output.AddFlag(cmd, "name")
 	connection.CompleteFlag(cmd, "reason")
@@ -279,7 +279,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 func (c *unitCommand) start(ctx context.Context) error {
 	c.reason = strings.TrimSpace(c.reason)
 	if c.timeout <= 0 {
-		return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", c.timeout), "Use a time such as 30s, or --no-wait.")
+		return frontend.NewError(fmt.Sprintf("--timeout %s is not a valid time", c.timeout), "Use a time such as 30s, or --no-wait.")
 	}
 	c.messages = c.Out
 	if c.output.Format != "" {
@@ -326,7 +326,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(c.messages, "%s: %s\n", c.unit, c.result(response))
-	if c.beginsManualRun() && !client.IsAccepted(response) {
+	if c.beginsManualRun() && !frontend.IsAccepted(response) {
 		c.printManualRun(ctx)
 	}
 	return c.printOutput(response, c.unit)
@@ -334,18 +334,18 @@ func (c *unitCommand) run(ctx context.Context) error {
 
 // readFirst reads the Unit before the command is sent. It returns nil if the user may not read Units: no command needs that right.
 func (c *unitCommand) readFirst(ctx context.Context) (*v1alpha1.Unit, error) {
-	unit, err := client.GetUnit(ctx, c.Target, c.unit)
+	unit, err := frontend.GetUnit(ctx, c.Target, c.unit)
 	if err != nil && !apierrors.IsForbidden(err) {
-		return nil, client.ReadRequest("read the Unit, so "+string(c.command)+" was not sent", c.Namespace, c.unit).Explain(err)
+		return nil, frontend.ReadRequest("read the Unit, so "+string(c.command)+" was not sent", c.Namespace, c.unit).Explain(err)
 	}
 	return ifRead(unit, err), nil
 }
 
 // result returns a text such as "Held, safe" for a command that has succeeded.
 func (c *unitCommand) result(response *v1alpha1.UnitCommand) string {
-	state := client.OrUnknown(string(response.Status.State))
+	state := frontend.OrUnknown(string(response.Status.State))
 	switch {
-	case client.IsAccepted(response):
+	case frontend.IsAccepted(response):
 		return string(c.command) + " accepted, not executed yet"
 	case c.safeState != "":
 		return state + ", " + c.safeState
@@ -354,7 +354,7 @@ func (c *unitCommand) result(response *v1alpha1.UnitCommand) string {
 	case c.command == v1alpha1.CommandClear:
 		return state + ", the failed stop is cleared"
 	case c.starts && !c.several() && response.Status.RunID != "":
-		return state + ", run " + client.Clean(response.Status.RunID)
+		return state + ", run " + frontend.Clean(response.Status.RunID)
 	default:
 		return state
 	}
@@ -365,7 +365,7 @@ func (c *unitCommand) printOutput(result any, names ...string) error {
 	switch {
 	case c.output.Structured():
 		if err := c.output.Print(c.Out, result); err != nil {
-			return client.NewUnfinished(client.FirstLine(err), string(c.command)+" was sent. The lines above have its result.")
+			return frontend.NewUnfinished(frontend.FirstLine(err), string(c.command)+" was sent. The lines above have its result.")
 		}
 	case c.output.Format == "name":
 		for _, name := range names {
@@ -380,7 +380,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	defer c.progress.End()
 	showProgress := func() { c.progress.Show(0, 0, "sending "+string(c.command)) }
 	showProgress()
-	command := client.Command{
+	command := frontend.Command{
 		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout, ConfirmedHold: c.confirmedHold,
 		Spec: v1alpha1.UnitCommandSpec{
 			ID: c.id, Command: c.command, Reason: c.reason, Override: c.override,

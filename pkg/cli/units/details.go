@@ -6,7 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -17,13 +17,13 @@ type Detail struct {
 }
 
 func newDetail(name, text string, tone terminal.Tone) Detail {
-	return Detail{Name: client.Clean(name), Span: terminal.Span{Text: client.Clean(text), Tone: tone}}
+	return Detail{Name: frontend.Clean(name), Span: terminal.Span{Text: frontend.Clean(text), Tone: tone}}
 }
 
 // Details returns a Unit's description and run, the first cause of its hold, its safe state, and the state of its sequence and conditions.
 func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
-	parameters := client.Parameters(unit)
-	unit = client.WithParameters(unit, parameters)
+	parameters := frontend.Parameters(unit)
+	unit = frontend.WithParameters(unit, parameters)
 	all := manualDetails(unit, now)
 	add := func(name, text string, tone terminal.Tone) { all = append(all, newDetail(name, text, tone)) }
 	if unit.Spec.Description != "" {
@@ -42,43 +42,43 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	if cause := firstCause(unit); cause != "" {
 		add("First cause", cause, terminal.Plain)
 	}
-	if client.SafeState(unit) != nil {
+	if frontend.SafeState(unit) != nil {
 		tone := terminal.Plain
-		if client.Unsafe(unit) != nil {
+		if frontend.Unsafe(unit) != nil {
 			tone = terminal.Alarm
 		}
 		add("Safe state", describeSafeState(unit), tone)
 	}
-	for _, text := range client.DescribeOwedStops(unit) {
+	for _, text := range frontend.DescribeOwedStops(unit) {
 		add("Owed stop", text, terminal.Warning)
 	}
-	switch text := client.DescribeFailedStop(unit); {
+	switch text := frontend.DescribeFailedStop(unit); {
 	case unit.Status.FailedStop.Latched():
 		add("Failed stop", text, terminal.Alarm)
 	case text != "":
 		add("Stop", text, terminal.Warning)
 	}
-	if running := client.RunningSequence(unit); running != nil {
+	if running := frontend.RunningSequence(unit); running != nil {
 		add("Sequence", running.Describe(), terminal.Plain)
 	}
 	if failed := FailedSequence(unit); failed != nil {
 		add("Sequence", failed.Describe(), terminal.Alarm)
 	}
-	if unresolved := client.UnresolvedReferences(unit); unresolved != nil {
+	if unresolved := frontend.UnresolvedReferences(unit); unresolved != nil {
 		add("References", unresolved.Message, terminal.Warning)
 	}
-	for _, interlock := range client.Interlocks(unit, now) {
+	for _, interlock := range frontend.Interlocks(unit, now) {
 		tone := terminal.Plain
 		if interlock.Urgent() {
 			tone = terminal.Alarm
 		}
 		add("Interlock "+interlock.Name, describeInterlock(interlock, now), tone)
 	}
-	for _, override := range client.ActiveOverrides(unit.Status.TimedOverrides, now) {
-		add(string(override.Type), client.DescribeOverride("", override, now), terminal.Warning)
+	for _, override := range frontend.ActiveOverrides(unit.Status.TimedOverrides, now) {
+		add(string(override.Type), frontend.DescribeOverride("", override, now), terminal.Warning)
 	}
 	if unit.Spec.CompleteWhen != nil {
-		add("Completes when", client.DescribeCompletion(unit), terminal.Plain)
+		add("Completes when", frontend.DescribeCompletion(unit), terminal.Plain)
 	}
 	for _, when := range unit.Spec.SafeWhen {
 		add("Safe when", when.Describe(), terminal.Plain)

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -27,7 +27,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 		record := response.Status.Record
 		state := response.Status.State
 		if record == nil {
-			return client.NewUnfinished("the server returned no result for the command", c.unitAdvice())
+			return frontend.NewUnfinished("the server returned no result for the command", c.unitAdvice())
 		}
 		if !done {
 			switch record.Outcome {
@@ -50,7 +50,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				}
 				c.progress.Show(0, 0, fmt.Sprintf("%s accepted; waiting for its execution", c.command))
 			default:
-				return client.NotExecuted(c.command, record, state, c.nextSteps(unit))
+				return frontend.NotExecuted(c.command, record, state, c.nextSteps(unit))
 			}
 		}
 		if done {
@@ -74,7 +74,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 		if waited := c.Clock.Now().Sub(started); waited >= c.waitLimit(unit) {
 			c.progress.End()
 			if readErr != nil {
-				c.Warn("the state may be out of date, because the Unit cannot be read: %s", client.FirstLine(readErr))
+				c.Warn("the state may be out of date, because the Unit cannot be read: %s", frontend.FirstLine(readErr))
 			}
 			return c.timedOut(unit, done, toward)
 		}
@@ -82,24 +82,24 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			c.progress.End()
 			return c.interrupted(done, state, toward)
 		}
-		looked, err := client.GetUnit(ctx, c.Target, c.unit)
+		looked, err := frontend.GetUnit(ctx, c.Target, c.unit)
 		readErr = err
 		switch {
 		case err == nil:
 			unit = looked
-			if record := client.FindRecord(unit, c.id); record != nil {
+			if record := frontend.FindRecord(unit, c.id); record != nil {
 				response.Status.Record = record
 			}
 			response.Status.State = unit.Status.State
-			response.Status.RunID = client.RunID(unit)
-		case c.endsSafe() && !client.Retriable(err):
+			response.Status.RunID = frontend.RunID(unit)
+		case c.endsSafe() && !frontend.Retriable(err):
 			return c.unconfirmed(err)
 		case apierrors.IsForbidden(err):
 			c.progress.End()
 			c.Warn("the command does not wait for the new state: you may not read Units.")
 			return nil
-		case !client.Retriable(err) && ctx.Err() == nil:
-			return client.ReadRequest("follow the command", c.Namespace, c.unit).Explain(err)
+		case !frontend.Retriable(err) && ctx.Err() == nil:
+			return frontend.ReadRequest("follow the command", c.Namespace, c.unit).Explain(err)
 		default:
 			c.progress.Show(0, 0, "no answer from the server; trying again")
 		}
@@ -136,12 +136,12 @@ func (c *unitCommand) arrived(ctx context.Context, state, toward v1alpha1.UnitSt
 	}
 	if unit == nil {
 		// Without the Unit, the error only lacks the cause.
-		if read, err := client.GetUnit(ctx, c.Target, c.unit); err == nil {
+		if read, err := frontend.GetUnit(ctx, c.Target, c.unit); err == nil {
 			unit = read
 		}
 	}
-	missed := &client.Error{
-		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, client.OrUnknown(string(state)), c.divertedBy(unit)),
+	missed := &frontend.Error{
+		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, frontend.OrUnknown(string(state)), c.divertedBy(unit)),
 		Advice:  c.nextSteps(c.awaitAdvice(ctx, unit)),
 	}
 	if c.hasSteps(unit) || c.endsSafe() {
@@ -166,15 +166,15 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 	held := isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held && hold != nil
 	switch {
 	case held && hold.Cause() == v1alpha1.HoldCauseSequence:
-		return ", because the " + client.Clean(cmp.Or(firstCause(unit), "sequence failed"))
+		return ", because the " + frontend.Clean(cmp.Or(firstCause(unit), "sequence failed"))
 	case held && hold.Cause() == v1alpha1.HoldCauseInterlock:
-		return ", held by " + client.Clean(cmp.Or(firstCause(unit), "an interlock"))
+		return ", held by " + frontend.Clean(cmp.Or(firstCause(unit), "an interlock"))
 	case held && hold.Cause() == v1alpha1.HoldCauseOutput && firstCause(unit) != "":
-		return ": " + client.Clean(firstCause(unit))
+		return ": " + frontend.Clean(firstCause(unit))
 	case held:
 		return ", held by " + heldBy(unit)
 	case last != nil && last.ID != c.id:
-		return fmt.Sprintf(", by %s of %s", client.Clean(string(last.Command)), client.OrUnknown(last.Actor))
+		return fmt.Sprintf(", by %s of %s", frontend.Clean(string(last.Command)), frontend.OrUnknown(last.Actor))
 	default:
 		return ""
 	}
@@ -182,10 +182,10 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 
 // waitingFor describes what a transient state waits for.
 func (c *unitCommand) waitingFor(unit *v1alpha1.Unit, state, toward v1alpha1.UnitState) string {
-	if running := client.RunningSequence(unit); running != nil {
-		return client.Clean(running.Describe())
+	if running := frontend.RunningSequence(unit); running != nil {
+		return frontend.Clean(running.Describe())
 	}
-	line := fmt.Sprintf("%s; waiting for %s", client.OrUnknown(string(state)), toward)
+	line := fmt.Sprintf("%s; waiting for %s", frontend.OrUnknown(string(state)), toward)
 	if reason := explainTransient(unit); reason != "" {
 		line += ": " + reason
 	}
@@ -203,46 +203,46 @@ func explainTransient(unit *v1alpha1.Unit) string {
 		{v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse},
 		{v1alpha1.ConditionRuntimeReady, metav1.ConditionUnknown},
 	} {
-		if found := client.FindCondition(unit, check.kind, check.status); found != nil {
+		if found := frontend.FindCondition(unit, check.kind, check.status); found != nil {
 			return describeReason(found)
 		}
 	}
-	pending := client.FindCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionUnknown)
-	if pending != nil && client.RunningSequence(unit) == nil {
-		return client.Clean(pending.Message)
+	pending := frontend.FindCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionUnknown)
+	if pending != nil && frontend.RunningSequence(unit) == nil {
+		return frontend.Clean(pending.Message)
 	}
 	return ""
 }
 
 func describeReason(condition *metav1.Condition) string {
-	return client.Clean(strings.TrimSpace(condition.Reason + " " + condition.Message))
+	return frontend.Clean(strings.TrimSpace(condition.Reason + " " + condition.Message))
 }
 
 func (c *unitCommand) timedOut(unit *v1alpha1.Unit, done bool, toward v1alpha1.UnitState) error {
 	limit := c.waitLimit(unit)
 	if !done {
-		return client.NewUnfinished(fmt.Sprintf("%s was accepted but not executed within %s", c.command, limit), c.unitAdvice())
+		return frontend.NewUnfinished(fmt.Sprintf("%s was accepted but not executed within %s", c.command, limit), c.unitAdvice())
 	}
 	problem := fmt.Sprintf("%s was executed, but the Unit is not %s after %s", c.command, toward, limit)
 	if unit != nil {
 		problem = fmt.Sprintf("%s was executed, but the Unit is still %s after %s",
-			c.command, client.OrUnknown(string(unit.Status.State)), limit)
+			c.command, frontend.OrUnknown(string(unit.Status.State)), limit)
 		if cause := explainTransient(unit); cause != "" {
 			problem += ": " + cause
-		} else if running := client.RunningSequence(unit); running != nil {
-			problem += ": " + client.Clean(running.Describe())
+		} else if running := frontend.RunningSequence(unit); running != nil {
+			problem += ": " + frontend.Clean(running.Describe())
 		}
 	}
-	return client.NewUnfinished(problem, "The command stays valid. "+c.unitAdvice())
+	return frontend.NewUnfinished(problem, "The command stays valid. "+c.unitAdvice())
 }
 
 func (c *unitCommand) interrupted(done bool, state, toward v1alpha1.UnitState) error {
 	if !done {
-		return client.NewUnfinished(fmt.Sprintf("interrupted: %s was accepted but not executed yet", c.command),
+		return frontend.NewUnfinished(fmt.Sprintf("interrupted: %s was accepted but not executed yet", c.command),
 			"The command stays valid. "+c.unitAdvice())
 	}
-	return client.NewUnfinished(fmt.Sprintf("interrupted: %s was executed, and the Unit was %s on its way to %s",
-		c.command, client.OrUnknown(string(state)), toward),
+	return frontend.NewUnfinished(fmt.Sprintf("interrupted: %s was executed, and the Unit was %s on its way to %s",
+		c.command, frontend.OrUnknown(string(state)), toward),
 		"The Unit continues by itself. "+c.unitAdvice())
 }
 
@@ -274,5 +274,5 @@ func heldBy(unit *v1alpha1.Unit) string {
 	if modules := hold.Modules(); len(modules) > 0 {
 		line += joined + shortlist.Join(modules, shownModules)
 	}
-	return client.Clean(line)
+	return frontend.Clean(line)
 }

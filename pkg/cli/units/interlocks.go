@@ -5,16 +5,16 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // describeInterlock returns a text such as "tripped 5m ago: tank/level is 93 %, above 90", without the bypass.
-func describeInterlock(i client.Interlock, now time.Time) string {
+func describeInterlock(i frontend.Interlock, now time.Time) string {
 	if i.Trip != nil {
 		text := i.State
 		switch at := i.Trip.TrippedAt; {
 		case at == nil:
-		case i.State == client.InterlockBlind:
+		case i.State == frontend.InterlockBlind:
 			text += " for " + terminal.Age(now, *at)
 		default:
 			text += " " + terminal.Age(now, *at) + " ago"

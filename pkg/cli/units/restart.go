@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -27,13 +27,13 @@ func (c *unitCommand) checkRestartFlags(cmd *cobra.Command) error {
 	changesRun := c.manual || c.override || len(c.assignments) > 0
 	switch hasSelector := cmd.Flags().Changed("selector"); {
 	case hasSelector && !c.heldByDevices:
-		return client.NewError("nothing was sent: -l needs --held-by-devices", "Add it, or name the Units.")
+		return frontend.NewError("nothing was sent: -l needs --held-by-devices", "Add it, or name the Units.")
 	case hasSelector && strings.TrimSpace(c.selector.String()) == "":
-		return client.NewError("nothing was sent: the selector of -l is empty", "Name the labels, or remove -l.")
+		return frontend.NewError("nothing was sent: the selector of -l is empty", "Name the labels, or remove -l.")
 	case c.heldByDevices && len(c.names) > 0:
-		return client.NewError("nothing was sent: names and --held-by-devices exclude each other", "Use only one of them.")
+		return frontend.NewError("nothing was sent: names and --held-by-devices exclude each other", "Use only one of them.")
 	case c.several() && changesRun:
-		return client.NewError("nothing was sent: --manual, --override and --set are only for one Unit", "Restart that Unit separately.")
+		return frontend.NewError("nothing was sent: --manual, --override and --set are only for one Unit", "Restart that Unit separately.")
 	default:
 		return nil
 	}
@@ -50,7 +50,7 @@ func (c *unitCommand) restartSeveral(ctx context.Context) error {
 		return err
 	}
 	if len(selected) == 0 {
-		fmt.Fprintf(c.messages, "No selected Unit in %s is held only by devices.\n", client.DescribeNamespace(c.Namespace))
+		fmt.Fprintf(c.messages, "No selected Unit in %s is held only by devices.\n", frontend.DescribeNamespace(c.Namespace))
 	}
 	if err := c.confirmRestart(selected); err != nil {
 		return err
@@ -62,7 +62,7 @@ func (c *unitCommand) restartSeveral(ctx context.Context) error {
 	results := make([]unitResult, len(selected))
 	for i, unit := range selected {
 		if ctx.Err() != nil {
-			unit.invalid = client.NewError("interrupted: RESTART was not sent", "")
+			unit.invalid = frontend.NewError("interrupted: RESTART was not sent", "")
 		}
 		shared.show(fmt.Sprintf("restarting %s, %d of %d", unit.name, i+1, len(selected)))
 		results[i] = c.runSelected(ctx, unit, shared)
@@ -82,12 +82,12 @@ func (c *unitCommand) readNamed(ctx context.Context) ([]selectedUnit, error) {
 }
 
 func (c *unitCommand) readHeld(ctx context.Context, name string) (*v1alpha1.Unit, error) {
-	unit, err := client.GetUnit(ctx, c.Target, name)
+	unit, err := frontend.GetUnit(ctx, c.Target, name)
 	if err != nil {
-		return nil, client.ReadRequest("read the Unit, so RESTART was not sent", c.Namespace, name).Explain(err)
+		return nil, frontend.ReadRequest("read the Unit, so RESTART was not sent", c.Namespace, name).Explain(err)
 	}
-	if why := client.ExcludedFromGroup(unit); why != "" {
-		return nil, client.NewError("RESTART was not sent: "+why, "Check it with: "+client.PluginCommand(c.Namespace, "status", name))
+	if why := frontend.ExcludedFromGroup(unit); why != "" {
+		return nil, frontend.NewError("RESTART was not sent: "+why, "Check it with: "+frontend.PluginCommand(c.Namespace, "status", name))
 	}
 	return unit, nil
 }
@@ -96,13 +96,13 @@ func (c *unitCommand) readHeld(ctx context.Context, name string) (*v1alpha1.Unit
 func (c *unitCommand) readHeldByDevices(ctx context.Context) ([]selectedUnit, error) {
 	list, err := c.listUnits(ctx, c.Namespace)
 	if err != nil {
-		return nil, client.Explain(err, "list the Units, so RESTART was not sent",
+		return nil, frontend.Explain(err, "list the Units, so RESTART was not sent",
 			"list on units for --held-by-devices. Name the Units instead")
 	}
 	slices.SortFunc(list.Items, func(a, b v1alpha1.Unit) int { return strings.Compare(a.Name, b.Name) })
 	var selected []selectedUnit
 	for _, unit := range list.Items {
-		switch why := client.ExcludedFromRecovery(&unit); {
+		switch why := frontend.ExcludedFromRecovery(&unit); {
 		case why == "":
 			selected = append(selected, selectedUnit{namespace: unit.Namespace, name: unit.Name, held: &unit})
 		case isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held:
@@ -117,8 +117,8 @@ func (c *unitCommand) confirmRestart(selected []selectedUnit) error {
 	held := slices.DeleteFunc(slices.Clone(selected), func(unit selectedUnit) bool { return unit.held == nil })
 	now := c.Clock.Now()
 	for _, unit := range held {
-		for _, override := range client.ActiveOverrides(unit.held.Status.TimedOverrides, now) {
-			c.Warn("%s: %s", unit.name, client.DescribeOverride(unit.name, override, now))
+		for _, override := range frontend.ActiveOverrides(unit.held.Status.TimedOverrides, now) {
+			c.Warn("%s: %s", unit.name, frontend.DescribeOverride(unit.name, override, now))
 		}
 	}
 	if c.yes || len(held) == 0 {
@@ -131,9 +131,9 @@ func (c *unitCommand) confirmRestart(selected []selectedUnit) error {
 		status := &unit.held.Status
 		blocker := "none"
 		if len(status.Blockers) > 0 {
-			blocker = client.Clean(status.Blockers[0].Message)
+			blocker = frontend.Clean(status.Blockers[0].Message)
 		}
-		table.Add(terminal.Cells(unit.name, client.DescribeCauses(status.Hold.Causes), blocker)...)
+		table.Add(terminal.Cells(unit.name, frontend.DescribeCauses(status.Hold.Causes), blocker)...)
 	}
 	dialog := c.Terminal
 	dialog.Out = c.messages

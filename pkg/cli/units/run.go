@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -42,17 +42,17 @@ func (c *unitCommand) beginsManualRun() bool { return c.manual && c.starts }
 // parse checks the form of the flags. The server checks names and ranges.
 func (o *runOptions) parse(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("for") && !o.manual {
-		return client.NewError("nothing was sent: --for is the length of a manual run", "Add --manual, or remove --for.")
+		return frontend.NewError("nothing was sent: --for is the length of a manual run", "Add --manual, or remove --for.")
 	}
 	for _, assignment := range o.assignments {
 		name, text, _ := strings.Cut(assignment, "=")
 		value, err := strconv.ParseFloat(text, 64)
 		if name == "" || err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
-			return client.NewError(fmt.Sprintf("nothing was sent: --set %q is not NAME=NUMBER", assignment),
+			return frontend.NewError(fmt.Sprintf("nothing was sent: --set %q is not NAME=NUMBER", assignment),
 				"Write the number without its unit, for example: --set size=40")
 		}
 		if slices.ContainsFunc(o.parameters, func(set v1alpha1.ParameterValue) bool { return set.Name == name }) {
-			return client.NewError(fmt.Sprintf("nothing was sent: parameter %q has two values", name), "Remove one --set.")
+			return frontend.NewError(fmt.Sprintf("nothing was sent: parameter %q has two values", name), "Remove one --set.")
 		}
 		o.parameters = append(o.parameters, v1alpha1.ParameterValue{Name: name, Value: value})
 	}
@@ -66,14 +66,14 @@ func (c *unitCommand) completeParameters(cmd *cobra.Command, args []string, pref
 	if err != nil {
 		return nil, directive
 	}
-	return c.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
-		unit, err := client.GetUnit(ctx, t, name)
+	return c.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
+		unit, err := frontend.GetUnit(ctx, t, name)
 		if err != nil {
 			return nil, err
 		}
 		for _, declared := range unit.Spec.Parameters {
 			if strings.HasPrefix(declared.Name, prefix) {
-				out = append(out, cobra.CompletionWithDesc(declared.Name+"=", client.Clean(plantconfig.DescribeRange(declared))))
+				out = append(out, cobra.CompletionWithDesc(declared.Name+"=", frontend.Clean(plantconfig.DescribeRange(declared))))
 			}
 		}
 		return out, nil
@@ -83,7 +83,7 @@ func (c *unitCommand) completeParameters(cmd *cobra.Command, args []string, pref
 // printManualRun prints the end and the limits of the manual run that the command has begun.
 func (c *unitCommand) printManualRun(ctx context.Context) {
 	// The command does not need the right to read Units.
-	if unit, err := client.GetUnit(ctx, c.Target, c.unit); err == nil {
+	if unit, err := frontend.GetUnit(ctx, c.Target, c.unit); err == nil {
 		for _, detail := range manualDetails(unit, c.Clock.Now()) {
 			c.Warn("%s", detail.Text)
 		}
@@ -99,7 +99,7 @@ func manualDetails(unit *v1alpha1.Unit, now time.Time) []Detail {
 	left := terminal.Age(manual.Until.Time, metav1.NewTime(now))
 	text := fmt.Sprintf("MANUAL until %s (%s left); then the Unit is held", endOf(manual, now), left)
 	all := []Detail{newDetail("Mode", text, terminal.Warning)}
-	for _, interlock := range client.Interlocks(unit, now) {
+	for _, interlock := range frontend.Interlocks(unit, now) {
 		if interlock.Tolerated {
 			text := fmt.Sprintf("until %s clears, you can switch on only %s", interlock.Name, strings.Join(interlock.Allows, ", "))
 			all = append(all, newDetail("Tolerated", text, terminal.Warning))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: E-10
@@ -88,7 +88,7 @@ func TestRunFlagsAreCompleted(t *testing.T) {
 func TestDetailsShowWholeConditions(t *testing.T) {
 	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.WithSize, plugintest.Overfilled, plugintest.InState(v1alpha1.UnitIdle))
 	unit.Spec.Interlocks[1].And = []v1alpha1.TagComparison{{Tag: "plc/state", In: []string{"6"}}, {Tag: "tank/level", BelowTag: "tank/low"}}
-	texts := client.Texts{{ControlModule: "plc", Name: "state"}: {"6": "Execute"}}
+	texts := frontend.Texts{{ControlModule: "plc", Name: "state"}: {"6": "Execute"}}
 	shown := fmt.Sprint(Details(texts.Label(unit), plugintest.Now()))
 	for _, want := range []string{"60 l (10 to 80 l)", "and plc/state is 6 (Execute)", "and tank/level is below tank/low"} {
 		assert.Contains(t, shown, want)

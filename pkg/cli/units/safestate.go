@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -23,8 +23,8 @@ const CheckAfterSequence = "The equipment may have missed steps. Check it."
 
 // describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2". The Unit must have the condition SafeState.
 func describeSafeState(unit *v1alpha1.Unit) string {
-	safe := client.SafeState(unit)
-	return client.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", client.SafeStateLabel(unit), safe.Reason, safe.Message), ": "))
+	safe := frontend.SafeState(unit)
+	return frontend.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", frontend.SafeStateLabel(unit), safe.Reason, safe.Message), ": "))
 }
 
 // endsSafe reports whether the command ends in the safe state.
@@ -46,13 +46,13 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) err
 	}
 	limit := c.timeout
 	for {
-		unit, err := client.GetUnit(ctx, c.Target, c.unit)
-		if err != nil && !client.Retriable(err) {
+		unit, err := frontend.GetUnit(ctx, c.Target, c.unit)
+		if err != nil && !frontend.Retriable(err) {
 			return c.unconfirmed(err)
 		}
 		if err == nil {
 			limit = c.waitLimit(unit)
-			safe := client.SafeState(unit)
+			safe := frontend.SafeState(unit)
 			if safe == nil {
 				return c.unconfirmed(fmt.Errorf("the Unit is %s now", unit.Status.State))
 			}
@@ -63,7 +63,7 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) err
 			c.warnIfUnsafe(unit)
 			err = errors.New(cmp.Or(safe.Message, safe.Reason))
 		}
-		c.progress.Show(0, 0, "waiting for the safe state: "+client.Clean(err.Error()))
+		c.progress.Show(0, 0, "waiting for the safe state: "+frontend.Clean(err.Error()))
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
 			return c.unconfirmed(err)
 		}
@@ -75,7 +75,7 @@ func (c *unitCommand) warnIfUnsafe(unit *v1alpha1.Unit) {
 	if unit == nil || !c.endsSafe() {
 		return
 	}
-	if unsafe := client.Unsafe(unit); unsafe != nil && c.warnedOf != unsafe.Reason {
+	if unsafe := frontend.Unsafe(unit); unsafe != nil && c.warnedOf != unsafe.Reason {
 		c.warnedOf = unsafe.Reason
 		c.progress.End()
 		c.Warn("%s", describeSafeState(unit))
@@ -85,18 +85,18 @@ func (c *unitCommand) warnIfUnsafe(unit *v1alpha1.Unit) {
 
 // checkSafeState returns an error unless the condition is true.
 func (c *unitCommand) checkSafeState(unit *v1alpha1.Unit, safe *metav1.Condition) error {
-	c.safeState = client.SafeStateLabel(unit)
+	c.safeState = frontend.SafeStateLabel(unit)
 	if failed := FailedSequence(unit); failed != nil {
 		c.Warn("the %s. %s", failed.Describe(), CheckAfterSequence)
 	}
-	problem := fmt.Sprintf("the Unit is %s, but %s", client.OrUnknown(string(unit.Status.State)), describeSafeState(unit))
+	problem := fmt.Sprintf("the Unit is %s, but %s", frontend.OrUnknown(string(unit.Status.State)), describeSafeState(unit))
 	switch {
 	case safe.Status == metav1.ConditionFalse:
-		return client.NewUnfinished(problem, c.adviceIfUnsafe(unit))
+		return frontend.NewUnfinished(problem, c.adviceIfUnsafe(unit))
 	case unit.Status.FailedStop.Latched():
-		return client.NewUnfinished("the stop has failed: "+client.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
+		return frontend.NewUnfinished("the stop has failed: "+frontend.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
 	case safe.Status != metav1.ConditionTrue:
-		return client.NewUnfinished(problem, "Check locally that the equipment is safe.")
+		return frontend.NewUnfinished(problem, "Check locally that the equipment is safe.")
 	case safe.Reason == v1alpha1.ReasonNothingToStop:
 		c.Warn("the Unit has neither hold values nor safeWhen. All outputs keep their values.")
 	}
@@ -104,5 +104,5 @@ func (c *unitCommand) checkSafeState(unit *v1alpha1.Unit, safe *metav1.Condition
 }
 
 func (c *unitCommand) unconfirmed(cause error) error {
-	return client.NewUnfinished("the safe state is unknown: "+client.Clean(cause.Error()), c.unitAdvice())
+	return frontend.NewUnfinished("the safe state is unknown: "+frontend.Clean(cause.Error()), c.unitAdvice())
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 var holdingCommands = map[string]v1alpha1.UnitState{"hold": v1alpha1.UnitHeld, "stop": v1alpha1.UnitStopped, "abort": v1alpha1.UnitAborted}
@@ -66,7 +66,7 @@ func TestCommandsWaitForSafeWithin(t *testing.T) {
 				s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(state), pending))
 				s.AnswerUnits(plugintest.Done(state), nil, nil).Run(t, command, "mixer")
 				assert.Equal(t, terminal.ExitUnfinished, s.Code, state)
-				assert.Equal(t, 5*time.Minute+client.CommandTimeout, s.Clock.Since(plugintest.Now()), state)
+				assert.Equal(t, 5*time.Minute+frontend.CommandTimeout, s.Clock.Since(plugintest.Now()), state)
 			}
 		})
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // selection has the arguments and flags that choose the Units of a command.
@@ -70,12 +70,12 @@ func (c *unitCommand) readArguments(cmd *cobra.Command, args []string) (err erro
 	}
 	switch {
 	case len(args) > 1 && !c.takesSeveral():
-		return client.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
+		return frontend.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
 			"Write: kubectl fieldplane "+c.name()+" UNIT")
 	case c.lists() && len(args) > 0, c.all && c.selector != "":
-		return client.NewError("nothing was sent: names, -l and --all exclude each other", "Use only one of them.")
+		return frontend.NewError("nothing was sent: names, -l and --all exclude each other", "Use only one of them.")
 	case c.everywhere && !c.lists():
-		return client.NewError("nothing was sent: -A needs -l or --all", "For named Units, choose the namespace with -n.")
+		return frontend.NewError("nothing was sent: -A needs -l or --all", "For named Units, choose the namespace with -n.")
 	case !c.several():
 		c.unit, err = ParseUnit(c.name()+" UNIT", args)
 	}
@@ -95,7 +95,7 @@ func (c *unitCommand) namedUnits() []selectedUnit {
 	for _, arg := range c.names {
 		name, err := ParseUnit(c.name()+" UNIT...", []string{arg})
 		if err != nil {
-			name = client.Clean(arg)
+			name = frontend.Clean(arg)
 		}
 		if unit := (selectedUnit{namespace: c.Namespace, name: name, invalid: err}); !slices.Contains(selected, unit) {
 			selected = append(selected, unit)
@@ -111,11 +111,11 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 	}
 	list, err := c.listUnits(ctx, namespace)
 	if err != nil {
-		return nil, client.Explain(err, fmt.Sprintf("list the Units, so %s was not sent", c.command),
+		return nil, frontend.Explain(err, fmt.Sprintf("list the Units, so %s was not sent", c.command),
 			"list on units for -l and --all. Name the Units instead")
 	}
 	if len(list.Items) == 0 {
-		return nil, client.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, client.DescribeNamespace(namespace)),
+		return nil, frontend.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, frontend.DescribeNamespace(namespace)),
 			"List them with: kubectl get units -A --show-labels")
 	}
 	var selected []selectedUnit
@@ -129,19 +129,19 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha1.UnitList, error) {
 	started := c.Clock.Now()
 	for first := true; ; first = false {
-		attempt, cancel := context.WithTimeout(ctx, client.AttemptTimeout)
+		attempt, cancel := context.WithTimeout(ctx, frontend.AttemptTimeout)
 		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector.String()})
 		cancel()
-		if !client.Retriable(err) || ctx.Err() != nil || c.Clock.Since(started) >= c.timeout {
+		if !frontend.Retriable(err) || ctx.Err() != nil || c.Clock.Since(started) >= c.timeout {
 			return list, err
 		}
 		if first {
-			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n", client.FirstLine(err))
+			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n", frontend.FirstLine(err))
 			if c.command.Stops() {
 				fmt.Fprintln(c.ErrOut, StopLocally)
 			}
 		}
-		if c.Pause(ctx, client.PollInterval) != nil {
+		if c.Pause(ctx, frontend.PollInterval) != nil {
 			return nil, err
 		}
 	}

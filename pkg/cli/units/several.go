@@ -14,7 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // readSpacing is the least average time between the reads of all Units. Many reads must not keep the server from the commands.
@@ -83,7 +83,7 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 	single.progress = single.NewProgress()
 	single.ErrOut = unitWriter{shared, c.ErrOut, label}
 	if unit.held != nil {
-		single.confirmedHold = client.HoldVersion(unit.held)
+		single.confirmedHold = frontend.HoldVersion(unit.held)
 	}
 
 	result := unitResult{Namespace: unit.namespace, Name: unit.name}
@@ -101,9 +101,9 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 		result.Message = single.result(response)
 		return result
 	}
-	result.Message = "ERROR: " + client.FirstLine(err)
+	result.Message = "ERROR: " + frontend.FirstLine(err)
 	fmt.Fprintln(unitWriter{shared, c.messages, label}, result.Message)
-	if failure, ok := errors.AsType[*client.Error](err); ok {
+	if failure, ok := errors.AsType[*frontend.Error](err); ok {
 		fmt.Fprint(single.ErrOut, failure.Advice)
 	}
 	return result
@@ -146,9 +146,9 @@ func (c *unitCommand) summarize(results []unitResult) error {
 		advice += fmt.Sprintf("\nTo repeat it for one Unit: kubectl fieldplane %s UNIT -n NAMESPACE", c.name())
 	}
 	if slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed }) {
-		return client.NewUnfinished(problem, advice)
+		return frontend.NewUnfinished(problem, advice)
 	}
-	return client.NewError(problem, "Nothing changed. "+advice)
+	return frontend.NewError(problem, "Nothing changed. "+advice)
 }
 
 // sharedTerminal keeps the lines of several Units and their common progress apart.

@@ -25,7 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -143,7 +143,7 @@ func TestNoHoldWaitsForAnother(t *testing.T) {
 	streams, _, out, _ := genericiooptions.NewTestIOStreams()
 	cmd := plugintest.Root(Commands)(connection.Environment{
 		Terminal: terminal.New(streams),
-		Connect:  func() (client.Target, error) { return target, nil },
+		Connect:  func() (frontend.Target, error) { return target, nil },
 		NewID:    func() string { return "id" },
 	})
 	args := []string{"hold", "--no-wait"}

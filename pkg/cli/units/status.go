@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
@@ -43,10 +43,10 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	if alarm && inUse {
 		rank = min(rank, RankUnhealthy)
 	}
-	if client.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
+	if frontend.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		rank = RankAlarm
 	}
-	if client.Unsafe(unit) != nil || FailedSequence(unit) != nil {
+	if frontend.Unsafe(unit) != nil || FailedSequence(unit) != nil {
 		rank = RankAlarm
 		alarm = true
 	}
@@ -83,7 +83,7 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	if status.LastCommand != nil {
 		last = describeRecord(status.LastCommand, now)
 	}
-	row.Wide = terminal.Cells(client.RunID(unit), client.DescribeParameters(unit), unit.Spec.Description, status.RuntimePodName, last)
+	row.Wide = terminal.Cells(frontend.RunID(unit), frontend.DescribeParameters(unit), unit.Spec.Description, status.RuntimePodName, last)
 	return row
 }
 
@@ -96,7 +96,7 @@ func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {
 	if record.Message != "" && record.Outcome != v1alpha1.CommandDone {
 		line += ": " + record.Message
 	}
-	return client.Clean(line)
+	return frontend.Clean(line)
 }
 
 func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
@@ -128,20 +128,20 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 	if unit.Status.FailedStop.Latched() {
 		notes = append(notes, "needs CLEAR")
 	}
-	switch safe := client.SafeState(unit); {
+	switch safe := frontend.SafeState(unit); {
 	case safe == nil || safe.Status == metav1.ConditionTrue:
 	case safe.Status == metav1.ConditionFalse:
-		notes = append(notes, fmt.Sprintf("%s (%s)", client.SafeStateLabel(unit), safe.Reason))
+		notes = append(notes, fmt.Sprintf("%s (%s)", frontend.SafeStateLabel(unit), safe.Reason))
 	default:
-		notes = append(notes, "safe state "+client.SafeStateLabel(unit))
+		notes = append(notes, "safe state "+frontend.SafeStateLabel(unit))
 	}
-	if running := client.RunningSequence(unit); running != nil {
+	if running := frontend.RunningSequence(unit); running != nil {
 		notes = append(notes, fmt.Sprintf("step %d of %d", running.Step, running.Steps))
 	}
 	if failed := FailedSequence(unit); failed != nil {
 		notes = append(notes, string(failed.Name)+" sequence failed")
 	}
-	for _, interlock := range client.Interlocks(unit, now) {
+	for _, interlock := range frontend.Interlocks(unit, now) {
 		switch {
 		case interlock.Bypass != nil:
 			notes = append(notes, interlock.Name+" bypassed")
@@ -160,10 +160,10 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 		notes = append(notes, "stop owed to "+device)
 		urgent = true
 	}
-	if len(client.UnlockedFor(unit, now)) > 0 {
+	if len(frontend.UnlockedFor(unit, now)) > 0 {
 		notes = append(notes, "unlocked")
 	}
-	if client.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
+	if frontend.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		notes = append(notes, v1alpha1.ConditionTransientStateTimeout)
 		urgent = true
 	}
@@ -181,7 +181,7 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 		{v1alpha1.ConditionWatchdogFailed, metav1.ConditionTrue, true},
 		{v1alpha1.ConditionPublishing, metav1.ConditionFalse, false},
 	} {
-		found := client.FindCondition(unit, check.kind, check.status)
+		found := frontend.FindCondition(unit, check.kind, check.status)
 		if found == nil {
 			continue
 		}

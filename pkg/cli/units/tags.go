@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -53,11 +53,11 @@ const tagsInPage = 5000
 // tagsCommand is one run of tags.
 type tagsCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	unit string
 	// only selects ControlModules and tags; empty selects all.
-	only      client.TagSelection
+	only      frontend.TagSelection
 	watching  bool
 	output    terminal.Output
 	noHeaders bool
@@ -93,12 +93,12 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			}
 			switch {
 			case command.output.Format == "name" && command.watching:
-				return client.NewError("-o name cannot be used with -w", "Remove one of them.")
+				return frontend.NewError("-o name cannot be used with -w", "Remove one of them.")
 			case cmd.Flags().Changed("since") && command.watching:
-				return client.NewError("--since cannot be used with -w",
+				return frontend.NewError("--since cannot be used with -w",
 					"Remove one of them. The console shows trends that move: kubectl fieldplane console")
 			case cmd.Flags().Changed("since") && (command.since < runtimeapi.TrendInterval || command.since > runtimeapi.MaxSince):
-				return client.NewError(fmt.Sprintf("--since %s is not possible", command.since),
+				return frontend.NewError(fmt.Sprintf("--since %s is not possible", command.since),
 					"Use a time from 10s to 1h. Older values belong to a historian.")
 			}
 			if command.Target, err = env.Connect(); err != nil {
@@ -124,7 +124,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 
 // readDeclarations finds the roles and descriptions. A user who may not read ControlModules sees the values without them.
 func (c *tagsCommand) readDeclarations(ctx context.Context) {
-	reading, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	reading, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	controlModules, _ := controlModulesOf(reading, c.Target, c.unit)
 	c.roles = map[string]v1alpha1.TagRole{}
@@ -143,7 +143,7 @@ func (c *tagsCommand) readDeclarations(ctx context.Context) {
 }
 
 func (c *tagsCommand) listHint() string {
-	return "List its tags with: " + client.PluginCommand(c.Namespace, "tags", c.unit, "-o name")
+	return "List its tags with: " + frontend.PluginCommand(c.Namespace, "tags", c.unit, "-o name")
 }
 
 // description returns the description of CONTROLMODULE/TAG, or "".
@@ -155,7 +155,7 @@ func (c *tagsCommand) description(tag string) string {
 	return ""
 }
 
-func controlModulesOf(ctx context.Context, t client.Target, unit string) ([]v1alpha1.ControlModule, error) {
+func controlModulesOf(ctx context.Context, t frontend.Target, unit string) ([]v1alpha1.ControlModule, error) {
 	list, err := t.Client.PhysicalV1alpha1().ControlModules(t.Namespace).List(ctx, metav1.ListOptions{
 		FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit,
 	})
@@ -181,7 +181,7 @@ func (c *tagsCommand) show(ctx context.Context) error {
 		return missing
 	case c.output.Format == "name":
 		for _, tag := range tags.Items {
-			fmt.Fprintln(c.Out, client.Clean(tag.Tag))
+			fmt.Fprintln(c.Out, frontend.Clean(tag.Tag))
 		}
 		return missing
 	}
@@ -232,10 +232,10 @@ func (c *tagsCommand) options() v1alpha1.TagListOptions {
 
 // explain explains an error of the server. It refuses the trends of too many tags.
 func (c *tagsCommand) explain(err error) error {
-	explained := client.TagsRequest(c.Namespace, c.unit, "get").Explain(err)
-	if failed, ok := errors.AsType[*client.Error](explained); ok && c.since > 0 && apierrors.IsBadRequest(err) {
+	explained := frontend.TagsRequest(c.Namespace, c.unit, "get").Explain(err)
+	if failed, ok := errors.AsType[*frontend.Error](explained); ok && c.since > 0 && apierrors.IsBadRequest(err) {
 		failed.Advice = "Name ControlModules or tags: " +
-			client.PluginCommand(c.Namespace, "tags", c.unit, "CONTROLMODULE[/TAG]... --since 10m")
+			frontend.PluginCommand(c.Namespace, "tags", c.unit, "CONTROLMODULE[/TAG]... --since 10m")
 	}
 	return explained
 }
@@ -262,19 +262,19 @@ func (c *tagsCommand) explainEmpty() {
 func (c *tagsCommand) missing(tags []v1alpha1.TagValue) error {
 	var names []string
 	for _, only := range c.only {
-		if slices.ContainsFunc(tags, func(tag v1alpha1.TagValue) bool { return client.TagSelection{only}.Selects(tag.Tag) }) {
+		if slices.ContainsFunc(tags, func(tag v1alpha1.TagValue) bool { return frontend.TagSelection{only}.Selects(tag.Tag) }) {
 			continue
 		}
 		name := only.ControlModule
 		if only.Name != "" {
 			name = only.Path()
 		}
-		names = append(names, client.Clean(name))
+		names = append(names, frontend.Clean(name))
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	return client.NewError(fmt.Sprintf("Unit %s has no such tag: %s", c.unit, strings.Join(names, ", ")), c.listHint())
+	return frontend.NewError(fmt.Sprintf("Unit %s has no such tag: %s", c.unit, strings.Join(names, ", ")), c.listHint())
 }
 
 func tagName(controlModule, tag string) string { return controlModule + "/" + tag }
@@ -344,18 +344,18 @@ func completeTags(
 	if err != nil {
 		return nil, directive
 	}
-	return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+	return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 		controlModules, err := controlModulesOf(ctx, t, name)
 		if err != nil {
 			return nil, err
 		}
-		found := ifRead(client.GetUnit(ctx, t, name))
+		found := ifRead(frontend.GetUnit(ctx, t, name))
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
 				path := tagName(controlModule.Name, tag.Name)
 				if strings.HasPrefix(path+suffix, toComplete) && offers(found, path, v1alpha1.RoleOf(tag.Role, tag.HoldValue)) {
 					description := strings.TrimSpace(string(tag.DataType) + " " + tag.EngineeringUnit)
-					out = append(out, cobra.CompletionWithDesc(path+suffix, client.Clean(description)))
+					out = append(out, cobra.CompletionWithDesc(path+suffix, frontend.Clean(description)))
 				}
 			}
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Req: P-15
@@ -173,10 +173,10 @@ func TestLostStreamIsReconnected(t *testing.T) {
 		w.Tick(0).Show()
 
 		// Bookmarks show that the stream is alive. Without them, the plugin treats it as lost.
-		w.Tick(client.StreamSilence)
+		w.Tick(frontend.StreamSilence)
 		w.Send(second, watch.Bookmark, &v1alpha1.UnitTags{})
-		w.Tick(client.StreamQuiet).Show()
-		w.Tick(client.StreamSilence - client.StreamQuiet).Show()
+		w.Tick(frontend.StreamQuiet).Show()
+		w.Tick(frontend.StreamSilence - frontend.StreamQuiet).Show()
 		w.Tick(time.Second).Until("the server stopped sending").Show()
 		w.Send(third, watch.Added, changedTags(plugintest.Tag("pump-3", "speed", "8", v1alpha1.QualityGood)))
 		w.Tick(0).Show()
@@ -236,7 +236,7 @@ func TestUnansweredStreamIsRetried(t *testing.T) {
 		stream := s.Streaming()
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		<-asked
-		w.Tick(client.OpenTimeout + time.Second).Until("Connection lost").Tick(time.Second)
+		w.Tick(frontend.OpenTimeout + time.Second).Until("Connection lost").Tick(time.Second)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		w.Tick(0)
 		w.End(terminal.ExitDone)
@@ -346,7 +346,7 @@ func TestUnexpectedObjectClosesStream(t *testing.T) {
 func TestReconnectAttemptsBecomeSlower(t *testing.T) {
 	last := time.Duration(-1)
 	for failures := range 10 {
-		wait := client.RetryDelay(failures)
+		wait := frontend.RetryDelay(failures)
 		assert.GreaterOrEqual(t, wait, last, failures)
 		assert.LessOrEqual(t, wait, 5*time.Second, failures)
 		last = wait
@@ -361,8 +361,8 @@ func TestRoutineEndOfWatchShowsNoGap(t *testing.T) {
 		second := s.Streaming()
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
-		for range client.RoutineEnd / client.StreamQuiet {
-			w.Tick(client.StreamQuiet+time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
+		for range frontend.RoutineEnd / frontend.StreamQuiet {
+			w.Tick(frontend.StreamQuiet+time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
 		}
 		shown := w.Out.String()
 		stream.Stop()

@@ -12,22 +12,22 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // closingView is a view that has to end its output.
 type closingView interface {
-	client.TagView
-	close(board *client.TagBoard)
+	frontend.TagView
+	close(board *frontend.TagBoard)
 }
 
 // watch shows the tags until it is interrupted or the server refuses the stream.
 func (c *tagsCommand) watch(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	board := client.NewTagBoard(c.Clock.Now())
+	board := frontend.NewTagBoard(c.Clock.Now())
 	view := c.view()
-	err := client.FollowTags(ctx, c.Timers, c.Target, c.unit, c.only, board, view)
+	err := frontend.FollowTags(ctx, c.Timers, c.Target, c.unit, c.only, board, view)
 	view.close(board)
 	return err
 }
@@ -48,26 +48,26 @@ func (c *tagsCommand) view() closingView {
 // tagRemarks reports lost connections on ErrOut, so that Out has only values.
 type tagRemarks struct{ *tagsCommand }
 
-func (r tagRemarks) Lost(board *client.TagBoard) {
+func (r tagRemarks) Lost(board *frontend.TagBoard) {
 	fmt.Fprintf(r.ErrOut, "%s Connection lost: %s. The values above may be out of date. Connecting again.\n",
-		r.stamp(), client.Clean(board.StreamErr.Error()))
+		r.stamp(), frontend.Clean(board.StreamErr.Error()))
 }
 
-func (r tagRemarks) Found(_ *client.TagBoard, after time.Duration) {
+func (r tagRemarks) Found(_ *frontend.TagBoard, after time.Duration) {
 	fmt.Fprintf(r.ErrOut,
 		"%s Connected again after %s.\n", r.stamp(), terminal.Age(r.Clock.Now(), metav1.NewTime(r.Clock.Now().Add(-after))))
 }
 
-func (tagRemarks) Frame(*client.TagBoard) error { return nil }
+func (tagRemarks) Frame(*frontend.TagBoard) error { return nil }
 
-func (tagRemarks) close(*client.TagBoard) {}
+func (tagRemarks) close(*frontend.TagBoard) {}
 
 func (r tagRemarks) stamp() string { return r.Clock.Now().UTC().Format(terminal.TimeFormat) }
 
 // tagObjects writes every event as an object.
 type tagObjects struct{ tagRemarks }
 
-func (v *tagObjects) Changed(_ *client.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
+func (v *tagObjects) Changed(_ *frontend.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
 	if event == watch.Bookmark {
 		return nil
 	}
@@ -87,7 +87,7 @@ type tagLines struct {
 	started bool
 }
 
-func (v *tagLines) Changed(board *client.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
+func (v *tagLines) Changed(board *frontend.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
 	if event == watch.Bookmark {
 		return nil
 	}
@@ -141,13 +141,13 @@ type tagScreen struct {
 }
 
 // The next frame shows the change.
-func (*tagScreen) Changed(*client.TagBoard, watch.EventType, *v1alpha1.UnitTags) error { return nil }
+func (*tagScreen) Changed(*frontend.TagBoard, watch.EventType, *v1alpha1.UnitTags) error { return nil }
 
-func (*tagScreen) Lost(*client.TagBoard) {}
+func (*tagScreen) Lost(*frontend.TagBoard) {}
 
-func (*tagScreen) Found(*client.TagBoard, time.Duration) {}
+func (*tagScreen) Found(*frontend.TagBoard, time.Duration) {}
 
-func (v *tagScreen) Frame(board *client.TagBoard) error {
+func (v *tagScreen) Frame(board *frontend.TagBoard) error {
 	width, height := v.display.Size()
 	now := terminal.Frame{Changes: board.Changes, Second: v.Clock.Now().Unix(), Width: width, Height: height}
 	if now == v.drawn {
@@ -158,7 +158,7 @@ func (v *tagScreen) Frame(board *client.TagBoard) error {
 }
 
 // close prints the last frame as normal lines.
-func (v *tagScreen) close(board *client.TagBoard) {
+func (v *tagScreen) close(board *frontend.TagBoard) {
 	v.screen.Close()
 	if !board.Known {
 		return
@@ -172,12 +172,12 @@ func (v *tagScreen) close(board *client.TagBoard) {
 }
 
 // render returns the lines for a terminal of this size.
-func (v *tagScreen) render(board *client.TagBoard, stream terminal.Line, width, height int) []terminal.Line {
+func (v *tagScreen) render(board *frontend.TagBoard, stream terminal.Line, width, height int) []terminal.Line {
 	keys := board.Sorted()
 	now := v.Clock.Now()
 	lines := terminal.Fit(width,
 		terminal.LeftAndRight(terminal.Span{
-			Text: client.Clean(fmt.Sprintf("Unit %s/%s   %s", v.Namespace, v.unit, countTags(board, keys, now))), Tone: terminal.Heading,
+			Text: frontend.Clean(fmt.Sprintf("Unit %s/%s   %s", v.Namespace, v.unit, countTags(board, keys, now))), Tone: terminal.Heading,
 		}, now.Format("15:04:05"), width),
 		stream,
 	)
@@ -207,7 +207,7 @@ func (v *tagScreen) render(board *client.TagBoard, stream terminal.Line, width, 
 }
 
 // countHidden describes the tags for which the screen has no room.
-func (v *tagScreen) countHidden(board *client.TagBoard, hidden []v1alpha1.TagReference) terminal.Line {
+func (v *tagScreen) countHidden(board *frontend.TagBoard, hidden []v1alpha1.TagReference) terminal.Line {
 	_, uncertain, bad := board.Count(hidden)
 	note := fmt.Sprintf("%d more tags do not fit, %d of them not Good. Select some with CONTROLMODULE[/TAG].", len(hidden), uncertain+bad)
 	if uncertain+bad > 0 {
@@ -217,7 +217,7 @@ func (v *tagScreen) countHidden(board *client.TagBoard, hidden []v1alpha1.TagRef
 }
 
 // stream describes the state of the connection.
-func (v *tagScreen) stream(board *client.TagBoard, now time.Time) terminal.Line {
+func (v *tagScreen) stream(board *frontend.TagBoard, now time.Time) terminal.Line {
 	switch {
 	case board.Live && !board.Current(now):
 		return terminal.Line{{
@@ -233,20 +233,20 @@ func (v *tagScreen) stream(board *client.TagBoard, now time.Time) terminal.Line 
 		return terminal.Line{{Text: "Connecting.", Tone: terminal.Dim}}
 	case board.Known:
 		return terminal.Line{{
-			Text: client.Clean(fmt.Sprintf("CONNECTION LOST %s ago. These are the last known values. Connecting again: %s",
+			Text: frontend.Clean(fmt.Sprintf("CONNECTION LOST %s ago. These are the last known values. Connecting again: %s",
 				terminal.Age(now, metav1.NewTime(board.LostAt)), board.StreamErr)),
 			Tone: terminal.Alarm,
 		}}
 	default:
 		return terminal.Line{{
-			Text: client.Clean(fmt.Sprintf("Not connected for %s. Connecting again: %s",
+			Text: frontend.Clean(fmt.Sprintf("Not connected for %s. Connecting again: %s",
 				terminal.Age(now, metav1.NewTime(board.LostAt)), board.StreamErr)),
 			Tone: terminal.Alarm,
 		}}
 	}
 }
 
-func countTags(board *client.TagBoard, keys []v1alpha1.TagReference, now time.Time) string {
+func countTags(board *frontend.TagBoard, keys []v1alpha1.TagReference, now time.Time) string {
 	if !board.Known {
 		return ""
 	}

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -15,9 +15,9 @@ import (
 const textsTimeout = 2 * time.Second
 
 // ReadTexts returns the texts of the tags that a Unit's conditions and steps use. It leaves out what it cannot read.
-func ReadTexts(ctx context.Context, t client.Target, unit *v1alpha1.Unit) client.Texts {
-	texts := client.Texts{}
-	references := client.NamedValues(unit)
+func ReadTexts(ctx context.Context, t frontend.Target, unit *v1alpha1.Unit) frontend.Texts {
+	texts := frontend.Texts{}
+	references := frontend.NamedValues(unit)
 	if len(references) == 0 {
 		return texts
 	}
@@ -37,7 +37,7 @@ func ReadTexts(ctx context.Context, t client.Target, unit *v1alpha1.Unit) client
 }
 
 // specLookup reads IOModules with their profiles. It leaves out what it cannot read.
-func specLookup(ctx context.Context, t client.Target, namespace string) plantconfig.SpecLookup {
+func specLookup(ctx context.Context, t frontend.Target, namespace string) plantconfig.SpecLookup {
 	physical := t.Client.PhysicalV1alpha1()
 	moduleOf := func(name string) *v1alpha1.IOModule {
 		ctx, cancel := context.WithTimeout(ctx, textsTimeout)

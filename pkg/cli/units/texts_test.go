@@ -7,13 +7,13 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // Req: E-02
 func TestLabelAddsTextsToCopy(t *testing.T) {
-	texts := client.Texts{
+	texts := frontend.Texts{
 		runtimeapi.ParseTagKey("pump-3/speed"): {"0": "Off"}, runtimeapi.ParseTagKey("plc/state"): {"1": "On", "17": "Complete"},
 	}
 	unit := plugintest.Mixer(plugintest.WithLogic)

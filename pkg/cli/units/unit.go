@@ -11,14 +11,14 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // ParseUnit reads the first argument of a command: UNIT or unit/UNIT.
 func ParseUnit(form string, args []string) (string, error) {
 	form = "Write: kubectl fieldplane " + form + ". List them with: kubectl get units -A"
 	if len(args) == 0 {
-		return "", client.NewError("the Unit is missing", form)
+		return "", frontend.NewError("the Unit is missing", form)
 	}
 	kind, name, qualified := strings.Cut(args[0], "/")
 	if !qualified {
@@ -29,10 +29,10 @@ func ParseUnit(form string, args []string) (string, error) {
 	otherGroup := group != "" && group != v1alpha1.GroupName
 	otherResource := resource != "unit" && resource != "units" && resource != "un"
 	if otherGroup || otherResource {
-		return "", client.NewError(fmt.Sprintf("the command needs a Unit, not %q", kind), form)
+		return "", frontend.NewError(fmt.Sprintf("the command needs a Unit, not %q", kind), form)
 	}
 	if problems := validation.IsDNS1123Subdomain(name); len(problems) > 0 {
-		return "", client.NewError(fmt.Sprintf("%q is not the name of a Unit", name), form)
+		return "", frontend.NewError(fmt.Sprintf("%q is not the name of a Unit", name), form)
 	}
 	return name, nil
 }
@@ -46,7 +46,7 @@ func OptionalUnit(name *string) cobra.PositionalArgs {
 			form := strings.TrimPrefix(cmd.UseLine(), cmd.Root().DisplayName()+" ")
 			*name, err = ParseUnit(strings.TrimSuffix(form, " [flags]"), args)
 		default:
-			err = client.NewError(fmt.Sprintf("%s takes one Unit, but got %q too", cmd.Name(), args[1]),
+			err = frontend.NewError(fmt.Sprintf("%s takes one Unit, but got %q too", cmd.Name(), args[1]),
 				"See "+cmd.CommandPath()+" --help")
 		}
 		return err
@@ -69,7 +69,7 @@ func CompleteOneUnit(env connection.Environment, offers func(*v1alpha1.Unit) boo
 func CompleteUnits(
 	env connection.Environment, cmd *cobra.Command, toComplete string, offers func(*v1alpha1.Unit) bool,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
-	return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+	return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 		list, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).List(ctx, metav1.ListOptions{})
 		if err != nil {
 			return nil, err

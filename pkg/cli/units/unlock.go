@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/overrides"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const unlockLong = `Let one user edit or delete a Unit and its parts for a limited time, even while it is active or not safe. Edits apply
@@ -27,7 +27,7 @@ const unlockExample = `  # Edit a running Unit yourself
 func newUnlockCommand(env connection.Environment) *cobra.Command {
 	c := &overrides.Command{Environment: env, Type: v1alpha1.OverrideUnlock}
 	var account string
-	offers := func(unit *v1alpha1.Unit) bool { return !c.Ends() || len(client.UnlockedFor(unit, c.Clock.Now())) > 0 }
+	offers := func(unit *v1alpha1.Unit) bool { return !c.Ends() || len(frontend.UnlockedFor(unit, c.Clock.Now())) > 0 }
 	cmd := c.Bind(&cobra.Command{
 		Use:               "unlock UNIT",
 		Short:             "Allow edits of a Unit in use for a limited time",
@@ -37,12 +37,12 @@ func newUnlockCommand(env connection.Environment) *cobra.Command {
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			switch namespace, name, _ := strings.Cut(account, ":"); {
 			case len(args) != 1:
-				return client.NewError("unlock takes one Unit", "Write: kubectl fieldplane "+cmd.Use)
+				return frontend.NewError("unlock takes one Unit", "Write: kubectl fieldplane "+cmd.Use)
 			case !cmd.Flags().Changed("serviceaccount"):
 			case c.Subject != "":
-				return client.NewError("--editor cannot be used with --serviceaccount", "Remove one of them.")
+				return frontend.NewError("--editor cannot be used with --serviceaccount", "Remove one of them.")
 			case namespace == "" || name == "" || strings.Contains(name, ":"):
-				return client.NewError(fmt.Sprintf("--serviceaccount %q is not NAMESPACE:NAME", account),
+				return frontend.NewError(fmt.Sprintf("--serviceaccount %q is not NAMESPACE:NAME", account),
 					"Write, for example, flux-system:kustomize-controller. For other users, use --editor.")
 			default:
 				c.Subject = "system:serviceaccount:" + account

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -38,7 +38,7 @@ const writeExample = `  # Write one value
 // writeCommand is one run of write.
 type writeCommand struct {
 	connection.Environment
-	client.Target
+	frontend.Target
 
 	unit, reason string
 	assignments  []string
@@ -55,7 +55,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 0 {
 				return CompleteUnits(env, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
-					return len(client.WritableRoles(unit.Status.State)) > 0
+					return len(frontend.WritableRoles(unit.Status.State)) > 0
 				})
 			}
 			return completeTags(env, cmd, args[0], toComplete, "=", isWritable)
@@ -68,7 +68,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 			command.assignments = args[1:]
 			command.reason = strings.TrimSpace(command.reason)
 			if len(command.assignments) == 0 {
-				return client.NewError("the values are missing", "Write: kubectl fieldplane "+form)
+				return frontend.NewError("the values are missing", "Write: kubectl fieldplane "+form)
 			}
 			for _, assignment := range command.assignments {
 				if _, err := parseAssignment(assignment, nil); err != nil {
@@ -86,10 +86,10 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 // isWritable reports whether users can write a tag now. The Unit is nil if the user may not read it.
 func isWritable(unit *v1alpha1.Unit, name string, role v1alpha1.TagRole) bool {
 	if unit == nil {
-		return slices.Contains(client.WritableRoles(v1alpha1.UnitRunning), role)
+		return slices.Contains(frontend.WritableRoles(v1alpha1.UnitRunning), role)
 	}
-	reserved := role != v1alpha1.TagRoleSetpoint && slices.Contains(client.ReservedTags(unit), name)
-	return slices.Contains(client.WritableRoles(unit.Status.State), role) && !reserved
+	reserved := role != v1alpha1.TagRoleSetpoint && slices.Contains(frontend.ReservedTags(unit), name)
+	return slices.Contains(frontend.WritableRoles(unit.Status.State), role) && !reserved
 }
 
 // parseAssignment reads CONTROLMODULE/TAG=VALUE. A tag name may contain =, so declared names win.
@@ -104,7 +104,7 @@ func parseAssignment(assignment string, declared []v1alpha1.Tag) (v1alpha1.TagWr
 		}
 	}
 	if !ok || !assigned || controlModule == "" || name == "" {
-		return v1alpha1.TagWrite{}, client.NewError(fmt.Sprintf("%q is not CONTROLMODULE/TAG=VALUE", assignment),
+		return v1alpha1.TagWrite{}, frontend.NewError(fmt.Sprintf("%q is not CONTROLMODULE/TAG=VALUE", assignment),
 			"Name the ControlModule, its tag and the value, for example: pump-3/speed=1450")
 	}
 	return v1alpha1.TagWrite{Tag: tagName(controlModule, name), Value: value}, nil
@@ -119,7 +119,7 @@ func (w *writeCommand) run(ctx context.Context) error {
 		}
 		writes = append(writes, write)
 	}
-	if err := client.WriteTags(ctx, w.Target, w.unit, w.reason, writes); err != nil {
+	if err := frontend.WriteTags(ctx, w.Target, w.unit, w.reason, writes); err != nil {
 		return err
 	}
 	var written []string
@@ -136,7 +136,7 @@ func (w *writeCommand) parse(ctx context.Context, assignment string) (v1alpha1.T
 	if err != nil || strings.Count(assignment, "=") == 1 {
 		return write, err
 	}
-	reading, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	reading, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
 	name := runtimeapi.ParseTagKey(write.Tag).ControlModule
 	controlModule, err := w.Client.PhysicalV1alpha1().ControlModules(w.Namespace).Get(reading, name, metav1.GetOptions{})

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/talos/configcheck"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -115,7 +115,7 @@ func (v *validation) lint(ctx context.Context, set []object) {
 			// The cluster may have the object.
 			found.Severity = lint.Warning
 			name := fmt.Sprint(found.Err.BadValue)
-			if _, err := client.IncludedProfile(name); err == nil && found.Err.Field == "spec.profileRef.name" {
+			if _, err := frontend.IncludedProfile(name); err == nil && found.Err.Field == "spec.profileRef.name" {
 				found.Err.Detail = fmt.Sprintf("add the included profile: kubectl fieldplane profile show %s > %[1]s.yaml", name)
 			}
 		}

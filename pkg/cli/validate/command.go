@@ -14,7 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 )
 
@@ -93,7 +93,7 @@ func (v *validation) report(allowWarnings bool) error {
 	counts := map[lint.Severity]int{}
 	for _, f := range slices.CompactFunc(v.findings, func(a, b finding) bool { return compare(a, b) == 0 }) {
 		counts[f.severity]++
-		fmt.Fprintln(terminal.Verbatim(v.Out), client.Clean(fmt.Sprintf("%s:%d:%d: %s: %s", f.file, f.line, f.column, f.severity, f.text)))
+		fmt.Fprintln(terminal.Verbatim(v.Out), frontend.Clean(fmt.Sprintf("%s:%d:%d: %s: %s", f.file, f.line, f.column, f.severity, f.text)))
 	}
 	summary := fmt.Sprintf("%s and %s in %s", english.Plural(counts[lint.Error], "error", ""),
 		english.Plural(counts[lint.Warning], "warning", ""), english.Plural(v.total, "object", ""))
@@ -101,7 +101,7 @@ func (v *validation) report(allowWarnings bool) error {
 	case counts[lint.Error] > 0:
 		return errors.New(summary)
 	case v.total == 0:
-		return client.NewError("the input has no object of fieldplane", "Check the path, or the command that writes the input.")
+		return frontend.NewError("the input has no object of fieldplane", "Check the path, or the command that writes the input.")
 	case counts[lint.Warning] > 0 && !allowWarnings:
 		return errors.New(summary + "; to accept warnings, add --allow-warnings")
 	}

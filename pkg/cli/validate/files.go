@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/transform"
 	"sigs.k8s.io/yaml"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // maxFileBytes limits a file, and also a document after its aliases are replaced.
@@ -30,14 +30,14 @@ type file struct {
 func (v *validation) findFiles(names []string) ([]file, error) {
 	const advice = "Write: kubectl fieldplane validate -f FILE|DIR|-"
 	if len(names) == 0 {
-		return nil, client.NewError("no manifests are named", advice)
+		return nil, frontend.NewError("no manifests are named", advice)
 	}
 	var files []file
 	seen := map[string]bool{}
 	for _, name := range names {
 		found, err := v.read(name)
 		if err != nil {
-			return nil, client.NewError(client.Clean(err.Error()), advice)
+			return nil, frontend.NewError(frontend.Clean(err.Error()), advice)
 		}
 		for _, file := range found {
 			if file.path, _ = filepath.Abs(file.name); !seen[file.path] {
@@ -113,7 +113,7 @@ func (v *validation) patchesOf(folder string, text []byte) []string {
 }
 
 func (v *validation) note(skipped, command, folder string) {
-	fmt.Fprintf(v.ErrOut, "note: skipped the %s. Run: %s %s | kubectl fieldplane validate -f -\n", skipped, command, client.Clean(folder))
+	fmt.Fprintf(v.ErrOut, "note: skipped the %s. Run: %s %s | kubectl fieldplane validate -f -\n", skipped, command, frontend.Clean(folder))
 }
 
 func isFile(name string) bool {

@@ -11,8 +11,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 
@@ -51,7 +51,7 @@ func (s *Server) stationOf(r *http.Request, token string) (*acceptedStation, err
 		klog.FromContext(r.Context()).V(1).Info("Cannot check the token of a station", "err", err)
 		return nil, err
 	}
-	namespace, name, isStation := client.StationOfUser(user)
+	namespace, name, isStation := frontend.StationOfUser(user)
 	if !isStation {
 		return nil, errNoStation
 	}

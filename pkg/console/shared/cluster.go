@@ -18,7 +18,7 @@ import (
 	"golang.org/x/oauth2"
 	"k8s.io/client-go/rest"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -51,7 +51,7 @@ func (c Cluster) newLink() (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := client.NewDialer()
+	dialer := frontend.NewDialer()
 	transport.DialContext = dialer.DialContext
 	// A control plane that loses power closes no connection.
 	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: deadAfter / 2, PingTimeout: deadAfter / 2}
@@ -59,11 +59,11 @@ func (c Cluster) newLink() (*link, error) {
 }
 
 // as returns clients that send a token, and nothing that a browser has sent.
-func (l *link) as(token oauth2.TokenSource, namespace string) (client.Target, error) {
+func (l *link) as(token oauth2.TokenSource, namespace string) (frontend.Target, error) {
 	config := &rest.Config{
 		Host: l.url, Transport: &oauth2.Transport{Source: token, Base: l.transport}, WarningHandler: rest.NoWarnings{},
 	}
-	return client.NewTarget(config, namespace, l.close)
+	return frontend.NewTarget(config, namespace, l.close)
 }
 
 // reviewer asks the cluster who has a token. Anyone can make the console ask, so all questions share one link, and each sender has a
@@ -80,7 +80,7 @@ func newReviewer(cluster Cluster) *reviewer {
 
 // userOf returns the name that the cluster gives to the owner of a token, which came with a request.
 func (r *reviewer) userOf(request *http.Request, token string) (user string, err error) {
-	ctx, cancel := context.WithTimeout(request.Context(), client.ReadTimeout)
+	ctx, cancel := context.WithTimeout(request.Context(), frontend.ReadTimeout)
 	defer cancel()
 	host := hostOf(request.RemoteAddr)
 	err = r.issuers.run(ctx, host+" "+claimedIssuer(token), func() error {
@@ -139,7 +139,7 @@ func fixed(token string) oauth2.TokenSource {
 
 // transportWith returns a transport that trusts the certificates in a file. Without a file, it trusts those of the system.
 func transportWith(caFile string) (*http.Transport, error) {
-	transport := &http.Transport{ForceAttemptHTTP2: true, TLSHandshakeTimeout: client.ReadTimeout}
+	transport := &http.Transport{ForceAttemptHTTP2: true, TLSHandshakeTimeout: frontend.ReadTimeout}
 	if caFile == "" {
 		return transport, nil
 	}

@@ -14,7 +14,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 const (
@@ -69,7 +69,7 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 	address, err := s.Provider.loginURL(r.Context(), a)
 	if err != nil {
 		a.fail(w, http.StatusBadGateway, "The console cannot use the identity provider %s: %s. Stations work without it.",
-			s.Provider.Issuer, client.FirstLine(err))
+			s.Provider.Issuer, frontend.FirstLine(err))
 		return
 	}
 	setCookie(w, attemptCookie, string(a), attemptAge)
@@ -97,7 +97,7 @@ func (s *Server) serveCallback(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		a.fail(w, http.StatusBadGateway, "The console gets no valid token from %s: %s. If that happens again, an administrator must "+
-			"check the client %q and its secret.", s.Provider.Issuer, client.FirstLine(err), s.Provider.ClientID)
+			"check the client %q and its secret.", s.Provider.Issuer, frontend.FirstLine(err), s.Provider.ClientID)
 		return
 	}
 	person, err := s.reviewer.userOf(r, issued.id)

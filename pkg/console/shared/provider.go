@@ -12,7 +12,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // Provider is an OpenID Connect provider. The console uses the code flow with PKCE.
@@ -37,7 +37,7 @@ func (p *Provider) Trust(caFile string) error {
 	transport.Proxy = http.ProxyFromEnvironment
 	// Requests are rare, and a connection that has died in between would make them fail.
 	transport.DisableKeepAlives = true
-	p.client = &http.Client{Transport: transport, Timeout: client.ReadTimeout}
+	p.client = &http.Client{Transport: transport, Timeout: frontend.ReadTimeout}
 	return nil
 }
 

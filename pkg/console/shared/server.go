@@ -19,8 +19,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // At each of these limits, the oldest one ends. So a flood cannot lock out a screen that connects again.
@@ -68,7 +68,7 @@ type Server struct {
 func NewServer(options Options) *Server {
 	s := &Server{
 		Options:            options,
-		replica:            &console.Replica{Timers: client.RealTimers()},
+		replica:            &console.Replica{Timers: frontend.RealTimers()},
 		routes:             http.NewServeMux(),
 		reviewer:           newReviewer(options.Cluster),
 		connections:        roster{limit: maxConnections},
@@ -112,7 +112,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.Config) error {
 	server := &http.Server{
 		Handler: s, BaseContext: func(net.Listener) context.Context { return ctx }, ConnState: s.limitConnections(),
-		ReadTimeout: client.ReadTimeout, WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 32 << 10,
+		ReadTimeout: frontend.ReadTimeout, WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 32 << 10,
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	// Anyone who reaches the port could fill the log with failed handshakes.

@@ -28,8 +28,8 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
@@ -152,8 +152,8 @@ func (s *site) serve(t testing.TB) string {
 	t.Helper()
 	require.NoError(t, s.client.Tracker().Add(&physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: "site-b", Name: "filling"}}))
 	local := console.Local{
-		Timers: client.RealTimers(),
-		Target: client.Target{
+		Timers: frontend.RealTimers(),
+		Target: frontend.Target{
 			Client: s.client, Namespace: namespace, WatchTags: s.watchTags,
 			ReadChannels: func(context.Context, string, string, physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 				return &physical.IOModuleChannels{
@@ -162,7 +162,7 @@ func (s *site) serve(t testing.TB) string {
 					}},
 				}, nil
 			},
-			Live: client.Live{
+			Live: frontend.Live{
 				Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 					all := []string{"*"}
 					return authorizationv1.SubjectRulesReviewStatus{
@@ -193,7 +193,7 @@ func (s *site) serve(t testing.TB) string {
 }
 
 // accelerate makes the time of the console pass faster.
-func (s *site) accelerate(timers *client.Timers) {
+func (s *site) accelerate(timers *frontend.Timers) {
 	scaled := func(d time.Duration) time.Duration { return max(time.Duration(float64(d)/s.speed), time.Microsecond) }
 	pause := timers.Pause
 	ticks := timers.Ticks

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -49,7 +49,7 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 		// The machine may have an etcd that does not run.
 		return cmp.Or(r.failures(ctx, session), r.explain(err)), nil
 	case r.record.EtcdSeen:
-		return "", client.NewError("the machine has lost its etcd; init does not bootstrap a cluster twice",
+		return "", frontend.NewError("the machine has lost its etcd; init does not bootstrap a cluster twice",
 			"Restore etcd from a snapshot with talosctl. For a new cluster, wipe the machine and use another --dir.")
 	case r.Clock.Since(r.record.BootstrapAt) < settleTime:
 		return cmp.Or(r.failures(ctx, session), etcdStarts), nil
@@ -86,7 +86,7 @@ func (r *run) bootstrap(ctx context.Context, session machine.Client, talosVersio
 	case nodeerror.Busy:
 		return r.explain(err), r.save(func(saved *record) { saved.BootstrapAt = time.Time{} })
 	case nodeerror.Rejected, nodeerror.Denied:
-		return "", client.NewUnfinished("the machine refuses to bootstrap etcd: "+r.explain(err),
+		return "", frontend.NewUnfinished("the machine refuses to bootstrap etcd: "+r.explain(err),
 			"Read its console, and run the command again.")
 	}
 	// Only members prove a bootstrap, whatever the response was.

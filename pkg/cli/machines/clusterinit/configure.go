@@ -8,7 +8,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/gendata"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
@@ -37,7 +37,7 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 	var other *machine.OtherMachineError
 	class := nodeerror.ClassOf(err)
 	if errors.As(err, &other) || class == nodeerror.Untrusted {
-		return "", client.NewError(fmt.Sprintf("the machine at %s is not the one that got the configuration: %s",
+		return "", frontend.NewError(fmt.Sprintf("the machine at %s is not the one that got the configuration: %s",
 			r.request.finalAddress(), r.explain(err)), "Find out which machine has this address.")
 	}
 	moves := r.request.Address != r.request.finalAddress()
@@ -52,7 +52,7 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 		// DHCP may have given the previous address to another machine.
 		return r.explain(err), nil
 	}
-	return "", client.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),
+	return "", frontend.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),
 		"Find out which machine has this address. For another cluster, use another --dir. "+nothingSent)
 }
 
@@ -88,10 +88,10 @@ func (r *run) readHardware(ctx context.Context) (maintenance.Hardware, error) {
 
 func (r *run) notInMaintenance(err error) error {
 	if nodeerror.ClassOf(err) == nodeerror.NotInMaintenance {
-		return client.NewError(fmt.Sprintf("the machine at %s already has a configuration", r.request.Address),
+		return frontend.NewError(fmt.Sprintf("the machine at %s already has a configuration", r.request.Address),
 			"If init configured it, use the --dir of that run. Otherwise wipe it, or adopt its cluster. "+nothingSent)
 	}
-	return client.NewError(fmt.Sprintf("cannot read the machine at %s: %s", r.request.Address, r.explain(err)),
+	return frontend.NewError(fmt.Sprintf("cannot read the machine at %s: %s", r.request.Address, r.explain(err)),
 		"Start it from a Talos medium, and use the address on its console. "+nothingSent)
 }
 
@@ -113,10 +113,10 @@ func (r *run) advanceInMaintenance(ctx context.Context, read maintenance.Hardwar
 	case awaitStart:
 		return "the machine is still in maintenance mode", nil
 	case refuseLostCluster:
-		return "", client.NewError("the machine had an etcd and was wiped; init does not bootstrap a cluster twice",
+		return "", frontend.NewError("the machine had an etcd and was wiped; init does not bootstrap a cluster twice",
 			"Restore etcd from a snapshot with talosctl. For a new cluster with new secrets, use another --dir. "+nothingSent)
 	default:
-		return "", client.NewError("the machine is in maintenance mode after its configuration: the installation failed, or it was wiped",
+		return "", frontend.NewError("the machine is in maintenance mode after its configuration: the installation failed, or it was wiped",
 			"Read its console. To erase the install disk again, add --reinstall. You can then also change flags.")
 	}
 }
@@ -172,11 +172,11 @@ func (r *run) checkIdentity(read maintenance.Hardware) error {
 	if id.Strong() || accepted {
 		return nil
 	}
-	advice := client.Clean(identity.Repair(read.Manufacturer, read.Product, id.Missing())) + "."
+	advice := frontend.Clean(identity.Repair(read.Manufacturer, read.Product, id.Missing())) + "."
 	if usable {
 		advice += " Or add --accept-weak-identity."
 	}
-	return client.NewError(fmt.Sprintf("the identity of the machine at %s is weak: it lacks %s", r.request.Address, id.Missing()), advice)
+	return frontend.NewError(fmt.Sprintf("the identity of the machine at %s is weak: it lacks %s", r.request.Address, id.Missing()), advice)
 }
 
 func (r *run) verify(confirmed *v1alpha1.TalosMachine, read maintenance.Hardware, fingerprint string) error {
@@ -188,7 +188,7 @@ func (r *run) verify(confirmed *v1alpha1.TalosMachine, read maintenance.Hardware
 	if mismatch.Reason == v1alpha1.ReasonFingerprintMismatch {
 		advice = "Read the last line \"server certificate issued\" on its console again. If it still differs, another machine answers. "
 	}
-	return client.NewError(client.Clean(mismatch.Message), advice+nothingSent)
+	return frontend.NewError(frontend.Clean(mismatch.Message), advice+nothingSent)
 }
 
 // saveSecrets creates the secrets, unless they exist.
@@ -243,7 +243,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	switch nodeerror.ClassOf(err) {
 	case nodeerror.Rejected, nodeerror.Busy:
 		// The machine is unchanged, so other flags are allowed again.
-		refusal := client.NewError("the machine refuses the configuration: "+r.explain(err), solveAndRepeat)
+		refusal := frontend.NewError("the machine refuses the configuration: "+r.explain(err), solveAndRepeat)
 		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = before }))
 	}
 	if err != nil {

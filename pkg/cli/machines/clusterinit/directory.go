@@ -11,7 +11,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
 // The files of a directory.
@@ -38,9 +38,9 @@ func openDirectory(path string) (*directory, error) {
 	}
 	switch {
 	case errors.Is(err, fileutil.ErrLocked):
-		return nil, client.NewError("another init uses the directory "+path, "Wait for it, or end it.")
+		return nil, frontend.NewError("another init uses the directory "+path, "Wait for it, or end it.")
 	case err != nil:
-		return nil, client.NewError("cannot write to --dir: "+err.Error(), "Choose a directory that you can write to. "+nothingSent)
+		return nil, frontend.NewError("cannot write to --dir: "+err.Error(), "Choose a directory that you can write to. "+nothingSent)
 	}
 	// A new directory must survive a power cut too. The user may have no right to read its parent.
 	_ = syncDirectory(filepath.Dir(d.path))
@@ -55,7 +55,7 @@ func (d *directory) file(name string) string { return filepath.Join(d.path, name
 func (d *directory) read(name string) ([]byte, error) {
 	content, err := os.ReadFile(d.file(name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, client.NewError(err.Error(), "Make the file readable, and run the command again.")
+		return nil, frontend.NewError(err.Error(), "Make the file readable, and run the command again.")
 	}
 	return content, nil
 }
@@ -71,7 +71,7 @@ func (d *directory) write(name string, content []byte) error {
 		err = syncDirectory(d.path)
 	}
 	if err != nil {
-		return client.NewError(fmt.Sprintf("cannot save %s: %v", d.file(name), err), solveAndRepeat)
+		return frontend.NewError(fmt.Sprintf("cannot save %s: %v", d.file(name), err), solveAndRepeat)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (d *directory) readRecord() (record, error) {
 		return saved, err
 	}
 	if err := json.Unmarshal(content, &saved); err != nil {
-		return saved, client.NewError(fmt.Sprintf("%s is damaged: %v", d.file(recordFile), err), "Restore it from your copy.")
+		return saved, frontend.NewError(fmt.Sprintf("%s is damaged: %v", d.file(recordFile), err), "Restore it from your copy.")
 	}
 	return saved, nil
 }

@@ -22,7 +22,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -148,7 +148,7 @@ func (w *world) run() (err error) {
 		Terminal: terminal.Terminal{
 			IOStreams: genericiooptions.IOStreams{Out: w, ErrOut: &w.out},
 			Draws:     func() bool { return false },
-			Timers: client.Timers{
+			Timers: frontend.Timers{
 				Clock: w.clock,
 				Pause: func(context.Context, time.Duration) error {
 					w.clock.SetTime(w.clock.Now().Add(20 * time.Second))

@@ -15,7 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
@@ -148,7 +148,7 @@ func (p plan) objects(bundleYAML []byte) adoption.Plan {
 func (p plan) validate(ctx context.Context) error {
 	for _, check := range []func() error{func() error { return p.validateFields(ctx) }, p.validateTalosVersion, p.validatePatches} {
 		if err := check(); err != nil {
-			return client.NewError(client.Clean(render.Explain(err)), "Correct the flags. "+nothingSent)
+			return frontend.NewError(frontend.Clean(render.Explain(err)), "Correct the flags. "+nothingSent)
 		}
 	}
 	return nil
@@ -187,7 +187,7 @@ func (p plan) checkInstaller(installs bool) error {
 	if err != nil || fit.Blocker == "" {
 		return err
 	}
-	return client.NewError(client.Clean(fit.Blocker),
+	return frontend.NewError(frontend.Clean(fit.Blocker),
 		"The flags for these fields are --install-image, --talos-version and --kubernetes-version. "+nothingSent)
 }
 
@@ -243,7 +243,7 @@ func chooseLink(r Request, links []v1alpha1.MachineLink) (string, error) {
 		}
 	}
 	if len(macs) != 1 {
-		return "", client.NewError(fmt.Sprintf("%d links could get --static-address, but exactly one must", len(macs)),
+		return "", frontend.NewError(fmt.Sprintf("%d links could get --static-address, but exactly one must", len(macs)),
 			"Choose one of the links above with --link. "+nothingSent)
 	}
 	return macs[0], nil

@@ -11,7 +11,7 @@ import (
 	"github.com/siderolabs/gen/xslices"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
@@ -108,7 +108,7 @@ func (r Request) checkFlags(sent map[string]string) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return client.NewError("the configuration was sent with other flags: "+client.Clean(strings.Join(changes, "; ")),
+	return frontend.NewError("the configuration was sent with other flags: "+frontend.Clean(strings.Join(changes, "; ")),
 		"Use the same flags, and change the objects afterwards. If the installation failed, add --reinstall. "+
 			"For another cluster, use another --dir.")
 }

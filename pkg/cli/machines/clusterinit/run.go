@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -122,13 +122,13 @@ func (r *run) load() error {
 	case err != nil:
 		return err
 	case content == nil && r.record.perhapsSent():
-		return client.NewError(r.dir.file(secretsFile)+" is missing, and new secrets would not reach the machine",
+		return frontend.NewError(r.dir.file(secretsFile)+" is missing, and new secrets would not reach the machine",
 			"Restore it from your copy. Without one, wipe the machine and use another --dir.")
 	case content == nil:
 		return nil
 	}
 	if r.bundle, err = render.ParseBundle(content); err != nil {
-		return client.NewError(r.dir.file(secretsFile)+": "+client.Clean(err.Error()), "Restore it from your copy.")
+		return frontend.NewError(r.dir.file(secretsFile)+": "+frontend.Clean(err.Error()), "Restore it from your copy.")
 	}
 	r.bundleYAML = content
 	if r.record.perhapsSent() && !r.request.Reinstall {
@@ -144,7 +144,7 @@ func (r *run) checkUnchanged() error {
 	}
 	config, err := r.render(r.recordedPlan())
 	if err == nil && render.HashOf(config) != r.record.ConfigHash {
-		return client.NewError("the configuration differs from the one that was sent",
+		return frontend.NewError("the configuration differs from the one that was sent",
 			"Use the same secrets, the same patches and the same version of the plugin as before.")
 	}
 	return err
@@ -159,7 +159,7 @@ func (r *run) render(p plan) ([]byte, error) {
 	in.Bundle = r.bundle
 	config, err := render.Render(in)
 	if err != nil {
-		return nil, client.NewError(client.Clean(err.Error()), "Correct the flags.")
+		return nil, frontend.NewError(frontend.Clean(err.Error()), "Correct the flags.")
 	}
 	return config, nil
 }
@@ -227,8 +227,8 @@ func (r *run) installFieldplane(ctx context.Context) error {
 			r.progress.End()
 			err := cluster.Adopt(ctx, r.recordedPlan().objects(r.bundleYAML))
 			// A server that has just started may still fail a request.
-			if client.Unavailable(err) || client.NotServed(err) {
-				return client.FirstLine(err), nil
+			if frontend.Unavailable(err) || frontend.NotServed(err) {
+				return frontend.FirstLine(err), nil
 			}
 			return "", err
 		}},
@@ -263,7 +263,7 @@ func (r *run) pull(ctx context.Context, session machine.Client, images []render.
 		r.progress.Show(0, 0, "pulling "+image.Name)
 		switch err := session.PullImage(ctx, machine.Image(image)); {
 		case nodeerror.ClassOf(err) == nodeerror.Rejected:
-			return "", client.NewUnfinished(r.explain(err), advice)
+			return "", frontend.NewUnfinished(r.explain(err), advice)
 		case err != nil:
 			return r.explain(err), nil
 		}
@@ -279,11 +279,11 @@ func applyAll(ctx context.Context, cluster Kubernetes, objects []*unstructured.U
 		cancel()
 		switch {
 		case err == nil:
-		case client.Retriable(err):
+		case frontend.Retriable(err):
 			return err.Error(), nil
 		default:
-			problem := fmt.Sprintf("cannot store %s %s: %s", object.GetKind(), object.GetName(), client.FirstLine(err))
-			return "", client.NewUnfinished(problem, solveAndRepeat)
+			problem := fmt.Sprintf("cannot store %s %s: %s", object.GetKind(), object.GetName(), frontend.FirstLine(err))
+			return "", frontend.NewUnfinished(problem, solveAndRepeat)
 		}
 	}
 	return "", nil
@@ -302,9 +302,9 @@ func (r *run) await(ctx context.Context, awaited string, advance func(context.Co
 		if since.IsZero() {
 			since = r.Clock.Now()
 		}
-		text := fmt.Sprintf("waiting for %s: %s", awaited, client.Clean(blocker))
+		text := fmt.Sprintf("waiting for %s: %s", awaited, frontend.Clean(blocker))
 		if r.Clock.Since(since) >= r.Timeout {
-			return client.NewUnfinished(fmt.Sprintf("after %s, still %s", r.Timeout, text),
+			return frontend.NewUnfinished(fmt.Sprintf("after %s, still %s", r.Timeout, text),
 				"Read the machine's console. Run the same command again to continue.")
 		}
 		r.progress.Show(0, 0, text)
@@ -319,5 +319,5 @@ func (r *run) explain(err error) string {
 	if nodeerror.ClassOf(err) == nodeerror.Unreachable {
 		return "the machine does not answer" // The details have local port numbers, which differ each time.
 	}
-	return client.Clean(strings.TrimSpace(render.Redact(err.Error(), r.bundle)))
+	return frontend.Clean(strings.TrimSpace(render.Redact(err.Error(), r.bundle)))
 }

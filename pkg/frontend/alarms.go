@@ -1,4 +1,4 @@
-package client
+package frontend
 
 import "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 

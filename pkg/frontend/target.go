@@ -1,6 +1,6 @@
-// Package client has what the plugin and the console share: the connection to the server, the requests of users, and the words for the
+// Package frontend has what the plugin and the console share: the connection to the server, the requests of users, and the words for the
 // state of objects. It prints nothing and asks nothing.
-package client
+package frontend
 
 import (
 	"cmp"

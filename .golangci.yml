@@ -16,7 +16,7 @@ linters:
     rules:
       - {path: '(_test\.go$|^test/)', linters: [errcheck]}
       - {linters: [staticcheck], text: 'SA1019: .*siderolabs/talos/pkg/machinery'} # Talos 1.13 needs what 1.14 deprecates
-      - {path: '^test/plant/', text: SA1019} # the simulated machine also reads old configurations
+      - {path: '^test/demo/plant/', text: SA1019} # the simulated machine also reads old configurations
       - {source: '^\s*<-', linters: [errcheck]} # waits for a goroutine whose error does not matter
       - {source: '`json:"|^// \+', linters: [lll]} # struct tags and markers of generators cannot be wrapped
 formatters:

@@ -12,7 +12,7 @@ updates:
       go:
         patterns: ["*"]
   - package-ecosystem: npm
-    directories: [/pkg/console/web, /test/browser, "/test/interop/*/*"]
+    directories: [/pkg/console/web, /test/framework/browser, "/test/interop/*/*"]
     schedule:
       interval: monthly
     groups:

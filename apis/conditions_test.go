@@ -85,7 +85,7 @@ func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 	capital := regexp.MustCompile(`"[A-Z]\w+"`)
 	kubernetesReasons := []string{"Evicted", "OOMKilled"}
 
-	for _, folder := range []string{"cli", "controllers", "field/effective", "registry", "talos"} {
+	for _, folder := range []string{"cli", "controllers", "plantconfig", "registry", "talos"} {
 		err := filepath.WalkDir("../pkg/"+folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -12,9 +12,9 @@ import (
 const checkoutWithFakeTools = `
 mkdir -p "$1"/tools
 cd ..
-cp --parents hack/{build,kubernetes-assets}.sh test/build.sh test/localcluster/version.ldflags "$1"
+cp --parents hack/{build,kubernetes-assets}.sh test/build.sh test/framework/localcluster/version.ldflags "$1"
 cd "$1"
-echo 1.34 >test/localcluster/download.version
+echo 1.34 >test/framework/localcluster/download.version
 ln -s $(type -P bash chmod dirname echo ln mkdir rm sort xargs) tools
 PATH=$PWD/tools
 unset KUBERNETES

@@ -53,7 +53,7 @@ extended_tests() {
 	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)" $(extended_packages .) || failed=1
 	go -C hack/release test -json ./... || failed=1
 	# The longest packages start first. Go ignores their second mention.
-	with_clusters "${flags[@]}" -run "$(extended_names test)" ./talos/acceptance ./e2e/{units,server} ./cmd/fieldplane-local \
+	with_clusters "${flags[@]}" -run "$(extended_names test)" ./talos/acceptance ./e2e/{units,server} ./demo/fieldplane-local \
 		./interop/opcua $(extended_packages test)
 }
 
@@ -71,7 +71,7 @@ suite_race() {
 	hack/prerequisites.sh race
 	# The race detector makes tests many times slower, so they try fewer cases.
 	CGO_ENABLED=1 report go test -json -race -short -timeout 20m -parallel 8 \
-		./pkg/{driver,field,controllers,journal,talos,client,console}/... ./cmd/{io-probe,unit-runtime}/...
+		./pkg/{driver,device,ioprobe,unitruntime,podapi,plantconfig,controllers,journal,talos,frontend,console}/... ./cmd/{io-probe,unit-runtime}/...
 }
 
 suite_fuzz() {
@@ -88,7 +88,7 @@ suite_losses() {
 # It also writes docs/reference/faults.md.
 suite_faults() {
 	build_with_newest_kubernetes
-	report with_clusters -tags extended,robustness -timeout 30m -run TestFaultsRaiseFewAlarms ./cmd/fieldplane-local
+	report with_clusters -tags extended,robustness -timeout 30m -run TestFaultsRaiseFewAlarms ./demo/fieldplane-local
 }
 
 suite_robustness() {

@@ -28,7 +28,7 @@ inputs() {
 	if grep -qE '\.md"|/hack/docs"' ./*.go; then
 		files '*.md'
 	fi
-	if grep -qaF 'fieldplane/test/localcluster.' "$program"; then
+	if grep -qaF 'fieldplane/test/framework/localcluster.' "$program"; then
 		# The first builds the images and the demo. A test builds the second.
 		files 'hack/release/*.go' 'test/interop/gitops/argo/*.go'
 		(cd "$repo/_local/bin" && cksum fieldplane-{apiserver,console,local} io-probe unit-runtime kubectl{,-fieldplane} plant \

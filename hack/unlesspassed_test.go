@@ -13,7 +13,7 @@ import (
 
 func TestSuiteRunsAgainWhenItsInputsChange(t *testing.T) {
 	const (
-		withCluster  = "echo '# fieldplane/test/localcluster.Start' >>../program"
+		withCluster  = "echo '# fieldplane/test/framework/localcluster.Start' >>../program"
 		withDocument = `echo '"page.md"' >suite/a_test.go`
 	)
 	for name, test := range map[string]struct {

@@ -13,9 +13,9 @@ trap 'exit 130' INT
 cd "$(dirname "${BASH_SOURCE[0]}")"
 bin=../_local/bin
 data=../_local/data/cluster
-version=${KUBERNETES:-$(<localcluster/download.version)}
+version=${KUBERNETES:-$(<framework/localcluster/download.version)}
 packages=(github.com/fieldplane/fieldplane/cmd/{fieldplane-apiserver,fieldplane-console,io-probe,unit-runtime,kubectl-fieldplane})
-packages+=(./cmd/fieldplane-local ./plant/cmd/plant ./localcluster/etcd "$@")
+packages+=(./demo/fieldplane-local ./demo/plant/cmd/plant ./framework/localcluster/etcd "$@")
 
 fail() { echo "$1" >&2 && exit 1; }
 
@@ -33,7 +33,7 @@ use_download() {
 }
 
 use_source() {
-	packages+=(./localcluster/{controlplane,kubectl})
+	packages+=(./framework/localcluster/{controlplane,kubectl})
 	# Go must not overwrite a downloaded program through its link.
 	[ ! -L $bin/kubectl ] || rm $bin/kubectl
 	for program in kube-apiserver kube-controller-manager kube-scheduler; do
@@ -60,4 +60,4 @@ source) use_source ;;
 esac
 
 # Only the programs of Kubernetes get its version. Without it, kubectl version and the scheduler fail.
-../hack/build.sh $bin/ -ldflags "-s -w" -ldflags "./localcluster/...=-s -w $(xargs <localcluster/version.ldflags)" "${packages[@]}"
+../hack/build.sh $bin/ -ldflags "-s -w" -ldflags "./framework/localcluster/...=-s -w $(xargs <framework/localcluster/version.ldflags)" "${packages[@]}"

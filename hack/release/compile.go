@@ -50,14 +50,14 @@ func compile(ctx context.Context, s source, module string, p platform, packages 
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return nil, err
 	}
-	kubernetesVersion, err := read(s.root, "test/localcluster/version.ldflags")
+	kubernetesVersion, err := read(s.root, "test/framework/localcluster/version.ldflags")
 	if err != nil {
 		return nil, err
 	}
 	args := []string{
 		out + "/",
 		"-ldflags=-s -w -X " + repository + "/pkg/version.Version=" + strings.TrimPrefix(s.version, "v"),
-		"-ldflags=" + repository + "/test/localcluster/...=-s -w " + string(kubernetesVersion),
+		"-ldflags=" + repository + "/test/framework/localcluster/...=-s -w " + string(kubernetesVersion),
 	}
 	var names []string
 	for _, path := range packages {

@@ -15,8 +15,8 @@ func demoArchive(ctx context.Context, s source, p platform) (file, error) {
 	if err != nil {
 		return file{}, err
 	}
-	cluster, err := compile(ctx, s, "test", p, "test/cmd/fieldplane-local", "test/plant/cmd/plant",
-		"test/localcluster/controlplane", "test/localcluster/etcd", "test/localcluster/kubectl")
+	cluster, err := compile(ctx, s, "test", p, "test/demo/fieldplane-local", "test/demo/plant/cmd/plant",
+		"test/framework/localcluster/controlplane", "test/framework/localcluster/etcd", "test/framework/localcluster/kubectl")
 	if err != nil {
 		return file{}, err
 	}

@@ -57,7 +57,7 @@ func newRepository(t *testing.T) source {
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o755))
 	}
-	for _, path := range []string{"LICENSE", "hack/build.sh", "pkg/version/version.go", "test/localcluster/version.ldflags"} {
+	for _, path := range []string{"LICENSE", "hack/build.sh", "pkg/version/version.go", "test/framework/localcluster/version.ldflags"} {
 		data, err := read("../..", path)
 		require.NoError(t, err)
 		write(path, string(data))
@@ -76,7 +76,8 @@ func newRepository(t *testing.T) source {
 			"package main\n\nimport \""+repository+"/pkg/version\"\n\nfunc main() { println(version.Version) }\n")
 	}
 	for _, program := range []string{
-		"cmd/fieldplane-local", "plant/cmd/plant", "localcluster/controlplane", "localcluster/etcd", "localcluster/kubectl",
+		"demo/fieldplane-local", "demo/plant/cmd/plant",
+		"framework/localcluster/controlplane", "framework/localcluster/etcd", "framework/localcluster/kubectl",
 	} {
 		write("test/"+program+"/main.go", "package main\n\nfunc main() {}\n")
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 )
 
-// The commands of the documents run on the demo instead, in test/cmd/fieldplane-local.
+// The commands of the documents run on the demo instead, in test/demo/fieldplane-local.
 func TestExamplesOfHelpTextsWork(t *testing.T) {
 	root := newCommand(connection.Environment{})
 	texts := map[string]string{"help": root.Example}

@@ -32,9 +32,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
-	"github.com/fieldplane/fieldplane/test/plant"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 const (

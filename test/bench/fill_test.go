@@ -23,7 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // useNewCluster replaces env until the benchmark ends. The memory of its server does not depend on previous benchmarks.

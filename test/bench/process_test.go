@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 // clockTick is the time unit in /proc/<pid>/stat. It is the same on every Linux that Go supports.

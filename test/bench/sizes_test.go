@@ -23,7 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 // BenchmarkSizes compares the peak memory of probes and runtimes with the estimate that chooses their size. The request of the size is

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // BenchmarkSmallPlant measures the fixed costs: 20 running Units publish 100 changing tags each by MQTT, and nothing else happens.

@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/plant"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // stepLimit ends a step of a test that hangs. Tests in virtual time check the time limits of the requirements.

@@ -18,10 +18,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/installation"
-	"github.com/fieldplane/fieldplane/test/plant"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // The range has the machines of plant.ExampleAt(96): three good ones, one without a serial number, and two with the same UUID.

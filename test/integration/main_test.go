@@ -9,7 +9,7 @@ import (
 
 	clientrest "k8s.io/client-go/rest"
 
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // env is the cluster that all tests of this package share. Each test has its own namespaces.

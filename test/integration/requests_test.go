@@ -21,8 +21,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // secretsOfACluster generates a cluster's secrets bundle once, because this takes seconds.

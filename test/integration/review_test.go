@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 const manifestPatch = "cluster: {inlineManifests: [{name: admin, contents: 'kind: ClusterRoleBinding'}]}"

@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // Req: A-13

@@ -14,8 +14,8 @@ import (
 	clientrest "k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/pkg/pki"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // rest returns the administrator's REST client, for requests that typed clients cannot send.

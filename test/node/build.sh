@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
 # The control plane must not be older than the kubelet.
-KUBERNETES=source ../build.sh ./localcluster/nodecomponents helm.sh/helm/v4/cmd/helm
+KUBERNETES=source ../build.sh ./framework/localcluster/nodecomponents helm.sh/helm/v4/cmd/helm
 bin=$(cd ../../_local/bin && pwd)
 ln -sfn nodecomponents "$bin/kubelet"
 ln -sfn nodecomponents "$bin/kube-proxy"

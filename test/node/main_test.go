@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fieldplane/fieldplane/test/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 )
 
 // startLimit limits the start of the control plane and the nodes.

@@ -19,8 +19,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 
-	"github.com/fieldplane/fieldplane/test/localcluster"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 // address is where nodes and pods reach the control plane and the devices. 198.18.0.0/15 is reserved for network tests (RFC 2544).

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // runRound does all kinds of work side by side. It leaves the objects that it found. Everything that it creates has a new name, so that

@@ -17,7 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
-	"github.com/fieldplane/fieldplane/test/plant"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
 )
 
 // site is the part of the plant that stays for the whole test: a Unit of the demo for each protocol, and their broker.

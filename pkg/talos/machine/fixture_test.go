@@ -31,7 +31,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// These tests use connections in memory and open no sockets (T-19). test/plant tests the client with a complete simulated
+// These tests use connections in memory and open no sockets (T-19). test/demo/plant tests the client with a complete simulated
 // node.
 
 const address = "192.0.2.1"

@@ -23,7 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// These tests use net.Pipe and open no sockets (T-19). test/plant tests the client with a complete simulated node.
+// These tests use net.Pipe and open no sockets (T-19). test/demo/plant tests the client with a complete simulated node.
 
 func newCertificate(t *testing.T) tls.Certificate {
 	t.Helper()

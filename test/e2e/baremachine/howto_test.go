@@ -27,10 +27,10 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/version"
-	"github.com/fieldplane/fieldplane/test/installation"
-	"github.com/fieldplane/fieldplane/test/localcluster"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 )
 
 const firstUUID = "4c4c4544-004d-4b10-8056-b4c04f4a3101"

@@ -25,8 +25,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/plant/kubelet"
+	"github.com/fieldplane/fieldplane/test/demo/plant/kubelet"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // manageHost makes the cell's cluster the host cluster: it gets its Kubernetes CA and its endpoint.

@@ -23,9 +23,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
 // handmade is a cluster that a user makes with talosctl. It has two control planes and a worker.

@@ -25,8 +25,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
-	"github.com/fieldplane/fieldplane/test/installation"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // bundleLimit is the time until the server reads the Secret again. It does not watch Secrets.

@@ -21,9 +21,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/plant"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // Req: T-02, T-03, T-04, T-05, T-07, T-09, T-10, T-12

@@ -20,8 +20,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/plant"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // protocolDevice is a device of another protocol than Modbus. Only one test uses it.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 )
 
 // Req: T-15, T-16

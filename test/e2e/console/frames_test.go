@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/test/browser"
+	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
 // BenchmarkLongFrames measures how long the page needs to draw a frame while the user scrolls through 1,000 Units, and through a Unit with

@@ -5,7 +5,7 @@ package console
 import (
 	"testing"
 
-	"github.com/fieldplane/fieldplane/test/browser"
+	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
 // Req: U-01

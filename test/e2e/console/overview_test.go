@@ -13,7 +13,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/test/browser"
+	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
 // longestName has the most characters that the name of a Unit may have.

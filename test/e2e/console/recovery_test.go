@@ -11,7 +11,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/browser"
+	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
 // Req: U-03

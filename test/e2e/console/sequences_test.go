@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/browser"
+	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
 // batchUnit adds a Unit with interlocks, completeWhen, sequences and a Setpoint.

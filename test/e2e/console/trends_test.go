@@ -16,7 +16,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
-	"github.com/fieldplane/fieldplane/test/browser"
+	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
 // readTrends returns the tags of a Unit with their last hour, as the runtime does: the devices did not answer for six minutes, and tags

@@ -20,9 +20,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/browser"
-	"github.com/fieldplane/fieldplane/test/controlroom"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/browser"
+	"github.com/fieldplane/fieldplane/test/framework/controlroom"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // What all tests of this package share.

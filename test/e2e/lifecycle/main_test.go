@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 )
 
 // The limits are no requirements.

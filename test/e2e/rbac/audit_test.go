@@ -14,7 +14,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/fieldplane/fieldplane/test/deploy"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // account is the user name of the server in the host cluster.

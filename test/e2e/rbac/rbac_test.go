@@ -30,10 +30,10 @@ import (
 	fieldplane "github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/pki"
-	"github.com/fieldplane/fieldplane/test/harness/traces"
-	"github.com/fieldplane/fieldplane/test/installation"
-	"github.com/fieldplane/fieldplane/test/localcluster"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
+	"github.com/fieldplane/fieldplane/test/framework/harness/traces"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 const (

@@ -28,8 +28,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal/postgrestest"
 	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // Req: R-04

@@ -17,7 +17,7 @@ import (
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // The embedded store is copied to an external etcd. Clients that watched the old store see new objects, and no server accepts the old

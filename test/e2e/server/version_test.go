@@ -17,7 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/version"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // Req. Stamping a version into Kubernetes' libraries turns gates off and says nothing (docs: the version stamping trap).

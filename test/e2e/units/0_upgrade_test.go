@@ -19,7 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	release "github.com/fieldplane/fieldplane/pkg/version"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // unmeasuredLimit is the longest time without a measurement of a device that only the probe reads.

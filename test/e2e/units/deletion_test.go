@@ -14,7 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // goneLimit is the time for a deletion. A runtime may need 30 s of it to write its hold values.

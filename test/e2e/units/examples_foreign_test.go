@@ -14,8 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 // Req: E-01, E-02

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // replaceLimit is the time until a lost runtime is replaced. The cluster needs 20 s of it to notice a lost node.

@@ -19,9 +19,9 @@ import (
 	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
 	"github.com/fieldplane/fieldplane/test/deploy"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/plant"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
 // Req: A-14

@@ -18,10 +18,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/localcluster"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
-	"github.com/fieldplane/fieldplane/test/plant"
+	"github.com/fieldplane/fieldplane/test/demo/plant"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 // device is an address in the loopback network of zone b. Other zones cannot reach it.

@@ -23,10 +23,10 @@ import (
 	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
 const (

@@ -20,8 +20,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
 // terminal runs talosctl in a folder of its own.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fieldplane/fieldplane/test/plant/process"
+	"github.com/fieldplane/fieldplane/test/demo/plant/process"
 )
 
 // actingTime is how long the machine starts, or changes between two states of rest. As in PackML, it ignores Hold while it starts.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 	"github.com/fieldplane/fieldplane/test/robustness"
 	"github.com/fieldplane/fieldplane/test/robustness/checker"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"

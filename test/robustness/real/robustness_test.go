@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/harness"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 	"github.com/fieldplane/fieldplane/test/robustness"
 	"github.com/fieldplane/fieldplane/test/robustness/checker"
 	"github.com/fieldplane/fieldplane/test/robustness/history"

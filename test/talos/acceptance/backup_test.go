@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 	"github.com/fieldplane/fieldplane/test/interop/seaweedfs"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
 const (

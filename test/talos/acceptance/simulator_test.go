@@ -22,10 +22,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/test/installation"
-	"github.com/fieldplane/fieldplane/test/localcluster"
-	"github.com/fieldplane/fieldplane/test/plant/kubelet"
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant/kubelet"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/framework/installation"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
 

@@ -22,8 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
-	"github.com/fieldplane/fieldplane/test/localcluster"
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
-	"github.com/fieldplane/fieldplane/test/localcluster"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
 )
 
 // startBalancer offers an endpoint of Kubernetes on the gateway. Without Talos's discovery service, a worker knows no other API server.

@@ -13,7 +13,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
+	"github.com/fieldplane/fieldplane/test/framework/localcluster/child"
 )
 
 // machine is one container with Talos. Its names and addresses follow from its number.

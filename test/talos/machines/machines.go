@@ -14,7 +14,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 )
 
 // Feature is something that hardware and virtual machines have, but that Talos in a container may lack.

@@ -12,7 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/gendata"
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
 

@@ -1,0 +1,71 @@
+//go:build extended
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/test/framework/browser"
+)
+
+// The picture of the README is overfill.png, which this test writes into the folder that FIELDPLANE_SCREENSHOTS names.
+// After the overfill, the operator follows the advice of the page.
+//
+// Req: E-13
+func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
+	paths := copyCheckout(t)
+	browser.Run(t, "demo.mjs", startLocal(t, paths), map[string]func() error{
+		"overfill": func() error {
+			command := exec.Command("sh", "-ec", "kubectl fieldplane start mixing -n site-a; plant do tank overfill")
+			command.Env = environment(paths)
+			return command.Run()
+		},
+	})
+}
+
+func TestUnitsRunAfterEachStart(t *testing.T) {
+	paths := copyCheckout(t)
+	for _, name := range []string{"new cluster", "kept cluster"} {
+		t.Run(name, func(t *testing.T) {
+			startLocal(t, paths)
+			units := shell(t, paths, "kubectl get units -n site-a")
+			assert.Equal(t, 4, strings.Count(units, " Running "), units)
+			// The drive of the next start does not have this value.
+			shell(t, paths, "kubectl fieldplane write cooling drive/setpoint=900 -n site-a")
+		})
+	}
+}
+
+// The other tests type without a pause. This test has the slow reader, so that it needs no cluster of its own.
+//
+// Req: I-10
+func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {
+	const oldest = "1.30"
+	paths := copyCheckout(t)
+	useKubernetes(t, paths, oldest)
+	startLocal(t, paths)
+	t.Run("slow quickstart", func(t *testing.T) { followSlowly(t, paths, quickstart) })
+	t.Run("slow tutorial", func(t *testing.T) { followSlowly(t, paths, tutorial) })
+	t.Run("README", func(t *testing.T) { runReadmeExample(t, paths) })
+	assert.Contains(t, shell(t, paths, "kubectl version"), "Server Version: v"+oldest+".", "the cluster is not Kubernetes %s", oldest)
+}
+
+// Req: I-02
+func TestQuickstartWorksInDemoArchive(t *testing.T) {
+	archive := filepath.Join(repo, "_local", "fieldplane-demo_linux_"+runtime.GOARCH+".tar.gz")
+	_, err := os.Stat(archive)
+	require.NoError(t, err)
+	dir := shortTempDir(t)
+	mustRun(t, exec.Command("tar", "-xf", archive, "-C", dir))
+	paths := newPlace(filepath.Join(dir, "fieldplane-demo"))
+	followQuickstart(t, paths)
+	newReader(t, paths).follow(examplesOf(t, paths.repo, tutorial))
+}

@@ -1,0 +1,77 @@
+// Command fieldplane-local runs a complete fieldplane system on this machine: a
+// real cluster with the server, a simulated plant, and the examples.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/fieldplane/fieldplane/test/framework/localcluster"
+)
+
+const usage = `usage: fieldplane-local run|up|down
+
+  run   start everything in the foreground and stop it on Ctrl-C
+  up    start everything in the background and return when it is ready
+  down  stop what up has started
+
+The objects of the cluster stay in _local/data. Delete that folder to start from nothing.
+`
+
+func main() {
+	if err := command(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "fieldplane-local:", err)
+		os.Exit(1)
+	}
+}
+
+func command(args []string) error {
+	if len(args) != 1 {
+		fmt.Fprint(os.Stderr, usage)
+		return errors.New("give one command")
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	// This program is in _local/bin of a checkout or of the demo archive.
+	paths := newPlace(filepath.Join(filepath.Dir(self), "..", ".."))
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	switch args[0] {
+	case "run":
+		return startOnce(ctx, paths, run)
+	case "up":
+		return startOnce(ctx, paths, up)
+	case "down":
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+		defer cancel()
+		if err := localcluster.Down(ctx, paths.cluster); err != nil {
+			return err
+		}
+		fmt.Println("Stopped. The objects of the cluster stay in _local/data. Delete that folder to start from nothing.")
+		return nil
+	}
+	fmt.Fprint(os.Stderr, usage)
+	return fmt.Errorf("no command %q", args[0])
+}
+
+// startOnce calls start unless the demo already runs. A second start would overwrite the logs of the first.
+func startOnce(ctx context.Context, paths localPaths, start func(context.Context, localPaths) error) error {
+	if localcluster.Running(paths.cluster) {
+		fmt.Println("The demo already runs. To use a new build, stop it first.")
+		fmt.Println("For a new link to the console: kubectl fieldplane console -n site-a")
+		return nil
+	}
+	// A demo that was killed has left this file.
+	if err := os.RemoveAll(paths.ready); err != nil {
+		return err
+	}
+	return start(ctx, paths)
+}

@@ -123,7 +123,7 @@ func TestArchitectureIsComplete(t *testing.T) {
 	server := texts["docs/architecture/server.md"]
 	_, folders, _ := strings.Cut(readme, "\n## Folders\n")
 	folders, _, _ = strings.Cut(folders, "\n## ")
-	for _, parent := range []string{"artifacts", "pkg", "pkg/field", "pkg/talos", "test"} {
+	for _, parent := range []string{"artifacts", "pkg", "pkg/device", "pkg/plantconfig", "pkg/podapi", "pkg/talos", "test"} {
 		entries, err := os.ReadDir(filepath.Join(root, parent))
 		require.NoError(t, err)
 		for _, entry := range entries {

@@ -1,5 +1,7 @@
 package main
 
+import "slices"
+
 // rule says what the packages under one path of this module may import of it. A
 // package belongs to the rule with the longest path.
 type rule struct {
@@ -22,13 +24,15 @@ func rules() []rule {
 	const plugin = "pkg/cli"
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/util"}
-		types      = append([]string{"apis", "pkg/device/protocol", "pkg/isa18"}, foundation...)
+		validation = []string{"pkg/validation/physicalrules", "pkg/validation/talosrules"}
+		types      = slices.Concat([]string{"apis", "pkg/device/protocol", "pkg/isa18", "pkg/machinename"}, validation, foundation)
 		clients    = append([]string{"generated"}, types...)
-		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
-		plantFloor = except(field, "pkg/talos")
-		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal", "pkg/validation/manifest"}, field...)
+		physical   = []string{"pkg/device", "pkg/plantconfig", "pkg/podapi", "pkg/podspec", "pkg/ioprobe", "pkg/unitruntime"}
+		plantFloor = slices.Concat([]string{"pkg/pki/authority", "pkg/version"}, physical, clients)
+		field      = append([]string{"pkg/talos"}, plantFloor...)
+		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal", "pkg/validation"}, field...)
 		commands   = append([]string{"pkg/frontend", plugin + "/connection", plugin + "/terminal"}, field...)
-		frame      = append([]string{"pkg/controllers/internal/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
+		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
 	)
 	views := append([]string{plugin + "/alarms", plugin + "/journal", plugin + "/machines", plugin + "/units", plugin + "/devices"},
@@ -45,7 +49,8 @@ func rules() []rule {
 		{path: "pkg/version"},
 		{path: "artifacts"},
 
-		{path: "apis", imports: foundation, kubernetes: true},
+		{path: "apis", kubernetes: true},
+		{path: "pkg/machinename", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/device/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
@@ -56,7 +61,7 @@ func rules() []rule {
 		{path: "pkg/testkit"},
 		{path: "pkg/testkit/kubekit", imports: []string{"generated"}, kubernetes: true},
 
-		{path: "pkg/validation/manifest", imports: clients, kubernetes: true, without: []string{"k8s.io/apiserver"}},
+		{path: "pkg/validation", imports: clients, kubernetes: true, without: []string{"k8s.io/apiserver"}},
 		{path: "pkg/journal", imports: types, kubernetes: true},
 		{path: "pkg/journal/postgrestest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/etcd", kubernetes: true},
@@ -74,12 +79,13 @@ func rules() []rule {
 			path:    "pkg/podapi/pod",
 			imports: []string{"pkg/podapi/wire", "pkg/pki/authority", "pkg/util/wakeup", "pkg/version"}, kubernetes: true,
 		},
-		{path: "pkg/podapi/wire", imports: append([]string{"pkg/pki/authority", "pkg/device/reading"}, types...), kubernetes: true},
+		{path: "pkg/podspec", imports: server, kubernetes: true},
+		{path: "pkg/podapi", imports: append([]string{"pkg/pki/authority", "pkg/device/reading"}, types...), kubernetes: true},
 		{path: "pkg/podapi/probeclient", imports: plantFloor, kubernetes: true},
 		{path: "pkg/podapi/runtimeclient", imports: plantFloor, kubernetes: true},
 		{path: "pkg/ioprobe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
 		{path: "pkg/unitruntime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
-		{path: "pkg/talos", imports: except(field, "pkg/field"), kubernetes: true},
+		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
 		// Nodes are spoken to without Kubernetes.
 		{
 			path:    "pkg/talos/maintenance",
@@ -100,11 +106,12 @@ func rules() []rule {
 			imports:    append([]string{"pkg/controllers/physical", "pkg/controllers/talos"}, frame...),
 			kubernetes: true,
 		},
-		{path: "pkg/controllers/internal/caches", imports: types, kubernetes: true},
+		{path: "pkg/controllers/caches", imports: types, kubernetes: true},
 		{path: "pkg/controllers/failure", imports: types, kubernetes: true},
 		{path: "pkg/controllers/internal", imports: frame, kubernetes: true},
+		{path: "pkg/controllers/internal/nodeusage", imports: append([]string{"pkg/controllers/physical"}, frame...), kubernetes: true},
 		{path: "pkg/controllers/physical", imports: except(frame, "pkg/talos"), kubernetes: true},
-		{path: "pkg/controllers/talos", imports: except(frame, "pkg/field"), kubernetes: true},
+		{path: "pkg/controllers/talos", imports: except(frame, physical...), kubernetes: true},
 		{path: "pkg/registry", imports: server, kubernetes: true},
 		{path: "pkg/admission", imports: server, kubernetes: true},
 
@@ -131,7 +138,7 @@ func rules() []rule {
 		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → overrides → connection → terminal.
 		{path: plugin + "/plugintest", imports: append([]string{"pkg/testkit/golden"}, commands...), kubernetes: true},
 		{path: plugin + "/plant", imports: views, kubernetes: true},
-		{path: plugin + "/validate", imports: append([]string{"pkg/validation/manifest"}, commands...), kubernetes: true},
+		{path: plugin + "/validate", imports: append([]string{"pkg/validation"}, commands...), kubernetes: true},
 		{path: plugin + "/station", imports: commands, kubernetes: true},
 		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/journal", imports: append([]string{plugin + "/units"}, commands...), kubernetes: true},
@@ -149,15 +156,5 @@ func rules() []rule {
 }
 
 func except(list []string, unwanted ...string) []string {
-	var kept []string
-	for _, item := range list {
-		wanted := true
-		for _, u := range unwanted {
-			wanted = wanted && item != u
-		}
-		if wanted {
-			kept = append(kept, item)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(slices.Clone(list), func(item string) bool { return slices.Contains(unwanted, item) })
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failurestatus"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/nodeusage"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"

@@ -26,7 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"

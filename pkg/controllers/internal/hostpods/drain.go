@@ -12,7 +12,7 @@ import (
 	"k8s.io/klog/v2"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	talosclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 	"github.com/fieldplane/fieldplane/pkg/podspec"

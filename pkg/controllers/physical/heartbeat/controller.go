@@ -13,8 +13,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 

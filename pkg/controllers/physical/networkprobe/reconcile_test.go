@@ -26,7 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/podspec"

@@ -29,7 +29,7 @@ import (
 
 	fieldplanefake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	fieldplaneinformers "github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podspec"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 )
 
 // Dependencies give access to TalosClusters and TalosMachines, but not to their secrets. Every field is required.

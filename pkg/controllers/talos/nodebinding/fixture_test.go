@@ -21,7 +21,7 @@ import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 )
 

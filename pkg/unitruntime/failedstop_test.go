@@ -128,6 +128,19 @@ func TestFailedStopStaysLatchedUntilClear(t *testing.T) {
 	})
 }
 
+// Req: S-13, S-23
+func TestStopByWatchdogIsNeverCalledSafe(t *testing.T) {
+	withRunaway(t, func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop) {
+		s.next(isa88.Held, cleared(failed))
+		for range 1000 {
+			after(10 * time.Millisecond)
+			reported := s.ReportedState()
+			require.False(t, reported.AtGoal(), "the plugin would end with code 0")
+		}
+		motor.expect(t, 1, "CLEAR")
+	})
+}
+
 // Req: E-08
 func TestStopFailsAgainAtOnceAfterClear(t *testing.T) {
 	withRunaway(t, func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 )
 
 // This file connects stopState with commands, devices and the server. Except for failedStop, the callers hold the lock.
@@ -159,6 +160,25 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		}
 	}
 	return paused && !o.stop.state.clearing
+}
+
+// watchdogMayRestart reports whether the readings are too early to show what the equipment does after a pause of its watchdog.
+// If only the expired watchdog has stopped the equipment, the next value starts it again.
+func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
+	m := &o.current
+	probationEnd := o.stop.state.probationEnd
+	if !now.Before(probationEnd) || !slices.ContainsFunc(m.sortedWriters, (*writer).hasWatchdog) {
+		return false
+	}
+	fedAt := probationEnd.Add(-m.config.Logic.TimeToStop())
+	visibleAt := fedAt.Add(settleTime)
+	for w, p := range m.points() {
+		showsStop := p.hold.readback == holdValue && !w.outOfService()
+		if showsStop && p.hold.readAt.Before(visibleAt) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return f.ReadAt.Before(visibleAt) })
 }
 
 // proveStop follows how long the equipment has been safe since a CLEAR. It reports whether that has just become long enough.

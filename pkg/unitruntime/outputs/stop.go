@@ -91,13 +91,15 @@ func (o *Outputs) assessStop(now time.Time) {
 func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	m := &o.current
 	s := &o.stop
+	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
 	switch {
 	case s.failed != nil:
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
+	case s.inputs.safe() && o.watchdogMayRestart(check, now):
+		s.equipment = equipment(runtimeapi.EquipmentPending, []string{"the stop is not yet confirmed with a running watchdog"})
 	case !m.goal.EndsWithHoldValues(), m.hasOnlyHoldValues(check):
 		s.equipment = nil
 	}
-	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
 	clearable := s.report.Paused || s.failed != nil
 	if i := slices.IndexFunc(check.supervised, func(f conditions.Feedback) bool { return f.False }); i >= 0 && clearable {
 		s.report.Contradiction = check.supervised[i].Message
@@ -169,7 +171,8 @@ func (r *round) recordCheck(check stopCheck, now time.Time) {
 	r.lacksSensor = check.lacksSensor
 	r.responded = r.responded || check.doubted
 	expected := !r.safeSince.IsZero() || check.timeOver
-	sending := r.owes() || len(check.pulses) > 0
+	commandsOpen := r.owes() || r.repeating
+	sending := commandsOpen || len(check.pulses) > 0
 	overdue := expected && !check.met
 	tooOld := func(f conditions.Feedback) bool { return predates(f, r.wroteAt, r.readAfter()) }
 	switch {

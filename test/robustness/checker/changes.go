@@ -25,7 +25,7 @@ type signal struct {
 	bypasses overrides
 	// holdTime is how long the writes and reads of a hold occupy a slow device. They go before the tags of alarms.
 	holdTime time.Duration
-	// queueTime is how long the tag of an alarm can wait for other readings.
+	// queueTime is how long the tag can wait for other readings.
 	queueTime time.Duration
 }
 
@@ -54,6 +54,10 @@ func (a audit) signals() (all []signal) {
 		s := signal{tag: t, kind: v1alpha1.RecordAlarm, subject: t.name + " " + v1alpha1.ReasonAbnormalState}
 		// Each output is written and read back. Each of these requests can wait for one other request.
 		s.holdTime = time.Duration(4*t.module.outputs) * a.Devices[t.device].Delay
+		if a.Process != nil {
+			// A step that waits for the stop takes half of the line, so one pass over all tags takes twice as long.
+			s.holdTime += time.Duration(2*len(a.plan.tags)) * a.Devices[t.device].Delay
+		}
 		s.queueTime = a.queueTime(t.device)
 		if alarm.High != nil {
 			s.subject = t.name + " High"
@@ -76,6 +80,7 @@ func (a audit) trips() (all []signal) {
 		s := signal{tag: t, kind: v1alpha1.RecordInterlock, subject: i.spec.Name, delays: map[bool]time.Duration{true: i.spec.Delay()}}
 		s.actions = map[bool]string{true: v1alpha1.ActionTripped, false: v1alpha1.ActionCleared}
 		s.bypasses = i.bypasses
+		s.queueTime = a.queueTime(t.device)
 		if a.Process == nil {
 			s.states = a.comparisons(t, &i.spec.TagCondition)
 		} else {

@@ -98,6 +98,10 @@ func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
 			continue
 		}
 		for _, i := range u.promised.interlocks {
+			if m.rebound(i.tag.device) {
+				// After an edit, the interlock reads another machine.
+				continue
+			}
 			known := history.Span{From: m.causesOf(state.From, m.refusalTime(i, resets)).From, To: state.From}
 			if !i.whileRunning() && !i.bypasses.possible(known) && i.certain(known) {
 				report(0, "%s became %s, but interlock %s was tripped", u, state.Event, i.spec.Name)

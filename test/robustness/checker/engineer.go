@@ -507,6 +507,12 @@ func healthyEquipmentIsFed(s site, report suspect) {
 	// Without the server, no status shows that a stop has failed.
 	unknown := s.serverAway() && s.faulted(s.causesOf(s.now, aftermath))
 	if s.design.HasWatchdog && !s.fed() && s.healthy() && !s.wasOverdue() && !unknown {
-		report(2*inputPeriod, "the plant is healthy, but its watchdog is not fed")
+		bound := 2 * inputPeriod
+		serverReturned := s.disturbed(s.last(aftermath), history.Server)
+		if serverReturned && s.disturbed(s.causesOf(s.now, aftermath), history.Runtime) {
+			// Only now can the server replace the lost runtime.
+			bound += lossTime
+		}
+		report(bound, "the plant is healthy, but its watchdog is not fed")
 	}
 }

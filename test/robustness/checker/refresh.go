@@ -86,7 +86,10 @@ func (m *moment) mayRefresh(u *unit, t *tag, entry devices.Entry) bool {
 	keeps := (shown && (repeats || unsure)) || (repeats && inTime && !t.compared())
 	// A run also refreshes the hold value of an Output that it has not written.
 	isHoldValue := t.spec.HoldValue != nil && entry.Requested == t.hold
-	if isHoldValue && previous.At.Before(u.opened(v1alpha1.SequenceHold, entry.At.Add(m.slack))) {
+	unwritten := previous.At.Before(u.opened(v1alpha1.SequenceHold, entry.At.Add(m.slack)))
+	// The refresh of a hold value pauses while the device is out of service.
+	resumes := repeats && t.module.outOfService.possible(history.Span{From: previous.At, To: entry.At})
+	if isHoldValue && (unwritten || resumes) {
 		keeps = shown || !t.compared()
 	}
 

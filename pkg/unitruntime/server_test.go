@@ -228,6 +228,26 @@ func TestNumberOfWatchesIsLimited(t *testing.T) {
 	})
 }
 
+// Req: R-01
+func TestTagWatchesLeaveRoomForControllers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		s.apply(configFile(nil))
+		open := func(method, path string) int {
+			request, _ := http.NewRequestWithContext(t.Context(), method, s.address+path, strings.NewReader("{}"))
+			response, err := s.namespace.Do(request)
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = response.Body.Close() })
+			return response.StatusCode
+		}
+		for range wire.MaxWatches {
+			require.Equal(t, http.StatusOK, open("POST", runtimeapi.TagWatchPath))
+		}
+		assert.Equal(t, http.StatusServiceUnavailable, open("POST", runtimeapi.TagWatchPath))
+		assert.Equal(t, http.StatusOK, open("GET", runtimeapi.UnitPath+"?watch=true"))
+	})
+}
+
 // Req: P-16b (no body makes the runtime panic or apply an invalid desired state)
 func FuzzRequestsNeverPanic(f *testing.F) {
 	f.Add([]byte(inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Holding})), true)

@@ -82,6 +82,12 @@ func (r *Runtimes) FollowTags(ctx context.Context, unit *physical.Unit, patterns
 	if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		return status
 	}
+	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.Reason == wire.ErrorBusy {
+		const retryAfterSeconds = 5
+		message := fmt.Sprintf("Unit %s has %d watches of tags, which is the limit: end some, or use spec.publish",
+			unit.Name, wire.MaxWatches)
+		return apierrors.NewTooManyRequests(message, retryAfterSeconds)
+	}
 	if response, ok := errors.AsType[*wire.StatusError](err); ok && response.Code == http.StatusNotFound {
 		return unreachable(unit, "it is too old for watches of tags; get the tags without a watch until the runtime is replaced")
 	}

@@ -258,3 +258,12 @@ func TestWatchOfOlderRuntimeIsExplained(t *testing.T) {
 	})
 	assert.ErrorContains(t, runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore), "too old for watches")
 }
+
+// Req: R-01
+func TestWatchOfFullRuntimeGets429(t *testing.T) {
+	runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient {
+		return &fakeClient{err: wire.Busy("too many watches")}
+	})
+	err := runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore)
+	assert.True(t, apierrors.IsTooManyRequests(err), err)
+}

@@ -43,7 +43,7 @@ func InstallUnits(group object.Group, plant Plant, runtimes Runtimes, recorder j
 	group.Served["units/override"] = &Override{
 		status: status, types: []physical.OverrideType{physical.OverrideBypass, physical.OverrideUnlock}, clock: group.Clock,
 	}
-	watches := tagwatch.NewHub(runtimes, tagwatch.DefaultLimits(), group.Clock)
+	watches := tagwatch.NewServer(runtimes, tagwatch.DefaultLimits(), group.Clock)
 	group.Served["units/tags"] = &Tags{
 		units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, journal: recorder, clock: group.Clock,
 	}

@@ -44,7 +44,7 @@ type Tags struct {
 	plant    Plant
 	status   statusChanger
 	runtimes Runtimes
-	watches  *tagwatch.Hub
+	watches  *tagwatch.Server
 	journal  journal.Recorder
 	clock    clock.WithTicker
 }

@@ -157,7 +157,7 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		status:   store,
 		journal:  store,
 		runtimes: r,
-		watches:  tagwatch.NewHub(r, tagwatch.DefaultLimits(), clock.RealClock{}),
+		watches:  tagwatch.NewServer(r, tagwatch.DefaultLimits(), clock.RealClock{}),
 		clock:    clock.RealClock{},
 	}, store
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -61,6 +62,8 @@ type Options struct {
 
 type server struct {
 	Options
+	// beginningWatch lets one watch of tags begin at a time. Each locks the store for all its tags, and a hold must not wait for many.
+	beginningWatch sync.Mutex
 	// writers has one element for each write request.
 	writers chan struct{}
 }

@@ -43,7 +43,9 @@ func (s *server) watchTags(w http.ResponseWriter, req *http.Request) {
 // sendTags sends the events for the current config. It returns true if there is a new config, and false if the client is gone.
 func (s *server) sendTags(req *http.Request, selection runtimeapi.TagSelection, send func(any) bool) bool {
 	current := s.Unit.Config()
+	s.beginningWatch.Lock()
 	watch := s.Store.Watch(config.Matching(current.Tags, selection.Tags))
+	s.beginningWatch.Unlock()
 	defer watch.Cancel()
 	var sentAt time.Time
 	for {

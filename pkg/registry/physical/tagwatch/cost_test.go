@@ -56,7 +56,7 @@ func watchChanges(t testing.TB) (deliver func() (protobuf []byte)) {
 
 	runtime := make(jsonRuntime, 1)
 	runtime <- first
-	watch, err := NewHub(runtime, DefaultLimits(), clock.RealClock{}).Watch(t.Context(), &physical.Unit{}, nil, false)
+	watch, err := NewServer(runtime, DefaultLimits(), clock.RealClock{}).Watch(t.Context(), &physical.Unit{}, nil, false)
 	require.NoError(t, err)
 	t.Cleanup(watch.Stop)
 	<-watch.ResultChan()

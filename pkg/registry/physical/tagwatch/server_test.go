@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,6 +19,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -128,18 +129,19 @@ type client struct {
 	last     *physical.UnitTags
 }
 
-func unitIn(namespace string) *physical.Unit {
-	return &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "mixer", UID: types.UID(namespace)}}
+func open(t *testing.T, server *Server, userName string, patterns ...string) (*client, error) {
+	return openUnit(t, server, userName, "mixer", patterns...)
 }
 
-func open(t *testing.T, hub *Hub, namespace string, patterns ...string) (*client, error) {
-	w, err := hub.Watch(t.Context(), unitIn(namespace), patterns, true)
+func openUnit(t *testing.T, server *Server, userName, unitName string, patterns ...string) (*client, error) {
+	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: "plant", Name: unitName, UID: types.UID(unitName)}}
+	w, err := server.Watch(request.WithUser(t.Context(), &user.DefaultInfo{Name: userName}), unit, patterns, true)
 	return &client{Interface: w, patterns: patterns, values: map[string]string{}}, err
 }
 
-func mustOpen(t *testing.T, hub *Hub, patterns ...string) *client {
+func mustOpen(t *testing.T, server *Server, patterns ...string) *client {
 	t.Helper()
-	c, err := open(t, hub, "site-a", patterns...)
+	c, err := open(t, server, "ada", patterns...)
 	require.NoError(t, err)
 	return c
 }
@@ -177,14 +179,14 @@ func TestEachClientEndsWithItsLatestValues(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			p := newPlant(3, 4)
-			hub := NewHub(p, DefaultLimits(), clock.RealClock{})
-			clients := []*client{mustOpen(t, hub, "m0/t0")}
+			server := NewServer(p, DefaultLimits(), clock.RealClock{})
+			clients := []*client{mustOpen(t, server, "m0/t0")}
 			for step := range 80 {
 				path := fmt.Sprintf("m%d/t%d", random.IntN(3), random.IntN(6))
 				one := random.IntN(len(clients))
 				switch action := random.IntN(10); {
 				case action == 0:
-					clients = append(clients, mustOpen(t, hub, selections[random.IntN(len(selections))]...))
+					clients = append(clients, mustOpen(t, server, selections[random.IntN(len(selections))]...))
 				case action == 1 && len(clients) > 1:
 					clients[one].Stop()
 					clients = slices.Delete(clients, one, one+1)
@@ -195,7 +197,6 @@ func TestEachClientEndsWithItsLatestValues(t *testing.T) {
 				default:
 					clients[one].readFor(t, time.Duration(random.IntN(2000))*time.Millisecond)
 				}
-				require.LessOrEqual(t, len(p.connections()), 1)
 			}
 			for _, c := range clients {
 				c.readFor(t, time.Second)
@@ -204,9 +205,8 @@ func TestEachClientEndsWithItsLatestValues(t *testing.T) {
 			}
 			synctest.Wait()
 			assert.Empty(t, p.connections())
-			assert.Empty(t, hub.streams)
-			assert.Zero(t, hub.memory.used)
-			assert.Empty(t, hub.memory.byNamespace)
+			assert.Zero(t, server.limiter.memory)
+			assert.Empty(t, server.limiter.users)
 		})
 	}
 }
@@ -215,26 +215,25 @@ func TestEachClientEndsWithItsLatestValues(t *testing.T) {
 func TestRuntimeSendsOnlyWhatClientsSelect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlant(3, 4)
-		hub := NewHub(p, DefaultLimits(), clock.RealClock{})
-		first := mustOpen(t, hub, "m1/t1")
-		second := mustOpen(t, hub, "m0/*", "m1/t1")
-		assert.Equal(t, [][]string{{"m0/*", "m1/t1"}}, p.connections())
-		whole := mustOpen(t, hub)
-		assert.Equal(t, [][]string{nil}, p.connections())
+		server := NewServer(p, DefaultLimits(), clock.RealClock{})
+		first := mustOpen(t, server, "m1/t1")
+		second := mustOpen(t, server, "m0/*", "m1/t1")
+		whole := mustOpen(t, server)
+		assert.ElementsMatch(t, [][]string{{"m1/t1"}, {"m0/*", "m1/t1"}, nil}, p.connections())
 		whole.Stop()
 		second.Stop()
 		first.readFor(t, time.Minute)
 		assert.Equal(t, [][]string{{"m1/t1"}}, p.connections())
-		assert.Equal(t, 1, first.received, "the steady value is sent once")
-		assert.WithinDuration(t, time.Now(), first.last.ObservedAt.Time, time.Second, "the steady value is confirmed")
+		assert.Equal(t, 1, first.received, "the constant value is sent once")
+		assert.WithinDuration(t, time.Now(), first.last.ObservedAt.Time, time.Second, "the constant value is confirmed")
 	})
 }
 
 // Req: R-01
 func TestLargeUnitArrivesInParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hub := NewHub(newPlant(5, 500), DefaultLimits(), clock.RealClock{})
-		c := mustOpen(t, hub)
+		server := NewServer(newPlant(5, 500), DefaultLimits(), clock.RealClock{})
+		c := mustOpen(t, server)
 		for _, want := range []int64{1500, 500, 0} {
 			tags := (<-c.ResultChan()).Object.(*physical.UnitTags)
 			assert.Equal(t, want, tags.RemainingItemCount)
@@ -246,10 +245,10 @@ func TestLargeUnitArrivesInParts(t *testing.T) {
 // Req: R-01
 func TestWatchesAboveTheBoundGet429(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hub := NewHub(newPlant(2, 5), Limits{Memory: 10 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
-		fill := func(namespace string) (clients []*client) {
+		server := NewServer(newPlant(2, 5), Limits{Memory: 12 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
+		fill := func(userName string) (clients []*client) {
 			for {
-				c, err := open(t, hub, namespace)
+				c, err := open(t, server, userName)
 				if err != nil {
 					require.True(t, apierrors.IsTooManyRequests(err), err)
 					return clients
@@ -258,12 +257,12 @@ func TestWatchesAboveTheBoundGet429(t *testing.T) {
 				require.Less(t, len(clients), 100)
 			}
 		}
-		first := fill("site-a")
-		assert.InDelta(t, len(first)/2, len(fill("site-b")), 2, "one namespace leaves a third")
-		assert.Empty(t, fill("site-c"))
+		first := fill("ada")
+		assert.Len(t, fill("bob"), len(first), "one user leaves half")
+		assert.Empty(t, fill("eve"))
 		first[0].Stop()
 		synctest.Wait()
-		assert.Len(t, fill("site-c"), 1)
+		assert.Len(t, fill("eve"), 1)
 	})
 }
 
@@ -271,9 +270,9 @@ func TestWatchesAboveTheBoundGet429(t *testing.T) {
 func TestRefusedWatchDoesNotEndOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlant(10, 500)
-		hub := NewHub(p, Limits{Memory: 2 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
-		small := mustOpen(t, hub, "m1/t1")
-		_, err := open(t, hub, "site-a")
+		server := NewServer(p, Limits{Memory: 2 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
+		small := mustOpen(t, server, "m1/t1")
+		_, err := open(t, server, "ada")
 		require.True(t, apierrors.IsTooManyRequests(err), err)
 		p.setAll(7)
 		small.readFor(t, time.Second)
@@ -282,15 +281,15 @@ func TestRefusedWatchDoesNotEndOthers(t *testing.T) {
 }
 
 // Req: R-01, R-03
-func TestAllWatchesShareOneRate(t *testing.T) {
+func TestWatchesOfUserShareOneRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, seconds = 5000, 5
 		p := newPlant(1, 500)
-		hub := NewHub(p, Limits{Memory: 1 << 30, ValuesPerSecond: limit}, clock.RealClock{})
+		server := NewServer(p, Limits{Memory: 1 << 30, ValuesPerSecond: limit}, clock.RealClock{})
 		var clients []*client
 		var reading sync.WaitGroup
 		for range 10 {
-			clients = append(clients, mustOpen(t, hub))
+			clients = append(clients, mustOpen(t, server))
 		}
 		for _, c := range clients {
 			reading.Go(func() { c.readFor(t, (seconds+3)*time.Second) })
@@ -331,8 +330,8 @@ func TestHostileRuntimeEndsOnlyItsWatches(t *testing.T) {
 		runtime hostile
 		want    string
 	}{
-		"place after the end": {numbers(1, "1"), "not in its snapshot"},
-		"negative place":      {numbers(-1, "1"), "not in its snapshot"},
+		"index after the end": {numbers(1, "1"), "not in its snapshot"},
+		"negative index":      {numbers(-1, "1"), "not in its snapshot"},
 		"too many values":     {numbers(0, "1,,2"), "not in its snapshot"},
 		"unknown tag": {func(int) runtimeapi.TagEvent {
 			return runtimeapi.TagEvent{Tags: []runtimeapi.TagValue{{Name: "b"}}}
@@ -350,39 +349,71 @@ func TestHostileRuntimeEndsOnlyItsWatches(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				hub := NewHub(test.runtime, Limits{Memory: 10 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
+				server := NewServer(test.runtime, Limits{Memory: 12 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
 				var last watch.Event
-				for last = range mustOpen(t, hub).ResultChan() {
+				for last = range mustOpen(t, server).ResultChan() {
 				}
 				require.Equal(t, watch.Error, last.Type)
 				assert.Contains(t, last.Object.(*metav1.Status).Message, test.want)
 				synctest.Wait()
-				assert.Zero(t, hub.memory.used)
+				assert.Zero(t, server.limiter.memory)
 			})
 		})
 	}
 }
 
 // Req: R-01, R-03
-func TestSnapshotsOfNamespaceAreLimited(t *testing.T) {
+func TestRepeatedSnapshotsAreSlowedDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hub := NewHub(large(100_000), DefaultLimits(), clock.RealClock{})
-		reopen := func(namespace string) error {
-			c, err := open(t, hub, namespace)
-			if err == nil {
-				c.Stop()
-				synctest.Wait()
-			}
-			return err
+		const tags, limit, watches = 250, 5000, 20
+		server := NewServer(large(tags), Limits{Memory: 1 << 30, ValuesPerSecond: limit}, clock.RealClock{})
+		began := time.Now()
+		for range watches {
+			mustOpen(t, server)
 		}
-		for range 6 {
-			require.NoError(t, reopen("site-a"))
+		assert.InDelta(t, watches*tags*snapshotTagCost/limit, time.Since(began).Seconds(), 0.5)
+
+		began = time.Now()
+		_, err := open(t, server, "bob")
+		require.NoError(t, err)
+		assert.Zero(t, time.Since(began), "another user does not wait")
+	})
+}
+
+// Req: R-01
+func TestOneUserCannotOccupyRuntime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := NewServer(large(1), DefaultLimits(), clock.RealClock{})
+		var last *client
+		for range maxWatchesOfUnit {
+			last = mustOpen(t, server)
 		}
-		err := reopen("site-a")
+		_, err := open(t, server, "ada")
 		require.True(t, apierrors.IsTooManyRequests(err), err)
-		assert.NoError(t, reopen("site-b"))
-		time.Sleep(retryAfterSeconds * time.Second)
-		assert.NoError(t, reopen("site-a"))
+		_, err = open(t, server, "bob")
+		require.NoError(t, err, "another user")
+		_, err = openUnit(t, server, "ada", "press")
+		require.NoError(t, err, "another Unit")
+		last.Stop()
+		synctest.Wait()
+		mustOpen(t, server)
+	})
+}
+
+// Req: R-01, U-06. Each Unit has 500 tags. Ten screens show 40 Units each, and a historian watches all 200.
+func TestLimitsFitControlRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := NewServer(large(500), DefaultLimits(), clock.RealClock{})
+		watchUnits := func(userName string, units int) {
+			for unit := range units {
+				_, err := openUnit(t, server, userName, fmt.Sprint("unit-", unit))
+				require.NoError(t, err)
+			}
+		}
+		watchUnits("historian", 200)
+		for screen := range 10 {
+			watchUnits(fmt.Sprint("screen-", screen), 40)
+		}
 	})
 }
 
@@ -399,20 +430,4 @@ func (l large) FollowTags(ctx context.Context, _ *physical.Unit, _ []string, han
 	}
 	<-ctx.Done()
 	return ctx.Err()
-}
-
-// Req: R-01, R-03
-func TestFloodOfPassesIsLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var passes atomic.Int32
-		flood := hostile(func(int) runtimeapi.TagEvent {
-			passes.Add(1)
-			return runtimeapi.TagEvent{Type: runtimeapi.TagHeartbeat, ObservedAt: time.Now()}
-		})
-		c := mustOpen(t, NewHub(flood, DefaultLimits(), clock.RealClock{}))
-		time.Sleep(10 * time.Second)
-		assert.InDelta(t, passesAtOnce+10*passesPerSecond, passes.Load(), 5)
-		c.Stop()
-		time.Sleep(time.Second)
-	})
 }

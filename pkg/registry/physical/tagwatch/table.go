@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sort"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -13,29 +14,49 @@ import (
 )
 
 const (
-	// maxText is the maximum length of a text of a tag in bytes. A value can be longer, because JSON has replaced its invalid bytes.
-	maxText  = 1024
-	maxValue = 3 * maxText
+	// An event for the client ends after this number of tags, or after tags with this size in memory.
+	tagsInEvent  = 1000
+	bytesInEvent = 512 << 10
 	// tagOverhead is the approximate memory of a tag without its texts, in bytes.
 	tagOverhead = 330
 )
 
 var errUnknownTag = errors.New("it sent a tag that is not in its snapshot")
 
-// table has the latest values of the tags of a stream, sorted by key. Events share the pointers in tags, so their targets never change.
+// delivery is what the client knows of a tag.
+type delivery uint8
+
+const (
+	neverSent delivery = iota
+	outdated
+	upToDate
+)
+
+// table has the latest values of the tags of one watch, and remembers which of them the client has. The runtime sends most changes only
+// as an index and a number. The table supplies the other fields of those tags.
 type table struct {
+	// tags are sorted by key. Events share the pointers in them, so the targets of the pointers must never change.
 	tags []physical.TagValue
-	// versions has a number above 0 for each tag. It increases with each change.
-	versions []uint64
-	// size is the approximate memory in bytes.
+	// size is the approximate memory of tags in bytes.
 	size int
+	// observedAt is the time up to which the runtime has reported all changes.
+	observedAt time.Time
+
+	// deliveries has one element for each tag.
+	deliveries     []delivery
+	neverSentCount int
+	// removed are the tags that the client still has, but that no longer exist.
+	removed []physical.TagReference
+	// A pass sends all changed tags, in one or more events. nextIndex is where it continues, and passObservedAt is observedAt at its start.
+	nextIndex      int
+	passObservedAt time.Time
 }
 
-func (t *table) key(place int) runtimeapi.TagKey { return keyOf(&t.tags[place]) }
+func (t *table) key(index int) runtimeapi.TagKey { return keyOf(&t.tags[index]) }
 
-func (t *table) find(key runtimeapi.TagKey) (place int, exists bool) {
-	place = sort.Search(len(t.tags), func(i int) bool { return t.key(i).Compare(key) >= 0 })
-	return place, place < len(t.tags) && t.key(place) == key
+func (t *table) find(key runtimeapi.TagKey) (index int, exists bool) {
+	index = sort.Search(len(t.tags), func(i int) bool { return t.key(i).Compare(key) >= 0 })
+	return index, index < len(t.tags) && t.key(index) == key
 }
 
 // extend adds a part of a snapshot.
@@ -47,21 +68,36 @@ func (t *table) extend(values []runtimeapi.TagValue) error {
 			return errors.New("the tags of its snapshot are not sorted")
 		}
 		t.tags = append(t.tags, tag)
-		t.versions = append(t.versions, 1)
+		t.deliveries = append(t.deliveries, neverSent)
+		t.neverSentCount++
 		t.size += sizeOf(&tag)
 	}
 	return nil
 }
 
-// continueVersions numbers the tags of a snapshot so that only those that differ from the previous table count as changed.
-func (t *table) continueVersions(previous *table) {
-	for i := range t.tags {
-		if place, exists := previous.find(t.key(i)); exists {
-			t.versions[i] = previous.versions[place]
-			if !sameResult(previous.tags[place], t.tags[i]) {
-				t.versions[i]++
-			}
+// inherit copies what the client knows from the previous table. So a new snapshot causes events only for the tags that differ.
+func (t *table) inherit(previous *table) {
+	t.removed = previous.removed
+	for i, known := range previous.deliveries {
+		if known == neverSent {
+			continue
 		}
+		index, exists := t.find(previous.key(i))
+		if !exists {
+			t.removed = append(t.removed, physical.TagReference{Tag: previous.tags[i].Tag})
+			continue
+		}
+		t.deliveries[index] = known
+		t.neverSentCount--
+		if !sameResult(previous.tags[i], t.tags[index]) {
+			t.markChanged(index)
+		}
+	}
+}
+
+func (t *table) markChanged(index int) {
+	if t.deliveries[index] == upToDate {
+		t.deliveries[index] = outdated
 	}
 }
 
@@ -69,41 +105,91 @@ func (t *table) continueVersions(previous *table) {
 func (t *table) update(event *runtimeapi.TagEvent) error {
 	for i := range event.Tags {
 		event.Tags[i].Trend = nil
-		place, exists := t.find(limitedKey(&event.Tags[i]))
+		index, exists := t.find(limitedKey(&event.Tags[i]))
 		if !exists {
 			return errUnknownTag
 		}
 		// The name from the table saves an allocation for each change.
-		tag := namedTag(t.tags[place].Tag, &event.Tags[i])
-		if !sameResult(t.tags[place], tag) {
-			t.versions[place]++
+		tag := namedTag(t.tags[index].Tag, &event.Tags[i])
+		if !sameResult(t.tags[index], tag) {
+			t.markChanged(index)
 		}
-		t.size += sizeOf(&tag) - sizeOf(&t.tags[place])
-		t.tags[place] = tag
+		t.size += sizeOf(&tag) - sizeOf(&t.tags[index])
+		t.tags[index] = tag
 	}
 	for _, numbers := range event.Numbers {
 		sourceTime := &metav1.MicroTime{Time: numbers.SourceTime}
-		for place, text := range numbers.All() {
-			if place < 0 || place >= len(t.tags) {
+		for index, text := range numbers.All() {
+			if index < 0 || index >= len(t.tags) {
 				return errUnknownTag
 			}
-			tag := &t.tags[place]
-			// A steady tag must not keep the text of the whole event in memory.
+			tag := &t.tags[index]
+			// A tag that no longer changes must not keep the text of the whole event in memory.
 			value := strings.Clone(cut(text, maxText))
 			t.size += len(value) - len(ptr.Deref(tag.Value, ""))
 			tag.Value = &value
 			tag.SourceTimestamp = sourceTime
-			t.versions[place]++
+			t.markChanged(index)
 		}
 	}
 	return nil
 }
 
+// takeUnsent returns the next event for the client, and marks its tags as sent. Only the last event of a pass has ObservedAt.
+func (t *table) takeUnsent() *physical.UnitTags {
+	if n := min(len(t.removed), tagsInEvent); n > 0 {
+		// Removals have their own event, because a tag of the same name may exist again.
+		event := &physical.UnitTags{Removed: t.removed[:n:n], RemainingItemCount: int64(t.neverSentCount)}
+		t.removed = t.removed[n:]
+		return event
+	}
+	if t.nextIndex == 0 {
+		t.passObservedAt = t.observedAt
+	}
+	end, count := t.measureNextEvent()
+	event := &physical.UnitTags{Items: make([]physical.TagValue, 0, count)}
+	for i := t.nextIndex; i < end; i++ {
+		if t.deliveries[i] == upToDate {
+			continue
+		}
+		if t.deliveries[i] == neverSent {
+			t.neverSentCount--
+		}
+		t.deliveries[i] = upToDate
+		event.Items = append(event.Items, t.tags[i])
+	}
+	event.RemainingItemCount = int64(t.neverSentCount)
+	t.nextIndex = end
+	if end == len(t.tags) {
+		t.nextIndex = 0
+		event.ObservedAt = &metav1.MicroTime{Time: t.passObservedAt}
+	}
+	return event
+}
+
+// measureNextEvent returns the index at which the next event ends, and the number of its tags. So its list needs only one allocation.
+func (t *table) measureNextEvent() (end, count int) {
+	size := 0
+	for end = t.nextIndex; end < len(t.tags); end++ {
+		if t.deliveries[end] == upToDate {
+			continue
+		}
+		if count == tagsInEvent || size > bytesInEvent {
+			break
+		}
+		size += sizeOf(&t.tags[end])
+		count++
+	}
+	return end, count
+}
+
 // sameResult reports whether two versions of a tag differ only in their time.
 func sameResult(a, b physical.TagValue) bool {
-	return ptr.Equal(a.Value, b.Value) && a.StatusCode == b.StatusCode && a.Message == b.Message &&
-		a.Reason == b.Reason && a.Text == b.Text && a.EngineeringUnit == b.EngineeringUnit && a.IOModule == b.IOModule &&
-		a.Address == b.Address && a.Access == b.Access
+	details := func(tag *physical.TagValue) [7]string {
+		return [...]string{tag.Message, tag.Reason, tag.Text, tag.EngineeringUnit, tag.IOModule, tag.Address, string(tag.Access)}
+	}
+	sameReading := ptr.Equal(a.Value, b.Value) && a.StatusCode == b.StatusCode
+	return sameReading && details(&a) == details(&b)
 }
 
 func sizeOf(tag *physical.TagValue) int {
@@ -113,60 +199,4 @@ func sizeOf(tag *physical.TagValue) int {
 
 func keyOf(tag *physical.TagValue) runtimeapi.TagKey {
 	return runtimeapi.ParseTagKey(tag.Tag)
-}
-
-func limitedKey(value *runtimeapi.TagValue) runtimeapi.TagKey {
-	return runtimeapi.TagKey{ControlModule: cut(value.ControlModule, maxText), Name: cut(value.Name, maxText)}
-}
-
-// TagOf converts a tag of a runtime, and limits its texts.
-func TagOf(value *runtimeapi.TagValue) physical.TagValue {
-	return namedTag(limitedKey(value).Path(), value)
-}
-
-func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
-	tag := physical.TagValue{
-		Tag:             name,
-		Quality:         qualityOf(value),
-		Status:          value.Status.String(),
-		StatusCode:      int64(value.Status),
-		EngineeringUnit: cut(value.Unit, maxText),
-		IOModule:        cut(value.IOModule, maxText),
-		Address:         cut(value.Address, maxValue),
-		Access:          physical.Access(cut(value.Access, maxText)),
-		Reason:          cut(value.Reason, maxText),
-		Message:         cut(value.Message, maxText),
-		Text:            cut(value.Text, maxText),
-	}
-	if value.Value != nil {
-		tag.Value = new(cut(*value.Value, maxValue))
-	}
-	if !value.SourceTime.IsZero() {
-		tag.SourceTimestamp = &metav1.MicroTime{Time: value.SourceTime}
-	}
-	for _, interval := range value.Trend {
-		tag.Trend = append(tag.Trend, physical.TagInterval{
-			StartedAt: metav1.NewTime(interval.Time), Min: interval.Min, Max: interval.Max, Last: interval.Last,
-		})
-	}
-	return tag
-}
-
-// cut returns at most limit bytes of a text. The result does not keep the rest in memory.
-func cut(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.Clone(strings.ToValidUTF8(text[:limit], ""))
-}
-
-func qualityOf(value *runtimeapi.TagValue) physical.TagQuality {
-	switch {
-	case value.Status.Good():
-		return physical.QualityGood
-	case value.Status.Uncertain():
-		return physical.QualityUncertain
-	default:
-		return physical.QualityBad
-	}
 }

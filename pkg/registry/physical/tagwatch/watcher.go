@@ -3,62 +3,56 @@ package tagwatch
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
-	// An event ends after this number of tags, or after tags with this sizeOf.
-	tagsInEvent  = 1000
-	bytesInEvent = 512 << 10
-	// eventCost is the number of values that take as long to send as an empty event.
-	eventCost = 100
-	// bookmarkAfter is the time without an event after which the next news of the runtime cause a bookmark. Heartbeats can be a bit early.
+	// snapshotTimeout limits the wait for the first values of a runtime.
+	snapshotTimeout = 10 * time.Second
+	// bookmarkAfter is the time without an event after which a heartbeat of the runtime causes a bookmark. Heartbeats can be a bit early.
 	bookmarkAfter = wire.Heartbeat * 9 / 10
+	// watchOverhead is the approximate memory of a watch without tags, in bytes: two connections with their goroutines and buffers.
+	watchOverhead = 192 << 10
 
-	// watchOverhead is the approximate memory of a request with its goroutines and buffers, in bytes.
-	watchOverhead = 128 << 10
-	// bufferPerTag is the approximate memory for a tag in the events that are being sent.
-	bufferPerTag = 1500
-	// placeSize is the memory of a watchedTag.
-	placeSize = 16
+	// For Limits.ValuesPerSecond, an event counts as eventCost values, and a tag in a snapshot of the runtime as snapshotTagCost values.
+	eventCost       = 100
+	snapshotTagCost = 4
 )
 
-// watcher is the watch of one client.
+// watcher is the watch of one client:
+//
+//	runtime ─▶ receiveStream ─▶ table ─▶ sendEvents ─▶ client
+//
+// The two goroutines do not wait for each other. Otherwise old values would queue up for a slow client, and look current on arrival.
 type watcher struct {
-	patterns  selection
+	unit      *physical.Unit
 	bookmarks bool
-	stream    *stream
+	clock     clock.Clock
+	reserved  *reservation
 	stop      context.CancelFunc
 	events    chan watch.Event
-	// wake has a buffer of one.
-	wake chan struct{}
+	// updated gets an element each time the table has all changes of the runtime.
+	updated chan struct{}
+	// streamEnded is closed when the stream of the runtime has ended. streamErr then has the cause.
+	streamEnded chan struct{}
+	streamErr   error
+	// snapshot collects the parts of a snapshot, and then replaces table. It is nil between snapshots.
+	snapshot *table
 
-	// The stream's lock guards the other fields. begun is true once the watcher has its tags, and err is why the stream has dropped it.
-	begun  bool
-	err    error
-	memory account
-	tags   []watchedTag
-	// unknown counts the tags that the client has never received. removed are those that it knows, and that no longer exist.
-	unknown int
-	removed []physical.TagReference
-	// A pass goes through all tags. next is the place at which it continues, and observedAt the time of the table when it began.
-	next       int
-	observedAt time.Time
-}
-
-// watchedTag is a place in the table, and the version of that tag which the client has, or 0.
-type watchedTag struct {
-	place int
-	sent  uint64
+	mu    sync.Mutex
+	table *table
 }
 
 // Stop ends the watch.
@@ -67,149 +61,117 @@ func (w *watcher) Stop() { w.stop() }
 // ResultChan is closed when the watch has ended.
 func (w *watcher) ResultChan() <-chan watch.Event { return w.events }
 
-func (w *watcher) notify() {
-	wakeup.Send(w.wake)
+// cleanUp ends the stream of the runtime, and releases the reservation.
+func (w *watcher) cleanUp() {
+	w.stop()
+	<-w.streamEnded
+	w.reserved.release()
 }
 
-// refusal returns why the stream has dropped the watcher, or nil.
-func (w *watcher) refusal() error {
-	w.stream.mu.Lock()
-	defer w.stream.mu.Unlock()
-	return w.err
-}
-
-// size returns the approximate memory in bytes. A pattern that searches all tags counts like a watch, because of the time that it takes.
-func (w *watcher) size() int {
-	size := watchOverhead*(1+w.patterns.searches()) + placeSize*len(w.tags) + bufferPerTag*min(len(w.tags), tagsInEvent)
-	for _, key := range w.removed {
-		size += 2*placeSize + len(key.Tag)
-	}
-	return size
-}
-
-// selectTags finds the watcher's tags in a table. It keeps what the client knows of the previous table.
-func (w *watcher) selectTags(previous, next *table) {
-	known := w.tags
-	places := runtimeapi.Select(len(next.tags), next.key, w.patterns)
-	w.tags = make([]watchedTag, len(places))
-	w.unknown = 0
-	for i, place := range places {
-		w.tags[i].place = place
-		for len(known) > 0 && previous.key(known[0].place).Compare(next.key(place)) < 0 {
-			w.remove(previous, known[0])
-			known = known[1:]
+// receiveStream applies the events of the runtime to the table, until the stream fails or ctx ends.
+func (w *watcher) receiveStream(ctx context.Context, runtimes Runtimes, patterns []string) {
+	defer close(w.streamEnded)
+	handle := func(event runtimeapi.TagEvent) error {
+		if event.Type == runtimeapi.TagSnapshot {
+			w.snapshot = &table{}
 		}
-		if len(known) > 0 && previous.key(known[0].place) == next.key(place) {
-			w.tags[i].sent = known[0].sent
-			known = known[1:]
-		} else {
-			// The places have moved, so the pass begins again.
-			w.next = 0
+		if w.snapshot != nil {
+			// Snapshots are expensive for the server and the runtime, and a client causes one with each new watch.
+			w.limitRate(ctx, snapshotTagCost*len(event.Tags))
 		}
-		if w.tags[i].sent == 0 {
-			w.unknown++
-		}
+		return w.apply(&event)
 	}
-	for _, tag := range known {
-		w.remove(previous, tag)
-	}
+	w.streamErr = panics.Catch(func() error { return runtimes.FollowTags(ctx, w.unit, patterns, handle) })
 }
 
-func (w *watcher) remove(from *table, tag watchedTag) {
-	w.next = 0
-	if tag.sent > 0 {
-		w.removed = append(w.removed, physical.TagReference{Tag: from.tags[tag.place].Tag})
-	}
-}
-
-// nextEvent returns what the client does not know yet. more is true if the pass has not ended.
-func (w *watcher) nextEvent() (tags *physical.UnitTags, more bool, err error) {
-	s := w.stream
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if w.err != nil {
-		return nil, false, w.err
-	}
-	tags = &physical.UnitTags{ObjectMeta: s.unit.ObjectMeta}
-	if n := min(len(w.removed), tagsInEvent); n > 0 {
-		// Removals have their own event, because a tag of the same name may exist again.
-		tags.Removed = w.removed[:n:n]
-		w.removed = w.removed[n:]
-		more = true
+// apply stores an event of the runtime in the snapshot or the table.
+func (w *watcher) apply(event *runtimeapi.TagEvent) (err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var size int
+	if w.snapshot != nil {
+		err = w.snapshot.extend(event.Tags)
+		size = max(w.table.size, w.snapshot.size)
 	} else {
-		tags.Items, more = w.takeChanged(s)
+		err = w.table.update(event)
+		size = w.table.size
 	}
-	tags.RemainingItemCount = int64(w.unknown)
-	if !more {
-		tags.ObservedAt = &metav1.MicroTime{Time: w.observedAt}
+	if err != nil {
+		return err
 	}
-	return tags, more, nil
+	// A tag can be in memory twice: in the table, and in an event or the next snapshot.
+	if err := w.reserved.setMemory(watchOverhead + 2*size); err != nil {
+		return err
+	}
+	if moreFollows := event.ObservedAt.IsZero(); moreFollows {
+		return nil
+	}
+	if w.snapshot != nil {
+		w.snapshot.inherit(w.table)
+		w.table = w.snapshot
+		w.snapshot = nil
+	}
+	w.table.observedAt = event.ObservedAt
+	wakeup.Send(w.updated)
+	return nil
 }
 
-// takeChanged continues the pass until an event is full.
-func (w *watcher) takeChanged(s *stream) (items []physical.TagValue, more bool) {
-	if w.next == 0 {
-		w.observedAt = s.observedAt
+// awaitSnapshot waits until the table has the first values.
+func (w *watcher) awaitSnapshot(ctx context.Context) error {
+	timeout := w.clock.NewTimer(snapshotTimeout)
+	defer timeout.Stop()
+	select {
+	case <-w.updated:
+		return nil
+	case <-w.streamEnded:
+		return w.streamErr
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-timeout.C():
+		return apierrors.NewTimeoutError("the Unit's runtime did not send its tags within 10s", 0)
 	}
-	// Count first: the items are most of the garbage of a watch.
-	end, count := w.next, 0
-	for size := 0; end < len(w.tags); end++ {
-		if tag := w.tags[end]; tag.sent != s.table.versions[tag.place] {
-			if count == tagsInEvent || size > bytesInEvent {
-				break
-			}
-			size += sizeOf(&s.table.tags[tag.place])
-			count++
-		}
-	}
-	items = make([]physical.TagValue, 0, count)
-	for i := w.next; len(items) < count; i++ {
-		if tag := &w.tags[i]; tag.sent != s.table.versions[tag.place] {
-			if tag.sent == 0 {
-				w.unknown--
-			}
-			tag.sent = s.table.versions[tag.place]
-			items = append(items, s.table.tags[tag.place])
-		}
-	}
-	w.next = end
-	if end == len(w.tags) {
-		w.next = 0
-	}
-	return items, end < len(w.tags)
 }
 
-// run sends events to the client until it disconnects or the stream drops the watcher.
-func (w *watcher) run(ctx context.Context) {
+// sendEvents sends the changes of the table to the client, until the stream of the runtime fails or ctx ends.
+func (w *watcher) sendEvents(ctx context.Context) {
 	defer close(w.events)
-	defer w.stream.leave(w)
-	clock := w.stream.hub.clock
+	defer w.cleanUp()
 	var sentAt time.Time
-	for {
-		tags, more, err := w.nextEvent()
-		if err != nil {
-			w.send(ctx, watch.Event{Type: watch.Error, Object: statusOf(err)})
-			return
+	for ctx.Err() == nil {
+		tags := w.takeUnsent()
+		moreFollows := tags.ObservedAt == nil
+		if eventType := w.typeOf(tags, sentAt); eventType != "" {
+			cost := eventCost + len(tags.Items) + len(tags.Removed)
+			w.send(ctx, watch.Event{Type: eventType, Object: tags})
+			sentAt = w.clock.Now()
+			w.limitRate(ctx, cost)
 		}
-		if kind := w.typeOf(tags, sentAt); kind != "" {
-			values := len(tags.Items) + len(tags.Removed)
-			if !w.send(ctx, watch.Event{Type: kind, Object: tags}) {
-				return
-			}
-			sentAt = clock.Now()
-			if !wire.Sleep(ctx, clock, w.stream.hub.pace.ReserveN(sentAt, eventCost+values).DelayFrom(sentAt)) {
-				return
-			}
-		}
-		if more {
+		if moreFollows {
 			continue
 		}
 		select {
-		case <-w.wake:
-		case <-ctx.Done():
+		case <-w.updated:
+		case <-w.streamEnded:
+			// The end of ctx also ends the stream, and is no error.
+			if ctx.Err() == nil {
+				w.send(ctx, watch.Event{Type: watch.Error, Object: statusOf(w.streamErr)})
+			}
 			return
 		}
 	}
+}
+
+func (w *watcher) takeUnsent() *physical.UnitTags {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	tags := w.table.takeUnsent()
+	tags.ObjectMeta = w.unit.ObjectMeta
+	return tags
+}
+
+// limitRate counts values, and pauses while the user is above Limits.ValuesPerSecond.
+func (w *watcher) limitRate(ctx context.Context, values int) {
+	wire.Sleep(ctx, w.clock, w.reserved.countValues(values, w.clock.Now()))
 }
 
 // typeOf returns the type of the event for tags, or "" if none is due. sentAt is the time of the last event, or zero.
@@ -219,19 +181,17 @@ func (w *watcher) typeOf(tags *physical.UnitTags, sentAt time.Time) watch.EventT
 		return watch.Added
 	case len(tags.Items)+len(tags.Removed) > 0:
 		return watch.Modified
-	case w.bookmarks && w.stream.hub.clock.Since(sentAt) >= bookmarkAfter:
+	case w.bookmarks && w.clock.Since(sentAt) >= bookmarkAfter:
 		return watch.Bookmark
 	default:
 		return ""
 	}
 }
 
-func (w *watcher) send(ctx context.Context, event watch.Event) bool {
+func (w *watcher) send(ctx context.Context, event watch.Event) {
 	select {
 	case w.events <- event:
-		return true
 	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -1,0 +1,75 @@
+package tagwatch
+
+import (
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+)
+
+// The maximum lengths of the texts of a tag, in bytes. Texts come from devices and pods, which the server does not trust.
+const (
+	maxText = 1024
+	// maxValue is longer, because JSON replaces each invalid byte of a value with three bytes.
+	maxValue = 3 * maxText
+)
+
+// limitedKey returns the key of a tag, with names of at most maxText bytes.
+func limitedKey(value *runtimeapi.TagValue) runtimeapi.TagKey {
+	return runtimeapi.TagKey{ControlModule: cut(value.ControlModule, maxText), Name: cut(value.Name, maxText)}
+}
+
+// TagOf converts a tag of a runtime, and limits its texts.
+func TagOf(value *runtimeapi.TagValue) physical.TagValue {
+	return namedTag(limitedKey(value).Path(), value)
+}
+
+// namedTag is TagOf for a caller that already has the name CONTROLMODULE/TAG.
+func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
+	tag := physical.TagValue{
+		Tag:             name,
+		Quality:         qualityOf(value),
+		Status:          value.Status.String(),
+		StatusCode:      int64(value.Status),
+		EngineeringUnit: cut(value.Unit, maxText),
+		IOModule:        cut(value.IOModule, maxText),
+		Address:         cut(value.Address, maxValue),
+		Access:          physical.Access(cut(value.Access, maxText)),
+		Reason:          cut(value.Reason, maxText),
+		Message:         cut(value.Message, maxText),
+		Text:            cut(value.Text, maxText),
+	}
+	if value.Value != nil {
+		tag.Value = new(cut(*value.Value, maxValue))
+	}
+	if !value.SourceTime.IsZero() {
+		tag.SourceTimestamp = &metav1.MicroTime{Time: value.SourceTime}
+	}
+	for _, interval := range value.Trend {
+		tag.Trend = append(tag.Trend, physical.TagInterval{
+			StartedAt: metav1.NewTime(interval.Time), Min: interval.Min, Max: interval.Max, Last: interval.Last,
+		})
+	}
+	return tag
+}
+
+// cut returns at most limit bytes of a text. The result does not keep the rest in memory.
+func cut(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.Clone(strings.ToValidUTF8(text[:limit], ""))
+}
+
+func qualityOf(value *runtimeapi.TagValue) physical.TagQuality {
+	switch {
+	case value.Status.Good():
+		return physical.QualityGood
+	case value.Status.Uncertain():
+		return physical.QualityUncertain
+	default:
+		return physical.QualityBad
+	}
+}

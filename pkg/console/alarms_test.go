@@ -164,7 +164,7 @@ func TestUnreadableAlarmsAreReported(t *testing.T) {
 	}{
 		{apierrors.NewNotFound(physical.Resource("alarms"), ""), "^The server has no alarms"},
 		{errors.New("connection refused"), "connection refused"},
-		{apierrors.NewForbidden(physical.Resource("alarms"), "", errors.New("no")), "^You do not have the right"},
+		{apierrors.NewForbidden(physical.Resource("alarms"), "", errors.New("no")), "^You do not have permission"},
 		{nil, "^$"},
 	} {
 		f.report(resourceAlarms, step.problem)

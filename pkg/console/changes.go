@@ -12,9 +12,6 @@ type row struct {
 	value any
 }
 
-// encoded is a value in JSON.
-type encoded string
-
 // view is what the page shows of a site.
 type view struct {
 	head any
@@ -75,16 +72,16 @@ func (s *pageState) changes(frame any, v view) (Update, error) {
 	rows := make(map[string]uint64, len(v.rows))
 	order := make([]string, len(v.rows))
 	for i, row := range v.rows {
-		text, err := encode(row.value)
+		text, err := json.Marshal(row.value)
 		if err != nil {
 			return u, err
 		}
-		rows[row.key] = maphash.String(s.seed, string(text))
+		rows[row.key] = maphash.Bytes(s.seed, text)
 		if sent, known := s.rows[row.key]; !known || sent != rows[row.key] {
 			if u.Rows == nil {
 				u.Rows = map[string]json.RawMessage{}
 			}
-			u.Rows[row.key] = json.RawMessage(text)
+			u.Rows[row.key] = text
 		}
 		order[i] = row.key
 	}
@@ -98,18 +95,10 @@ func (s *pageState) changes(frame any, v view) (Update, error) {
 
 // changed returns the JSON of a value if it differs from the last one.
 func changed(last *string, value any) (json.RawMessage, error) {
-	text, err := encode(value)
+	text, err := json.Marshal(value)
 	if err != nil || string(text) == *last {
 		return nil, err
 	}
 	*last = string(text)
-	return json.RawMessage(text), nil
-}
-
-func encode(value any) (encoded, error) {
-	if text, isEncoded := value.(encoded); isEncoded {
-		return text, nil
-	}
-	data, err := json.Marshal(value)
-	return encoded(data), err
+	return text, nil
 }

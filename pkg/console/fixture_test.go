@@ -62,11 +62,7 @@ func readingAll(p permissions) rights {
 
 // plantRows returns the rows of the plant in the order of the page, without values.
 func plantRows(s *snapshot, a *alarms, now time.Time) []UnitRow {
-	var rows []UnitRow
-	for _, shown := range (&session{}).plantRows(s, a, now) {
-		rows = append(rows, rowOf(s, a, s.units[shown.key], now))
-	}
-	return rows
+	return (&session{}).plantRows(s, a, now)
 }
 
 func device(name, address string, state physical.ModuleState, reason string, edits ...func(*physical.IOModule)) *physical.IOModule {

@@ -196,7 +196,7 @@ func (t *tail) list(ctx context.Context, limit int) (records, string, error) {
 func explainJournal(err error) string {
 	switch {
 	case apierrors.IsForbidden(err):
-		return "You do not have the right to list and watch journalrecords in this site."
+		return "You do not have permission to list and watch journalrecords in this site."
 	case apierrors.IsNotFound(err):
 		return "The server has no journal."
 	default:

@@ -96,7 +96,6 @@ type session struct {
 	visibleUnits []string
 	// streams has the tags of the visible Units.
 	streams     map[string]*stream
-	steady      steadyRows
 	journal     tails
 	annunciator annunciator
 	// wake is filled when a tag or the journal changed.
@@ -330,9 +329,8 @@ func (s *session) followTags(current *snapshot) {
 	}
 }
 
-// stopView ends the streams and the tails of the view, and releases its snapshot.
+// stopView ends the streams and the tails of the view.
 func (s *session) stopView() {
-	s.steady = steadyRows{}
 	for _, stream := range s.streams {
 		stream.stop()
 	}

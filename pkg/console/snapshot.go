@@ -68,7 +68,7 @@ func newSnapshot(f *feed, user rights) *snapshot {
 	}
 	switch problem := problems[resourceAlarms]; {
 	case apierrors.IsForbidden(problem):
-		s.alarmsProblem = "You do not have the right to list and watch alarms in " + s.site + "."
+		s.alarmsProblem = "You do not have permission to list and watch alarms in " + s.site + "."
 	case apierrors.IsNotFound(problem):
 		s.alarmsProblem = "The server has no alarms. Upgrade it to the version of the plugin."
 	case problem != nil && problem != errNotReadYet:

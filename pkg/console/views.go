@@ -3,6 +3,8 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -55,6 +57,17 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	case PageDevices:
 		return viewOf(scanRows(current), deviceRows(current, now), func(row DeviceRow) string { return row.Name })
 	default:
-		return view{head: plantHeadOf(current, a), rows: s.plantRows(current, a, now)}
+		return viewOf(plantHeadOf(current, a), s.plantRows(current, a, now), func(row UnitRow) string { return row.Name })
 	}
+}
+
+// plantRows returns all Units, sorted by name: operators learn where each one is.
+func (s *session) plantRows(current *snapshot, a *alarms, now time.Time) []UnitRow {
+	rows := make([]UnitRow, 0, len(current.units))
+	for _, name := range slices.Sorted(maps.Keys(current.units)) {
+		row := rowOf(current, a, current.units[name], now)
+		row.addValues(current, a, s.streams[s.place.Site+"/"+name], now)
+		rows = append(rows, row)
+	}
+	return rows
 }

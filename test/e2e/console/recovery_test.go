@@ -18,10 +18,15 @@ import (
 func TestOperatorRestartsUnitsAfterOutage(t *testing.T) {
 	s := newSite(unit("boiler", physical.UnitRunning, time.Hour))
 	s.staysRestarting = true
-	for _, name := range []string{"line-1", "line-2", "line-3", "line-4"} {
+	for _, name := range []string{"line-1", "line-2", "line-3", "line-4", "not-ready"} {
 		held := unit(name, physical.UnitHeld, time.Minute)
 		held.Status.Hold = &physical.UnitHold{
 			PreviousState: physical.UnitRunning, Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc"}},
+		}
+		if name == "not-ready" {
+			// The button must neither count nor restart this Unit.
+			held.Status.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonModuleFault, Message: "plc is Fault"}}
+			held.Status.BlockerCount = 1
 		}
 		s.add(t, held)
 	}

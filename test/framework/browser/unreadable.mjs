@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { check, run } from './page.mjs'
 
 await run(async page => {
-  await page.getByRole('alert').getByText('You do not have the right to list and watch alarms').waitFor()
+  await page.getByRole('alert').getByText('You do not have permission to list and watch alarms').waitFor()
   await page.getByRole('link', { name: 'alarms not known' }).click()
   await page.getByText('The alarms are not known.').waitFor()
   assert.equal(await page.getByText(/no alarms/i).count(), 0)

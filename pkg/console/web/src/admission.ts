@@ -22,9 +22,9 @@ if (location.hash === '#close') {
 }
 
 // A page that has left for a login returns to its place.
-const formerPlace = sessionStorage.getItem('place')
+const previousPlace = sessionStorage.getItem('place')
 sessionStorage.removeItem('place')
-if (formerPlace) history.replaceState(null, '', `/${formerPlace}`)
+if (previousPlace) history.replaceState(null, '', `/${previousPlace}`)
 
 const linkPrefix = '#station='
 const stationToken = location.hash.startsWith(linkPrefix) ? location.hash.slice(linkPrefix.length) : ''

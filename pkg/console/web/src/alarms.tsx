@@ -1,7 +1,7 @@
 import { signal, useSignal } from '@preact/signals'
 import { AcknowledgeMany, Answers, nameOf } from './answers'
 import { frame, head, order, outage, row } from './connection'
-import { List, useSteady } from './list'
+import { List, useStableOrder } from './list'
 import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
 import { Cause, lookOf, Next, Priority, Search, Sentence, Sign, State } from './parts'
 import { addressOf, route, to } from './route'
@@ -118,7 +118,7 @@ export function Alarms() {
   // chosen has the groups that the user has opened.
   const chosen = useSignal<Record<string, boolean>>({})
   const text = wanted.value.toLowerCase()
-  const all = useSteady(order.value).map(key => row<Alarm>(key)!.value)
+  const all = useStableOrder(order.value).map(key => row<Alarm>(key)!.value)
   const found = all
     .filter(alarm => [alarm.unit, alarm.subject, alarm.summary, alarm.details, alarm.consequences].join(' ').toLowerCase().includes(text))
     .map(alarm => (text ? { ...alarm, group: undefined } : alarm))
@@ -243,7 +243,7 @@ function AlarmLines({ of, label }: { of: Alarm[]; label: string }) {
   const byName = new Map(of.map(alarm => [alarm.name, alarm]))
   return (
     <ul class="alarms" aria-label={label}>
-      {useSteady([...byName.keys()]).map(name => (
+      {useStableOrder([...byName.keys()]).map(name => (
         <li key={name}>
           <AlarmLine alarm={byName.get(name)!} />
         </li>

@@ -26,9 +26,9 @@ addEventListener('pointerout', event => {
   if (!event.relatedTarget) pointed.value = false
 })
 
-// useSteady keeps the order of rows while the pointer is on a button, and adds new rows at the end. Otherwise a click could reach the row
+// useStableOrder keeps the order of rows while the pointer is on a button, and adds new rows at the end. Otherwise a click could reach the row
 // that has just moved there. A row goes at once only if it no longer exists.
-export function useSteady(keys: string[], existing = keys) {
+export function useStableOrder(keys: string[], existing = keys) {
   const shown = useRef(keys)
   const present = new Set(existing)
   shown.current = pointed.value ? [...new Set([...shown.current.filter(key => present.has(key)), ...keys])] : keys

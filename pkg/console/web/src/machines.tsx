@@ -134,7 +134,7 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
         (machine.mayAct ? (
           <Approve machine={machine} site={site} />
         ) : (
-          <p class="dim">You do not have the right to approve this machine.</p>
+          <p class="dim">You do not have permission to approve this machine.</p>
         ))}
     </section>
   )

@@ -136,7 +136,7 @@ function Console() {
       </div>
       {hidden.length > 0 && (
         <p class="note">
-          Not shown: {hidden.join(', ')}. You do not have the right to list them in {now.site}.
+          Not shown: {hidden.join(', ')}. You do not have permission to list them in {now.site}.
         </p>
       )}
       <main tabIndex={-1}>{ready ? <View /> : <p class="empty">Reading {now.site}.</p>}</main>

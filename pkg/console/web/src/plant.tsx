@@ -2,7 +2,7 @@ import { useEffect } from 'preact/hooks'
 import { AlarmsInBrief, Notices, onlyAbnormal, search, urgencyOf } from './alarms'
 import { frame, head, order, row, watch } from './connection'
 import { byPlace, layoutOf, rowsOf } from './layout'
-import { List, screen, useSteady } from './list'
+import { List, screen, useStableOrder } from './list'
 import type { PlantHead, UnitRow } from './model'
 import { Search, State, stateWord } from './parts'
 import { RestartMany } from './recovery'
@@ -74,7 +74,7 @@ function Tiles({ units }: { units: UnitRow[] }) {
     .filter(unit => unit.abnormal || !onlyAbnormal.value)
     .filter(unit => unit.notSafe || matches(unit))
     .map(unit => unit.name)
-  const shown = new Set(useSteady(found, order.value))
+  const shown = new Set(useStableOrder(found, order.value))
   const packed = !layout.fits && (text !== '' || onlyAbnormal.value)
   const rows = packed
     ? rowsOf(

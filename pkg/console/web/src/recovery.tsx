@@ -6,16 +6,19 @@ import type { UnitRow } from './model'
 import { Field } from './parts'
 import { counted } from './text'
 
-// RestartMany is the button. A single Unit has its own.
+// RestartMany is the button. It counts only the Units that are ready. A single Unit has its own button.
 export function RestartMany({ units }: { units: UnitRow[] }) {
-  const held = units.filter(unit => unit.recoverable)
-  return held.length > 1 ? <Ask form={() => <Recovery key={Symbol()} units={held} />}>Restart {held.length} Units</Ask> : null
+  const ready = units.filter(unit => unit.recoverable && !unit.recoverable.blocker)
+  const blocked = units.filter(unit => unit.recoverable?.blocker)
+  if (ready.length < 2) return null
+  return <Ask form={() => <Recovery key={Symbol()} units={ready} blocked={blocked} />}>Restart {ready.length} Units</Ask>
 }
 
 type Result = { text: string; failed?: boolean }
 
 // Recovery keeps the Units as they were at the click. The page sends each RESTART, so no further Unit starts after the form has closed.
-function Recovery({ units }: { units: UnitRow[] }) {
+// The blocked Units are only listed.
+function Recovery({ units, blocked }: { units: UnitRow[]; blocked: UnitRow[] }) {
   const reason = useSignal('')
   const results = useSignal(new Map<string, Result>())
   const show = (unit: string, result: Result) => (results.value = new Map(results.value).set(unit, result))
@@ -41,7 +44,7 @@ function Recovery({ units }: { units: UnitRow[] }) {
         page or form, no further Unit starts.
       </p>
       <ol class="recovery" tabIndex={0} aria-label="Units to restart">
-        {units.map(unit => (
+        {[...units, ...blocked].map(unit => (
           <Entry key={unit.name} unit={unit} result={results.value.get(unit.name)} />
         ))}
       </ol>
@@ -54,7 +57,7 @@ const Entry = ({ unit: { name, recoverable, bypassed }, result }: { unit: UnitRo
   <li>
     <b>{name}</b> <span class="dim">{recoverable!.causes}</span>
     {bypassed && <div>Bypassed: {bypassed.join(', ')}.</div>}
-    {!result && recoverable!.blocker && <div>Not ready – {recoverable!.blocker}</div>}
+    {recoverable!.blocker && <div>Stays held. Not ready – {recoverable!.blocker}</div>}
     {result && <div>{result.failed ? <b>{result.text}</b> : result.text}</div>}
   </li>
 )

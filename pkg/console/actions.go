@@ -16,10 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// nextUserAfter is how long a stop command of a person may take, until the station sends it too.
+// nextUserAfter is how long a stop command may take with a person's credentials. After that, it is sent with the station's credentials.
 const nextUserAfter = 4 * time.Second
 
-// Action is what a user does on the page. It has one of these.
+// Action is what a user does on the page. The page sets ID, which returns in the Reply, and one other field.
 type Action struct {
 	ID int64 `json:"id"`
 
@@ -37,7 +37,7 @@ type Action struct {
 		// ManualMinutes is the length of the manual run that START or RESTART begins. It is absent for an automatic run.
 		ManualMinutes *int16 `json:"manualMinutes,omitempty"`
 	} `json:"command,omitempty"`
-	// Recover restarts a Unit if it still has the hold of its Recoverable.
+	// Recover restarts a Unit if its hold is still the one that the user has seen (Recoverable.Hold).
 	Recover *struct {
 		Unit   string `json:"unit"`
 		Hold   string `json:"hold"`
@@ -69,7 +69,7 @@ type Action struct {
 	Reboot *struct {
 		Machine string `json:"machine"`
 	} `json:"reboot,omitempty"`
-	// TimedOverride begins one on a Unit or an IOModule for some minutes, or with 0 minutes ends it.
+	// TimedOverride begins an override of a Unit or an IOModule for some minutes. With 0 minutes, it ends the override.
 	TimedOverride *struct {
 		Name    string                `json:"name"`
 		Type    physical.OverrideType `json:"type"`
@@ -105,12 +105,16 @@ type Action struct {
 func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops() }
 
 // reads reports whether the action only gets something to show.
-func (a *Action) reads() bool { return a.Channels != nil || a.Trends != nil || a.Manifest != nil }
+func (a *Action) reads() bool {
+	readsDevice := a.Channels != nil || a.Manifest != nil
+	return readsDevice || a.Trends != nil
+}
 
 // runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter.
 func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string, users []frontend.Target) (result any, err error) {
 	for i, user := range users {
-		attempt, cancel := ctx, func() {}
+		attempt := ctx
+		cancel := func() {}
 		if i < len(users)-1 {
 			attempt, cancel = context.WithTimeout(ctx, nextUserAfter)
 		}
@@ -121,8 +125,8 @@ func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string,
 			return err
 		})
 		cancel()
-		// These answers are about the Unit, and are the same for each user.
-		if err == nil || apierrors.IsConflict(err) || apierrors.IsInvalid(err) {
+		sameForAllUsers := apierrors.IsConflict(err) || apierrors.IsInvalid(err)
+		if err == nil || sameForAllUsers {
 			break
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// Advice is what the server advises for a Unit.
+// Advice is the status.advice of a Unit for the page: the steps that make the Unit ready again, and an alternative if they fail.
 type Advice struct {
 	Steps    []AdvisedStep `json:"steps"`
 	Fallback *AdvisedStep  `json:"fallback,omitempty"`
@@ -30,6 +30,7 @@ func adviceOf(s *snapshot, unit *physical.Unit) *Advice {
 		return nil
 	}
 	shown := &Advice{Steps: []AdvisedStep{}}
+	// Only the steps up to the first real action get a button. Later steps depend on its result.
 	possible := true
 	for _, step := range advice.Steps {
 		if possible {
@@ -45,6 +46,7 @@ func adviceOf(s *snapshot, unit *physical.Unit) *Advice {
 	return shown
 }
 
+// possibleStep returns a step that the user can take now, with the button or link for it.
 func possibleStep(s *snapshot, unit *physical.Unit, step physical.AdviceStep) AdvisedStep {
 	shown := AdvisedStep{Text: step.Message}
 	switch step.Action {
@@ -62,8 +64,9 @@ func possibleStep(s *snapshot, unit *physical.Unit, step physical.AdviceStep) Ad
 	return shown
 }
 
+// maySend reports whether the user has the permissions for a command.
 func maySend(s *snapshot, unit *physical.Unit, command physical.UnitCommandName, manual bool) bool {
-	if manual && !s.permissions.allow(rightManual, unit.Name) {
+	if manual && !s.permissions.allow(permissionManual, unit.Name) {
 		return false
 	}
 	return s.permissions.allowCommand(string(command), unit.Name)

@@ -20,7 +20,7 @@ func TestPageOffersOnlyThePossibleStep(t *testing.T) {
 		return names(page.Advice.Steps, func(s AdvisedStep) string { return s.Command })
 	}
 
-	page := pageOf([]right{rightCommand, rightStart, rightManual}, overfilled)
+	page := pageOf([]permission{permissionCommand, permissionStart, permissionManual}, overfilled)
 	assert.Equal(t, "MANUAL", page.Command)
 	assert.Equal(t, []string{"", "MANUAL", "", ""}, buttons(page))
 	assert.Equal(t, "overfill", page.Advice.Fallback.Bypass)
@@ -28,7 +28,7 @@ func TestPageOffersOnlyThePossibleStep(t *testing.T) {
 		assert.Equal(t, command.Label == "RESTART", command.Blocked, command.Label)
 	}
 
-	page = pageOf([]right{rightCommand, rightStart}, overfilled)
+	page = pageOf([]permission{permissionCommand, permissionStart}, overfilled)
 	assert.Empty(t, page.Command)
 	assert.NotContains(t, buttons(page), "MANUAL")
 }

@@ -15,8 +15,8 @@ import (
 const (
 	// priorities is the number of values of physical.AlarmPriority.Rank.
 	priorities = 3
-	// manyEqual is the smallest number of equal alarms that form a group. Their cause is probably common, such as a low voltage.
-	manyEqual = 5
+	// minGroupSize is the smallest number of equal alarms that form a group. They probably share a cause, such as a low voltage.
+	minGroupSize = 5
 	// alarmsInBrief is the number of alarms on the plant and on the page of a Unit. These link to the page with all alarms.
 	alarmsInBrief = 5
 )
@@ -152,8 +152,8 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		Ended:            milliseconds(status.ReturnedAt),
 		Count:            status.Count,
 		Link:             linkTo(spec.Kind, spec.Name),
-		MayAcknowledge:   source.AwaitsAcknowledgement() && s.permissions.allow(rightAcknowledge, source.Name),
-		MayShelve:        source.Shelvable() && s.permissions.allow(rightShelve, source.Name),
+		MayAcknowledge:   source.AwaitsAcknowledgement() && s.permissions.allow(permissionAcknowledge, source.Name),
+		MayShelve:        source.Shelvable() && s.permissions.allow(permissionShelve, source.Name),
 		source:           source,
 	}
 	for _, consequence := range status.Consequences {
@@ -163,13 +163,8 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 	case isa18.KindUnit:
 		alarm.Unit = spec.Name
 		alarm.NotSafe = spec.Reason == physical.ReasonNotSafe && source.Active()
-		// The Unit and its Alarm have their own watches, so the Unit can be safe already.
-		if unit := s.units[spec.Name]; alarm.NotSafe && unit != nil && frontend.Unsafe(unit) != nil {
-			alarm.Command = offeredCommand(s, unit)
-		}
-		// The banner shows alarms on every page. CLEAR can start equipment, so users must not find it where they silence an alarm.
-		if alarm.Command == string(physical.CommandClear) {
-			alarm.Command = ""
+		if unit := s.units[spec.Name]; alarm.NotSafe && unit != nil {
+			alarm.Command = commandForUnsafe(s, unit)
 		}
 	case isa18.KindTalosMachine, isa18.KindTalosCluster, isa18.KindServer:
 		alarm.Machine = true
@@ -184,6 +179,20 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		alarm.Shelved = &Remark{User: shelf.Actor, Reason: shelf.Reason, Time: milliseconds(&shelf.Until)}
 	}
 	return alarm
+}
+
+// commandForUnsafe returns the command that the alarm NotSafe of a Unit offers, or "".
+func commandForUnsafe(s *snapshot, unit *physical.Unit) string {
+	// The Unit and its Alarm have their own watches, so the Unit can be safe already.
+	if frontend.Unsafe(unit) == nil {
+		return ""
+	}
+	command := offeredCommand(s, unit)
+	// The banner shows alarms on every page. CLEAR can start equipment, so users must not find it where they silence an alarm.
+	if command == string(physical.CommandClear) {
+		return ""
+	}
+	return command
 }
 
 // linkTo returns the page that shows an object, or "".
@@ -239,7 +248,7 @@ func byUrgency(x, y *Alarm) int {
 		cmp.Compare(x.Since, y.Since), cmp.Compare(x.Name, y.Name))
 }
 
-// group lists many equal alarms under the first of them. Unsafe equipment is never in a group, because users can close that.
+// group lists many equal alarms under the first of them. Unsafe equipment is never in a group, because users can collapse groups.
 func group(sorted []*Alarm) {
 	type likeness struct {
 		kind, reason, tag, interlock string
@@ -257,7 +266,7 @@ func group(sorted []*Alarm) {
 		}
 	}
 	for _, all := range equal {
-		if len(all) >= manyEqual {
+		if len(all) >= minGroupSize {
 			for _, alarm := range all[1:] {
 				alarm.Group = all[0].Name
 			}
@@ -286,7 +295,8 @@ func (a *alarms) markTags(unit string, values []TagValue) []TagValue {
 		if !alarm.shelved() {
 			priority[spec.Tag] = alarm.Priority
 		}
-		if spec.Limit == physical.LimitLowLow || spec.Limit == physical.LimitHighHigh || exceeded[spec.Tag] == "" {
+		outerLimit := spec.Limit == physical.LimitLowLow || spec.Limit == physical.LimitHighHigh
+		if outerLimit || exceeded[spec.Tag] == "" {
 			exceeded[spec.Tag] = words[spec.Limit]
 		}
 	}

@@ -109,7 +109,7 @@ func TestAlarmsAreShownWithTheirUnits(t *testing.T) {
 func TestButtonsOfAlarmsFollowRights(t *testing.T) {
 	s := plantOf(raised("a", "Unit/a", high), raised("b", "Unit/b", high), raised("c", "Unit/c", high, acknowledged),
 		raised("unsafe", "Unit/d", low, because(physical.ReasonNotSafe)))
-	s.permissions = permissions{rightAcknowledge: {names: []string{"a", "c"}}, rightShelve: {names: []string{"b", "unsafe"}}}
+	s.permissions = permissions{permissionAcknowledge: {names: []string{"a", "c"}}, permissionShelve: {names: []string{"b", "unsafe"}}}
 	assert.Equal(t, []string{"true false", "false true", "false false", "false false"},
 		names(alarmsOf(s).list, func(a *Alarm) string { return fmt.Sprint(a.MayAcknowledge, a.MayShelve) }))
 }

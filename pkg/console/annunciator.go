@@ -22,7 +22,7 @@ type Annunciation struct {
 
 // annunciator remembers the alarms that the user of one page has silenced.
 type annunciator struct {
-	// silenced has each occurrence that was Unacknowledged at the last update.
+	// silenced has each occurrence that was Unacknowledged at the last update. Its value is true if the user has silenced it.
 	silenced map[Occurrence]bool
 }
 

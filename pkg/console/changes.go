@@ -28,7 +28,7 @@ func viewOf[T any](head any, rows []T, key func(T) string) view {
 
 // Update is a message to the page. It has only what changed since the last one.
 type Update struct {
-	// Place is that of a view that begins: the page forgets the rows of the previous one.
+	// Place is set when a view begins. The page then forgets the rows of the previous one.
 	Place *Place                     `json:"place,omitempty"`
 	Frame json.RawMessage            `json:"frame,omitempty" tstype:"Frame"`
 	Head  json.RawMessage            `json:"head,omitempty"`
@@ -40,11 +40,16 @@ type Update struct {
 	Beat *int64 `json:"beat,omitempty"`
 }
 
+// empty reports whether the update changes nothing that the page shows.
 func (u *Update) empty() bool {
-	return u.Place == nil && u.Frame == nil && u.Head == nil && u.Rows == nil && u.Order == nil && u.Reply == nil
+	sameFrame := u.Place == nil && u.Frame == nil
+	sameRows := u.Rows == nil && u.Order == nil
+	sameView := sameRows && u.Head == nil
+	return sameFrame && sameView
 }
 
-// pageState remembers what the page has.
+// pageState remembers what was sent to a page, so that each Update has only the differences. A page consists of a frame, which all views
+// share, and of the head and the rows of its current view.
 type pageState struct {
 	frame, head string
 	// rows has a hash of each row, so that a page keeps no copy of the site.

@@ -20,10 +20,10 @@ const (
 	pingTimeout = 3 * time.Second
 	// lookupEvery is the time between two lookups of the user's name and the sites.
 	lookupEvery = time.Minute
-	// rightsEvery is the time between two lookups of the user's rights in a site. A failed lookup freezes a page whose rights are older
-	// than rightsLease. A lookup takes at most client.ReadTimeout.
-	rightsEvery = 10 * time.Second
-	rightsLease = 15 * time.Second
+	// accessEvery is the time between two lookups of the user's permissions in a site. If lookups fail for longer than
+	// accessLease, the page gets no further changes. A lookup takes at most frontend.ReadTimeout.
+	accessEvery = 10 * time.Second
+	accessLease = 15 * time.Second
 )
 
 // Outage is the time since when the page may be out of date, and the reason.
@@ -79,7 +79,8 @@ func (c *clusters) get(name string) (*cluster, error) {
 	return c.add(name, target), nil
 }
 
-// cluster has what the open pages of one user of a cluster share.
+// cluster is the connection of one user to one Kubernetes cluster. It checks that the cluster answers, and keeps the user's name, sites
+// and permissions up to date. All open pages of the user share it.
 type cluster struct {
 	frontend.Timers
 	frontend.Target
@@ -198,34 +199,35 @@ func (c *cluster) lookup() error {
 	return cmp.Or(userErr, sitesErr)
 }
 
-// checkRights keeps the rights of a reader up to date until the context ends.
-func (c *cluster) checkRights(ctx context.Context, r *reader) {
-	// A feed that is not shared tries all kinds. The server checks the rights of its only user.
-	var always []string
+// checkAccess keeps the permissions of a reader up to date until the context ends.
+func (c *cluster) checkAccess(ctx context.Context, r *reader) {
+	// A feed that is not shared tries all kinds. The server checks the permissions of its only user.
+	var assumedReadable []string
 	checked := r.kinds
 	if c.shared == nil {
 		checked = nil
 		for _, kind := range r.kinds {
-			always = append(always, kind.resource)
+			assumedReadable = append(assumedReadable, kind.resource)
 		}
 	}
 	var confirmedAt time.Time
 	for ctx.Err() == nil {
 		began := c.Clock.Now()
 		lookup, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
-		user, err := readRights(lookup, c.Live, r.feed.namespace, checked)
+		user, err := readAccess(lookup, c.Live, r.feed.namespace, checked)
 		cancel()
-		// Without permissions, the page has no button for HOLD.
+		unconfirmed := apierrors.IsUnauthorized(err) || c.Clock.Since(confirmedAt) > accessLease
+		// Retry soon after an error: without permissions, the page has no button for HOLD.
 		pause := retryEvery
 		switch {
 		case err == nil:
-			user.readable = append(user.readable, always...)
+			user.readable = append(user.readable, assumedReadable...)
 			r.permit(user)
 			confirmedAt = began
-			pause = rightsEvery
+			pause = accessEvery
 		case c.shared == nil && confirmedAt.IsZero():
-			r.permit(rights{readable: always})
-		case c.shared != nil && (apierrors.IsUnauthorized(err) || c.Clock.Since(confirmedAt) > rightsLease):
+			r.permit(access{readable: assumedReadable})
+		case c.shared != nil && unconfirmed:
 			r.freeze(err)
 		}
 		_ = c.Pause(ctx, pause)
@@ -250,7 +252,7 @@ func (c *cluster) followKinds(namespace string, kinds []kind) *reader {
 	c.readers[namespace] = r
 	c.reading.Go(func() {
 		defer all.leave(r)
-		c.checkRights(ctx, r)
+		c.checkAccess(ctx, r)
 	})
 	return r
 }
@@ -293,7 +295,8 @@ func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
 		Site: s.site, Sites: c.sites, User: c.user, Cluster: c.name, Clusters: c.names, Ready: s.synced, Denied: s.denied, Outage: c.outage,
 		Annunciation: annunciation, AlarmsProblem: s.alarmsProblem,
 	}
-	if f.Outage == nil && !s.lostAt.IsZero() && s.lostReason != "" {
+	outOfDate := !s.lostAt.IsZero() && s.lostReason != ""
+	if f.Outage == nil && outOfDate {
 		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: frontend.Clean(s.lostReason)}
 	}
 	return f

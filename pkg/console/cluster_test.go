@@ -47,7 +47,7 @@ func TestButtonsAppearAfterShortOutage(t *testing.T) {
 		}).follow("site-a")
 		time.Sleep(5 * time.Second)
 		s, _ := site.snapshot()
-		assert.True(t, s.permissions.allow(rightCommand, "mixing"), s.permissions)
+		assert.True(t, s.permissions.allow(permissionCommand, "mixing"), s.permissions)
 		assert.Equal(t, 3, requests)
 		cancel()
 	})

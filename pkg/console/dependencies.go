@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// dependencies has the devices that each Unit needs, and the declarations of its tags.
+// dependencies is an index of a site: the devices that each Unit needs, and the declarations of its tags. It depends only on specs, so
+// snapshots share it until a spec changes.
 type dependencies struct {
 	// needs has the IOModules of each Unit, neededBy the Units of each IOModule. Both are sorted.
 	needs, neededBy map[string][]string
@@ -20,6 +21,7 @@ type dependencies struct {
 	parts map[string][]*physical.ControlModule
 	specs map[string]*physical.IOModuleSpec
 
+	// mu guards the two caches, which are filled on first use. Their key is the name of a Unit.
 	mu   sync.Mutex
 	tags map[string]map[physical.TagReference]declaration
 	// excerpts has the result of excerptOf for each Unit in tags.

@@ -56,9 +56,9 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		Protocol:        string(module.Spec.Protocol),
 		Channels:        ptr.Deref(status.ChannelCount, 0),
 		Units:           s.neededBy[module.Name],
-		MayListChannels: s.permissions.allow(rightChannels, module.Name),
+		MayListChannels: s.permissions.allow(permissionChannels, module.Name),
 	}
-	row.Overrides = overridesOf(s.permissions, rightOutOfService, module.Name, row.Units, status.TimedOverrides, now)
+	row.Overrides = overridesOf(s.permissions, permissionOutOfService, module.Name, row.Units, status.TimedOverrides, now)
 	if id := status.Identity; id != nil {
 		row.Product = productOf(id)
 	}

@@ -69,7 +69,8 @@ func kindsOf(server versioned.Interface, namespace string) []kind {
 	}
 }
 
-// feed keeps one copy of the objects of a site up to date, for all its readers.
+// feed keeps one copy of the objects of a site (a namespace) up to date, like a set of informers. It has no credentials of its own: it
+// lists and watches with those of its readers, who are the users that look at the site.
 type feed struct {
 	frontend.Timers
 	namespace string
@@ -87,7 +88,7 @@ type feed struct {
 	problems map[string]error
 	// lostAt has the time at which each of them became out of date.
 	lostAt map[string]time.Time
-	// latest and dependencies are caches, which are emptied when their objects change. Readers with equal rights share an entry.
+	// latest and dependencies are caches, which are emptied when their objects change. Equal permissions share an entry.
 	latest       []*snapshot
 	dependencies map[string]*dependencies
 	changed      chan struct{}
@@ -95,7 +96,7 @@ type feed struct {
 
 var (
 	errNotReadYet = errors.New("not read yet")
-	errNoReader   = errors.New("it has not confirmed the rights of any user")
+	errNoReader   = errors.New("it has not confirmed the permissions of any user")
 )
 
 func newFeed(namespace string, kinds []kind, timers frontend.Timers) *feed {
@@ -154,12 +155,16 @@ func (s store) Update(item any) error {
 	defer s.mu.Unlock()
 	before := s.objects[s.resource][object.GetName()]
 	// Most changes are of a status, which decides no dependency.
-	if before == nil || before.GetGeneration() != object.GetGeneration() || before.GetUID() != object.GetUID() {
+	if before == nil || !sameSpec(before, object) {
 		s.forgetDependencies()
 	}
 	s.objects[s.resource][object.GetName()] = object
 	s.announce()
 	return nil
+}
+
+func sameSpec(a, b metav1.Object) bool {
+	return a.GetUID() == b.GetUID() && a.GetGeneration() == b.GetGeneration()
 }
 
 // Delete implements cache.ReflectorStore.
@@ -178,7 +183,8 @@ func (s store) Delete(item any) error {
 
 // forgetDependencies makes the next snapshot compute the dependencies again, unless they do not depend on this kind.
 func (s store) forgetDependencies() {
-	if s.resource == resourceControlModules || s.resource == resourceModules || s.resource == resourceProfiles {
+	sources := []string{resourceControlModules, resourceModules, resourceProfiles}
+	if slices.Contains(sources, s.resource) {
 		clear(s.dependencies)
 	}
 }
@@ -188,6 +194,29 @@ func (store) Resync() error { return nil }
 
 // denied reports whether the user may not read a kind, or the cluster does not have it.
 func denied(err error) bool { return apierrors.IsForbidden(err) || apierrors.IsNotFound(err) }
+
+// kindState shows whether pages can use the objects of a kind.
+type kindState int
+
+const (
+	kindCurrent kindState = iota
+	kindNotReadYet
+	kindDenied
+	kindOutOfDate
+)
+
+func kindStateOf(problem error) kindState {
+	switch {
+	case problem == nil:
+		return kindCurrent
+	case problem == errNotReadYet:
+		return kindNotReadYet
+	case denied(problem):
+		return kindDenied
+	default:
+		return kindOutOfDate
+	}
+}
 
 // report records why a kind is not up to date, or nil.
 func (f *feed) report(resource string, problem error) {
@@ -209,17 +238,18 @@ func (f *feed) report(resource string, problem error) {
 	} else {
 		f.problems[resource] = problem
 	}
-	// The server ends a watch whose user has lost the right. The page must not keep the objects.
-	revoked := (apierrors.IsForbidden(problem) || problem == errNotReadYet) && len(f.objects[resource]) > 0
+	// The server ends a watch whose user has lost the permission. The page must not keep the objects.
+	unreadable := apierrors.IsForbidden(problem) || problem == errNotReadYet
+	revoked := unreadable && len(f.objects[resource]) > 0
 	if revoked {
 		clear(f.objects[resource])
 		clear(f.dependencies)
 	}
-	unread := (before == errNotReadYet) != (problem == errNotReadYet)
-	if revoked || unread || (before == nil) != (problem == nil) || denied(before) != denied(problem) {
+	state := kindStateOf(problem)
+	if revoked || state != kindStateOf(before) {
 		f.announce()
 	}
-	if problem == nil || problem == errNotReadYet || denied(problem) {
+	if state != kindOutOfDate {
 		delete(f.lostAt, resource)
 	} else if f.lostAt[resource].IsZero() {
 		f.lostAt[resource] = f.Clock.Now()
@@ -239,8 +269,8 @@ func (f *feed) wakeUp() {
 }
 
 // snapshotFor returns the objects that a user may read, as they are now. The caller has the lock.
-func (f *feed) snapshotFor(user rights) *snapshot {
-	i := slices.IndexFunc(f.latest, func(s *snapshot) bool { return reflect.DeepEqual(s.rights, user) })
+func (f *feed) snapshotFor(user access) *snapshot {
+	i := slices.IndexFunc(f.latest, func(s *snapshot) bool { return reflect.DeepEqual(s.access, user) })
 	if i < 0 {
 		i = len(f.latest)
 		f.latest = append(f.latest, newSnapshot(f, user))

@@ -52,9 +52,9 @@ func plantOf(objects ...metav1.Object) *snapshot {
 
 var allRules = []authorizationv1.ResourceRule{{Verbs: []string{"*"}, APIGroups: []string{"*"}, Resources: []string{"*"}}}
 
-// readingAll returns the rights of a user who may read all kinds.
-func readingAll(p permissions) rights {
-	return rights{permissions: p, readable: []string{
+// readingAll returns the permissions of a user who may read all kinds.
+func readingAll(p permissions) access {
+	return access{permissions: p, readable: []string{
 		resourceUnits, resourceModules, resourceControlModules, resourceControllers, resourceProfiles, resourceScans, resourceAlarms,
 		resourceMachines, resourceClusters,
 	}}

@@ -41,7 +41,8 @@ func (f *feed) start(kinds []kind) {
 	}
 }
 
-// follower keeps the objects of a kind up to date, with the credentials of one reader at a time.
+// follower keeps the objects of one kind in a feed up to date. The console has no credentials of its own, so the follower borrows those
+// of a reader: a user who looks at the site. If they fail, it tries the next reader.
 type follower struct {
 	store
 	// kind has the credentials in use. watched is true if a watch has worked with them.
@@ -70,7 +71,7 @@ func (f *follower) run(ctx context.Context) {
 			pause = deniedRetry
 		}
 		// Another reader may succeed at once.
-		_ = while(ctx, sameReaders, func(ctx context.Context) error { return f.Pause(ctx, pause) })
+		_ = untilEitherEnds(ctx, sameReaders, func(ctx context.Context) error { return f.Pause(ctx, pause) })
 	}
 }
 
@@ -79,17 +80,19 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 	f.endGap = f.beginGap()
 	defer f.endGap()
 	problem := errNoReader
-	for _, as := range f.credentialsFor(f.resource) {
-		f.kind.Store(as.kind)
+	for _, user := range f.credentialsFor(f.resource) {
+		f.kind.Store(user.kind)
 		f.watched = false
-		err := while(ctx, as.confirmed, reflector.ListAndWatchWithContext)
+		err := untilEitherEnds(ctx, user.confirmed, reflector.ListAndWatchWithContext)
 		if failed, ok := errors.AsType[watchError](err); ok {
 			err = failed.error
 		}
-		if err == nil || expired(err) || as.confirmed.Err() != nil {
+		endedNormally := err == nil || expired(err)
+		withdrawn := user.confirmed.Err() != nil
+		if endedNormally || withdrawn {
 			return nil
 		}
-		as.reader.comeLast()
+		user.reader.moveToEnd()
 		if f.watched {
 			return nil
 		}
@@ -121,8 +124,8 @@ func (f *follower) beginGap() (end func()) {
 	})
 }
 
-// while calls a function with a context that ends as soon as ctx or other ends.
-func while(ctx, other context.Context, call func(context.Context) error) error {
+// untilEitherEnds calls a function with a context that ends as soon as ctx or other ends.
+func untilEitherEnds(ctx, other context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(other, cancel)()

@@ -125,14 +125,17 @@ func historyOf(unit *physical.Unit, recent, states, writes records, now time.Tim
 	}
 	history.Problem = cmp.Or(recent.problem, states.problem, writes.problem)
 	for i := range states.items {
-		if record := &states.items[i]; record.Type == physical.RecordGap && record.Until != nil && record.Until.UnixMilli() > start {
+		record := &states.items[i]
+		isGap := record.Type == physical.RecordGap && record.Until != nil
+		if isGap && record.Until.UnixMilli() > start {
 			history.Gaps = append(history.Gaps, Span{From: max(start, record.OccurredAt.UnixMilli()), To: record.Until.UnixMilli()})
 		}
 	}
 	for i, span := range history.States {
 		afterHolding := i > 0 && history.States[i-1].State == string(physical.UnitHolding)
-		begins := span.State == string(physical.UnitHolding) || (span.State == string(physical.UnitHeld) && !afterHolding)
-		if begins && span.From > start {
+		heldAtOnce := span.State == string(physical.UnitHeld) && !afterHolding
+		holdBegins := span.State == string(physical.UnitHolding) || heldAtOnce
+		if holdBegins && span.From > start {
 			history.Events = append(history.Events, TrendEvent{At: span.From, Text: "The Unit was held"})
 		}
 	}
@@ -167,7 +170,9 @@ func statesOf(unit *physical.Unit, states records, start int64) []Span {
 		if record.Type != physical.RecordState {
 			continue
 		}
-		if len(spans) == 0 && !states.older && len(record.Changes) > 0 && record.Changes[0].From != "" {
+		firstChange := len(spans) == 0 && !states.older
+		namesPreviousState := len(record.Changes) > 0 && record.Changes[0].From != ""
+		if firstChange && namesPreviousState {
 			begin(record.Changes[0].From, start)
 		}
 		begin(record.Action, record.OccurredAt.UnixMilli())

@@ -13,7 +13,7 @@ type Interlock struct {
 	// Tag is MODULE/TAG, and Condition is when the interlock trips.
 	Tag       string `json:"tag"`
 	Condition string `json:"condition"`
-	// State is clear, tripped, blind, not armed or unknown.
+	// State is clear, tripped, blind (its tag has no value), not armed or unknown.
 	State         string `json:"state"`
 	OnlyRunning   bool   `json:"onlyRunning,omitempty"`
 	OnlyAutomatic bool   `json:"onlyAutomatic,omitempty"`
@@ -23,7 +23,7 @@ type Interlock struct {
 	Bypassed  bool     `json:"bypassed,omitempty"`
 }
 
-// Condition is completeWhen, or a part of safeWhen.
+// Condition is a comparison in the spec of a Unit: completeWhen, or an entry of safeWhen.
 type Condition struct {
 	// Tag is MODULE/TAG.
 	Tag       string `json:"tag"`

@@ -112,7 +112,8 @@ func (t *tail) run(ctx context.Context) {
 		t.mu.Unlock()
 
 		err := t.follow(attempt, limit)
-		if err != nil && attempt.Err() == nil && !apierrors.IsResourceExpired(err) {
+		needsOnlyNewList := attempt.Err() != nil || apierrors.IsResourceExpired(err)
+		if err != nil && !needsOnlyNewList {
 			t.change(func(current *records) { current.problem = explainJournal(err) })
 		}
 		pause := retryEvery

@@ -113,7 +113,7 @@ func TestTailHasNewestRecordsWithoutHoles(t *testing.T) {
 		journal.change(5000, apierrors.NewForbidden(physical.Resource("journalrecords"), "", errors.New("no")))
 		journal.stream.Stop()
 		time.Sleep(2 * retryEvery)
-		expect("without the right", 5000, maxRecords, true, "You do not have permission")
+		expect("without the permission", 5000, maxRecords, true, "You do not have permission")
 	})
 }
 

@@ -25,8 +25,8 @@ type Limit struct {
 	applies bool
 }
 
-// judge gives values their alarms and limits, and marks those that are beyond a limit or come from a halted device.
-func (s *snapshot) judge(
+// annotate gives values their alarms and limits, and marks those that are beyond a limit or come from a halted device.
+func (s *snapshot) annotate(
 	a *alarms, unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, values []TagValue, now time.Time,
 ) []TagValue {
 	interlocks := frontend.Interlocks(frontend.WithParameters(unit, frontend.Parameters(unit)), now)
@@ -36,7 +36,7 @@ func (s *snapshot) judge(
 		v := &values[i]
 		v.Limits = slices.Concat(limits[v.Name], alarmLimits(declared[tagReference(v.Name)].Alarm, unit.Status.State))
 		v.explainHalt(s.modules[v.device])
-		if v.Quality == "" {
+		if good := v.Quality == ""; good {
 			v.markOutside(interlocks)
 		}
 	}
@@ -54,7 +54,8 @@ func interlockLimits(interlocks []frontend.Interlock, tags map[physical.TagRefer
 				value = numberIn(ptr.Deref(other.Value, ""))
 			}
 			if value != nil {
-				limits[c.Tag] = append(limits[c.Tag], Limit{interlock.Name, *value, c.IsAbove(), true, decides})
+				limit := Limit{Name: interlock.Name, Value: *value, Upper: c.IsAbove(), Interlock: true, applies: decides}
+				limits[c.Tag] = append(limits[c.Tag], limit)
 			}
 		}
 	}
@@ -71,17 +72,19 @@ func alarmLimits(alarm *physical.TagAlarm, state physical.UnitState) (limits []L
 			limits = append(limits, Limit{Name: name, Value: *value, Upper: upper, applies: applies})
 		}
 	}
-	add("very high", alarm.HighHigh, true)
-	add("very low", alarm.LowLow, false)
-	add("high", alarm.High, true)
-	add("low", alarm.Low, false)
+	const upper, lower = true, false
+	add("very high", alarm.HighHigh, upper)
+	add("very low", alarm.LowLow, lower)
+	add("high", alarm.High, upper)
+	add("low", alarm.Low, lower)
 	return limits
 }
 
 // markOutside names the most severe limit that a value is beyond. An active alarm keeps its mark inside the deadband.
 func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 	for _, interlock := range interlocks {
-		if interlock.Tag == v.Name && interlock.Trip != nil && interlock.Trip.BlindTag == "" {
+		trippedByValue := interlock.Trip != nil && interlock.Trip.BlindTag == ""
+		if interlock.Tag == v.Name && trippedByValue {
 			v.Outside = interlock.Name
 			v.Tripped = true
 			return
@@ -98,8 +101,10 @@ func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 		return limit.applies && *number < limit.Value
 	}
 	switch i := slices.IndexFunc(v.Limits, beyond); {
-	case i >= 0 && (v.Limits[i].Interlock || v.Outside == ""):
+	case i >= 0 && v.Limits[i].Interlock:
 		v.Outside = v.Limits[i].Name
+	case i >= 0:
+		v.Outside = cmp.Or(v.Outside, v.Limits[i].Name)
 	case v.Low != nil && *number < *v.Low:
 		v.Outside = cmp.Or(v.Outside, "low")
 	case v.High != nil && *number > *v.High:
@@ -110,7 +115,8 @@ func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 // numberIn returns the finite number in a text, or nil. JSON has no other numbers.
 func numberIn(text string) *float64 {
 	number, err := strconv.ParseFloat(text, 64)
-	if err != nil || math.IsNaN(number) || math.IsInf(number, 0) {
+	finite := !math.IsNaN(number) && !math.IsInf(number, 0)
+	if err != nil || !finite {
 		return nil
 	}
 	return &number

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// stream follows the tags of a Unit. It implements client.TagView.
+// stream follows the tags of a Unit. It implements frontend.TagView.
 type stream struct {
 	clock clock.PassiveClock
 	board *frontend.TagBoard
@@ -24,6 +24,7 @@ type stream struct {
 	wakeUp func()
 }
 
+// startStream watches the tags of a Unit in the background, until the stream's stop is called. Each change wakes the session.
 func (s *session) startStream(unit string, only []physical.TagReference) *stream {
 	ctx, cancel := context.WithCancel(s.context)
 	timers := s.Timers
@@ -40,7 +41,7 @@ func (s *session) startStream(unit string, only []physical.TagReference) *stream
 				one.board.Lose(timers.Clock.Now(), err)
 				one.wakeUp()
 			}
-			// A server that starts may refuse too.
+			// Try again even after a refusal, because a server also refuses requests while it starts.
 			_ = timers.Pause(ctx, deniedRetry)
 		}
 	}()

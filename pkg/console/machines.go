@@ -42,7 +42,7 @@ type MachineRow struct {
 	Problem  string   `json:"problem,omitempty"`
 	// Dead is true if the machine ran and no longer answers.
 	Dead bool `json:"dead,omitempty"`
-	// Finding is a short sentence about a problem that a sweep has found.
+	// Finding is a short sentence about a problem that the search for machines has found.
 	Finding string `json:"finding,omitempty"`
 	// Operation is an upgrade, reboot, reset or replacement.
 	Operation *Operation `json:"operation,omitempty"`
@@ -57,6 +57,7 @@ type MachineRow struct {
 	Renewal  bool   `json:"renewal,omitempty"`
 }
 
+// Disk is a disk on which an approver can install Talos.
 type Disk struct {
 	Path string `json:"path"`
 	Text string `json:"text"`
@@ -93,8 +94,9 @@ func machineRows(s *snapshot) []MachineRow {
 // deadSince returns the time since when a running machine does not answer, or nil. A planned reboot does not count.
 func deadSince(machine *talos.TalosMachine) *metav1.Time {
 	ready := meta.FindStatusCondition(machine.Status.Conditions, talos.ConditionReady)
-	if machine.Status.Phase != talos.MachineRunning || ready == nil || ready.Reason != talos.ReasonUnreachable ||
-		frontend.OperationOf(machine).TakesMachineDown() {
+	unreachable := ready != nil && ready.Reason == talos.ReasonUnreachable
+	shouldAnswer := machine.Status.Phase == talos.MachineRunning && !frontend.OperationOf(machine).TakesMachineDown()
+	if !unreachable || !shouldAnswer {
 		return nil
 	}
 	return &ready.LastTransitionTime
@@ -129,7 +131,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 	case summary.AwaitsReboot:
 		row.WaitsFor = WaitsForReboot
 		row.Problem = prose.Sentence(summary.Problem)
-		row.MayAct = s.permissions.allow(rightReboot, machine.Name)
+		row.MayAct = s.permissions.allow(permissionReboot, machine.Name)
 	case summary.Problem != "" && !summary.AwaitsApproval:
 		row.Problem = prose.Sentence(summary.Problem)
 	case summary.AwaitsApproval:
@@ -139,7 +141,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		if row.Renewal {
 			row.Finding = "It is in maintenance mode again."
 		}
-		row.MayAct = s.permissions.allow(rightApprove, machine.Name)
+		row.MayAct = s.permissions.allow(permissionApprove, machine.Name)
 		for _, disk := range frontend.HardwareOf(machine).Disks {
 			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk)})
 		}

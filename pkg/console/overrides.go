@@ -26,11 +26,14 @@ type TimedOverride struct {
 	Until  int64  `json:"until"`
 }
 
-// overridesOf returns the overrides of an object. request is the right on its subresource, and units are those that it affects.
-func overridesOf(p permissions, request right, name string, units []string, all []physical.TimedOverride, now time.Time) Overrides {
-	lacksVerb := func(unit string) bool { return !p.allow(rightOverride, unit) }
-	// Any Unit may later use a device that has none yet.
-	hasVerb := !lacksVerb("") || (len(units) > 0 && !slices.ContainsFunc(units, lacksVerb))
+// overridesOf returns the overrides of a Unit or an IOModule. request is the permission for its subresource override. To begin an
+// override, the user also needs the verb override on the affected units.
+func overridesOf(p permissions, request permission, name string, units []string, all []physical.TimedOverride, now time.Time) Overrides {
+	lacksVerb := func(unit string) bool { return !p.allow(permissionOverride, unit) }
+	onAllUnits := p.allow(permissionOverride, "")
+	// A device without a Unit needs the verb on all Units, because any of them may use it later.
+	onAffectedUnits := len(units) > 0 && !slices.ContainsFunc(units, lacksVerb)
+	hasVerb := onAllUnits || onAffectedUnits
 	shown := Overrides{MayEndOverride: p.allow(request, name), MayBeginOverride: p.allow(request, name) && hasVerb}
 	for _, o := range frontend.ActiveOverrides(all, now) {
 		shown.TimedOverrides = append(shown.TimedOverrides, TimedOverride{

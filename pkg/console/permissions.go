@@ -12,46 +12,46 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// right is a verb on a resource, for example create on units/command.
-type right struct{ group, verb, resource, subresource string }
+// permission is a verb on a resource, for example create on units/command.
+type permission struct{ group, verb, resource, subresource string }
 
-// The rights for which the page has buttons.
+// The permissions for which the page has buttons.
 var (
-	rightCommand       = right{physical.GroupName, "create", "units", "command"}
-	rightStart         = right{physical.GroupName, "start", "units", "command"}
-	rightManual        = right{physical.GroupName, "manual", "units", "command"}
-	rightOverride      = right{physical.GroupName, "override", "units", "command"}
-	rightWrite         = right{physical.GroupName, "update", "units", "tags"}
-	rightUnitOverrides = right{physical.GroupName, "create", "units", "override"}
-	rightOutOfService  = right{physical.GroupName, "create", "iomodules", "override"}
-	rightCreateModule  = right{physical.GroupName, "create", "iomodules", ""}
-	rightChannels      = right{physical.GroupName, "get", "iomodules", "channels"}
-	rightAcknowledge   = right{physical.GroupName, "create", "alarms", "acknowledge"}
-	rightShelve        = right{physical.GroupName, "create", "alarms", "shelve"}
-	rightApprove       = right{talos.GroupName, "approve", "talosmachines", "approval"}
-	rightReboot        = right{talos.GroupName, "create", "talosmachines", "reboot"}
+	permissionCommand       = permission{physical.GroupName, "create", "units", "command"}
+	permissionStart         = permission{physical.GroupName, "start", "units", "command"}
+	permissionManual        = permission{physical.GroupName, "manual", "units", "command"}
+	permissionOverride      = permission{physical.GroupName, "override", "units", "command"}
+	permissionWrite         = permission{physical.GroupName, "update", "units", "tags"}
+	permissionUnitOverrides = permission{physical.GroupName, "create", "units", "override"}
+	permissionOutOfService  = permission{physical.GroupName, "create", "iomodules", "override"}
+	permissionCreateModule  = permission{physical.GroupName, "create", "iomodules", ""}
+	permissionChannels      = permission{physical.GroupName, "get", "iomodules", "channels"}
+	permissionAcknowledge   = permission{physical.GroupName, "create", "alarms", "acknowledge"}
+	permissionShelve        = permission{physical.GroupName, "create", "alarms", "shelve"}
+	permissionApprove       = permission{talos.GroupName, "approve", "talosmachines", "approval"}
+	permissionReboot        = permission{talos.GroupName, "create", "talosmachines", "reboot"}
 )
 
-// grant has the objects on which the user has a right: all, or those with these names.
+// grant has the objects on which the user has a permission: all, or those with these names.
 type grant struct {
 	all   bool
 	names []string
 }
 
-// permissions are the rights of the user in a site.
-type permissions map[right]grant
+// permissions has the grant for each action of the user in a site.
+type permissions map[permission]grant
 
-// rights are what a user may read and do in a site.
-type rights struct {
+// access is what a user may read and do in a site.
+type access struct {
 	// readable has the kinds that the user may list and watch, and unreadable the others.
 	readable, unreadable []string
 	permissions          permissions
 }
 
-func (r rights) reads(resource string) bool { return slices.Contains(r.readable, resource) }
+func (r access) reads(resource string) bool { return slices.Contains(r.readable, resource) }
 
-// allow reports whether the user has a right on an object. Without a name, only a right on all objects counts.
-func (p permissions) allow(r right, name string) bool {
+// allow reports whether the user has a permission on an object. Without a name, only a permission on all objects counts.
+func (p permissions) allow(r permission, name string) bool {
 	granted := p[r]
 	named := name != "" && slices.Contains(granted.names, name)
 	return granted.all || named
@@ -59,11 +59,13 @@ func (p permissions) allow(r right, name string) bool {
 
 // allowCommand reports whether the user may send a command to a Unit.
 func (p permissions) allowCommand(command, unit string) bool {
-	stops := physical.UnitCommandName(command).Stops()
-	return p.allow(rightCommand, unit) && (stops || p.allow(rightStart, unit))
+	if !p.allow(permissionCommand, unit) {
+		return false
+	}
+	return physical.UnitCommandName(command).Stops() || p.allow(permissionStart, unit)
 }
 
-// plus returns the rights of two users together.
+// plus returns the permissions of two users together.
 func (p permissions) plus(other permissions) permissions {
 	both := permissions{}
 	maps.Copy(both, p)
@@ -73,8 +75,8 @@ func (p permissions) plus(other permissions) permissions {
 	return both
 }
 
-// grantOf returns the objects on which RBAC rules give a right.
-func grantOf(rules []authorizationv1.ResourceRule, r right) grant {
+// grantOf returns the objects on which RBAC rules give a permission.
+func grantOf(rules []authorizationv1.ResourceRule, r permission) grant {
 	matches := func(have []string, want ...string) bool {
 		return slices.ContainsFunc(have, func(one string) bool { return one == "*" || slices.Contains(want, one) })
 	}
@@ -84,7 +86,8 @@ func grantOf(rules []authorizationv1.ResourceRule, r right) grant {
 	}
 	var granted grant
 	for _, rule := range rules {
-		if matches(rule.Verbs, r.verb) && matches(rule.APIGroups, r.group) && matches(rule.Resources, resources...) {
+		coversResource := matches(rule.APIGroups, r.group) && matches(rule.Resources, resources...)
+		if coversResource && matches(rule.Verbs, r.verb) {
 			granted.all = granted.all || len(rule.ResourceNames) == 0
 			granted.names = append(granted.names, rule.ResourceNames...)
 		}
@@ -96,23 +99,24 @@ func grantOf(rules []authorizationv1.ResourceRule, r right) grant {
 // permissionsOf returns the permissions that RBAC rules give.
 func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	p := permissions{}
-	for _, r := range []right{
-		rightCommand, rightStart, rightOverride, rightWrite, rightOutOfService, rightCreateModule, rightChannels, rightApprove, rightReboot,
-		rightAcknowledge, rightShelve, rightManual, rightUnitOverrides,
+	for _, r := range []permission{
+		permissionCommand, permissionStart, permissionManual, permissionOverride, permissionWrite, permissionUnitOverrides,
+		permissionOutOfService, permissionCreateModule, permissionChannels, permissionAcknowledge, permissionShelve,
+		permissionApprove, permissionReboot,
 	} {
 		p[r] = grantOf(rules, r)
 	}
 	return p
 }
 
-// readRights reads the user's permissions in a namespace, and which of these kinds the user may read, with one request.
-// It asks about each right only if the cluster has an authorizer that cannot list its rules, such as a webhook.
-func readRights(ctx context.Context, live frontend.Live, namespace string, kinds []kind) (rights, error) {
+// readAccess reads the user's permissions in a namespace, and which of these kinds the user may read, with one request.
+// It asks about each permission only if the cluster has an authorizer that cannot list its rules, such as a webhook.
+func readAccess(ctx context.Context, live frontend.Live, namespace string, kinds []kind) (access, error) {
 	rules, err := live.Rules(ctx, namespace)
 	if err != nil {
-		return rights{}, err
+		return access{}, err
 	}
-	onAll := func(r right) (allowed bool) {
+	onAll := func(r permission) (allowed bool) {
 		if !rules.Incomplete {
 			return grantOf(rules.ResourceRules, r).all
 		}
@@ -123,14 +127,14 @@ func readRights(ctx context.Context, live frontend.Live, namespace string, kinds
 		}
 		return allowed
 	}
-	user := rights{permissions: permissionsOf(rules.ResourceRules)}
+	user := access{permissions: permissionsOf(rules.ResourceRules)}
 	for r, granted := range user.permissions {
 		granted.all = granted.all || onAll(r)
 		user.permissions[r] = granted
 	}
 	// A webhook may also refuse what the rules allow. The server checks each action again, but not what a page gets from the feed.
 	for _, kind := range kinds {
-		if onAll(right{kind.group, "list", kind.resource, ""}) && onAll(right{kind.group, "watch", kind.resource, ""}) {
+		if onAll(permission{kind.group, "list", kind.resource, ""}) && onAll(permission{kind.group, "watch", kind.resource, ""}) {
 			user.readable = append(user.readable, kind.resource)
 		} else {
 			user.unreadable = append(user.unreadable, kind.resource)

@@ -58,7 +58,7 @@ func TestPermissionsFollowRules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			requests := 0
-			user, err := readRights(t.Context(), frontend.Live{
+			user, err := readAccess(t.Context(), frontend.Live{
 				Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 					return authorizationv1.SubjectRulesReviewStatus{ResourceRules: test.rules, Incomplete: test.asked}, nil
 				},
@@ -66,7 +66,7 @@ func TestPermissionsFollowRules(t *testing.T) {
 			}, "site-a", nil)
 			require.NoError(t, err)
 			p := user.permissions
-			have := fmt.Sprint(p.allow(rightCommand, "mixing"), p.allow(rightCommand, "drying"), p.allow(rightCommand, ""))
+			have := fmt.Sprint(p.allow(permissionCommand, "mixing"), p.allow(permissionCommand, "drying"), p.allow(permissionCommand, ""))
 			assert.Equal(t, test.want, have)
 			assert.Equal(t, test.asked, requests > 0)
 		})
@@ -79,8 +79,8 @@ func TestButtonsAreThoseOfTheObject(t *testing.T) {
 		device("valve", "192.0.2.2:502", physical.ModuleOnline, "Connected"),
 		plugintest.PendingMachine())
 	s.permissions = permissions{
-		rightCommand: {names: []string{"mixing"}}, rightWrite: {names: []string{"drying"}}, rightOverride: {all: true},
-		rightOutOfService: {names: []string{"pump"}}, rightChannels: {names: []string{"valve"}},
+		permissionCommand: {names: []string{"mixing"}}, permissionWrite: {names: []string{"drying"}}, permissionOverride: {all: true},
+		permissionOutOfService: {names: []string{"pump"}}, permissionChannels: {names: []string{"valve"}},
 	}
 	a := alarmsOf(s)
 	have := names(plantRows(s, a, now), func(row UnitRow) string {
@@ -100,11 +100,13 @@ func TestButtonsAreThoseOfTheObject(t *testing.T) {
 // Req: U-01
 func TestStartButtonsNeedVerbStart(t *testing.T) {
 	for want, granted := range map[string]permissions{
-		"[START START STOP ABORT|HOLD HOLD STOP ABORT|RESET RESET STOP ABORT]": {rightCommand: {all: true}, rightStart: {all: true}},
-		"[STOP ABORT|HOLD HOLD STOP ABORT|STOP ABORT]": {
-			rightCommand: {all: true}, rightStart: {names: []string{"other"}},
+		"[START START STOP ABORT|HOLD HOLD STOP ABORT|RESET RESET STOP ABORT]": {
+			permissionCommand: {all: true}, permissionStart: {all: true},
 		},
-		"[||]": {rightStart: {all: true}},
+		"[STOP ABORT|HOLD HOLD STOP ABORT|STOP ABORT]": {
+			permissionCommand: {all: true}, permissionStart: {names: []string{"other"}},
+		},
+		"[||]": {permissionStart: {all: true}},
 	} {
 		var have []string
 		for _, state := range []physical.UnitState{physical.UnitIdle, physical.UnitRunning, physical.UnitComplete} {

@@ -55,7 +55,7 @@ type UnitRow struct {
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
 	Unlocked []string `json:"unlocked,omitempty"`
-	// OwedStops has a sentence for each device that is owed a stop.
+	// OwedStops has a sentence for each device that has missed its stop while it was out of service.
 	OwedStops []string `json:"owedStops,omitempty"`
 	// Tolerated has the names of the tripped interlocks that do not hold a manual run.
 	Tolerated []string `json:"tolerated,omitempty"`
@@ -101,7 +101,9 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	}
 	row.Subject, row.What = quietText(s, unit, now)
 	// The state suggests that the equipment has confirmed its safe state. Show if it has not.
-	if safe := frontend.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
+	safe := frontend.SafeState(unit)
+	unconfirmed := safe != nil && safe.Reason != physical.ReasonConfirmed
+	if unconfirmed && row.Step == "" {
 		row.What = strings.TrimSpace(row.What + " " + describeSafeState(unit))
 	}
 	return row
@@ -115,25 +117,42 @@ func (row *UnitRow) addValues(s *snapshot, a *alarms, stream *stream, now time.T
 	tags, live, _ := stream.tags()
 	unit := s.units[row.Name]
 	declared := s.declarations(unit.Name)
-	row.Values = s.judge(a, unit, tags, keyValuesOf(unit, tags, declared), now)
+	row.Values = s.annotate(a, unit, tags, keyValuesOf(unit, tags, declared), now)
 	awaited := tagReference(awaitedTag(unit))
 	isKeyValue := slices.ContainsFunc(row.Values, func(value TagValue) bool { return value.Name == awaited.Tag })
 	if tag, known := tags[awaited]; known && !isKeyValue {
-		row.Awaited = &s.judge(a, unit, tags, []TagValue{valueOf(&tag, declared[awaited])}, now)[0]
+		row.Awaited = &s.annotate(a, unit, tags, []TagValue{valueOf(&tag, declared[awaited])}, now)[0]
 	}
 	row.Old = !live
 }
 
-// quietText returns what a Unit without an alarm waits for.
+// quietText returns what a Unit without an alarm waits for. The two results form a sentence.
 func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what string) {
-	status := &unit.Status
-	if hold := status.Hold; hold != nil && hold.Cause() == physical.HoldCauseOperator && hold.PreviousState != physical.UnitIdle {
-		for _, cause := range hold.Causes {
-			if cause.Cause == physical.HoldCauseOperator && cause.Object != "" {
-				return userLabel(cause.Object), "held it" + reasonOf(unit, physical.CommandHold)
-			}
+	if operator := holdingOperator(unit.Status.Hold); operator != "" {
+		return userLabel(operator), "held it" + reasonOf(unit, physical.CommandHold)
+	}
+	if module, text := unavailableDevice(s, unit, now); module != "" {
+		return module, text
+	}
+	return describeState(unit)
+}
+
+// holdingOperator returns the user who has interrupted a run with HOLD, or "". hold may be nil.
+func holdingOperator(hold *physical.UnitHold) string {
+	byOperator := hold != nil && hold.Cause() == physical.HoldCauseOperator
+	if !byOperator || hold.PreviousState == physical.UnitIdle {
+		return ""
+	}
+	for _, cause := range hold.Causes {
+		if cause.Cause == physical.HoldCauseOperator && cause.Object != "" {
+			return cause.Object
 		}
 	}
+	return ""
+}
+
+// unavailableDevice describes the first IOModule of a Unit that is out of service or not Online. Without one, the results are empty.
+func unavailableDevice(s *snapshot, unit *physical.Unit, now time.Time) (subject, what string) {
 	for _, name := range s.needs[unit.Name] {
 		module := s.modules[name]
 		if module == nil {
@@ -152,10 +171,18 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 			return name, text
 		}
 	}
+	return "", ""
+}
+
+// describeState returns why a Unit is in its state, or whether it is ready to start.
+func describeState(unit *physical.Unit) (subject, what string) {
+	status := &unit.Status
 	switch status.State {
 	case physical.UnitHolding, physical.UnitHeld:
 		// The alarm of the hold is shelved, or the user may not read it.
-		if hold := status.Hold; hold != nil && len(hold.Causes) > 0 && hold.Causes[0].Message != "" {
+		hold := status.Hold
+		hasCause := hold != nil && len(hold.Causes) > 0
+		if hasCause && hold.Causes[0].Message != "" {
 			return "", "Cause – " + prose.WithFullStop(hold.Causes[0].Message)
 		}
 	case physical.UnitIdle:
@@ -172,7 +199,10 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 		return "", "The run has ended."
 	case physical.UnitStopped, physical.UnitAborted:
 		last := status.LastCommand
-		if last != nil && (last.Command == physical.CommandStop || last.Command == physical.CommandAbort) && last.Actor != "" {
+		if last == nil || last.Actor == "" {
+			return "", ""
+		}
+		if last.Command == physical.CommandStop || last.Command == physical.CommandAbort {
 			return userLabel(last.Actor), strings.ToLower(string(status.State)) + " it" + reasonOf(unit, last.Command)
 		}
 	}
@@ -187,7 +217,9 @@ func firstBlocker(unit *physical.Unit) string {
 
 // reasonOf returns the reason of the last command after a colon, if it is of this kind, and ends the sentence.
 func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
-	if last := unit.Status.LastCommand; last != nil && last.Command == command && strings.TrimSpace(last.Reason) != "" {
+	last := unit.Status.LastCommand
+	hasReason := last != nil && strings.TrimSpace(last.Reason) != ""
+	if hasReason && last.Command == command {
 		return ": " + prose.WithFullStop(last.Reason)
 	}
 	return "."

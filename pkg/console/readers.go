@@ -16,8 +16,8 @@ type feeds struct {
 	sites map[string]*feed
 }
 
-// reader is a user who looks at a site. The console has no rights of its own, so a feed reads with the credentials of its readers.
-// Each reader gets only the kinds that the cluster has recently confirmed for its own credentials.
+// reader is a user who looks at a site. A feed, the cache of the site's objects, borrows the credentials of its readers.
+// A reader gets only the kinds that the cluster has recently confirmed for its own credentials.
 type reader struct {
 	feed *feed
 	// kinds have the credentials of the user.
@@ -26,8 +26,8 @@ type reader struct {
 	stop context.CancelFunc
 
 	// The lock of the feed guards the rest.
-	rights
-	// shown is the last snapshot of the reader. While its rights are not confirmed, the reader is frozen and gets no new one.
+	access
+	// shown is the last snapshot of the reader. While its permissions are not confirmed, the reader is frozen and gets no new one.
 	shown  *snapshot
 	frozen bool
 	// confirmed ends when the reader is frozen, may read other kinds, or leaves.
@@ -35,7 +35,7 @@ type reader struct {
 	withdraw  context.CancelFunc
 }
 
-// newReader adds a reader without rights to a feed.
+// newReader adds a reader without permissions to a feed.
 func (f *feed) newReader(kinds []kind) *reader {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,23 +85,23 @@ func (r *reader) endCredentials() {
 	r.feed.sameReaders, r.feed.changeReaders = context.WithCancel(context.Background())
 }
 
-// permit gives a reader the rights that the cluster has confirmed.
-func (r *reader) permit(now rights) {
+// permit gives a reader the permissions that the cluster has confirmed.
+func (r *reader) permit(granted access) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
-	if !r.frozen && reflect.DeepEqual(r.rights, now) {
+	if !r.frozen && reflect.DeepEqual(r.access, granted) {
 		return
 	}
-	if r.frozen || !slices.Equal(r.readable, now.readable) {
+	if r.frozen || !slices.Equal(r.readable, granted.readable) {
 		r.endCredentials()
 		r.confirmed, r.withdraw = context.WithCancel(context.Background())
 	}
-	r.rights = now
+	r.access = granted
 	r.frozen = false
 	r.feed.wakeUp()
 }
 
-// freeze keeps a reader at its last snapshot, because its rights are not known.
+// freeze keeps a reader at its last snapshot, because its permissions are not known.
 func (r *reader) freeze(cause error) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
@@ -123,7 +123,7 @@ func (r *reader) snapshot() (*snapshot, <-chan struct{}) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
 	if !r.frozen {
-		r.shown = r.feed.snapshotFor(r.rights)
+		r.shown = r.feed.snapshotFor(r.access)
 	}
 	return r.shown, r.feed.changed
 }
@@ -149,8 +149,8 @@ func (f *feed) credentialsFor(resource string) []credentials {
 	return all
 }
 
-// comeLast makes the feed prefer the credentials of all other readers.
-func (r *reader) comeLast() {
+// moveToEnd makes the feed prefer the credentials of all other readers.
+func (r *reader) moveToEnd() {
 	f := r.feed
 	f.mu.Lock()
 	defer f.mu.Unlock()

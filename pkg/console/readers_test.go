@@ -58,7 +58,7 @@ type user struct {
 	cluster *cluster
 	// rules are those of RBAC.
 	rules atomic.Pointer[[]authorizationv1.ResourceRule]
-	// lookupErr fails the lookup of rights, and readErr each list and watch.
+	// lookupErr fails the lookup of permissions, and readErr each list and watch.
 	lookupErr, readErr atomic.Pointer[error]
 	// slow makes each list take 10 s.
 	slow atomic.Bool
@@ -164,8 +164,8 @@ func TestPagesShareOneCopyOfASite(t *testing.T) {
 		assert.Same(t, first.sees().units["mixing"], viewer.sees().units["mixing"])
 		assert.Same(t, first.sees().dependencies, viewer.sees().dependencies)
 		assert.Equal(t, []int{len(first.kinds), 0, 0}, []int{first.openWatches(), second.openWatches(), viewer.openWatches()})
-		assert.True(t, first.sees().arranged().list[0].MayAcknowledge)
-		assert.False(t, viewer.sees().arranged().list[0].MayAcknowledge)
+		assert.True(t, first.sees().sortedAlarms().list[0].MayAcknowledge)
+		assert.False(t, viewer.sees().sortedAlarms().list[0].MayAcknowledge)
 	})
 }
 
@@ -214,11 +214,11 @@ func TestWebhookDecidesWhatAPageReads(t *testing.T) {
 		},
 	}
 	kinds := kindsOf(fake.NewSimpleClientset(), "site-a")
-	granted, err := readRights(t.Context(), live, "site-a", kinds)
+	granted, err := readAccess(t.Context(), live, "site-a", kinds)
 	require.NoError(t, err)
 	assert.Equal(t, []string{resourceUnits}, granted.readable)
 	failure = assert.AnError
-	_, err = readRights(t.Context(), live, "site-a", kinds)
+	_, err = readAccess(t.Context(), live, "site-a", kinds)
 	assert.ErrorIs(t, err, failure)
 }
 
@@ -244,7 +244,7 @@ func TestRevokedUserLosesTheSiteAndStallsNoPage(t *testing.T) {
 		revoked := room.openNow(t, allRules)
 		other := room.openNow(t, allRules)
 		revoked.rules.Store(new(mayRead(resourceModules)))
-		time.Sleep(rightsEvery)
+		time.Sleep(accessEvery)
 		synctest.Wait()
 		room.hold(t)
 		assert.Empty(t, revoked.sees().units)
@@ -253,7 +253,7 @@ func TestRevokedUserLosesTheSiteAndStallsNoPage(t *testing.T) {
 		other.assertHeld(t)
 
 		revoked.rules.Store(&allRules)
-		time.Sleep(rightsEvery)
+		time.Sleep(accessEvery)
 		synctest.Wait()
 		revoked.assertHeld(t)
 	})
@@ -262,8 +262,8 @@ func TestRevokedUserLosesTheSiteAndStallsNoPage(t *testing.T) {
 // Req: U-06
 func TestUnconfirmedUserGetsNothingNew(t *testing.T) {
 	for cause, after := range map[error]time.Duration{
-		apierrors.NewUnauthorized("the token has expired"): rightsEvery,
-		errors.New("connection refused"):                   rightsLease + retryEvery,
+		apierrors.NewUnauthorized("the token has expired"): accessEvery,
+		errors.New("connection refused"):                   accessLease + retryEvery,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			room := smallRoom()
@@ -387,7 +387,7 @@ func TestPageKeepsNoOldCopyOfTheSite(t *testing.T) {
 		room := smallRoom()
 		u := room.openNow(t, allRules)
 		page := &session{cluster: u.cluster}
-		page.plantRows(u.sees(), u.sees().arranged(), now)
+		page.plantRows(u.sees(), u.sees().sortedAlarms(), now)
 		old := weak.Make(u.sees())
 		page.stopView()
 		room.hold(t)
@@ -461,7 +461,7 @@ func showOnce(b *testing.B, u *user, view Page) *session {
 		current, changed = u.snapshot()
 	}
 	s := &session{cluster: u.cluster, reader: u.reader, place: Place{View: view}}
-	a := current.arranged()
+	a := current.sortedAlarms()
 	_, err := s.sent.changes(s.annunciator.update(a.list), s.view(current, a, now))
 	require.NoError(b, err)
 	return s

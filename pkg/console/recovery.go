@@ -7,15 +7,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// Recoverable is a Unit held only by devices, and that the user may restart.
+// Recoverable describes a Unit that only devices have held, and that the user may restart. The page restarts such Units together.
 type Recoverable struct {
-	// Hold is the client.HoldVersion of the Unit.
-	Hold    string `json:"hold"`
-	Causes  string `json:"causes"`
+	// Hold is the frontend.HoldVersion of the Unit.
+	Hold   string `json:"hold"`
+	Causes string `json:"causes"`
+	// Blocker is why the server would refuse RESTART now. It is empty if the Unit is ready.
 	Blocker string `json:"blocker,omitempty"`
 }
 
-// recoverableOf returns nil for all other Units.
+// recoverableOf returns nil if the Unit has another hold or none, or if the user may not restart it.
 func recoverableOf(s *snapshot, unit *physical.Unit) *Recoverable {
 	if frontend.ExcludedFromRecovery(unit) != "" || !s.permissions.allowCommand(string(physical.CommandRestart), unit.Name) {
 		return nil

@@ -19,7 +19,7 @@ import (
 // Req: U-01
 func TestRecoveryOffersOnlyPermittedUnits(t *testing.T) {
 	s := plantOf()
-	s.permissions = permissions{rightCommand: {all: true}, rightStart: {names: []string{"a"}}}
+	s.permissions = permissions{permissionCommand: {all: true}, permissionStart: {names: []string{"a"}}}
 	assert.NotNil(t, recoverableOf(s, mixer("a", plugintest.HeldByFault("plc"))))
 	assert.Nil(t, recoverableOf(s, mixer("b", plugintest.HeldByFault("plc"))))
 	assert.Nil(t, recoverableOf(s, mixer("a", heldByOperator)))

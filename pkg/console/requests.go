@@ -22,9 +22,10 @@ func execute(ctx context.Context, c frontend.Command) error {
 	if err != nil {
 		return err
 	}
-	// A start waits for its permissive. A user whose HOLD is late must know that at once.
-	for started := c.Clock.Now(); frontend.IsAccepted(response) && !c.Spec.Command.Stops() && c.Clock.Since(started) < c.Timeout; {
-		if c.Pause(ctx, frontend.FollowEvery) != nil {
+	// A start waits until the runtime has checked its conditions. But a user whose HOLD is late must know that at once.
+	mayWait := !c.Spec.Command.Stops()
+	for started := c.Clock.Now(); mayWait && frontend.IsAccepted(response); {
+		if c.Clock.Since(started) >= c.Timeout || c.Pause(ctx, frontend.FollowEvery) != nil {
 			break
 		}
 		if stored, err := c.Stored(ctx); err == nil && stored != nil {
@@ -93,14 +94,15 @@ func reboot(ctx context.Context, t frontend.Target, name string) error {
 	if err != nil || frontend.RebootPending(machine) {
 		return err
 	}
-	preview, err := frontend.RequestReboot(ctx, t, machine, false, metav1.DryRunAll)
+	const acceptQuorumLoss = false
+	preview, err := frontend.RequestReboot(ctx, t, machine, acceptQuorumLoss, metav1.DryRunAll)
 	if err != nil {
 		return err
 	}
 	if err := frontend.RequireQuorum(preview); err != nil {
 		return err
 	}
-	_, err = frontend.RequestReboot(ctx, t, machine, false)
+	_, err = frontend.RequestReboot(ctx, t, machine, acceptQuorumLoss)
 	return err
 }
 
@@ -124,7 +126,8 @@ func add(ctx context.Context, addition frontend.Addition, create bool) (string, 
 
 // controlModule returns the manifest of a ControlModule with a tag for each of these channels.
 func controlModule(ctx context.Context, t frontend.Target, module string, channels []string) (string, error) {
-	all, err := frontend.Channels(ctx, t, module, "", false)
+	const withValues = false
+	all, err := frontend.Channels(ctx, t, module, "", withValues)
 	if err != nil {
 		return "", frontend.ExplainChannels(err, t.Namespace, module)
 	}

@@ -50,7 +50,7 @@ func scanRowOf(s *snapshot, scan *physical.DeviceScan) ScanRow {
 		Name:   scan.Name,
 		Phase:  string(cmp.Or(status.Phase, physical.ScanPending)),
 		Began:  milliseconds(cmp.Or(status.StartedAt, &scan.CreationTimestamp)),
-		MayAdd: s.permissions.allow(rightCreateModule, ""),
+		MayAdd: s.permissions.allow(permissionCreateModule, ""),
 	}
 	missing := 0
 	for _, found := range frontend.WithIncludedProfiles(status.Devices) {

@@ -26,12 +26,12 @@ type Step struct {
 	Awaits string `json:"awaits,omitempty"`
 }
 
-// labeled returns a Unit whose conditions and steps have the parameters of its run, and the texts of their values.
+// labeled returns a copy of a Unit for display. Its conditions and steps show the values of the run's parameters, with their texts.
 func (d *dependencies) labeled(unit *physical.Unit) *physical.Unit {
 	return d.withTexts(frontend.WithParameters(unit, frontend.Parameters(unit)))
 }
 
-// withTexts returns a Unit with the texts of the values in its conditions and steps. A bool has only its word.
+// withTexts returns a copy of a Unit whose conditions and steps show values such as "17 (Complete)". A bool becomes a word, such as "On".
 func (d *dependencies) withTexts(unit *physical.Unit) *physical.Unit {
 	unit = unit.DeepCopy()
 	texts := frontend.Texts{}
@@ -95,7 +95,10 @@ func currentStep(unit *physical.Unit) string {
 // awaitedTag returns the tag that the current step waits for, or "".
 func awaitedTag(unit *physical.Unit) string {
 	sequence := sequenceOf(unit)
-	if sequence == nil || sequence.Failed || sequence.Current < 1 || sequence.Current > len(sequence.Steps) {
+	if sequence == nil || sequence.Failed {
+		return ""
+	}
+	if sequence.Current < 1 || sequence.Current > len(sequence.Steps) {
 		return ""
 	}
 	return sequence.Steps[sequence.Current-1].Awaits

@@ -81,12 +81,14 @@ func Guard(w http.ResponseWriter, r *http.Request, origin string) bool {
 	header.Set("Cross-Origin-Resource-Policy", "same-origin")
 	header.Set("Cache-Control", "no-store")
 	_, host, _ := strings.Cut(origin, "://")
-	switch from := r.Header.Get("Origin"); {
+	from := r.Header.Get("Origin")
+	// A browser always sends the origin with a WebSocket.
+	needsOrigin := from != "" || websocket.IsWebSocketUpgrade(r)
+	switch {
 	// Refuse other host names: an attacker can let a name point to the console (DNS rebinding).
 	case r.Host != host:
 		http.Error(w, "Open the console at "+origin, http.StatusMisdirectedRequest)
-	// A browser always sends the origin with a WebSocket.
-	case from != origin && (from != "" || websocket.IsWebSocketUpgrade(r)):
+	case needsOrigin && from != origin:
 		http.Error(w, "Only the console itself may use this address.", http.StatusForbidden)
 	default:
 		return true

@@ -231,7 +231,7 @@ func TestFeedKnowsWhenItIsOutdated(t *testing.T) {
 		all := &feeds{}
 		r := all.join("site-a", kinds, frontend.RealTimers())
 		defer all.leave(r)
-		r.permit(rights{readable: []string{resourceUnits}})
+		r.permit(access{readable: []string{resourceUnits}})
 		look := func(what string, lost bool) {
 			t.Helper()
 			synctest.Wait()

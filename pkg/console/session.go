@@ -32,7 +32,7 @@ const (
 	maxActions = 100
 )
 
-// Request is a message of the page. It has one of these.
+// Request is a message of the page. Only one of its fields is set.
 type Request struct {
 	// Show begins a view.
 	Show *Place `json:"show,omitempty"`
@@ -49,7 +49,7 @@ type Request struct {
 	LogOut  bool `json:"logOut,omitempty"`
 }
 
-// Place is a view of a site.
+// Place is where the user is in the console: a site, and one of its views.
 type Place struct {
 	// Cluster is a context of the kubeconfig; the default is the selected one.
 	Cluster string `json:"cluster,omitempty"`
@@ -78,7 +78,7 @@ type Reply struct {
 	Result any    `json:"result,omitempty"`
 }
 
-// session is one open page.
+// session serves one open page over its WebSocket. It receives Requests, and sends an Update when an object, a tag or the journal changes.
 type session struct {
 	*cluster
 	all  *clusters
@@ -135,7 +135,8 @@ func (s *session) run(ctx context.Context) error {
 	var last, next time.Time
 	for {
 		var err error
-		gap, delay := updateEvery, collectFor
+		gap := updateEvery
+		delay := collectFor
 		select {
 		case <-ctx.Done():
 			return nil
@@ -156,7 +157,8 @@ func (s *session) run(ctx context.Context) error {
 		case reply := <-replies:
 			err = s.send(Update{Reply: &reply})
 		case request := <-requests:
-			gap, delay = answerEvery, 0
+			gap = answerEvery
+			delay = 0
 			err = s.handle(ctx, request, replies)
 		}
 		if err != nil {
@@ -220,16 +222,19 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 
 // begin executes an action in the background.
 func (s *session) begin(ctx context.Context, action *Action, replies chan<- Reply) error {
-	waiting, actionCtx := &s.others, ctx
+	waiting := &s.others
+	actionCtx := ctx
 	if action.stops() {
 		// The command must arrive even if the page is closed. It has its own time limit.
-		waiting, actionCtx = &s.stops, context.WithoutCancel(ctx)
+		waiting = &s.stops
+		actionCtx = context.WithoutCancel(ctx)
 	}
 	if waiting.Add(1) > maxActions {
 		waiting.Add(-1)
 		return s.send(Update{Reply: &Reply{ID: action.ID, Error: "Too many actions wait for the cluster. Nothing was sent."}})
 	}
-	timers, site := s.Timers, s.place.Site
+	timers := s.Timers
+	site := s.place.Site
 	users := s.visitors.usersFor(action, s.Target)
 	s.actions.Go(func() {
 		defer waiting.Add(-1)
@@ -275,7 +280,7 @@ func (s *session) update() (<-chan struct{}, error) {
 	current = s.visitors.addPermissions(current)
 	s.followTags(current)
 	now := s.Clock.Now().In(s.zone)
-	a := current.arranged()
+	a := current.sortedAlarms()
 	begins := s.sent.rows == nil
 	frame := s.frame(current, s.annunciator.update(a.list))
 	frame.Abnormal = a.abnormal
@@ -294,7 +299,7 @@ func (s *session) update() (<-chan struct{}, error) {
 }
 
 func (s *session) send(message any) error {
-	// The network has its own clock.
+	// Use the real time, because the deadline of a connection does not follow s.Clock.
 	if err := s.page.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 func siteNames(ctx context.Context, kinds []kind, selected string) ([]string, error) {
 	known := map[string]bool{selected: true}
 	for _, kind := range kinds {
+		// Ask again until a request finds no new namespace.
 		for before := 0; before != len(known); {
 			before = len(known)
 			var others []string

@@ -27,9 +27,9 @@ type snapshot struct {
 	machines       map[string]*talos.TalosMachine
 	talosClusters  map[string]*talos.TalosCluster
 	alarms         map[string]*physical.Alarm
-	rights
-	// arranged returns the result of alarmsOf. It computes it once for all pages.
-	arranged func() *alarms
+	access
+	// sortedAlarms returns the result of alarmsOf. It computes it once for all pages.
+	sortedAlarms func() *alarms
 	// alarmsProblem is the reason if the alarms are not known, or may be out of date.
 	alarmsProblem string
 	// denied has the kinds that the user may not read, sorted.
@@ -43,7 +43,7 @@ type snapshot struct {
 }
 
 // newSnapshot is the only way from the objects of a feed to a page. It leaves out each kind that the user may not read.
-func newSnapshot(f *feed, user rights) *snapshot {
+func newSnapshot(f *feed, user access) *snapshot {
 	objects := map[string]map[string]metav1.Object{}
 	problems := map[string]error{}
 	for _, resource := range user.readable {
@@ -55,7 +55,7 @@ func newSnapshot(f *feed, user rights) *snapshot {
 	}
 	s := &snapshot{
 		site:           f.namespace,
-		rights:         user,
+		access:         user,
 		synced:         true,
 		units:          typed[*physical.Unit](objects[resourceUnits]),
 		modules:        typed[*physical.IOModule](objects[resourceModules]),
@@ -98,7 +98,7 @@ func newSnapshot(f *feed, user rights) *snapshot {
 // withPermissions returns a snapshot with the same objects and these permissions.
 func (s snapshot) withPermissions(p permissions) *snapshot {
 	s.permissions = p
-	s.arranged = sync.OnceValue(func() *alarms { return alarmsOf(&s) })
+	s.sortedAlarms = sync.OnceValue(func() *alarms { return alarmsOf(&s) })
 	return &s
 }
 

@@ -68,7 +68,8 @@ func markOfUnit(s *snapshot, unit *physical.Unit) Mark {
 	var marks []Mark
 	for _, name := range s.needs[unit.Name] {
 		if module := s.modules[name]; module != nil {
-			marks = append(marks, markOf(module, len(module.Status.TimedOverrides) > 0))
+			outOfService := len(module.Status.TimedOverrides) > 0
+			marks = append(marks, markOf(module, outOfService))
 		}
 	}
 	if meta.IsStatusConditionFalse(unit.Status.Conditions, physical.ConditionRuntimeReady) {

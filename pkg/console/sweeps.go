@@ -32,7 +32,8 @@ func sweepsOf(s *snapshot) []Sweep {
 		status := &s.talosClusters[name].Status
 		sweep := Sweep{Cluster: name}
 		ready := meta.FindStatusCondition(status.Conditions, talos.ConditionDiscoveryReady)
-		if ready != nil && ready.Status == metav1.ConditionFalse && ready.Reason != talos.ReasonNoRanges {
+		notReady := ready != nil && ready.Status == metav1.ConditionFalse
+		if notReady && ready.Reason != talos.ReasonNoRanges {
 			sweep.Problem = "The search does not work: " + cmp.Or(ready.Message, ready.Reason) + "."
 		}
 		if found := status.Discovery; found != nil && found.CompletedAt != nil {
@@ -90,6 +91,7 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 	return rows
 }
 
+// weakIdentity returns the finding for a machine that lacks parts of its identity.
 func weakIdentity(missing []string) string {
 	words := map[string]string{"uuid": "UUID", "serial": "serial number", "macAddresses": "MAC address"}
 	var parts []string
@@ -99,6 +101,7 @@ func weakIdentity(missing []string) string {
 	return "It has no usable " + cmp.Or(strings.Join(parts, " or "), "identity") + "."
 }
 
+// collidingIdentity returns the finding for a machine that shares parts of its identity with another one.
 func collidingIdentity(s *snapshot, collision talos.IdentityCollision) string {
 	other := "another machine"
 	if machine := s.machines[collision.MachineName]; machine != nil {

@@ -85,7 +85,7 @@ func valueOf(tag *physical.TagValue, declared declaration) TagValue {
 	return v
 }
 
-// keyValuesOf returns the key values of a Unit. If it names none, these are the first with a normal range.
+// keyValuesOf returns the values on the tile of a Unit: those of spec.keyValues, or else the tags with the best keyRank.
 func keyValuesOf(
 	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration,
 ) []TagValue {
@@ -120,6 +120,7 @@ func tagReference(name string) physical.TagReference {
 	return physical.TagReference{Tag: name}
 }
 
+// keyRank returns how well a tag suits as a default key value, from 0 (best) to 4. Measurements with limits show the most about a Unit.
 func keyRank(tag physical.TagValue, declared declaration) int {
 	hasRange := declared.Low != nil && declared.High != nil
 	switch {

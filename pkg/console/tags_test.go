@@ -85,7 +85,7 @@ func judged(s *snapshot, values ...physical.TagValue) []TagValue {
 	for _, value := range values {
 		tags[tagReference(value.Tag)] = value
 	}
-	return s.judge(s.arranged(), s.units["mixing"], tags, tagRows(tags, s.declarations("mixing")), now)
+	return s.annotate(s.sortedAlarms(), s.units["mixing"], tags, tagRows(tags, s.declarations("mixing")), now)
 }
 
 func good(tag, value string) physical.TagValue {

@@ -122,9 +122,9 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Run:        frontend.RunID(unit),
 		Batch:      ptr.Deref(unit.Status.Run, physical.UnitRun{}).BatchID,
 		SomeAlarms: firstOf(a.ofUnit[name]),
-		Overrides:  overridesOf(s.permissions, rightUnitOverrides, name, []string{name}, status.TimedOverrides, now),
-		Override:   s.permissions.allow(rightOverride, name),
-		Write:      s.permissions.allow(rightWrite, name),
+		Overrides:  overridesOf(s.permissions, permissionUnitOverrides, name, []string{name}, status.TimedOverrides, now),
+		Override:   s.permissions.allow(permissionOverride, name),
+		Write:      s.permissions.allow(permissionWrite, name),
 
 		WritableRoles:    frontend.WritableRoles(status.State),
 		ReservedTags:     frontend.ReservedTags(unit),
@@ -178,7 +178,8 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 	}
 	state := unit.Status.State
 	safe := frontend.SafeState(unit)
-	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
+	notSafeYet := safe != nil && safe.Status != metav1.ConditionTrue
+	repeatCanHelp := notSafeYet && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
 	if plantconfig.StopOf(unit).Clear == physical.ClearAllowed {
 		name := string(isa88.Clear)
@@ -186,7 +187,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 	}
 	for _, name := range plantconfig.AllowedCommands(state, nil) {
 		next, _ := isa88.Next(isa88.State(state), name)
-		if string(next) == string(state) && !repeat {
+		if string(next) == string(state) && !repeatCanHelp {
 			continue
 		}
 		var steps []Step
@@ -241,7 +242,8 @@ func blockerOf(s *snapshot, blocker physical.UnitBlocker) Blocker {
 	aboutState := []string{physical.ReasonModuleFault, physical.ReasonModuleUnknown}
 	// The IOModule and the Unit have their own watches, so one of them can be older.
 	module := s.modules[blocker.Object]
-	if !slices.Contains(aboutState, blocker.Reason) || module == nil || module.Status.State == physical.ModuleOnline {
+	stillNotOnline := module != nil && module.Status.State != physical.ModuleOnline
+	if !slices.Contains(aboutState, blocker.Reason) || !stillNotOnline {
 		return shown
 	}
 	explanation := explain.Module(module)

@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 )
 
-// pageOf returns the page of a Unit for a user with these rights.
-func pageOf(granted []right, edits ...func(*physical.Unit)) UnitHead {
+// pageOf returns the page of a Unit for a user with these permissions.
+func pageOf(granted []permission, edits ...func(*physical.Unit)) UnitHead {
 	s := plantOf(mixer("mixing", edits...))
 	s.permissions = permissions{}
 	for _, r := range granted {
@@ -22,27 +22,27 @@ func pageOf(granted []right, edits ...func(*physical.Unit)) UnitHead {
 
 // Req: E-08, E-11
 func TestManualAndClearNeedTheirVerbs(t *testing.T) {
-	all := []right{rightCommand, rightStart, rightManual}
+	all := []permission{permissionCommand, permissionStart, permissionManual}
 	held := plugintest.InState(physical.UnitHeld)
 	latched := func(u *physical.Unit) {
 		held(u)
 		plugintest.StopFailed(u)
 	}
 	for name, test := range map[string]struct {
-		granted []right
+		granted []permission
 		edit    func(*physical.Unit)
 		want    []string
 	}{
 		"Stopped":               {all, plugintest.InState(physical.UnitStopped), []string{"START"}},
 		"Held":                  {all, held, []string{"RESTART"}},
 		"Running":               {all, plugintest.InState(physical.UnitRunning), nil},
-		"without manual":        {[]right{rightCommand, rightStart}, held, nil},
-		"without start":         {[]right{rightCommand, rightManual}, held, nil},
+		"without manual":        {[]permission{permissionCommand, permissionStart}, held, nil},
+		"without start":         {[]permission{permissionCommand, permissionManual}, held, nil},
 		"latched":               {all, latched, []string{"CLEAR"}},
 		"still moving":          {all, func(u *physical.Unit) { held(u); plugintest.StillMoves(u) }, nil},
 		"without a runtime":     {all, func(u *physical.Unit) { latched(u); u.Status.Stop = nil }, nil},
 		"paused":                {all, func(u *physical.Unit) { latched(u); u.Status.FailedStop = nil }, []string{"CLEAR"}},
-		"latched without start": {[]right{rightCommand, rightManual}, latched, nil},
+		"latched without start": {[]permission{permissionCommand, permissionManual}, latched, nil},
 	} {
 		var offered []string
 		for _, command := range pageOf(test.granted, test.edit).Commands {

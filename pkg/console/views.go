@@ -43,7 +43,7 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 		for _, tag := range keyValuesOf(unit, tags, declared) {
 			head.KeyValues = append(head.KeyValues, tag.Name)
 		}
-		rows := current.judge(a, unit, tags, tagRows(tags, declared), now)
+		rows := current.annotate(a, unit, tags, tagRows(tags, declared), now)
 		head.LostDevices = lostDevicesOf(rows)
 		return viewOf(head, rows, func(tag TagValue) string { return tag.Name })
 	case PageAlarms:

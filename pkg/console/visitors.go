@@ -11,7 +11,7 @@ import (
 // silenceTimeout is the time after which a page that does not answer is closed.
 const silenceTimeout = 10 * time.Second
 
-// Visit has the users of one page of the shared console: a station, a person, or both.
+// Visit has the users of one page of the shared console: a station (an enrolled screen), a person who has logged in, or both.
 //
 // The page shows what the station may read, or without one what the person may read. A person at a station adds actions.
 type Visit struct {
@@ -33,7 +33,7 @@ type Visitor struct {
 type PersonLogin interface {
 	// Context ends with the login.
 	Context() context.Context
-	// Touch delays the end for being idle.
+	// Touch restarts the idle timeout.
 	Touch()
 	End()
 }
@@ -88,7 +88,13 @@ type visitors struct {
 
 // loggedIn reports whether a person is logged in now.
 func (v *visitors) loggedIn() bool {
-	return v != nil && v.Person != nil && v.Login.Context().Err() == nil
+	hasPerson := v != nil && v.Person != nil
+	return hasPerson && v.Login.Context().Err() == nil
+}
+
+// personAtStation reports whether the page belongs to a station at which a person is logged in now.
+func (v *visitors) personAtStation() bool {
+	return v.loggedIn() && v.person != nil
 }
 
 func (v *visitors) account() *Account {
@@ -128,7 +134,7 @@ func (v *visitors) move(shown *cluster, from, to string) {
 
 // addPermissions returns a snapshot that also has the permissions of the person at a station.
 func (v *visitors) addPermissions(s *snapshot) *snapshot {
-	if !v.loggedIn() || v.person == nil {
+	if !v.personAtStation() {
 		return s
 	}
 	ofPerson, _ := v.person.followKinds(s.site, nil).snapshot()
@@ -139,7 +145,7 @@ func (v *visitors) addPermissions(s *snapshot) *snapshot {
 // if the cluster refuses the person or lets the person wait.
 func (v *visitors) usersFor(action *Action, viewer frontend.Target) []frontend.Target {
 	switch {
-	case !v.loggedIn() || v.person == nil || action.reads():
+	case !v.personAtStation() || action.reads():
 		return []frontend.Target{viewer}
 	case action.stops():
 		return []frontend.Target{v.Person.Target, viewer}

@@ -11,7 +11,7 @@ import (
 // rereadEvery is how soon a renewed certificate is used.
 const rereadEvery = 10 * time.Second
 
-// certificate is a certificate in files that may change.
+// certificate is the TLS certificate of the console. Its files are read again regularly, so a renewal needs no restart.
 type certificate struct {
 	certFile, keyFile string
 

@@ -35,7 +35,8 @@ const (
 
 var errNoStation = errors.New("the cluster does not accept the token, or it is not that of a station")
 
-// acceptedStation is a station whose token the cluster has accepted.
+// acceptedStation is a station whose token the cluster has accepted. A station is a screen of a control room. Its browser keeps the token
+// of the station's ServiceAccount in a cookie.
 type acceptedStation struct{ namespace, name, token string }
 
 // tokenForm is the form of the token of a ServiceAccount.
@@ -59,15 +60,15 @@ func (s *Server) stationOf(r *http.Request, token string) (*acceptedStation, err
 }
 
 // admit returns the station and the login of a request. If it has neither, admit returns the reason for the refusal.
-func (s *Server) admit(r *http.Request) (at *acceptedStation, person *login, refusal string) {
+func (s *Server) admit(r *http.Request) (station *acceptedStation, person *login, refusal string) {
 	token := cookie(r, stationCookie)
-	at, err := s.stationOf(r, token)
+	station, err := s.stationOf(r, token)
 	if err != nil && !errors.Is(err, errNoStation) {
 		return nil, nil, clusterIsAway
 	}
 	switch person = s.loginOf(r); {
-	case at != nil || person != nil:
-		return at, person, ""
+	case station != nil || person != nil:
+		return station, person, ""
 	case token != "":
 		// The cookie stays, because a kube-apiserver without its etcd also refuses valid tokens.
 		return nil, nil, notAccepted
@@ -80,9 +81,9 @@ func (s *Server) admit(r *http.Request) (at *acceptedStation, person *login, ref
 
 // serveAccount reports whether a page may connect. A browser hides from the page why a WebSocket is refused.
 func (s *Server) serveAccount(w http.ResponseWriter, r *http.Request) {
-	at, _, refusal := s.admit(r)
-	if at != nil {
-		setCookie(w, stationCookie, at.token, stationCookieAge)
+	station, _, refusal := s.admit(r)
+	if station != nil {
+		setCookie(w, stationCookie, station.token, stationCookieAge)
 	}
 	s.answer(w, refusal)
 }

@@ -18,38 +18,39 @@ const recheckEvery = 5 * time.Second
 func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	s.serving.RLock()
 	defer s.serving.RUnlock()
-	at, person, refusal := s.admit(r)
+	station, person, refusal := s.admit(r)
 	if refusal != "" {
 		http.Error(w, refusal, http.StatusUnauthorized)
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	if at != nil {
-		context.AfterFunc(ctx, s.pages.join("station "+at.namespace+"/"+at.name, cancel))
-		context.AfterFunc(ctx, s.stationPages.join(at.namespace, cancel))
+	if station != nil {
+		// join counts the page against a limit. Its result, which runs when the page ends, removes the page again.
+		context.AfterFunc(ctx, s.pages.join("station "+station.namespace+"/"+station.name, cancel))
+		context.AfterFunc(ctx, s.stationPages.join(station.namespace, cancel))
 	} else {
 		context.AfterFunc(ctx, s.pages.join("person "+person.name, cancel))
 		if token := cookie(r, stationCookie); token != "" {
 			go s.awaitStation(r.WithContext(ctx), token, cancel)
 		}
 	}
-	if err := panics.Catch(func() error { return s.servePage(ctx, w, r, at, person) }); err != nil {
+	if err := panics.Catch(func() error { return s.servePage(ctx, w, r, station, person) }); err != nil {
 		klog.FromContext(ctx).Error(err, "A page has failed", "stack", panics.Stack(err))
 	}
 }
 
-// servePage gives a page its own connections to the cluster. One of at and person may be nil.
-func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.Request, at *acceptedStation, person *login) error {
+// servePage gives a page its own connections to the cluster. One of station and person may be nil.
+func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.Request, station *acceptedStation, person *login) error {
 	own, err := s.Cluster.newLink()
 	if err != nil {
 		return err
 	}
 	defer own.close()
 	var visit console.Visit
-	if at != nil {
-		visit.Station = &console.Visitor{Name: at.name}
-		if visit.Station.Target, err = own.as(fixed(at.token), at.namespace); err != nil {
+	if station != nil {
+		visit.Station = &console.Visitor{Name: station.name}
+		if visit.Station.Target, err = own.as(fixed(station.token), station.namespace); err != nil {
 			return err
 		}
 	}
@@ -67,7 +68,7 @@ func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.R
 // awaitStation ends a page when the cluster accepts its station again. The page then connects as that station.
 func (s *Server) awaitStation(r *http.Request, token string, endPage func()) {
 	for s.replica.Pause(r.Context(), recheckEvery) == nil {
-		if at, _ := s.stationOf(r, token); at != nil {
+		if station, _ := s.stationOf(r, token); station != nil {
 			endPage()
 		}
 	}

@@ -21,7 +21,7 @@ const (
 	loginCookie   = "__Host-login"
 	attemptCookie = "__Host-attempt"
 	attemptAge    = 10 * time.Minute
-	// inWindow ends the secret of an attempt that runs in a window of its own. That window closes after the login.
+	// inWindow is the suffix of a login attempt that runs in a pop-up window. That window closes after the login.
 	inWindow = ".window"
 )
 

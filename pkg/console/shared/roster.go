@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// roster limits the members of each group. If one more joins, it ends the oldest.
+// roster limits the members of each group, such as the open pages of each station. If one more joins, the roster ends the oldest.
 type roster struct {
 	limit int
 

@@ -1,4 +1,4 @@
-// Package shared serves the console to a control room (U-06). It has no rights of its own: each page reaches the cluster with the token
+// Package shared serves the console to a control room (U-06). It has no credentials: each page reaches the cluster with the token
 // of its station or its person.
 //
 //	GET  /account    may this browser connect?    POST /account   makes the browser a station
@@ -39,7 +39,7 @@ const (
 
 // Options are the settings of a Server.
 type Options struct {
-	// Origin is the address in the address bar, as client.ConsoleOrigin returns it.
+	// Origin is the address in the address bar, as frontend.ConsoleOrigin returns it.
 	Origin string
 	// Site is the namespace that a person sees first.
 	Site    string

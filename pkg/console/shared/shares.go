@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// shares limits the calls that each group has in progress. If one more comes, it waits.
+// shares is a semaphore for each group, such as a client address. It limits the calls that a group has in progress. Further calls wait.
 type shares struct {
 	limit int
 

@@ -26,8 +26,8 @@ addEventListener('pointerout', event => {
   if (!event.relatedTarget) pointed.value = false
 })
 
-// useStableOrder keeps the order of rows while the pointer is on a button, and adds new rows at the end. Otherwise a click could reach the row
-// that has just moved there. A row goes at once only if it no longer exists.
+// useStableOrder keeps the order of rows while the pointer is on a button, and adds new rows at the end. Otherwise a click could reach
+// the row that has just moved there. A row goes at once only if it no longer exists.
 export function useStableOrder(keys: string[], existing = keys) {
   const shown = useRef(keys)
   const present = new Set(existing)
@@ -101,7 +101,7 @@ export function List({ keys, size, sight, label, children }: Props) {
   const drawn = keys.slice(first, last)
   const focused = box.current?.contains(document.activeElement) ? document.activeElement?.closest('li')?.dataset.key : undefined
   if (focused !== undefined && !drawn.includes(focused) && keys.includes(focused)) drawn.push(focused)
-  const place = new Map(keys.map((key, index) => [key, index]))
+  const indexOf = new Map(keys.map((key, index) => [key, index]))
 
   const seen = drawn.join('\n')
   const report = useRef(0)
@@ -119,7 +119,7 @@ export function List({ keys, size, sight, label, children }: Props) {
   return (
     <ul class="list" ref={box} aria-label={label} onPointerOut={measureSoon} style={{ height: `${end}px` }}>
       {drawn.map(key => {
-        const index = place.get(key)!
+        const index = indexOf.get(key)!
         return (
           <li
             key={key}

@@ -132,7 +132,7 @@ func (a Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, err
 	for _, wanted := range a.Devices {
 		found := 0
 		for _, device := range scan.Status.Devices {
-			if rest, ok := strings.CutPrefix(FoundName(&device), wanted); !ok || (rest != "" && rest[0] != ':' && rest[0] != '/') {
+			if !isAt(&device, wanted) {
 				continue
 			}
 			if device.IOModule != "" {
@@ -153,6 +153,15 @@ func (a Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, err
 		}
 	}
 	return devices, nil
+}
+
+// isAt reports whether a device has an address of the form HOST, HOST:PORT or HOST:PORT/UNIT.
+func isAt(device *physical.FoundDevice, address string) bool {
+	name := FoundName(device)
+	if name == address {
+		return true
+	}
+	return strings.HasPrefix(name, address+":") || strings.HasPrefix(name, address+"/")
 }
 
 func (a Addition) explain(err error) error {
@@ -204,6 +213,10 @@ func moduleName(device *physical.FoundDevice, usedNames map[string]bool) string 
 
 // lowercaseName replaces the characters that names of objects do not have.
 func lowercaseName(text string) string {
-	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool {
+		letter := 'a' <= r && r <= 'z'
+		digit := '0' <= r && r <= '9'
+		return !letter && !digit
+	})
 	return strings.Join(words, "-")
 }

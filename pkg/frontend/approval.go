@@ -13,7 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
-// Approver reviews and stores approvals.
+// Approver approves Talos machines in two steps. A dry run returns the review: what the server would do to the machine. The real request
+// has the hash of that review, so the server does only what the user has seen. A renewal approves a machine again that has lost its
+// configuration.
 type Approver struct {
 	Target
 	// Advice is added to the objections of the server. It may be nil.
@@ -135,15 +137,18 @@ func WithoutApproval(machine *talos.TalosMachine) *talos.TalosMachine {
 
 // ReplaceApproval updates the approval of a machine, unless its spec, its hardware or its drift differs from the version that was read.
 // Controllers update the rest of its status at any time.
-func ReplaceApproval(ctx context.Context, t Target, to string, read, wanted *talos.TalosMachine) (err error) {
+func ReplaceApproval(ctx context.Context, t Target, operation string, read, wanted *talos.TalosMachine) (err error) {
 	const attempts = 5
 	for range attempts {
 		wanted.ResourceVersion = read.ResourceVersion
-		if _, err = UpdateApproval(ctx, t, to, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
+		if _, err = UpdateApproval(ctx, t, operation, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
 			break
 		}
 		now, readErr := GetMachine(ctx, t, read.Name)
-		if readErr != nil || !SameSpecAndHardware(now, read) || now.Status.Drift != read.Status.Drift {
+		if readErr != nil {
+			break
+		}
+		if !SameSpecAndHardware(now, read) || now.Status.Drift != read.Status.Drift {
 			break
 		}
 		read = now
@@ -180,12 +185,12 @@ func Reject(ctx context.Context, t Target, shown *talos.TalosMachine, reason str
 
 // UpdateApproval writes the approval of a machine, against the resourceVersion that it carries.
 func UpdateApproval(
-	ctx context.Context, t Target, to string, machine *talos.TalosMachine, options metav1.UpdateOptions,
+	ctx context.Context, t Target, operation string, machine *talos.TalosMachine, options metav1.UpdateOptions,
 ) (*talos.TalosMachine, error) {
 	stored, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).UpdateApproval(ctx, machine.Name, machine, options)
 	if err != nil {
 		return nil, MachineRequest{
-			Operation: to, Namespace: t.Namespace, Machine: machine.Name, Writes: true, Permission: approveRight(),
+			Operation: operation, Namespace: t.Namespace, Machine: machine.Name, Writes: true, Permission: approvePermission(),
 		}.Explain(err)
 	}
 	return stored, nil

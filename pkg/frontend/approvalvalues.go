@@ -31,12 +31,14 @@ type ApprovalValues struct {
 
 // Check checks the role, the host name and the path of the disk, without the server.
 func (v ApprovalValues) Check() error {
+	knownRole := v.Role == talos.RoleWorker || v.Role == talos.RoleControlPlane
+	namesDisk := v.Install != nil && v.Install.Disk != ""
 	switch {
-	case v.Role != "" && v.Role != talos.RoleWorker && v.Role != talos.RoleControlPlane:
+	case v.Role != "" && !knownRole:
 		return NewError(fmt.Sprintf("--role %q is not a role", v.Role), "Use --role worker or --role controlplane.")
 	case v.Hostname != "" && len(validation.IsDNS1123Subdomain(v.Hostname)) > 0:
 		return NewError(fmt.Sprintf("--hostname %q is not a host name", v.Hostname), "Use only lower-case letters, digits, - and .")
-	case v.Install != nil && v.Install.Disk != "" && !strings.HasPrefix(v.Install.Disk, "/dev/"):
+	case namesDisk && !strings.HasPrefix(v.Install.Disk, "/dev/"):
 		return NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", v.Install.Disk), "Use a path such as /dev/sda.")
 	}
 	return nil
@@ -103,7 +105,10 @@ func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 }
 
 func sameDisk(a, b *talos.MachineInstall) bool {
-	return a != nil && b != nil && a.Disk == b.Disk && equality.Semantic.DeepEqual(a.DiskSelector, b.DiskSelector)
+	if a == nil || b == nil {
+		return false
+	}
+	return a.Disk == b.Disk && equality.Semantic.DeepEqual(a.DiskSelector, b.DiskSelector)
 }
 
 func sameTaints(a, b []talos.NodeTaint) bool {
@@ -114,7 +119,8 @@ func sameTaints(a, b []talos.NodeTaint) bool {
 func sameFingerprint(a, b string) bool {
 	decodedA, errA := DecodeFingerprint(a)
 	decodedB, errB := DecodeFingerprint(b)
-	return errA == nil && errB == nil && slices.Equal(decodedA, decodedB)
+	bothValid := errA == nil && errB == nil
+	return bothValid && slices.Equal(decodedA, decodedB)
 }
 
 // DecodeFingerprint returns the bytes of a fingerprint.

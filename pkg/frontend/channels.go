@@ -13,7 +13,7 @@ import (
 // maxTags is the maximum number of entries in spec.tags of a ControlModule. tagsFrom can add more.
 const maxTags = 1024
 
-// Channels returns the channels of a device that match a filter. With values, these are only the first ones.
+// Channels returns the channels of a device that match a filter. If values is true, it returns only the first page, with values.
 func Channels(ctx context.Context, t Target, module, filter string, values bool) (*physical.IOModuleChannels, error) {
 	all, err := readChannelPages(ctx, t, module, filter, values)
 	// The device's channels have changed meanwhile.
@@ -93,5 +93,6 @@ func IsReadable(channel physical.ModuleChannel) bool {
 func IsSingleValue(channel physical.ModuleChannel) bool {
 	array := channel.Count > 1 && channel.DataType != physical.DataTypeString
 	structure := channel.DataType == "" && channel.DeviceType != ""
-	return !array && !structure && channel.Problem == ""
+	scalar := !array && !structure
+	return scalar && channel.Problem == ""
 }

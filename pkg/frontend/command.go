@@ -31,7 +31,7 @@ type Command struct {
 	Spec physical.UnitCommandSpec
 	// Timeout is the longest time to wait for an answer.
 	Timeout time.Duration
-	// ConfirmedHold is the HoldVersion that the Unit must still have, or "". It needs the right to get the Unit.
+	// ConfirmedHold is the HoldVersion that the Unit must still have, or "". It needs the permission to get the Unit.
 	ConfirmedHold string
 
 	resourceVersion string
@@ -55,13 +55,15 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 	for {
 		attempt := c.post
 		if c.Clock.Since(started) >= retryPeriod {
+			// It is too late to send the command again. Only look whether an earlier attempt has arrived.
 			attempt = c.Stored
 		}
 		response, err := attempt(ctx)
+		denied := apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
 		switch {
 		case err == nil && response != nil:
 			return response, nil
-		case mayBeStored && (apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)):
+		case mayBeStored && denied:
 			return nil, c.unknownOutcome("an answer was lost, and the server refuses the next attempt", err)
 		case err != nil && !Retriable(err):
 			return nil, c.explain(err)

@@ -49,8 +49,8 @@ func FoundName(device *physical.FoundDevice) string {
 	return hostPort
 }
 
-// ExplainModule explains an error of a request for an IOModule. operation completes "cannot", and right names the missing permission.
-func ExplainModule(err error, namespace, module, operation, right string) error {
+// ExplainModule explains an error of a request for an IOModule. operation completes "cannot", and permission is the advice after a 403.
+func ExplainModule(err error, namespace, module, operation, permission string) error {
 	module = Clean(module)
 	switch {
 	case NotServed(err):
@@ -60,7 +60,7 @@ func ExplainModule(err error, namespace, module, operation, right string) error 
 		return &Error{Problem: fmt.Sprintf("there is no IOModule %s in namespace %s", module, namespace),
 			Advice: "List them with: kubectl get iomodules -A", Cause: err}
 	case apierrors.IsForbidden(err):
-		return &Error{Problem: "the server refuses: " + Clean(err.Error()), Advice: right, Cause: err}
+		return &Error{Problem: "the server refuses: " + Clean(err.Error()), Advice: permission, Cause: err}
 	}
 	return &Error{Problem: fmt.Sprintf("cannot %s: %s", operation, Clean(err.Error())),
 		Advice: fmt.Sprintf("Check the IOModule: kubectl -n %s describe iomodule %s", namespace, module), Cause: err}

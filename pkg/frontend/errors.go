@@ -54,7 +54,8 @@ func NotFound(err error, name string) bool {
 		return false
 	}
 	details := status.Status().Details
-	return details == nil || details.Name == "" || details.Name == name
+	unnamed := details == nil || details.Name == ""
+	return unnamed || details.Name == name
 }
 
 // Unavailable reports whether the response has a status code of 500 or more.
@@ -74,7 +75,10 @@ func OutcomeUnknown(err error) bool { return !Answered(err) || Unavailable(err) 
 
 // Retriable reports whether the result of a request is unknown, or the server was too busy to handle it.
 func Retriable(err error) bool {
-	return err != nil && (OutcomeUnknown(err) || apierrors.IsTooManyRequests(err))
+	if err == nil {
+		return false
+	}
+	return OutcomeUnknown(err) || apierrors.IsTooManyRequests(err)
 }
 
 // refusedValue matches the beginning of the server's message about an invalid value.
@@ -91,7 +95,8 @@ func Refusal(err error, subject func(field string) string) string {
 		return FirstLine(err)
 	}
 	status := response.Status()
-	if status.Reason != metav1.StatusReasonInvalid || status.Details == nil || len(status.Details.Causes) == 0 {
+	hasCauses := status.Details != nil && len(status.Details.Causes) > 0
+	if status.Reason != metav1.StatusReasonInvalid || !hasCauses {
 		return Clean(conflict.ReplaceAllString(status.Message, ""))
 	}
 	var problems []string
@@ -105,14 +110,14 @@ func Refusal(err error, subject func(field string) string) string {
 	return Clean(strings.Join(problems, "; "))
 }
 
-// Explain returns the error of a request with advice. The operation completes "cannot", and rights completes "You need".
-func Explain(err error, operation, rights string) *Error {
+// Explain returns the error of a request with advice. The operation completes "cannot", and permissions completes "You need".
+func Explain(err error, operation, permissions string) *Error {
 	failed := &Error{Cause: err, Problem: "cannot " + operation + ": " + Clean(err.Error())}
 	switch {
 	case NotServed(err):
 		failed.Advice = "Check that fieldplane is installed and as new as this plugin: kubectl fieldplane --version"
 	case apierrors.IsForbidden(err):
-		failed.Advice = "You need " + rights + "."
+		failed.Advice = "You need " + permissions + "."
 	case apierrors.IsUnauthorized(err):
 		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
 	case Unavailable(err):

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// Live is what a program needs that stays connected.
+// Live has the requests that a long-running program, such as the console, needs to check its connection and its user's permissions.
 type Live struct {
 	// Rules returns what the user may do in a namespace.
 	Rules func(ctx context.Context, namespace string) (authorizationv1.SubjectRulesReviewStatus, error)

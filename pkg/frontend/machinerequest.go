@@ -21,18 +21,18 @@ type Permission struct {
 	AllNamespaces bool
 }
 
-// OperatorRight returns a permission of operators.
-func OperatorRight(verb, resource, subresource string) Permission {
+// OperatorPermission returns a permission of operators.
+func OperatorPermission(verb, resource, subresource string) Permission {
 	return Permission{Verb: verb, Resource: resource, Subresource: subresource, Role: "fieldplane-talos-operator"}
 }
 
-// EditRight returns the permission to change objects.
-func EditRight(resource string) Permission {
+// EditPermission returns the permission to change objects.
+func EditPermission(resource string) Permission {
 	return Permission{Verb: "patch", Resource: resource, Role: "fieldplane-edit"}
 }
 
-// approveRight returns the permission to approve machines.
-func approveRight() Permission {
+// approvePermission returns the permission to approve machines.
+func approvePermission() Permission {
 	return Permission{Verb: "approve", Resource: "talosmachines", Subresource: "approval", Role: "fieldplane-approver"}
 }
 
@@ -53,9 +53,10 @@ type MachineRequest struct {
 func (r MachineRequest) Explain(err error) error {
 	failed := Explain(err, r.Operation, "")
 	refusal := "the server refuses: " + Clean(err.Error())
+	// Every version of the server has the subresource approval.
+	mayNeedNewerServer := r.Permission.Subresource != "" && r.Permission != approvePermission()
 	switch {
-	// The server does not know the path.
-	case NotServed(err) && r.Permission.Subresource != "" && r.Permission != approveRight():
+	case NotServed(err) && mayNeedNewerServer:
 		failed.Problem = fmt.Sprintf("the fieldplane server of this cluster does not know %s/%s",
 			r.Permission.Resource, r.Permission.Subresource)
 		failed.Advice = "Update the server. It is older than this plugin: kubectl fieldplane --version"
@@ -72,23 +73,15 @@ func (r MachineRequest) Explain(err error) error {
 	case apierrors.HasStatusCause(err, talos.CauseClusterChanged):
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Run the command again after some seconds and check the TalosCluster."
-	case apierrors.IsConflict(err) && r.Permission == approveRight():
+	case apierrors.IsConflict(err) && r.Permission == approvePermission():
 		failed.Problem = "the machine or its cluster changed after it was shown; nothing was written"
 		failed.Advice = "Run the command again to see the machine as it is now."
 	case apierrors.IsForbidden(err) && r.Permission != Permission{}:
 		failed.Problem = refusal
-		failed.Advice = r.explainRight()
+		failed.Advice = r.explainPermission()
 	case apierrors.IsForbidden(err):
 		failed.Problem = refusal
-		failed.Advice = "Reading machines needs get and list on talosmachines, as in the ClusterRoles fieldplane-view, " +
-			"fieldplane-approver and fieldplane-talos-operator."
-		if r.Cluster != "" {
-			failed.Advice = "Reading clusters needs get and list on talosclusters, " +
-				"as in the ClusterRoles fieldplane-view and fieldplane-talos-operator."
-		}
-		if r.Namespace == "" {
-			failed.Advice += " Without -A, the command reads only one namespace."
-		}
+		failed.Advice = r.explainReadPermission()
 	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Correct the request and run the command again."
@@ -115,6 +108,20 @@ func (r MachineRequest) Explain(err error) error {
 	return failed
 }
 
+func (r MachineRequest) explainReadPermission() string {
+	advice := "Reading machines needs get and list on talosmachines, as in the ClusterRoles fieldplane-view, " +
+		"fieldplane-approver and fieldplane-talos-operator."
+	if r.Cluster != "" {
+		advice = "Reading clusters needs get and list on talosclusters, " +
+			"as in the ClusterRoles fieldplane-view and fieldplane-talos-operator."
+	}
+	if r.Namespace == "" {
+		advice += " Without -A, the command reads only one namespace."
+	}
+	return advice
+}
+
+// getArguments returns the arguments with which kubectl get shows the object of the request.
 func (r MachineRequest) getArguments() string {
 	if r.Machine != "" {
 		return "talosmachine " + r.Machine
@@ -122,7 +129,7 @@ func (r MachineRequest) getArguments() string {
 	return "taloscluster " + r.Cluster
 }
 
-func (r MachineRequest) explainRight() string {
+func (r MachineRequest) explainPermission() string {
 	binding := "a RoleBinding in namespace " + r.Namespace
 	scope := "-n " + r.Namespace
 	if r.Permission.AllNamespaces {
@@ -151,7 +158,8 @@ type AdviceByCause map[string]string
 func withAdvice(err error, advice AdviceByCause) error {
 	var failed *Error
 	var refusal apierrors.APIStatus
-	if !errors.As(err, &failed) || !errors.As(err, &refusal) || refusal.Status().Details == nil {
+	hasDetails := errors.As(err, &refusal) && refusal.Status().Details != nil
+	if !hasDetails || !errors.As(err, &failed) {
 		return err
 	}
 	for _, cause := range refusal.Status().Details.Causes {
@@ -187,7 +195,7 @@ func RequestReboot(
 	if err != nil {
 		return nil, MachineRequest{
 			Operation: "request the reboot", Namespace: t.Namespace, Machine: shown.Name, Writes: len(dryRun) == 0,
-			Permission: OperatorRight("create", "talosmachines", "reboot"),
+			Permission: OperatorPermission("create", "talosmachines", "reboot"),
 		}.Explain(err)
 	}
 	return &response.Status, nil
@@ -204,7 +212,8 @@ func RequireQuorum(preview *talos.RebootRequestStatus) error {
 // RebootPending reports whether a requested reboot waits or is in progress, and gives the machine its waiting configuration, if any.
 func RebootPending(machine *talos.TalosMachine) bool {
 	operation := RebootOperation(machine)
-	if operation == nil || operation.Step == talos.StepFailed || !talos.IsApproved(machine) {
+	requested := operation != nil && operation.Step != talos.StepFailed
+	if !requested || !talos.IsApproved(machine) {
 		return false
 	}
 	return machine.Status.PendingConfigHash == "" || machine.Status.PendingConfigHash == operation.ConfigHash()

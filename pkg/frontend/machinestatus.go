@@ -37,8 +37,7 @@ func Summarize(machine *talos.TalosMachine) Summary {
 			s.Since = &found.LastTransitionTime
 		}
 	}
-	reboot := TrueCondition(machine, talos.ConditionRebootRequired)
-	if s.Problem == "" && reboot != nil && talos.IsApproved(machine) && !RebootPending(machine) && !machine.Status.Operation.Underway() {
+	if reboot := awaitedReboot(machine); s.Problem == "" && reboot != nil {
 		s.AwaitsReboot = true
 		s.Problem = reboot.Message
 		s.Since = &reboot.LastTransitionTime
@@ -48,6 +47,15 @@ func Summarize(machine *talos.TalosMachine) Summary {
 		s.Since = &problem.LastTransitionTime
 	}
 	return s
+}
+
+// awaitedReboot returns the condition RebootRequired if a user must request the reboot, else nil.
+func awaitedReboot(machine *talos.TalosMachine) *metav1.Condition {
+	busy := RebootPending(machine) || machine.Status.Operation.Underway()
+	if busy || !talos.IsApproved(machine) {
+		return nil
+	}
+	return TrueCondition(machine, talos.ConditionRebootRequired)
 }
 
 // BackInMaintenance reports whether a machine has lost its configuration.
@@ -106,7 +114,8 @@ func FailureReason(machine *talos.TalosMachine) string {
 
 // RunningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. A normal update is no problem.
 func RunningProblem(machine *talos.TalosMachine) *metav1.Condition {
-	if machine.Status.Phase != talos.MachineRunning || !talos.IsApproved(machine) || OperationOf(machine).TakesMachineDown() {
+	inService := machine.Status.Phase == talos.MachineRunning && talos.IsApproved(machine)
+	if !inService || OperationOf(machine).TakesMachineDown() {
 		return nil
 	}
 	conditions := machine.Status.Conditions
@@ -116,7 +125,7 @@ func RunningProblem(machine *talos.TalosMachine) *metav1.Condition {
 	proceeds := []string{talos.ReasonUpdating, talos.ReasonWaitingForLock, talos.ReasonWaitingForUpgrade}
 	for _, kind := range []string{talos.ConditionUpToDate, talos.ConditionTaintsApplied} {
 		found := meta.FindStatusCondition(conditions, kind)
-		if found != nil && found.Status == metav1.ConditionFalse && !slices.Contains(proceeds, found.Reason) {
+		if isFalse(found) && !slices.Contains(proceeds, found.Reason) {
 			return found
 		}
 	}
@@ -126,10 +135,14 @@ func RunningProblem(machine *talos.TalosMachine) *metav1.Condition {
 // BackupFailure returns the condition that shows why a cluster was not backed up, or nil.
 func BackupFailure(cluster *talos.TalosCluster) *metav1.Condition {
 	found := meta.FindStatusCondition(cluster.Status.Conditions, talos.ConditionBackedUp)
-	if found == nil || found.Status != metav1.ConditionFalse || found.Reason == talos.ReasonFirstBackup {
+	if !isFalse(found) || found.Reason == talos.ReasonFirstBackup {
 		return nil
 	}
 	return found
+}
+
+func isFalse(condition *metav1.Condition) bool {
+	return condition != nil && condition.Status == metav1.ConditionFalse
 }
 
 // HardwareOf returns the hardware of a machine. It is empty if it is not known.

@@ -16,9 +16,11 @@ import (
 
 // Override begins or ends a timed override of a Unit or an IOModule. It returns the one that has begun, or those that have ended.
 func Override(ctx context.Context, t Target, name string, spec physical.OverrideRequestSpec) ([]physical.TimedOverride, error) {
-	resource, send := "units", t.Client.PhysicalV1alpha1().Units(t.Namespace).Override
+	resource := "units"
+	send := t.Client.PhysicalV1alpha1().Units(t.Namespace).Override
 	if spec.Type == physical.OverrideOutOfService {
-		resource, send = "iomodules", t.Client.PhysicalV1alpha1().IOModules(t.Namespace).Override
+		resource = "iomodules"
+		send = t.Client.PhysicalV1alpha1().IOModules(t.Namespace).Override
 	}
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
@@ -50,7 +52,7 @@ func ActiveOverrides(all []physical.TimedOverride, now time.Time) []physical.Tim
 	return slices.DeleteFunc(slices.Clone(all), func(o physical.TimedOverride) bool { return !o.ActiveAt(now) })
 }
 
-// DescribeOwedStops returns a sentence for each device that is owed a stop.
+// DescribeOwedStops returns a sentence for each device that has missed its stop while it was out of service.
 func DescribeOwedStops(unit *physical.Unit) []string {
 	var all []string
 	for _, device := range unit.Status.OutOfService {

@@ -13,7 +13,8 @@ import (
 // fieldManager owns the fields that the plugin and the console write. Flux removes those of managers whose names begin with "kubectl".
 const fieldManager = "fieldplane"
 
-// ManifestWarning returns a line that warns if an applied manifest of the object has fields of a merge patch of its spec, or "".
+// ManifestWarning returns a warning if the next kubectl apply or GitOps sync would undo a change, or else "". spec is the merge patch of
+// the change. Client-side apply records its fields in an annotation, and server-side apply in managedFields.
 func ManifestWarning(object metav1.Object, spec map[string]any) string {
 	var fields []string
 	add := func(record []byte, prefix string) {
@@ -36,7 +37,7 @@ func ManifestWarning(object metav1.Object, spec map[string]any) string {
 		object.GetName(), strings.Join(slices.Compact(fields), ", "))
 }
 
-// sharedFields returns the paths of the values of a merge patch that a record of an apply also has. Its keys begin with the prefix.
+// sharedFields returns the paths of the fields that both a merge patch and an apply set. Each key in applied begins with prefix.
 func sharedFields(patch, applied map[string]any, prefix string) []string {
 	var paths []string
 	for key, value := range patch {
@@ -44,7 +45,8 @@ func sharedFields(patch, applied map[string]any, prefix string) []string {
 		nested, isObject := value.(map[string]any)
 		// A manifest with false agrees with the removal of the field.
 		agrees := value == nil && record == false
-		if found && !isObject && !agrees {
+		manifestSetsValue := found && !isObject
+		if manifestSetsValue && !agrees {
 			paths = append(paths, key)
 		}
 		nestedRecord, _ := record.(map[string]any)

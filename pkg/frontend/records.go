@@ -71,7 +71,8 @@ func recordEvent(record *physical.JournalRecord) (event, result, message string)
 
 // recordChange returns the event of a record that the server has made.
 func recordChange(record *physical.JournalRecord) string {
-	if record.Object != nil && record.Object.Kind == "TalosMachine" && record.Subject != "" {
+	aboutMachine := record.Object != nil && record.Object.Kind == "TalosMachine"
+	if aboutMachine && record.Subject != "" {
 		// The subject begins with the name of the machine, which replaces its UUID.
 		record = record.DeepCopy()
 		record.Object.Name, record.Subject, _ = strings.Cut(record.Subject, " ")
@@ -114,7 +115,8 @@ func ListsValues(record *physical.JournalRecord) bool {
 
 // AlarmBegan reports whether a record is the beginning of an alarm that is not suppressed.
 func AlarmBegan(record *physical.JournalRecord) bool {
-	return record.Type == physical.RecordAlarm && record.Action == physical.ActionBegan && record.Outcome != physical.ActionSuppressed
+	began := record.Type == physical.RecordAlarm && record.Action == physical.ActionBegan
+	return began && record.Outcome != physical.ActionSuppressed
 }
 
 // AlarmSource returns the source of the alarm that a record is about. It leaves out the Unit.
@@ -137,7 +139,10 @@ func RecordChanges(record *physical.JournalRecord) string {
 
 // recordObject returns kind and name of a record's object, or "" if the object is the record's Unit.
 func recordObject(record *physical.JournalRecord) string {
-	if record.Object == nil || (record.Object.Kind == "Unit" && record.Object.Name == record.Unit) {
+	if record.Object == nil {
+		return ""
+	}
+	if record.Object.Kind == "Unit" && record.Object.Name == record.Unit {
 		return ""
 	}
 	return record.Object.Kind + " " + record.Object.Name

@@ -22,7 +22,8 @@ func SortRecords(records []physical.JournalRecord) {
 	slices.SortStableFunc(records, func(a, b physical.JournalRecord) int { return a.OccurredAt.Compare(b.OccurredAt.Time) })
 }
 
-// RunReport is the head of the report of a run.
+// RunReport summarizes one run of a Unit from its records in the journal: its times, result, parameters and rules. It also lists the
+// gaps, which are the times for which the journal may lack records.
 type RunReport struct {
 	// last has the last record of each action of the type Run.
 	last        map[string]physical.JournalRecord
@@ -51,7 +52,9 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 			r.rules = append(r.rules, record)
 		default:
 			r.last[record.Action] = record
-			r.manual = r.manual || (record.Action == physical.ActionParameters && record.Subject == physical.ReasonManual)
+			if record.Action == physical.ActionParameters && record.Subject == physical.ReasonManual {
+				r.manual = true
+			}
 		}
 		r.first = cmp.Or(r.first, &record)
 	}
@@ -73,7 +76,9 @@ func (r *RunReport) Excludes(record physical.JournalRecord) bool {
 	after := hasEnded && record.OccurredAt.After(ended.OccurredAt.Time)
 	otherUnit := record.Unit != "" && record.Unit != r.first.Unit
 	otherNamespace := record.Namespace != "" && record.Namespace != r.first.Namespace
-	return before || after || otherUnit || otherNamespace
+	otherTime := before || after
+	otherEquipment := otherUnit || otherNamespace
+	return otherTime || otherEquipment
 }
 
 // Facts returns what the journal has about the run. Times have the zone.

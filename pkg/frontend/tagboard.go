@@ -51,7 +51,8 @@ func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.Unit
 	after := now.Sub(b.LostAt)
 	b.Live = true
 	// An overloaded server can take long to go through all tags. Events without ObservedAt do not confirm the other tags.
-	if tags.ObservedAt != nil || b.observedAt == nil || event == watch.Added {
+	firstValues := b.observedAt == nil || event == watch.Added
+	if tags.ObservedAt != nil || firstValues {
 		b.ConfirmedAt = now
 	}
 	b.observedAt = cmp.Or(tags.ObservedAt, b.observedAt)
@@ -141,7 +142,7 @@ func (b *TagBoard) Lose(now time.Time, cause error) bool {
 	return first
 }
 
-// Sorted returns the keys by name, so that rows keep their place.
+// Sorted returns the keys by name, so that rows keep their position.
 func (b *TagBoard) Sorted() []physical.TagReference {
 	if b.order == nil {
 		b.order = slices.SortedFunc(maps.Keys(b.tags), CompareTags)
@@ -154,7 +155,7 @@ func CompareTags(x, y physical.TagReference) int {
 	return runtimeapi.ParseTagKey(x.Tag).Compare(runtimeapi.ParseTagKey(y.Tag))
 }
 
-// Values returns the values of tags. A steady Good value gets the time at which the runtime last confirmed it.
+// Values returns the values of tags. An unchanged Good value gets the time at which the runtime last confirmed it.
 func (b *TagBoard) Values(keys []physical.TagReference) []physical.TagValue {
 	values := make([]physical.TagValue, len(keys))
 	for i, key := range keys {

@@ -40,8 +40,9 @@ type TagSelection []runtimeapi.TagKey
 // Selects reports whether MODULE/TAG is selected.
 func (s TagSelection) Selects(tag string) bool {
 	key := runtimeapi.ParseTagKey(tag)
+	wholeModule := runtimeapi.TagKey{ControlModule: key.ControlModule}
 	return len(s) == 0 || slices.ContainsFunc(s, func(only runtimeapi.TagKey) bool {
-		return only.ControlModule == key.ControlModule && (only.Name == "" || only.Name == key.Name)
+		return only == key || only == wholeModule
 	})
 }
 
@@ -204,13 +205,14 @@ func (s *tagStream) show(event watch.EventType, tags *physical.UnitTags) error {
 
 // checkTimes ends a silent connection, and opens the next one when it is due.
 func (s *tagStream) checkTimes(ctx context.Context) {
+	closed := s.opening == nil && s.events == nil
 	now := s.Clock.Now()
 	switch {
 	case s.opening != nil && now.Sub(s.since) > OpenTimeout:
 		s.fail(errors.New("no answer from the server"))
 	case s.events != nil && now.Sub(s.since) > StreamSilence:
 		s.fail(errors.New("the server stopped sending"))
-	case s.opening == nil && s.events == nil && !now.Before(s.retryAt):
+	case closed && !now.Before(s.retryAt):
 		s.open(ctx)
 	}
 }

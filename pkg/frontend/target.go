@@ -40,7 +40,7 @@ type Target struct {
 	RoleBindings    rbacv1client.RoleBindingsGetter
 	Objects         metadata.Interface
 	ServerNamespace ServerNamespaceReader
-	// Live is for a long connection, and for questions about rights.
+	// Live is for a long connection, and for questions about permissions.
 	Live      Live
 	Namespace string
 }

@@ -51,7 +51,7 @@ func (r UnitRequest) Explain(err error) error {
 		failed.Advice = fmt.Sprintf("Nothing changed. Check the Unit: kubectl -n %s describe unit %s", r.Namespace, r.Unit)
 	case apierrors.IsForbidden(err):
 		failed.Problem = "the server refuses: " + Clean(err.Error())
-		failed.Advice = r.explainRight()
+		failed.Advice = r.explainPermission()
 	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		failed.Problem = "the server refuses: " + Clean(err.Error())
 		failed.Advice = "Nothing changed. Correct the request and run the command again."
@@ -72,7 +72,7 @@ const (
 	unitOperatorRole = "fieldplane-unit-operator"
 )
 
-func (r UnitRequest) explainRight() string {
+func (r UnitRequest) explainPermission() string {
 	verbs := r.Verb
 	checked := r.Verb
 	if r.Start {

@@ -32,7 +32,8 @@ func UnlistedBlockers(unit *physical.Unit) int {
 
 // RunningSequence returns the progress of the sequence that runs now, or nil. The Unit may be nil.
 func RunningSequence(unit *physical.Unit) *physical.SequenceStatus {
-	if unit == nil || unit.Status.Sequence == nil || unit.Status.Sequence.Phase != physical.SequenceRunning {
+	hasSequence := unit != nil && unit.Status.Sequence != nil
+	if !hasSequence || unit.Status.Sequence.Phase != physical.SequenceRunning {
 		return nil
 	}
 	return unit.Status.Sequence
@@ -54,7 +55,11 @@ func SafeState(unit *physical.Unit) *metav1.Condition {
 // Unsafe returns the condition SafeState if a user must act: it is False, or no runtime can confirm it.
 func Unsafe(unit *physical.Unit) *metav1.Condition {
 	safe := SafeState(unit)
-	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == physical.ReasonPending || plantconfig.NotSupervised(safe) {
+	if safe == nil || safe.Status == metav1.ConditionTrue {
+		return nil
+	}
+	// The equipment still has time to stop, or users have chosen not to supervise it.
+	if safe.Reason == physical.ReasonPending || plantconfig.NotSupervised(safe) {
 		return nil
 	}
 	return safe
@@ -104,7 +109,7 @@ func DescribeFailedStop(unit *physical.Unit) string {
 	}
 }
 
-// States of an interlock. A bypass does not change them.
+// States of an interlock. A bypass does not change them. A blind interlock has tripped because its tag has no value.
 const (
 	InterlockClear    = "clear"
 	InterlockTripped  = "tripped"
@@ -126,7 +131,10 @@ type Interlock struct {
 }
 
 // Urgent reports whether the interlock is tripped, and neither bypassed nor tolerated.
-func (i Interlock) Urgent() bool { return i.Trip != nil && i.Bypass == nil && !i.Tolerated }
+func (i Interlock) Urgent() bool {
+	accepted := i.Bypass != nil || i.Tolerated
+	return i.Trip != nil && !accepted
+}
 
 // Interlocks returns the interlocks of a Unit, in the order of its spec.
 func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
@@ -137,8 +145,10 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 	var all []Interlock
 	for _, declared := range unit.Spec.Interlocks {
 		interlock := Interlock{Interlock: declared, State: InterlockClear, Bypass: unit.BypassAt(declared.Name, now)}
-		interlock.Tolerated = manual != nil && interlock.Bypass == nil && slices.Contains(manual.Tolerated, declared.Name)
+		toleratedByRun := manual != nil && slices.Contains(manual.Tolerated, declared.Name)
+		interlock.Tolerated = toleratedByRun && interlock.Bypass == nil
 		ignored := manual != nil && declared.Manual == physical.ManualIgnore
+		armedByRun := running && !ignored
 		trip := slices.IndexFunc(status.Interlocks, func(trip physical.TrippedInterlock) bool { return trip.Name == declared.Name })
 		switch {
 		case trip >= 0:
@@ -149,7 +159,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 			}
 		case interlock.Tolerated:
 			interlock.State = InterlockTripped
-		case declared.Armed == physical.ArmedRunning && (!running || ignored):
+		case declared.Armed == physical.ArmedRunning && !armedByRun:
 			interlock.State = InterlockNotArmed
 		case !observed:
 			interlock.State = InterlockUnknown
@@ -170,7 +180,8 @@ type Texts map[runtimeapi.TagKey]map[string]string
 // NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.
 func NamedValues(unit *physical.Unit) []plantconfig.Reference {
 	return slices.DeleteFunc(plantconfig.LogicOf(&unit.Spec).References(), func(r plantconfig.Reference) bool {
-		return r.Write == nil && (r.Condition == nil || len(r.Condition.In) == 0)
+		listsValues := r.Condition != nil && len(r.Condition.In) > 0
+		return r.Write == nil && !listsValues
 	})
 }
 

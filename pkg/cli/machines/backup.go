@@ -57,7 +57,7 @@ func (b *backupCommand) run(ctx context.Context) error {
 	if err != nil {
 		return frontend.MachineRequest{
 			Operation: "request the backup", Namespace: b.Namespace, Cluster: b.cluster, Writes: true,
-			Permission: frontend.OperatorRight("create", "talosclusters", "backup"),
+			Permission: frontend.OperatorPermission("create", "talosclusters", "backup"),
 		}.Explain(err)
 	}
 	cluster, err := b.follow(ctx, answer.Status.RequestedAt)

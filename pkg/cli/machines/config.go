@@ -52,7 +52,7 @@ func printConfiguration(
 	if err != nil {
 		return frontend.MachineRequest{
 			Operation: "read the configuration", Namespace: t.Namespace, Machine: machine,
-			Permission: frontend.OperatorRight("get", "talosmachines", "config"),
+			Permission: frontend.OperatorPermission("get", "talosmachines", "config"),
 		}.Explain(err)
 	}
 	switch {

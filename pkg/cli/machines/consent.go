@@ -171,7 +171,7 @@ func (c *consentCommand) send(ctx context.Context, operation *v1alpha1.MachineOp
 	}
 	attempt := frontend.MachineRequest{
 		Operation: "store the consent", Namespace: c.Namespace, Machine: c.machine, Writes: true,
-		Permission: frontend.OperatorRight("create", "talosmachines", "consent"),
+		Permission: frontend.OperatorPermission("create", "talosmachines", "consent"),
 	}
 	if len(consent.Namespaces) > 0 {
 		attempt.AlsoNeeds = "the verb override on units/command in " + strings.Join(consent.Namespaces, ", ") +

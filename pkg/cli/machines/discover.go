@@ -78,7 +78,7 @@ func (d *discoverCommand) run(ctx context.Context) error {
 	if err != nil {
 		return frontend.MachineRequest{
 			Operation: "start the search", Namespace: d.Namespace, Cluster: d.cluster, Writes: true,
-			Permission: frontend.OperatorRight("create", "talosclusters", "discover"),
+			Permission: frontend.OperatorPermission("create", "talosclusters", "discover"),
 		}.Explain(err)
 	}
 	if d.noWait {

@@ -283,7 +283,7 @@ func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) erro
 	if err != nil {
 		return frontend.MachineRequest{
 			Operation: "copy the patches", Namespace: r.Namespace, Machine: name, Writes: true,
-			Permission: frontend.EditRight("talosmachines"),
+			Permission: frontend.EditPermission("talosmachines"),
 		}.Explain(err)
 	}
 	next.stored.Spec.ConfigPatches = next.wanted.Spec.ConfigPatches

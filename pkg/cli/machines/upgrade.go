@@ -313,7 +313,7 @@ func (u *upgradeCommand) patch(ctx context.Context, operation string, spec map[s
 	if err != nil {
 		return frontend.MachineRequest{
 			Operation: operation, Namespace: u.Namespace, Cluster: u.cluster.Name, Writes: len(dryRun) == 0,
-			Permission: frontend.EditRight("talosclusters"),
+			Permission: frontend.EditPermission("talosclusters"),
 			AlsoNeeds:  "the verb approve on talosmachines/approval, as in the ClusterRole fieldplane-approver",
 		}.Explain(err)
 	}

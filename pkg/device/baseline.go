@@ -6,7 +6,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
 )
 
-// OpenModule creates the device of an IOModule with its baseline.
+// OpenModule creates the device of an IOModule with its baseline. The baseline is what the device reported first. An OPC UA driver needs
+// its namespaces, because a server may number them differently after a restart.
 func (d Drivers) OpenModule(m Module) (driver.Device, error) {
 	device, err := d.Open(m.Spec)
 	if err == nil {

@@ -31,12 +31,13 @@ type Gap struct {
 	Since time.Time
 	// Exceeded is true once a request has failed that was sent after the fault time.
 	Exceeded bool
+	// timedOut is true if a request of this gap has ended with a timeout.
 	timedOut bool
 }
 
 // Record begins or continues the gap.
 func (g *Gap) Record(f Failure, t Tolerance) {
-	// The call may have waited for its line, or its first requests may have succeeded.
+	// The failed request is at most one timeout old, even if the call is older: it may have waited, or made other requests first.
 	timeoutBegan := f.Ended.Add(-t.Timeout)
 	sent := times.Later(f.Started, timeoutBegan)
 	if !g.Open() {
@@ -44,8 +45,8 @@ func (g *Gap) Record(f Failure, t Tolerance) {
 	}
 	g.timedOut = g.timedOut || driver.ReasonOf(f.Err) == driver.ReasonTimeout
 	if g.timedOut {
-		// An older request may be the cause. Calls share one connection attempt, and a device with one connection refuses the next one
-		// for a moment.
+		// After a timeout, even a quick failure may be the effect of an older request, so assume the earliest time. Calls share one
+		// connection attempt, and a device with one connection refuses the next one for a moment.
 		sent = timeoutBegan
 	}
 	g.Exceeded = g.Exceeded || sent.Sub(g.Since) >= t.FaultTime

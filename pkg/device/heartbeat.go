@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// A value that changes can be the same in many readings. The chance that this halts a device is 2 to the power of -certainty.
+	// A changing value can look the same in many readings by chance. The risk of a wrong halt is 2 to the power of -certainty.
 	certainty = 30
 	// maxValues is the number of different values that a heartbeat remembers. More of them would save few readings.
 	maxValues = 16
@@ -68,7 +68,10 @@ type heartbeatSource struct {
 	layout  protocol.Layout
 }
 
-// heartbeat decides from readings whether a program runs, and when the next reading is due.
+// A heartbeat is a value that the program of a PLC changes all the time, such as a counter (spec.heartbeat). If it stands still, the
+// program has stopped, and the device is called halted. A proof of life is a change of the value after a given time.
+//
+// This type decides from readings whether a program runs, and when the next reading is due.
 //
 // A bit that toggles as fast as it is read looks constant. So the readings are irregular, and the timeout is not enough:
 //
@@ -87,11 +90,11 @@ type heartbeat struct {
 	// aliveAt is the start of the reading before the last change. wantedAt is the time for which a proof of life is wanted.
 	aliveAt, wantedAt time.Time
 
-	// value is from the last usable reading, which began at readAt. values has different ones.
+	// value is from the last usable reading, which began at readAt. values has the distinct values so far.
 	value  string
 	readAt time.Time
 	values []string
-	// changedAt is the end of the first reading with this value. A pulse that a gap has hidden would show again before coveredAt.
+	// changedAt is the end of the first reading with this value. A change that a gap has hidden would show again before coveredAt.
 	changedAt, coveredAt time.Time
 	// readings and gaps count from changedAt.
 	readings, gaps int
@@ -197,7 +200,8 @@ func (h *heartbeat) recordValue(value string) {
 	h.readAt = h.started
 	agreed := h.readings >= h.needed()
 	covered := !h.started.Before(h.coveredAt) || h.gaps >= h.needed()
-	if agreed && covered && h.started.Sub(h.changedAt) >= h.timeout {
+	certain := agreed && covered
+	if certain && h.started.Sub(h.changedAt) >= h.timeout {
 		h.Stopped = fmt.Sprintf("the program is stopped (its heartbeat has stood still for %s)", h.timeout)
 		h.StoodStill = true
 	}
@@ -213,9 +217,11 @@ func (h *heartbeat) followed() bool { return h.Stopped == "" && !h.unreadable.Op
 
 // stillFor reports whether the readings have shown the same value for a duration, although the device is not halted.
 func (h *heartbeat) stillFor(d time.Duration) bool {
-	return h.followed() && !h.changedAt.IsZero() && h.ended.Sub(h.changedAt) >= d
+	unchanged := !h.changedAt.IsZero() && h.ended.Sub(h.changedAt) >= d
+	return h.followed() && unchanged
 }
 
+// inDoubt reports whether the value has stood still for half of the timeout. The readings then become frequent.
 func (h *heartbeat) inDoubt() bool { return h.stillFor(h.timeout / 2) }
 
 // overdue reports whether only gaps or too few readings keep the device from being halted. Its readings then go first on the line.
@@ -223,7 +229,8 @@ func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
 
 // hurried reports whether a proof of life is wanted.
 func (h *heartbeat) hurried() bool {
-	return h.followed() && h.aliveAt.Before(h.wantedAt) && h.ended.Sub(h.wantedAt) < hurryFor
+	awaitsProof := h.aliveAt.Before(h.wantedAt) && h.ended.Sub(h.wantedAt) < hurryFor
+	return h.followed() && awaitsProof
 }
 
 // usualPause returns the mean pause while nothing is in doubt.

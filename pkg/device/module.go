@@ -45,7 +45,10 @@ func (m Module) Same(o Module) bool { return m.digest == o.digest }
 
 // SameDevice reports whether two entries of an IOModule name the same device, so that its state stays valid.
 func (m Module) SameDevice(o Module) bool {
-	return m.UID == o.UID && plantconfig.SameDevice(&m.Spec, &o.Spec) && reflect.DeepEqual(m.Spec.Simulation, o.Spec.Simulation)
+	if m.UID != o.UID {
+		return false
+	}
+	return plantconfig.SameDevice(&m.Spec, &o.Spec) && reflect.DeepEqual(m.Spec.Simulation, o.Spec.Simulation)
 }
 
 // MarkDuplicate marks m as invalid because entry o in the config file has the same name.

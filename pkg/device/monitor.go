@@ -59,6 +59,10 @@ type Options struct {
 }
 
 // Monitor decides whether one device answers and when to check it next. A panic or a hanging call in the driver does not stop the program.
+//
+// An exchange is a check or a read whose result the owner passes to Record. A gap is a time in which all exchanges fail. The line is the
+// connection to the device, which other devices behind the same gateway may share.
+//
 // Only one goroutine may call Call, Record and CheckAfter. All methods that only read are safe for concurrent use.
 type Monitor struct {
 	options Options
@@ -243,16 +247,17 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	default:
 		err = &driver.Error{Reason: driver.ReasonTimeout, Err: fmt.Errorf("not measured for %s: %s", limit, driver.CauseOf(err))}
 	}
-	change := Change{Measured: true, Returned: err == nil && (m.failing || m.lastCallStalled)}
+	wasFailing := m.failing || m.lastCallStalled
+	change := Change{Measured: true, Returned: err == nil && wasFailing}
 	if change.Returned {
-		// Only a reading ends the gap of the heartbeat, and the next gap may be near.
+		// Read the heartbeat at once. Otherwise two short gaps of the device could look like one long gap of its heartbeat.
 		wakeup.Send(m.heartbeatWakeup)
 	}
 	before := m.debounce.connectivity
 	if err == nil && !started.Before(m.concurrentTimeout) {
 		m.concurrentTimeout = time.Time{}
 	}
-	// Exchanges may come faster than checks. They must not connect the device sooner.
+	// Exchanges may come faster than checks. They must not connect the device sooner. A tenth of the interval allows for jitter.
 	checkDue := started.Sub(m.lastObservation) >= m.interval()*9/10
 	if err != nil {
 		m.recordFailure(Failure{Started: started, Ended: now, Err: err})

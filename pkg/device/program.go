@@ -8,10 +8,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// Read reads channels of a device on one path.
+// Read reads channels of a device on one path: directly, or through its probe.
 type Read func(context.Context, []driver.Channel) ([]driver.Sample, error)
 
-// Program returns what the heartbeat shows.
+// Program returns whether the program of the device runs. The heartbeat shows that: a value that the program changes all the time.
 func (m *Monitor) Program() Program { return m.currentHeartbeat().Program }
 
 // AliveAt returns the latest time at which the program of the device is known to have run, or zero. Without a heartbeat, that is now.
@@ -66,7 +66,11 @@ func (m *Monitor) FollowHeartbeat(ctx context.Context, read Read) {
 
 // SampleHeartbeat reads the heartbeat on a path that is open only for a moment. It reads twice if a proof of life is wanted.
 func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
-	if m.heartbeat != nil && m.readHeartbeat(ctx, read) && m.currentHeartbeat().hurried() {
+	if m.heartbeat == nil {
+		return
+	}
+	gotValue := m.readHeartbeat(ctx, read)
+	if gotValue && m.currentHeartbeat().hurried() {
 		m.sleep(ctx, m.untilHeartbeat(), nil)
 		m.readHeartbeat(ctx, read)
 	}
@@ -81,6 +85,7 @@ func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
 	h := m.heartbeat
 	started := m.options.Clock.Now()
 	if m.currentHeartbeat().overdue() {
+		// This reading decides whether the device is halted, so it gets the priority of a hold.
 		ctx = driver.With(ctx, driver.Options{Hold: true})
 	}
 	var value string

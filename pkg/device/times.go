@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// waitTimeouts is how many request timeouts (of at most 1 s) a call may wait for the line and for a connection.
+	// waitTimeouts is how many request timeouts (of at most 1 s) a call may wait for a connection, and for its turn on the line.
+	// The line is the connection that all devices behind one gateway share.
 	waitTimeouts = 3
 	// A call may take one more request timeout for each channelsPerTimeout channels, up to maxCall.
 	channelsPerTimeout = 50

@@ -15,10 +15,12 @@ type Broker struct {
 
 // ParseBroker parses mqtts://HOST[:PORT] or mqtt://HOST[:PORT]. The error does not quote the text, which may contain a password.
 func ParseBroker(url string) (Broker, error) {
-	scheme, port := "mqtt", "1883"
+	scheme := "mqtt"
+	port := "1883"
 	secure := strings.HasPrefix(url, "mqtts:")
 	if secure {
-		scheme, port = "mqtts", "8883"
+		scheme = "mqtts"
+		port = "8883"
 	}
 	hostPort, err := driver.ParseEndpoint(url, scheme, port, false)
 	if err != nil || strings.ContainsAny(url, "?#") {

@@ -42,7 +42,7 @@ func addressValidator(check func(driver.Channel) error) func(*v1alpha1.IOModuleS
 	}
 }
 
-// appendPart is PartAddress for addresses that have the same notation for parts as the names of channels.
+// appendPart implements Protocol.PartAddress for protocols in which a part, such as "[3]" or ".5", simply follows the address.
 func appendPart(_ *v1alpha1.IOModuleSpec, channel driver.Channel, part string) (address, rule string) {
 	return channel.Address + part, ""
 }

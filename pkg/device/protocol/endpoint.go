@@ -39,7 +39,7 @@ func validateEndpoint(path *field.Path, endpoint, scheme string) field.ErrorList
 		return refuse("it has no host")
 	case u.User != nil:
 		return refuse("it must not contain a user or password")
-	case u.RawQuery != "" || u.ForceQuery || u.Fragment != "" || strings.HasSuffix(endpoint, "#"):
+	case hasQuery(u) || strings.Contains(endpoint, "#"):
 		return refuse("nothing may follow")
 	case u.Path != "" && scheme != schemeOPCTCP:
 		return refuse("nothing may follow the port")
@@ -56,6 +56,9 @@ func validateEndpoint(path *field.Path, endpoint, scheme string) field.ErrorList
 	}
 	return nil
 }
+
+// hasQuery reports whether a URL has a query, even an empty one.
+func hasQuery(u *url.URL) bool { return u.RawQuery != "" || u.ForceQuery }
 
 // hostName also accepts underscores and capitals, which are common in the names of devices.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?)*\.?$`)

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
 )
 
+// ethernetipRow connects the API with the driver for EtherNet/IP. The type Protocol explains each field.
 var ethernetipRow = Protocol{
 	Name:        v1alpha1.ProtocolEtherNetIP,
 	HasSettings: func(spec *v1alpha1.IOModuleSpec) bool { return spec.Ethernetip != nil },

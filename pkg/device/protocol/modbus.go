@@ -18,6 +18,7 @@ import (
 
 const maxConnectDelay = 10 * time.Second
 
+// modbusRow connects the API with the driver for Modbus. The type Protocol explains each field.
 var modbusRow = Protocol{
 	Name:        v1alpha1.ProtocolModbus,
 	HasSettings: func(spec *v1alpha1.IOModuleSpec) bool { return spec.Modbus != nil },

@@ -35,6 +35,7 @@ func requestDelay(spec *v1alpha1.IOModuleSpec) time.Duration {
 }
 
 func modbusBlocks(spec *v1alpha1.IOModuleSpec) quirk.Blocks {
+	// The defaults are the limits of the Modbus specification for one read.
 	registers := quirk.Setting{Field: "spec.modbus.maxReadRegisters", Value: int(ptr.Deref(spec.Modbus.MaxReadRegisters, 125))}
 	bits := quirk.Setting{Field: "spec.modbus.maxReadBits", Value: int(ptr.Deref(spec.Modbus.MaxReadBits, 2000))}
 	return quirk.Blocks{
@@ -55,6 +56,18 @@ func modbusBlocks(spec *v1alpha1.IOModuleSpec) quirk.Blocks {
 	}
 }
 
+// The function codes of Modbus for writes.
+const (
+	writeSingleCoil        = 5
+	writeSingleRegister    = 6
+	writeMultipleCoils     = 15
+	writeMultipleRegisters = 16
+)
+
+func absentOrOneOf(function *int32, allowed ...int32) bool {
+	return function == nil || slices.Contains(allowed, *function)
+}
+
 // modbusWriteSettings parses the settings for writes. path is that of the protocol's field.
 func modbusWriteSettings(spec *v1alpha1.IOModuleSpec, path *field.Path) (address.WriteSettings, field.ErrorList) {
 	connection := ptr.Deref(spec.Modbus, v1alpha1.ModbusConnection{})
@@ -64,10 +77,10 @@ func modbusWriteSettings(spec *v1alpha1.IOModuleSpec, path *field.Path) (address
 		ReadModifyWrite:  connection.BitWrite == v1alpha1.ModbusBitWriteReadModifyWrite,
 	}
 	var errs field.ErrorList
-	if function := connection.CoilWriteFunction; function != nil && *function != 5 && *function != 15 {
+	if function := connection.CoilWriteFunction; !absentOrOneOf(function, writeSingleCoil, writeMultipleCoils) {
 		errs = append(errs, field.Invalid(path.Child("coilWriteFunction"), *function, "must be 5 or 15"))
 	}
-	if function := connection.RegisterWriteFunction; function != nil && *function != 6 && *function != 16 {
+	if function := connection.RegisterWriteFunction; !absentOrOneOf(function, writeSingleRegister, writeMultipleRegisters) {
 		errs = append(errs, field.Invalid(path.Child("registerWriteFunction"), *function, "must be 6 or 16"))
 	}
 	for i, declared := range connection.WriteBlocks {

@@ -45,7 +45,7 @@ func modbusPartAddress(spec *v1alpha1.IOModuleSpec, channel driver.Channel, part
 	return resolved.Address, ""
 }
 
-// modbusRegisters implements Registers.
+// modbusRegisters implements Registers: it finds the channels of an IOModule whose registers a write also changes.
 type modbusRegisters struct {
 	spec *v1alpha1.IOModuleSpec
 	// declared returns the registers of the declared channels. Only tags that write need them.
@@ -73,6 +73,7 @@ func newModbusRegisters(spec *v1alpha1.IOModuleSpec) Registers {
 	return r
 }
 
+// checkModbusEncoding returns an error if a channel lacks the data type or the word order that its registers need.
 func checkModbusEncoding(spec *v1alpha1.IOModuleSpec, channel driver.Channel, path *field.Path) *field.Error {
 	value, err := address.Resolve(channel, addressing(spec))
 	if err != nil || spec.Modbus == nil {
@@ -151,6 +152,7 @@ func (r modbusRegisters) rewriteOf(channel driver.Channel) (address.Value, *addr
 
 func (r modbusRegisters) WriteSettings() string { return r.writesDigest() }
 
+// modbusSuspects returns, by index, why the addresses of values are probably mistaken.
 func modbusSuspects(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel) map[int]string {
 	suspects := overlaps(values, spec.Channels, "registers", func(channel driver.Channel) (extent, bool) {
 		v, err := address.Resolve(channel, addressing(spec))
@@ -166,11 +168,13 @@ func modbusSuspects(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel) map[
 	return suspects
 }
 
-// checkOffset returns a rule if an offset looks like a reference number of its table. An explicit ZeroBased confirms the offset.
+// checkOffset returns a warning if an offset looks like a reference number, such as the 40001 by which data sheets mean holding:0.
+// An explicit ZeroBased confirms the offset.
 func checkOffset(spec *v1alpha1.IOModuleSpec, text string, value address.Value) string {
 	const firstReference = 10001
 	table := string(value.Table) + ":"
-	if value.Offset < firstReference || addressing(spec) == address.ZeroBased || !strings.HasPrefix(text, table) {
+	suspicious := value.Offset >= firstReference && strings.HasPrefix(text, table)
+	if !suspicious || addressing(spec) == address.ZeroBased {
 		return ""
 	}
 	meant := address.Key(strconv.Itoa(int(value.Offset)), address.Reference)

@@ -79,7 +79,8 @@ func (s *unitSearch) run(ctx context.Context, unitIDs string) (found []v1alpha1.
 			err = s.check(ctx, id)
 		}
 		if err != nil {
-			if ctx.Err() != nil || !s.connected.Load() || driver.ReasonOf(err) == driver.ReasonProtocolError {
+			noModbusServer := !s.connected.Load() || driver.ReasonOf(err) == driver.ReasonProtocolError
+			if ctx.Err() != nil || noModbusServer {
 				return found
 			}
 			continue
@@ -208,6 +209,9 @@ func (s *unitSearch) forgetKnown() {
 
 // isSilence reports whether an error means that no answer came in time.
 func isSilence(err error) bool {
+	if err == nil {
+		return false
+	}
 	reason := driver.ReasonOf(err)
-	return err != nil && (reason == driver.ReasonTimeout || reason == driver.ReasonNotMeasured)
+	return reason == driver.ReasonTimeout || reason == driver.ReasonNotMeasured
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// NetworkOf returns the network columns for an IOModule, or nil if it has no connection settings.
+// NetworkOf returns the network functions of an IOModule's protocol, or nil if the IOModule has no connection settings.
 func NetworkOf(spec *v1alpha1.IOModuleSpec) *Network {
 	if row := Of(spec); row.HasSettings(spec) {
 		return row.Network
@@ -61,7 +61,9 @@ func SpecFor(device *v1alpha1.FoundDevice) v1alpha1.IOModuleSpec {
 
 // ApplyProfile adds the connection settings of a profile to an IOModule. It does not change memory that spec points to.
 func ApplyProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec) {
-	if network := NetworkOf(spec); network != nil && network.Profile != nil && network.Profile.HasSettings(profile) {
+	network := NetworkOf(spec)
+	supportsProfiles := network != nil && network.Profile != nil
+	if supportsProfiles && network.Profile.HasSettings(profile) {
 		network.Profile.Apply(spec, profile)
 	}
 }

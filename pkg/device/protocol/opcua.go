@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
+// opcuaRow connects the API with the driver for OPC UA. The type Protocol explains each field.
 var opcuaRow = Protocol{
 	Name:        v1alpha1.ProtocolOPCUA,
 	HasSettings: func(spec *v1alpha1.IOModuleSpec) bool { return spec.OPCUA != nil },
@@ -81,18 +82,33 @@ func opcuaAccess(spec *v1alpha1.IOModuleSpec, _ string) any {
 // allows it explicitly.
 func validateOPCUA(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
 	connection := spec.OPCUA
-	errs := validateEndpoint(path.Child("endpoint"), connection.Endpoint, schemeOPCTCP)
+	return slices.Concat(
+		validateEndpoint(path.Child("endpoint"), connection.Endpoint, schemeOPCTCP),
+		validateOPCUASecurityMode(connection, path),
+		validateOPCUAIdentity(connection, path),
+		validateOPCUAKeys(connection, path),
+	)
+}
 
+// validateOPCUASecurityMode checks that the policy and the mode are both None, or neither.
+func validateOPCUASecurityMode(connection *v1alpha1.OPCUAConnection, path *field.Path) (errs field.ErrorList) {
+	if connection.SecurityPolicy == "" || connection.SecurityMode == "" {
+		return nil
+	}
 	policyNone := connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone
 	modeNone := connection.SecurityMode == v1alpha1.OPCUASecurityModeNone
 	switch {
-	case policyNone && !modeNone && connection.SecurityMode != "":
+	case policyNone && !modeNone:
 		errs = append(errs, field.Invalid(path.Child("securityMode"), connection.SecurityMode, `must be None when securityPolicy is None`))
-	case modeNone && !policyNone && connection.SecurityPolicy != "":
+	case modeNone && !policyNone:
 		errs = append(errs, field.Invalid(path.Child("securityMode"), connection.SecurityMode,
 			`must be Sign or SignAndEncrypt when securityPolicy is `+string(connection.SecurityPolicy)+`; or set securityPolicy to None`))
 	}
+	return errs
+}
 
+// validateOPCUAIdentity checks that the user name and the credentials fit the kind of identity.
+func validateOPCUAIdentity(connection *v1alpha1.OPCUAConnection, path *field.Path) (errs field.ErrorList) {
 	userName := path.Child("userName")
 	credentials := path.Child("credentialsKey")
 	switch connection.Identity {
@@ -105,7 +121,9 @@ func validateOPCUA(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorLis
 				"identity is UserName: name the key of the Secret fieldplane-device-credentials that contains the password"))
 		}
 		// With a trusted certificate, the driver encrypts the password, or sends none if the server wants clear text.
-		if policyNone && !connection.AllowInsecureAuth && connection.TrustedThumbprint == "" && connection.TrustedCertificateKey == "" {
+		trustsCertificate := connection.TrustedThumbprint != "" || connection.TrustedCertificateKey != ""
+		clearText := connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone && !trustsCertificate
+		if clearText && !connection.AllowInsecureAuth {
 			errs = append(errs, field.Invalid(path.Child("securityPolicy"), connection.SecurityPolicy,
 				"sends the password in clear text: choose another policy, set trustedThumbprint, or set allowInsecureAuth: true"))
 		}
@@ -129,6 +147,12 @@ func validateOPCUA(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorLis
 		}
 	}
 
+	return errs
+}
+
+// validateOPCUAKeys checks the form of the thumbprint, and of the keys in the Secret of the credentials.
+func validateOPCUAKeys(connection *v1alpha1.OPCUAConnection, path *field.Path) (errs field.ErrorList) {
+	credentials := path.Child("credentialsKey")
 	for _, key := range []struct {
 		path  *field.Path
 		value string
@@ -182,7 +206,9 @@ func scanOPCUA(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice {
 	endpoint := "opc.tcp://" + target.HostPort
 	offer, err := client.Offer(ctx, endpoint, scanTimeout)
 	reason := driver.ReasonOf(err)
-	if err != nil && reason != driver.ReasonSecurityModeRejected && reason != driver.ReasonClientCertificateRejected {
+	// A server that refuses our security is still a server.
+	refusesSecurity := reason == driver.ReasonSecurityModeRejected || reason == driver.ReasonClientCertificateRejected
+	if err != nil && !refusesSecurity {
 		return nil
 	}
 	identity := driver.Identity{Product: offer.Application}

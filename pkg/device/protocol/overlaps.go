@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// extent is the memory of a value with count elements of a size.
+// extent is the memory that a value occupies in a device: count elements of size registers or bytes each, from the offset first.
 type extent struct {
 	area               string
 	first, size, count int
@@ -19,7 +19,8 @@ type extent struct {
 
 func (e extent) end() int { return e.first + e.size*e.count }
 
-// overlaps returns, by index, the values that begin inside another value or channel, or contain the beginning of one.
+// overlaps finds values that begin in the middle of another value or of a declared channel, such as in the second register of a float32.
+// That is usually a wrong address or data type. The result has a warning by index in values. unit is "registers" or "bytes".
 func overlaps(values, declared []v1alpha1.Channel, unit string, locate func(driver.Channel) (extent, bool)) map[int]string {
 	type located struct {
 		extent
@@ -38,15 +39,18 @@ func overlaps(values, declared []v1alpha1.Channel, unit string, locate func(driv
 	var wide located
 	for _, v := range all {
 		inside := v.area == wide.area && v.first < wide.end()
+		// Only values get warnings. If v is a declared channel, the warning goes to the value around it.
 		blamed := v.index
 		if blamed >= len(values) {
 			blamed = wide.index
 		}
-		if inside && (v.first-wide.first)%wide.size != 0 && blamed < len(values) {
+		splitsElement := inside && (v.first-wide.first)%wide.size != 0
+		if splitsElement && blamed < len(values) {
 			suspects[blamed] = fmt.Sprintf("%s begins inside %s (%s, %d %s at %s): correct an address or a dataType",
 				v.name, wide.name, wide.dataType, wide.size, unit, wide.address)
 		}
-		if v.size > 1 && (!inside || v.end() > wide.end()) {
+		endsLater := !inside || v.end() > wide.end()
+		if v.size > 1 && endsLater {
 			wide = v
 		}
 	}

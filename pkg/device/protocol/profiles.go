@@ -57,7 +57,8 @@ func NewProfileMatcher(profiles []*v1alpha1.DeviceProfile) ProfileMatcher {
 // Match returns the name of the profile that fits a device, or "". An identity counts before SunSpec models.
 func (m ProfileMatcher) Match(device *v1alpha1.FoundDevice) string {
 	for _, pattern := range m.patterns {
-		if pattern.protocol == device.Protocol && device.Identity != nil && pattern.matches(*device.Identity) {
+		canCompare := pattern.protocol == device.Protocol && device.Identity != nil
+		if canCompare && pattern.matches(*device.Identity) {
 			return pattern.profile
 		}
 	}

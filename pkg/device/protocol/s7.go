@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/address"
 )
 
+// s7Row connects the API with the driver for Siemens S7. The type Protocol explains each field.
 var s7Row = Protocol{
 	Name:        v1alpha1.ProtocolS7,
 	HasSettings: func(spec *v1alpha1.IOModuleSpec) bool { return spec.S7 != nil },
@@ -129,6 +130,7 @@ func s7Config(spec *v1alpha1.IOModuleSpec) s7.Config {
 	}
 }
 
+// s7TSAPs returns the transport service access points: the addresses of both ends of a connection, within their devices.
 func s7TSAPs(spec *v1alpha1.IOModuleSpec) (local, remote s7.TSAP) {
 	// An IOModule with invalid settings is neither stored nor opened.
 	local, remote, _ = s7Config(spec).TSAPs()

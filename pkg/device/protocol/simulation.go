@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/simulation"
 )
 
+// simulationRow connects the API with the driver for simulated devices. The type Protocol explains each field.
 var simulationRow = Protocol{
 	Name:            v1alpha1.ProtocolSimulation,
 	HasSettings:     func(spec *v1alpha1.IOModuleSpec) bool { return spec.Simulation != nil },

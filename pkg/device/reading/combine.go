@@ -19,8 +19,11 @@ const (
 	maxAttempts = 5
 )
 
-// Read returns a sample for each of Channels. The first ones are those of the points, combined with their Exponent and Whole.
-// If the device has not returned a value in the same response as these, Read reads it again, and checks them before and after.
+// Read returns a sample for each of Channels. The first samples are those of the points, combined with their related channels: the
+// Exponent, which has the value's power of ten, and the Whole, of which the value is some bits.
+//
+// A value and its related channels must be from the same time, or the value could be wrong by a factor of ten. If they came in different
+// responses, Read reads the value again, and checks that the related channels are the same before and after.
 func (b Batch) Read(ctx context.Context, read Read) ([]driver.Sample, error) {
 	samples, err := read(ctx, b.Channels)
 	if err != nil || len(b.Channels) == len(b.points) {
@@ -28,14 +31,14 @@ func (b Batch) Read(ctx context.Context, read Read) ([]driver.Sample, error) {
 	}
 	// Values of one response are checked together. With more requests, a factor would have time to change and to change back.
 	var unchecked [][]int
-	places := map[uint32]int{}
+	groupOfRequest := map[uint32]int{}
 	for i := range b.points {
 		if request := samples[i].Request; b.needsCheck(i, samples) {
-			if at, known := places[request]; !known || len(unchecked[at]) == maxChecked {
-				places[request] = len(unchecked)
+			if at, known := groupOfRequest[request]; !known || len(unchecked[at]) == maxChecked {
+				groupOfRequest[request] = len(unchecked)
 				unchecked = append(unchecked, nil)
 			}
-			unchecked[places[request]] = append(unchecked[places[request]], i)
+			unchecked[groupOfRequest[request]] = append(unchecked[groupOfRequest[request]], i)
 		}
 		samples[i] = b.combine(i, samples)
 	}
@@ -69,8 +72,8 @@ func (b Batch) readChecked(ctx context.Context, read Read, indices []int, result
 	after := slices.Concat(samples[:len(points)], reads[2])
 	for n, i := range indices {
 		results[i] = part.combine(n, samples)
-		steady := part.sameRelated(n, before, samples) && part.sameRelated(n, samples, after)
-		if part.needsCheck(n, samples) && !steady {
+		unchanged := part.sameRelated(n, before, samples) && part.sameRelated(n, samples, after)
+		if part.needsCheck(n, samples) && !unchanged {
 			changed = append(changed, i)
 			results[i] = driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf(
 				"channel %s changes during each read of this value. For Modbus, raise maxReadGap until one request reads both",
@@ -83,19 +86,26 @@ func (b Batch) readChecked(ctx context.Context, read Read, indices []int, result
 // needsCheck reports whether the value of point i and a related value may be from different times.
 func (b Batch) needsCheck(i int, samples []driver.Sample) bool {
 	value := &samples[i]
-	apart := func(at int32) bool {
-		oneResponse := value.Request != 0 && value.Request == samples[at].Request
-		return at != 0 && samples[at].Value != nil && !oneResponse
+	if value.Value == nil {
+		return false
 	}
-	return value.Value != nil && (apart(b.related[i].exponent) || apart(b.related[i].whole))
+	apart := func(at int32) bool {
+		hasRelated := at != 0 && samples[at].Value != nil
+		oneResponse := value.Request != 0 && value.Request == samples[at].Request
+		return hasRelated && !oneResponse
+	}
+	return apart(b.related[i].exponent) || apart(b.related[i].whole)
 }
 
 // sameRelated reports whether the related channels of point i mean the same for it in two reads.
 func (b Batch) sameRelated(i int, first, second []driver.Sample) bool {
 	at := b.related[i]
 	hasWhole := func(samples []driver.Sample) bool {
+		if at.whole == 0 {
+			return true
+		}
 		whole := samples[at.whole].Value
-		return at.whole == 0 || (whole != nil && !driver.IsNoValue(whole, b.points[i].WholeNoValue))
+		return whole != nil && !driver.IsNoValue(whole, b.points[i].WholeNoValue)
 	}
 	sameExponent := at.exponent == 0 || reflect.DeepEqual(first[at.exponent].Value, second[at.exponent].Value)
 	return sameExponent && hasWhole(first) == hasWhole(second)
@@ -122,7 +132,8 @@ func (b Batch) combine(i int, samples []driver.Sample) driver.Sample {
 
 // applyExponent returns the sample of a point with its power of ten. Without a valid power the sample is Bad.
 func (p *Point) applyExponent(value, exponent driver.Sample) driver.Sample {
-	if exponent.Err != nil || exponent.Status.Bad() || exponent.Value == nil {
+	readFailed := exponent.Err != nil || exponent.Status.Bad()
+	if readFailed || exponent.Value == nil {
 		if exponent.Err == nil {
 			exponent.Err = driver.ConfigurationError("the device has no value")
 		}
@@ -140,13 +151,15 @@ func (p *Point) applyExponent(value, exponent driver.Sample) driver.Sample {
 		}}
 	}
 	bits, fits := driver.ToBits(driver.Int64, exponent.Value)
-	if power := int64(bits); !fits || power < -maxExponent || power > maxExponent {
+	power := int64(bits)
+	inRange := -maxExponent <= power && power <= maxExponent
+	if !fits || !inRange {
 		return driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf(
 			"scaleFrom channel %s has %v: a power of ten must be from -%d to %d. "+
 				"If that means that there is no value, add it to the noValue of the channel",
 			p.Exponent.Name, exponent.Value, maxExponent, maxExponent)})
 	}
-	value.Value = rawWithExponent{value.Value, int(int64(bits))}
+	value.Value = rawWithExponent{value.Value, int(power)}
 	if value.Status.Good() {
 		value.Status = exponent.Status
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// Point is how a value is read and converted.
+// Point describes how the value of one tag or channel is read from a device, and converted to engineering units.
 type Point struct {
 	Channel driver.Channel
 	Scaling driver.Scaling
@@ -94,7 +94,7 @@ type Batch struct {
 // related has the indices in Channels of a point's Exponent and Whole, or 0.
 type related struct{ exponent, whole int32 }
 
-// Batches returns batches. Lists of points that are read alike share one, which saves memory and lets drivers reuse their preparation.
+// Batches is a cache. Lists of points that are read alike share one Batch, which saves memory and lets drivers reuse their preparation.
 type Batches struct {
 	mu sync.Mutex
 	// known has the batches by the hash of their channels.
@@ -132,8 +132,12 @@ func readAlike(a, b *Point) bool {
 	if a == b {
 		return true
 	}
-	return a.Channel == b.Channel && a.Exponent == b.Exponent && a.Whole == b.Whole && slices.Equal(a.NoValue, b.NoValue) &&
-		slices.Equal(a.ExponentNoValue, b.ExponentNoValue) && slices.Equal(a.WholeNoValue, b.WholeNoValue)
+	sameExponent := a.Exponent == b.Exponent && slices.Equal(a.ExponentNoValue, b.ExponentNoValue)
+	sameWhole := a.Whole == b.Whole && slices.Equal(a.WholeNoValue, b.WholeNoValue)
+	if !sameExponent || !sameWhole {
+		return false
+	}
+	return a.Channel == b.Channel && slices.Equal(a.NoValue, b.NoValue)
 }
 
 // NewBatch returns the batch of some points.

@@ -91,7 +91,10 @@ func FormatReal(f float64, bits int) string {
 // AppendReal appends the text of FormatReal.
 func AppendReal(b []byte, f float64, bits int) []byte {
 	format := byte('f')
-	if a := math.Abs(f); a != 0 && (a < 1e-6 || a >= 1e21) {
+	// Like JSON, use an exponent only for very small and very large numbers.
+	magnitude := math.Abs(f)
+	extreme := magnitude < 1e-6 || magnitude >= 1e21
+	if f != 0 && extreme {
 		format = 'e'
 	}
 	return strconv.AppendFloat(b, f, format, -1, bits)
@@ -114,7 +117,7 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 	}
 	scaled = scaled || s.On()
 	var v Value
-	var real float64
+	var number float64
 	switch r := raw.(type) {
 	case bool:
 		if r {
@@ -139,10 +142,10 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 		v = Value{kind: KindUint, bits: r}
 	case float32:
 		v = Value{kind: KindFloat32, bits: uint64(math.Float32bits(r))}
-		real = float64(r)
+		number = float64(r)
 	case float64:
 		v = Value{kind: KindFloat64, bits: math.Float64bits(r)}
-		real = r
+		number = r
 	case string:
 		if len(r) > maxText {
 			return Value{}, &Error{
@@ -158,27 +161,32 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 		if scaled {
 			return Value{}, &Error{driver.StatusBadConfigurationError, fmt.Sprintf("the device sent a %T, which cannot be scaled", raw)}
 		}
-	case !driver.Finite(real):
+	case !driver.Finite(number):
 		// Devices use these values to report a broken sensor.
 		return Value{}, &Error{driver.StatusBadSensorFailure, fmt.Sprintf("the device sent %v instead of a number", raw)}
 	case scaled:
 		var digits string
-		switch v.kind {
-		case KindInt:
-			real, digits = s.ScaleInt(int64(v.bits), p.exponent)
-		case KindUint:
-			real, digits = s.ScaleUint(v.bits, p.exponent)
-		case KindFloat32:
-			real = s.ScaleFloat(real, 32, p.exponent)
-		default:
-			real = s.ScaleFloat(real, 64, p.exponent)
-		}
-		if !driver.Finite(real) {
+		number, digits = v.scale(s, p.exponent)
+		if !driver.Finite(number) {
 			return Value{}, &Error{driver.StatusBadConfigurationError, fmt.Sprintf("the scaled value of %v is out of range", raw)}
 		}
-		v = Value{kind: KindFloat64, bits: math.Float64bits(real), str: digits}
+		v = Value{kind: KindFloat64, bits: math.Float64bits(number), str: digits}
 	}
 	return v, nil
+}
+
+// scale applies a scaling and a power of ten to a number. digits is set if the result has more digits than a float64.
+func (v Value) scale(s driver.Scaling, exponent int) (number float64, digits string) {
+	switch v.kind {
+	case KindInt:
+		return s.ScaleInt(int64(v.bits), exponent)
+	case KindUint:
+		return s.ScaleUint(v.bits, exponent)
+	case KindFloat32:
+		return s.ScaleFloat(float64(math.Float32frombits(uint32(v.bits))), 32, exponent), ""
+	default:
+		return s.ScaleFloat(math.Float64frombits(v.bits), 64, exponent), ""
+	}
 }
 
 // Error explains why a raw value is not usable.

@@ -15,6 +15,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -98,7 +100,8 @@ func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelLi
 	}
 	list.Items, l.release = c.share(list.Items)
 	l.list = list
-	if previous != nil && previous.uid == l.uid && reflect.DeepEqual(previous.list, list) {
+	sameModule := previous != nil && previous.uid == l.uid
+	if sameModule && reflect.DeepEqual(previous.list, list) {
 		l.revision = previous.revision
 	} else {
 		c.revision++
@@ -175,7 +178,10 @@ func (c *catalogue) page(name string, query probeapi.ChannelQuery) (*probeapi.Ch
 		if !matches(item.Name) && !matches(item.Address) {
 			continue
 		}
-		if size += sizeOf(item); remaining == 0 && len(items) < query.Limit && (size <= maxPageSize || len(items) == 0) {
+		size += sizeOf(item)
+		fits := size <= maxPageSize || len(items) == 0
+		pageFull := remaining > 0 || len(items) >= query.Limit
+		if fits && !pageFull {
 			items = append(items, *item)
 			continue
 		}
@@ -210,8 +216,11 @@ func parseToken(token string) (revision string, offset int, ok bool) {
 		return "", 0, false
 	}
 	revision, number, ok := strings.Cut(string(raw), ":")
+	if !ok {
+		return "", 0, false
+	}
 	offset, err = strconv.Atoi(number)
-	return revision, offset, ok && err == nil && offset >= 0
+	return revision, offset, err == nil && offset >= 0
 }
 
 // complete adds the specification's settings of declared channels. It also makes all texts from the device safe to store, send and show.
@@ -235,11 +244,11 @@ func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
 			if d.Count != nil {
 				item.Count = int(*d.Count)
 			}
-			if r := d.Range; r != nil && r.Low != nil && r.High != nil {
+			if r := ptr.Deref(d.Range, v1alpha1.ValueRange{}); r.Low != nil && r.High != nil {
 				item.Range = &driver.Range{Low: *r.Low, High: *r.High}
 			}
 		}
-		if r := item.Range; r != nil && !(driver.Finite(r.Low) && driver.Finite(r.High)) {
+		if r := ptr.Deref(item.Range, driver.Range{}); !driver.Finite(r.Low) || !driver.Finite(r.High) {
 			// JSON has no such numbers.
 			item.Range = nil
 		}
@@ -254,11 +263,8 @@ func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
 
 // printable returns a text without control characters, with at most maxText bytes.
 func printable(text string) string {
-	ok := len(text) <= maxText
-	for _, r := range text {
-		ok = ok && r != utf8.RuneError && unicode.IsGraphic(r)
-	}
-	if ok {
+	unprintable := func(r rune) bool { return r == utf8.RuneError || !unicode.IsGraphic(r) }
+	if len(text) <= maxText && !strings.ContainsFunc(text, unprintable) {
 		return text
 	}
 	var b strings.Builder

@@ -27,7 +27,8 @@ const (
 	usedFor = time.Minute
 )
 
-// slots have one element for each current request. Holds and conditions have their own, so that others cannot keep them out.
+// slots are semaphores for the current requests. Requests for a HOLD have their own, and so do reads for conditions such as interlocks.
+// So ordinary requests cannot keep them out.
 type slots struct{ ordinary, condition, hold chan struct{} }
 
 func newSlots() slots {
@@ -74,7 +75,8 @@ func (p *Probe) serveRead(ctx context.Context, to probeapi.Target, r probeapi.Re
 		return nil, wire.Invalid(fmt.Sprintf("channels must be 1 to %d", probeapi.MaxDeviceChannels))
 	}
 	if r.Schedule != (driver.Schedule{}) {
-		if len(r.Schedule.Reader) > maxReaderName || r.Schedule.Period <= 0 || r.Schedule.Period > maxPeriod {
+		validPeriod := r.Schedule.Period > 0 && r.Schedule.Period <= maxPeriod
+		if len(r.Schedule.Reader) > maxReaderName || !validPeriod {
 			return nil, wire.Invalid(fmt.Sprintf("schedule must have a reader of at most %d characters, and a period of at most %s",
 				maxReaderName, maxPeriod))
 		}
@@ -89,7 +91,8 @@ func (p *Probe) serveRead(ctx context.Context, to probeapi.Target, r probeapi.Re
 }
 
 func (p *Probe) serveWrite(ctx context.Context, to probeapi.Target, r probeapi.WriteRequest) (any, error) {
-	if r.Client == "" || len(r.Client) > maxClientName || r.Sequence == 0 {
+	validClient := r.Client != "" && len(r.Client) <= maxClientName
+	if !validClient || r.Sequence == 0 {
 		return nil, wire.Invalid(fmt.Sprintf("client must have 1 to %d characters, and sequence must be 1 or more", maxClientName))
 	}
 	value, err := r.Value.Raw()
@@ -309,6 +312,7 @@ func readOf(channels []driver.Channel) func(context.Context, *supervisor) ([]dri
 	return func(ctx context.Context, s *supervisor) ([]driver.Sample, error) { return s.device.Read(ctx, channels) }
 }
 
+// writeShared writes a client's value over the probe's connection. While the IOModule's settings are invalid, only holds may write.
 func (p *Probe) writeShared(ctx context.Context, to probeapi.Target, r probeapi.WriteRequest, value any) (err error) {
 	p.mu.Lock()
 	broken := p.refused[to.UID]

@@ -64,7 +64,9 @@ func (d *discovery) abandon() {
 // discoverIfDue starts a discovery if one is due and none is running.
 func (s *supervisor) discoverIfDue(ctx context.Context, now time.Time) {
 	d := &s.discovery
-	if !d.due || d.cancel != nil || now.Before(d.notBefore) {
+	due := d.due && !now.Before(d.notBefore)
+	running := d.cancel != nil
+	if !due || running {
 		return
 	}
 	d.due = false

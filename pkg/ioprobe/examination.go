@@ -21,7 +21,8 @@ const maxExamination = 16 << 20
 // recoveryPoll is how often an examination looks whether a device answers its checks again.
 const recoveryPoll = 700 * time.Millisecond
 
-// serveExamination returns a page with the quirks of a device. The body has the groups of channels to examine.
+// serveExamination serves "kubectl fieldplane device doctor". An examination tries reads on a device to find its quirks: the deviations
+// from its protocol that need a setting. The body has the groups of channels to examine.
 func (p *Probe) serveExamination(w http.ResponseWriter, r *http.Request) (*probeapi.ChannelPage, *wire.Error) {
 	body, refusal := wire.ReadRequestUpTo(w, r, maxExamination)
 	if refusal != nil {
@@ -62,7 +63,7 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	}
 	if examiner.Lost {
 		// The device has no other readers, and precedence would let none start.
-		examiner.Turn = s.alone
+		examiner.Turn = s.exclusively
 	}
 	findings = examiner.Examine(ctx, groups)
 	if observer, ok := s.device.(quirk.Observer); ok {
@@ -75,9 +76,9 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	return findings, nil
 }
 
-// alone makes checks take turns with the calls that examine a lost device. Over Modbus RTU, a series of ignored checks would make each
-// reply ambiguous.
-func (s *supervisor) alone(ctx context.Context, use func(context.Context) error) error {
+// exclusively makes checks take turns with the calls that examine a lost device. Over Modbus RTU, a series of ignored checks would
+// make each reply ambiguous.
+func (s *supervisor) exclusively(ctx context.Context, use func(context.Context) error) error {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()

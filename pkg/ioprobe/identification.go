@@ -61,7 +61,8 @@ func (s *supervisor) identifyIfDue(ctx context.Context, now time.Time) {
 		s.recordIdentity(identity)
 	}
 	delay := max(identifyPeriod, checksPerIdentity*s.Pace().Period)
-	if err != nil && measured && s.state.Identity == nil {
+	failed := err != nil && measured
+	if failed && s.state.Identity == nil {
 		delay = max(delay, identifyBackoff*schedule.delay)
 	}
 	schedule.delay = min(delay, maxIdentifyDelay)

@@ -52,7 +52,7 @@ func newMetrics(registry *prometheus.Registry, p *Probe) *metrics {
 		}),
 	}
 	registry.MustRegister(m.checks, m.discoveries, m.requests, m.duration, m.configErrors, m.watches,
-		&modulesCollector{probe: p, desc: prometheus.NewDesc(
+		&stateCountCollector{probe: p, desc: prometheus.NewDesc(
 			"fieldplane_probe_modules", "Devices by state.", []string{"state"}, nil)},
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_probe_config_valid",
@@ -94,17 +94,17 @@ func (m *metrics) requested(request string, err error) {
 	m.requests.WithLabelValues(request, reason).Inc()
 }
 
-// modulesCollector counts the devices by state.
-type modulesCollector struct {
+// stateCountCollector counts the devices by state.
+type stateCountCollector struct {
 	probe *Probe
 	desc  *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
-func (c *modulesCollector) Describe(descs chan<- *prometheus.Desc) { descs <- c.desc }
+func (c *stateCountCollector) Describe(descs chan<- *prometheus.Desc) { descs <- c.desc }
 
 // Collect implements prometheus.Collector.
-func (c *modulesCollector) Collect(out chan<- prometheus.Metric) {
+func (c *stateCountCollector) Collect(out chan<- prometheus.Metric) {
 	count := map[string]int{"Online": 0, "Fault": 0, "Unknown": 0}
 	for _, m := range c.probe.states.list() {
 		switch {
@@ -155,16 +155,16 @@ func (m *moduleMetrics) connected() {
 	m.connects++
 }
 
-// modulesMetrics are metrics with IOModule names. They are served only over mutual TLS.
-type modulesMetrics struct {
+// perModuleCollector has the metrics with IOModule names. They are served only over mutual TLS.
+type perModuleCollector struct {
 	duration, failures, connects *prometheus.Desc
 
 	mu      sync.Mutex
 	modules map[string]*moduleMetrics
 }
 
-func newModulesMetrics() *modulesMetrics {
-	return &modulesMetrics{
+func newPerModuleCollector() *perModuleCollector {
+	return &perModuleCollector{
 		duration: prometheus.NewDesc("fieldplane_probe_module_check_duration_seconds",
 			"Number and total duration of checks of a device.", []string{"module"}, nil),
 		failures: prometheus.NewDesc("fieldplane_probe_module_check_failures_total",
@@ -175,27 +175,27 @@ func newModulesMetrics() *modulesMetrics {
 	}
 }
 
-func (c *modulesMetrics) put(name string, m *moduleMetrics) {
+func (c *perModuleCollector) put(name string, m *moduleMetrics) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.modules[name] = m
 }
 
-func (c *modulesMetrics) remove(name string) {
+func (c *perModuleCollector) remove(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.modules, name)
 }
 
 // Describe implements prometheus.Collector.
-func (c *modulesMetrics) Describe(descs chan<- *prometheus.Desc) {
+func (c *perModuleCollector) Describe(descs chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{c.duration, c.failures, c.connects} {
 		descs <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (c *modulesMetrics) Collect(out chan<- prometheus.Metric) {
+func (c *perModuleCollector) Collect(out chan<- prometheus.Metric) {
 	c.mu.Lock()
 	modules := maps.Clone(c.modules)
 	c.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 // precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
 // its connection for a whole timeout, and the device would become Fault too late (P-16). The rules are:
 //   - readers run one at a time, and none starts while a check waits or runs;
-//   - readers of conditions have their own queue. They also start while a check waits, because that may be long;
+//   - readers of conditions, such as interlocks, have their own queue. They also start while a check waits for an ordinary reader;
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
 //   - while checks get no response, readers fail with the next check. An older result would make a gap look longer to them;
 //   - once the device is lost, they fail at once.
@@ -53,14 +53,13 @@ func (p *precedence) readersOf(ctx context.Context) *readers {
 	return &p.ordinary
 }
 
-// update calls change, then starts the next readers if they may start, or all readers if the device is silent.
+// update calls change, then starts the next readers if they may start, or fails all readers if the device is silent.
 func (p *precedence) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	change()
 	for _, r := range []*readers{&p.conditions, &p.ordinary} {
-		mayRead := func() bool { return r.done == nil && !r.blocked && !p.suspect }
-		for len(r.waiting) > 0 && (p.silence != nil || mayRead()) {
+		for len(r.waiting) > 0 && p.canAnswer(r) {
 			if p.silence == nil {
 				r.done = make(chan struct{})
 			}
@@ -68,6 +67,15 @@ func (p *precedence) update(change func()) {
 			r.waiting = slices.Delete(r.waiting, 0, 1)
 		}
 	}
+}
+
+// canAnswer reports whether the next reader of a queue may start, or must fail because the device is silent.
+func (p *precedence) canAnswer(r *readers) bool {
+	if p.silence != nil {
+		return true
+	}
+	checkComesFirst := r.blocked || p.suspect
+	return r.done == nil && !checkComesFirst
 }
 
 // beginCheck keeps new readers waiting and waits for the current ones, but not longer than maxWait. A reader may request much data from a

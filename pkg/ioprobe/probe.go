@@ -40,7 +40,7 @@ type Probe struct {
 	// discoveries has one element for each running discovery.
 	discoveries chan struct{}
 	metrics     *metrics
-	modules     *modulesMetrics
+	modules     *perModuleCollector
 	episodes    atomic.Int64
 	// examinedLines has the host:port of each running examination.
 	examinedLines sync.Map
@@ -49,7 +49,8 @@ type Probe struct {
 	applyMu     sync.Mutex
 	supervisors map[string]*supervisor
 	// broken are the IOModules that cannot be supervised, by name.
-	broken  map[string]device.Module
+	broken map[string]device.Module
+	// started counts the supervisors so far. It gives each one its own jitter.
 	started uint64
 
 	mu          sync.Mutex
@@ -69,7 +70,7 @@ func New(o Options) *Probe {
 		states:      newStates(o.Clock),
 		catalogue:   newCatalogue(o.BootID),
 		discoveries: make(chan struct{}, maxDiscoveries),
-		modules:     newModulesMetrics(),
+		modules:     newPerModuleCollector(),
 		supervisors: map[string]*supervisor{},
 		broken:      map[string]device.Module{},
 		shared:      map[string]*supervisor{},
@@ -93,7 +94,9 @@ func (p *Probe) Apply(c *Config) {
 	}
 	var stopping []*supervisor
 	for name, s := range p.supervisors {
-		if m, ok := wanted[name]; !ok || (m.Err != nil && m.UID != s.module.UID) {
+		m, isWanted := wanted[name]
+		recreatedInvalid := m.Err != nil && m.UID != s.module.UID
+		if !isWanted || recreatedInvalid {
 			stopping = append(stopping, s)
 			delete(p.supervisors, name)
 		}
@@ -110,19 +113,19 @@ func (p *Probe) Apply(c *Config) {
 	}
 	var replacements []replacement
 	for _, m := range c.Modules {
-		if e, changed := p.prepare(m); changed {
-			replacements = append(replacements, e)
+		if next, changed := p.prepare(m); changed {
+			replacements = append(replacements, next)
 		}
 	}
 	// Each IOModule starts as soon as its own old supervisor has ended. It does not wait for others.
 	stopped := make(chan replacement)
-	for _, e := range replacements {
+	for _, next := range replacements {
 		go func() {
-			if e.old != nil {
-				device.Finish(p.options.Clock, []*device.Monitor{e.old.Monitor})
-				p.stopSupervisors([]*supervisor{e.old})
+			if next.old != nil {
+				device.Finish(p.options.Clock, []*device.Monitor{next.old.Monitor})
+				p.stopSupervisors([]*supervisor{next.old})
 			}
-			stopped <- e
+			stopped <- next
 		}()
 	}
 	for range replacements {
@@ -167,29 +170,31 @@ type replacement struct {
 }
 
 // prepare opens the device of an IOModule that is new or changed.
-func (p *Probe) prepare(m device.Module) (e replacement, changed bool) {
-	e = replacement{module: m, old: p.supervisors[m.Name]}
+func (p *Probe) prepare(m device.Module) (next replacement, changed bool) {
+	next = replacement{module: m, old: p.supervisors[m.Name]}
 	broken, wasBroken := p.broken[m.Name]
-	if e.old != nil && e.old.module.Same(m) && m.Err == nil && !wasBroken {
-		device.SetBaseline(e.old.device, m.Baseline)
-		e.old.baseline = m.Baseline
-		e.old.generation.Store(m.Generation)
+	sameSettings := next.old != nil && next.old.module.Same(m)
+	staysValid := m.Err == nil && !wasBroken
+	if sameSettings && staysValid {
+		device.SetBaseline(next.old.device, m.Baseline)
+		next.old.baseline = m.Baseline
+		next.old.generation.Store(m.Generation)
 		p.states.setGeneration(m.Name, m.Generation)
-		return e, false
+		return next, false
 	}
 	if wasBroken && broken.Same(m) {
 		p.broken[m.Name] = m
 		p.states.setGeneration(m.Name, m.Generation)
-		return e, false
+		return next, false
 	}
 	if m.Err != nil {
-		e.err = m.Err
-		e.device = p.reopen(e.old)
+		next.err = m.Err
+		next.device = p.reopen(next.old)
 	} else {
-		e.device, e.err = p.open(m)
-		device.SetBaseline(e.device, m.Baseline)
+		next.device, next.err = p.open(m)
+		device.SetBaseline(next.device, m.Baseline)
 	}
-	return e, true
+	return next, true
 }
 
 // reopen opens the device of a supervisor again, or returns nil.
@@ -206,18 +211,18 @@ func (p *Probe) reopen(s *supervisor) driver.Device {
 }
 
 // startSupervisor starts to supervise a device whose old supervisor has ended.
-func (p *Probe) startSupervisor(e replacement) {
-	m := e.module
-	old := e.old
+func (p *Probe) startSupervisor(next replacement) {
+	m := next.module
+	old := next.old
 	delete(p.supervisors, m.Name)
 	if broken, ok := p.broken[m.Name]; ok {
 		p.removeBroken(broken)
 	}
 	states := p.states
 	catalogue := p.catalogue
-	if e.err != nil {
-		p.reportBroken(m, e.err)
-		if m.Err == nil || e.device == nil {
+	if next.err != nil {
+		p.reportBroken(m, next.err)
+		if m.Err == nil || next.device == nil {
 			return
 		}
 		// The probe may have the device's only connection, which holds need. So it serves the last valid entry, but does not report on it.
@@ -230,12 +235,12 @@ func (p *Probe) startSupervisor(e replacement) {
 	s := &supervisor{
 		Monitor: device.NewMonitor(m, device.Options{
 			Clock: p.options.Clock, Rand: rand.New(rand.NewPCG(p.options.Seed, p.started)), Log: p.options.Log, Stalls: p.options.Stalls,
-			Pace:           func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(e.device, period, lost) },
+			Pace:           func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(next.device, period, lost) },
 			ProgramChanged: func() { wakeup.Send(precedence.checkNow) },
 		}),
 		module:        m,
 		baseline:      m.Baseline,
-		device:        e.device,
+		device:        next.device,
 		clock:         p.options.Clock,
 		states:        states,
 		metrics:       p.metrics,
@@ -254,7 +259,7 @@ func (p *Probe) startSupervisor(e replacement) {
 	} else {
 		p.catalogue.remove(m.Name)
 	}
-	if e.err == nil {
+	if next.err == nil {
 		p.modules.put(m.Name, s.moduleMetrics)
 	}
 	p.started++

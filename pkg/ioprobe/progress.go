@@ -9,14 +9,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// progress shows a client that the probe still works on its request. It uses the real time, like the deadlines of the connection.
+// progress sends a client signs of life ("102 Processing") while the probe works on its request. If the signs have a gap, the client gives
+// up, and the probe must no longer execute its write. progress uses the real time, like the deadlines of the connection.
 type progress struct {
 	mu sync.Mutex
 	// lastSign is the start of the request, or the time of the last sign. It no longer changes after a gap.
 	lastSign time.Time
 }
 
-// awaited reports whether the client still waits. It gives up after a gap between two signs, for example while the probe was paused.
+// awaited reports whether the client still waits. A client gives up after a gap, for example because the probe was paused.
 func (p *progress) awaited() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -52,10 +52,13 @@ func (p *Probe) getChannels(r *http.Request) (*probeapi.ChannelPage, *wire.Error
 		query.Limit = min(query.Limit, probeapi.MaxValues)
 	}
 	page, refusal := p.channelPage(r.PathValue("module"), query)
-	if refusal == nil && query.Values && len(page.Items) > 0 {
+	if refusal != nil {
+		return nil, refusal
+	}
+	if query.Values && len(page.Items) > 0 {
 		page.Values = p.readValues(r.Context(), page)
 	}
-	return page, refusal
+	return page, nil
 }
 
 // serveWatch sends all IOModules, then each change at once, and a heartbeat every period.

@@ -257,7 +257,7 @@ func TestModuleMetricsNeedCertificateAndEndWithModule(t *testing.T) {
 }
 
 func TestModuleSeriesAreLimited(t *testing.T) {
-	c := newModulesMetrics()
+	c := newPerModuleCollector()
 	for i := range maxModuleSeries + 10 {
 		c.put(fmt.Sprint(i), &moduleMetrics{})
 	}

@@ -88,7 +88,7 @@ func (s *supervisor) run(ctx, measuring context.Context) {
 	defer s.discovery.end()
 	for measuring.Err() == nil && s.wait(measuring, max(0, s.Due().Sub(s.clock.Now()))) {
 		// Its only error is the end of measuring.
-		_ = s.alone(measuring, func(context.Context) error {
+		_ = s.exclusively(measuring, func(context.Context) error {
 			started := s.clock.Now()
 			s.step(ctx, started)
 			s.CheckAfter(started)

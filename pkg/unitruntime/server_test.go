@@ -58,8 +58,8 @@ func serve(t *testing.T) *testServer {
 		time.Sleep(time.Second)
 	})
 	s.address = "https://" + l.Addr().String()
-	s.controllers = wire.HTTPClient("site-a", s.ca.Controllers(t), network.Dial, false, 0)
-	s.namespace = wire.HTTPClient("site-a", s.ca.Credentials(t, pair), network.Dial, false, 0)
+	s.controllers = wire.HTTPClient("site-a", s.ca.Controllers(t), network.Dial, wire.HTTPOptions{})
+	s.namespace = wire.HTTPClient("site-a", s.ca.Credentials(t, pair), network.Dial, wire.HTTPOptions{})
 	return s
 }
 
@@ -114,7 +114,7 @@ func TestAccessToAPI(t *testing.T) {
 			code, answer := s.do(t, c.client, c.method, c.path, strings.NewReader(c.body))
 			assert.Equal(t, c.code, code, "%s: %.200s", c.name, answer)
 		}
-		stranger := wire.HTTPClient("site-a", s.ca.Credentials(t, s.ca.Namespace(t, "site-b")), network.Dial, false, 0)
+		stranger := wire.HTTPClient("site-a", s.ca.Credentials(t, s.ca.Namespace(t, "site-b")), network.Dial, wire.HTTPOptions{})
 		request, _ := http.NewRequestWithContext(t.Context(), "GET", s.address+runtimeapi.TagsPath, nil)
 		if response, err := stranger.Do(request); err == nil {
 			_ = response.Body.Close()

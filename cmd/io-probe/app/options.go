@@ -1,4 +1,4 @@
-// Package app is the io-probe program: options → validate → run.
+// Package app has the flags and commands of io-probe, and starts its server.
 package app
 
 import (

@@ -34,6 +34,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	}
 	defer server.Close()
 
+	// These bytes make the boot ID, the serial numbers of connections and the jitter of checks differ after each start.
 	var random [16]byte
 	if _, err := crand.Read(random[:]); err != nil {
 		return err
@@ -91,15 +92,15 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 
 // counted returns dial with a counter of its results.
 func counted(
-	dial func(context.Context, string, string) (net.Conn, error), ends *prometheus.CounterVec,
+	dial func(context.Context, string, string) (net.Conn, error), results *prometheus.CounterVec,
 ) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
-		end := "Connected"
+		result := "Connected"
 		if err != nil {
-			end = string(driver.LinkReason(err))
+			result = string(driver.LinkReason(err))
 		}
-		ends.WithLabelValues(end).Inc()
+		results.WithLabelValues(result).Inc()
 		return conn, err
 	}
 }

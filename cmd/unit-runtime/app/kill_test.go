@@ -48,8 +48,8 @@ func startChild(t *testing.T, config string) *child {
 	pair := c.ca.Namespace(t, namespace)
 	c.ca.Write(t, c.dir, pair)
 	c.configure(t, config)
-	c.controllers = wire.HTTPClient(namespace, c.ca.Controllers(t), (&net.Dialer{}).DialContext, false, 0)
-	c.sameNamespace = wire.HTTPClient(namespace, c.ca.Credentials(t, pair), (&net.Dialer{}).DialContext, false, 0)
+	c.controllers = wire.HTTPClient(namespace, c.ca.Controllers(t), (&net.Dialer{}).DialContext, wire.HTTPOptions{})
+	c.sameNamespace = wire.HTTPClient(namespace, c.ca.Credentials(t, pair), (&net.Dialer{}).DialContext, wire.HTTPOptions{})
 	c.boot(t)
 	t.Cleanup(func() {
 		c.kill9(t)

@@ -66,8 +66,8 @@ func startAs(t *testing.T, ca *probetest.Authority, config string) *program {
 	pair := p.ca.Namespace(t, namespace)
 	p.ca.Write(t, p.dir, pair)
 	p.configure(t, config)
-	p.controllers = wire.HTTPClient(namespace, p.ca.Controllers(t), (&net.Dialer{}).DialContext, false, 0)
-	p.sameNamespace = wire.HTTPClient(namespace, p.ca.Credentials(t, pair), (&net.Dialer{}).DialContext, false, 0)
+	p.controllers = wire.HTTPClient(namespace, p.ca.Controllers(t), (&net.Dialer{}).DialContext, wire.HTTPOptions{})
+	p.sameNamespace = wire.HTTPClient(namespace, p.ca.Credentials(t, pair), (&net.Dialer{}).DialContext, wire.HTTPOptions{})
 	p.run(t)
 	t.Cleanup(func() { p.stop(t) })
 	return p

@@ -75,8 +75,17 @@ func (f *ConfigFile[C]) Run(ctx context.Context) {
 
 // version identifies a version of the file without reading it.
 type version struct {
-	info    os.FileInfo
+	info os.FileInfo
+	// refused is the error that was reported for this version, or empty.
 	refused string
+}
+
+// matches reports whether the file was neither replaced nor changed since this version.
+func (v version) matches(info os.FileInfo) bool {
+	if v.info == nil || !os.SameFile(v.info, info) {
+		return false
+	}
+	return v.info.ModTime().Equal(info.ModTime()) && v.info.Size() == info.Size()
 }
 
 // load reads the file if it changed since last.
@@ -91,7 +100,7 @@ func (f *ConfigFile[C]) load(last version) version {
 	if err != nil {
 		return f.refuse(last, nil, err)
 	}
-	if last.info != nil && os.SameFile(last.info, info) && last.info.ModTime().Equal(info.ModTime()) && last.info.Size() == info.Size() {
+	if last.matches(info) {
 		return last
 	}
 	data, err := read(file)

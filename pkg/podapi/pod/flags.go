@@ -24,7 +24,7 @@ type Flags struct {
 	CredentialsDir string
 }
 
-// AddFlags registers the flags. named and owner complete the sentences "File that names …" and "Namespace of …".
+// AddFlags registers the flags. named and owner complete the sentences "Config file with …" and "Namespace of …".
 func (f *Flags) AddFlags(flags *pflag.FlagSet, named, owner string) {
 	flags.StringVar(&f.Config, "config", "", "Config file with "+named+". It is read again when it changes.")
 	flags.StringVar(&f.TLSDir, "tls-dir", "", "Directory with ca.crt, tls.crt and tls.key. They are read again when they change.")

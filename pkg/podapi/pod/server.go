@@ -96,7 +96,7 @@ func (s *Server) Serve(ctx context.Context, p Program) error {
 		}
 		return checkCredentials(p.Credentials, p.Namespace)
 	}
-	servers := []*http.Server{newServer(limitCollector(p.Namespace, p.API), requests, p.Log), newServer(p.Health(ready), requests, p.Log)}
+	servers := []*http.Server{newServer(requests, limitCollector(p.Namespace, p.API), p.Log), newServer(requests, p.Health(ready), p.Log)}
 
 	failed := make(chan error, len(servers))
 	var serving, working sync.WaitGroup
@@ -137,7 +137,7 @@ func (s *Server) Serve(ctx context.Context, p Program) error {
 	return err
 }
 
-func newServer(handler http.Handler, requests context.Context, log logr.Logger) *http.Server {
+func newServer(requests context.Context, handler http.Handler, log logr.Logger) *http.Server {
 	return &http.Server{
 		Handler:           limitBodyTime(handler),
 		ReadHeaderTimeout: 5 * time.Second,

@@ -191,7 +191,7 @@ func TestMetricsCollectorReadsOnlyMetrics(t *testing.T) {
 		s, _ := serve(t, p)
 		get := func(uri, path string) string {
 			t.Helper()
-			client := wire.HTTPClient(namespace, ca.Credentials(t, ca.Issue(t, "", uri, time.Hour)), network.Dial, false, 0)
+			client := wire.HTTPClient(namespace, ca.Credentials(t, ca.Issue(t, "", uri, time.Hour)), network.Dial, wire.HTTPOptions{})
 			response, err := client.Get("https://" + s.api.Addr().String() + path)
 			if err != nil {
 				return "refused"

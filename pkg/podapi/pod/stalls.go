@@ -17,7 +17,8 @@ const (
 	remembered = 64
 )
 
-// StallDetector detects when this process was paused. A response may have arrived meanwhile, so a timeout then means Unknown (P-07).
+// StallDetector detects when this process was paused, for example by CPU throttling. A response may have arrived meanwhile, so a timeout
+// is then no fault of the device. The detector runs a short timer again and again, and a late beat of that timer shows a pause.
 // It beats only during calls to devices: constant beats would take most of the CPU time of a small Unit.
 type StallDetector struct {
 	clock clock.PassiveClock

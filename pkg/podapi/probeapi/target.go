@@ -7,7 +7,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
-// Target is the IOModule of a request, with the device that the client means. After an edit, the probe may have another one for the UID.
+// Target names the IOModule of a request, and the device that the client expects behind it. The probe and the client get an edit of the
+// IOModule at different times. The probe refuses a request for another device, so that no value is written to the wrong one.
 type Target struct {
 	UID string
 	// Device is from DeviceOf.

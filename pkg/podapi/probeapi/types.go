@@ -62,17 +62,21 @@ type ModuleState struct {
 
 // Equal reports whether two states are equal. Time zones do not matter.
 func (s ModuleState) Equal(o ModuleState) bool {
-	equalValues := s.Identity != nil && o.Identity != nil && *s.Identity == *o.Identity
-	identities := s.Identity == o.Identity || equalValues
-	certificates := thumbprint(s.Certificate) == thumbprint(o.Certificate)
-	times := s.Since.Equal(o.Since) && s.MeasuredAt.Equal(o.MeasuredAt)
+	sameDevice := ptr.Equal(s.Identity, o.Identity) && thumbprint(s.Certificate) == thumbprint(o.Certificate)
+	sameTimes := s.Since.Equal(o.Since) && s.MeasuredAt.Equal(o.MeasuredAt)
+	if !sameDevice || !sameTimes {
+		return false
+	}
+	if !slices.Equal(s.NamespaceURIs(), o.NamespaceURIs()) {
+		return false
+	}
+	// The operator == would compare the addresses and zones of these fields. Copy them, so that it compares only the rest.
 	s.Identity = o.Identity
 	s.Certificate = o.Certificate
+	s.Namespaces = o.Namespaces
 	s.Since = o.Since
 	s.MeasuredAt = o.MeasuredAt
-	namespaces := slices.Equal(s.NamespaceURIs(), o.NamespaceURIs())
-	s.Namespaces = o.Namespaces
-	return identities && namespaces && certificates && times && s == o
+	return s == o
 }
 
 // NamespaceURIs returns the Namespaces, or nil.
@@ -156,9 +160,10 @@ func ExaminationPath(uid string) string {
 }
 
 const (
-	// DefaultPage is the default number of channels on a page. MaxPage is the maximum.
+	// DefaultPage is the default number of channels on a page.
 	DefaultPage = 500
-	MaxPage     = 1000
+	// MaxPage is the maximum number of channels on a page.
+	MaxPage = 1000
 	// MaxValues is the maximum number of channels on a page with values.
 	MaxValues = 200
 )

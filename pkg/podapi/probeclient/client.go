@@ -44,11 +44,12 @@ type Client struct {
 // New returns a client of the probe at address (host:port) in the namespace. It reads the credentials again for every connection.
 func New(address, namespace string, credentials wire.Credentials, dial wire.Dial, c clock.Clock) *Client {
 	requests := wire.Client{Peer: "the probe", URL: "https://" + address, Clock: c}
-	requests.HTTP = wire.HTTPClient(namespace, credentials, dial, false, 0)
+	requests.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{})
+	const deviceTimeout = probeapi.MaxDeviceTime + margin
 	devices := requests
-	devices.HTTP = wire.HTTPClient(namespace, credentials, dial, true, probeapi.MaxDeviceTime+margin)
+	devices.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{KeepAlive: true, Timeout: deviceTimeout})
 	pages := requests
-	pages.HTTP = wire.HTTPClient(namespace, credentials, dial, false, probeapi.MaxDeviceTime+margin)
+	pages.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{Timeout: deviceTimeout})
 	return &Client{requests: requests, devices: devices, pages: pages}
 }
 

@@ -48,7 +48,8 @@ func (c *Client) Read(ctx context.Context, to probeapi.Target, channels []probea
 			Schedule: options.Schedule, WithoutSubscription: options.WithoutSubscription, WithoutWaiting: options.WithoutWaiting,
 		}
 	})
-	if err == nil && response.Error == nil && len(response.Samples) != len(channels) {
+	succeeded := err == nil && response.Error == nil
+	if succeeded && len(response.Samples) != len(channels) {
 		return nil, fmt.Errorf("the probe returned %d samples for %d channels", len(response.Samples), len(channels))
 	}
 	return response, err

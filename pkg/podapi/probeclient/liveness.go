@@ -30,7 +30,8 @@ type SilentError struct {
 // Error implements error.
 func (*SilentError) Error() string { return fmt.Sprintf("no response for %s", probeapi.MaxSilence) }
 
-// liveness knows whether a probe responds to requests for devices.
+// liveness distinguishes a probe that hangs from a device that is slow. A working probe sends signs of life while it waits for a device.
+// Without any sign, the probe counts as silent: requests then fail at once, until a ping gets a response.
 type liveness struct {
 	// signs counts everything that came from the probe. So a probe that is busy with other requests is not silent.
 	signs  atomic.Uint64
@@ -100,7 +101,10 @@ func (l *liveness) startPings(ping func(context.Context) error) {
 	l.stopPings = cancel
 	l.pinging.Go(func() {
 		defer cancel()
-		for ping(ctx) != nil && wire.Sleep(ctx, clock.RealClock{}, probeapi.ProgressPeriod) {
+		for ping(ctx) != nil {
+			if !wire.Sleep(ctx, clock.RealClock{}, probeapi.ProgressPeriod) {
+				break
+			}
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 type Remote struct {
 	address string
 	client  *Client
-	// name identifies the writes and the scheduled reads of this Probe.
+	// name identifies the writes and the scheduled reads of this client.
 	name string
 	// sequence is the sequence number of the last write to any device.
 	sequence atomic.Uint64

@@ -5,7 +5,8 @@ import "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 // AmountField names the counted amount among the changes of a run's result.
 const AmountField = "amount"
 
-// Count is what the counter of completeWhen has counted in a run. An empty phase means that the run has no count.
+// Count is the amount that a run has produced so far, such as the volume of a filling. It comes from the counter tag in the Unit's
+// spec.completeWhen. If RunCount.Phase is empty, the run has no count.
 type Count struct {
 	RunID string `json:"runID"`
 	v1alpha1.RunCount
@@ -19,6 +20,7 @@ func (c Count) NewerThan(other v1alpha1.RunCount) bool {
 	case c.Amount != other.Amount:
 		return c.Amount > other.Amount
 	default:
+		// Of two equal amounts, the uncertain one wins, so that a doubt is never lost.
 		return c.Uncertain && !other.Uncertain
 	}
 }

@@ -27,6 +27,9 @@ const (
 
 // DesiredState is the state of a Unit that the server has stored, and what the runtime needs to pursue it. The controllers repeat it every
 // KeepAlive. Its slices, maps and pointers are shared, and must not be changed.
+//
+// A Unit can have two runtimes during a move to another node. Only the active runtime operates the equipment, and it needs a lease to
+// start anything. The other one is a standby.
 type DesiredState struct {
 	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
 	UID string `json:"uid"`
@@ -103,8 +106,8 @@ const (
 	// PhaseFailover means that the lease of a silent runtime has expired. It may have sent stop commands, or may still do so. So the
 	// active runtime holds a Running Unit with Commands if safeWhen is true when it takes over, or becomes true in this phase.
 	PhaseFailover Phase = "Failover"
-	// PhaseUnwatched means that the server knows no runtime that has watched the running Unit since before the server's start. A runtime
-	// that has had a desired state in another phase knows better. Any other holds the Unit when it becomes the active runtime.
+	// PhaseUnwatched means that the server has started, and does not know whether any runtime has supervised the running Unit meanwhile.
+	// A runtime that has had a desired state in another phase ignores this. Any other holds the Unit when it becomes the active runtime.
 	PhaseUnwatched Phase = "Unwatched"
 )
 
@@ -128,7 +131,7 @@ type WrittenValue struct {
 	Uncertain bool `json:"uncertain,omitempty"`
 }
 
-// Check is a START or RESTART for which the runtime reads the permissive.
+// Check is a START or RESTART that waits until the runtime has read whether the Unit may start. The result is a Permissive.
 type Check struct {
 	// ID is that of the command.
 	ID      string                   `json:"id"`
@@ -161,5 +164,7 @@ func (d *DesiredState) OpenRun() string {
 
 // StepsDown reports whether the pod was the active runtime in the previous desired state and no longer is.
 func (d *DesiredState) StepsDown(pod string, previous *DesiredState) bool {
-	return previous != nil && previous.ActiveRuntime == pod && d.ActiveRuntime != pod && d.ActiveRuntime != ""
+	wasActive := previous != nil && previous.ActiveRuntime == pod
+	otherIsActive := d.ActiveRuntime != pod && d.ActiveRuntime != ""
+	return wasActive && otherIsActive
 }

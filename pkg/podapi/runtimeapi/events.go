@@ -20,8 +20,10 @@ const OutcomeSwitchover = "Switchover"
 
 // Event is something that has happened at the equipment. Its fields are those of a v1alpha1.JournalRecord.
 //
-// Two events become no record of their own. Gap/Began shows that the runtime observes the Unit from Until. Its At is the time up to which
-// the previous program in the pod has recorded, or zero. Gap/Ended shows that the runtime has recorded its last event.
+// Two events of the type Gap only help the server to find times without records:
+//   - The action Began means that the runtime observes the Unit from Until on. At is the time up to which the previous program in the pod
+//     has recorded, or zero.
+//   - The action Ended means that the runtime has recorded its last event.
 type Event struct {
 	// ID makes the journal store the event once, even if several runtimes report it. The default is unique.
 	ID string `json:"id,omitempty"`
@@ -51,7 +53,7 @@ func (e *Event) Size() int {
 	return size
 }
 
-// EventCursor confirms that the database has the first events of a program. The runtime then forgets them.
+// EventCursor confirms that the journal has stored the events up to Number, of the runtime with BootID. The runtime then forgets them.
 type EventCursor struct {
 	BootID string `json:"bootID,omitempty"`
 	Number int64  `json:"number,omitempty"`

@@ -35,7 +35,9 @@ func ParseTagQuery(parameters url.Values) (TagQuery, error) {
 	query := TagQuery{Tags: parameters["tags"], Continue: parameters.Get("continue")}
 	if limit := parameters.Get("limit"); limit != "" {
 		var err error
-		if query.Limit, err = strconv.Atoi(limit); err != nil || query.Limit < 0 || query.Limit > MaxListed {
+		query.Limit, err = strconv.Atoi(limit)
+		inRange := 0 <= query.Limit && query.Limit <= MaxListed
+		if err != nil || !inRange {
 			return query, fmt.Errorf("limit=%.20s: must be a number from 0 to %d", limit, MaxListed)
 		}
 	}

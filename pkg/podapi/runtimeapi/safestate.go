@@ -9,6 +9,7 @@ import (
 // SafeState reports whether the equipment of a Unit that holds shows its safe state. The Unit's condition and MQTT both use it.
 func (r *ReportedState) SafeState() metav1.ConditionStatus {
 	equipment := r.equipmentState()
+	// An outstanding output does not show its hold value. With these reasons, that leaves the safe state open and does not disprove it.
 	harmless := []string{"", ReasonOutOfService, ReasonUnobserved}
 	missing := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return !slices.Contains(harmless, w.Reason) })
 	switch {
@@ -25,7 +26,8 @@ func (r *ReportedState) SafeState() metav1.ConditionStatus {
 func (r *ReportedState) AtGoal() bool {
 	equipment := r.equipmentState()
 	stopped := equipment == EquipmentSafe || equipment == EquipmentUnsupervised
-	return !r.BeforeHoldValues && stopped && !slices.ContainsFunc(r.Outstanding, HoldWrite.Supervised)
+	outputsDone := !r.BeforeHoldValues && !slices.ContainsFunc(r.Outstanding, HoldWrite.Supervised)
+	return stopped && outputsDone
 }
 
 // Supervised reports whether the output is in service, and belongs to the Unit.
@@ -33,6 +35,7 @@ func (w HoldWrite) Supervised() bool {
 	return w.Reason != ReasonOutOfService && w.Reason != ReasonSkipped
 }
 
+// equipmentState returns whether the equipment has stopped. A Unit without safeWhen and stop commands has nothing to wait for.
 func (r *ReportedState) equipmentState() EquipmentState {
 	if r.Equipment == nil {
 		return EquipmentSafe

@@ -8,16 +8,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
-// Select returns the places of the tags that a pattern matches, in ascending order. Without patterns it returns all places. key returns the
-// key at each of count places; the keys must be sorted. Select only visits the tags that begin like a pattern.
-func Select(count int, key func(place int) TagKey, patterns []string) []int {
-	var places []int
+// Select returns the indices of the tags that a pattern matches, in ascending order. Without patterns it returns all indices.
+// key returns the key at each index below count. The keys must be sorted: Select only visits the tags that begin like a pattern.
+func Select(count int, key func(index int) TagKey, patterns []string) []int {
+	var indices []int
 	if len(patterns) == 0 {
-		places = make([]int, count)
-		for i := range places {
-			places[i] = i
+		indices = make([]int, count)
+		for i := range indices {
+			indices[i] = i
 		}
-		return places
+		return indices
 	}
 	selected := make([]bool, count)
 	for _, pattern := range patterns {
@@ -32,12 +32,12 @@ func Select(count int, key func(place int) TagKey, patterns []string) []int {
 			}
 			if !selected[i] && (wildcard.Patterns{pattern}).Match(k.Path()) {
 				selected[i] = true
-				places = append(places, i)
+				indices = append(indices, i)
 			}
 		}
 	}
-	slices.Sort(places)
-	return places
+	slices.Sort(indices)
+	return indices
 }
 
 // begins reports whether a key begins with a prefix. If wholeModule is true, the prefix has the whole name of a ControlModule.

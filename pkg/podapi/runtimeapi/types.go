@@ -31,7 +31,10 @@ const (
 	TagWatchPath = "/v1/tags/watch"
 )
 
-// ReportedState is what the runtime observes of itself and its Unit.
+// ReportedState is what the runtime observes of itself and its Unit. The controllers derive the status of the Unit from it.
+//
+// A Unit "holds" in the states in which the runtime brings the equipment to its safe state (isa88.Holds). The runtime then writes the hold
+// value of each output, sends the stop commands, and checks that spec.safeWhen becomes true within spec.safeWithin.
 type ReportedState struct {
 	Runtime RuntimeInfo `json:"runtime"`
 	// Desired is the current desired state, or nil.
@@ -39,9 +42,12 @@ type ReportedState struct {
 	// Applied is true while the desired state is reached. If it is a hold, Outstanding then has only Unreachable outputs, and
 	// Equipment is not pending.
 	Applied bool `json:"applied"`
-	// IsActiveRuntime is true if a desired state since the start of the program names this pod as the active runtime. Only then can a later
-	// one begin steps.
+	// IsActiveRuntime is true if a desired state since the start of the program names this pod as the one that operates the Unit. Only
+	// then can a later desired state begin a sequence.
 	IsActiveRuntime bool `json:"isActiveRuntime,omitempty"`
+
+	// The run.
+
 	// Sequence is the progress or the result of the steps for the desired state or the latch, or nil.
 	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
 	// Interlocks are the tripped interlocks, including bypassed ones, the first to trip first. UndecidedInterlocks are those that a new
@@ -50,31 +56,35 @@ type ReportedState struct {
 	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
 	// RecentlyTrue are the armed interlocks whose condition has been true within the last 5 s.
 	RecentlyTrue []string `json:"recentlyTrue,omitempty"`
-	// Count is the count of the run that the server stores. Unlike that in Progress, it changes only about ten times in a run.
+	// Count is the amount of the run that the server stores. Unlike Progress.Count, it changes only about ten times in a run.
 	Count Count `json:"count,omitzero"`
-	// IdleActivity describes an Output that differs, or a false safeWhen. It is set only in Idle, while an interlock is tripped.
+	// IdleActivity describes equipment that may run although the Unit is Idle: an Output without its hold value, or a false safeWhen.
+	// It is set only while an interlock is tripped.
 	IdleActivity string `json:"idleActivity,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
-	// Outlook is empty during an automatic run.
+	// Outlook predicts whether the next command can succeed. It is empty during an automatic run.
 	Outlook Outlook `json:"outlook,omitzero"`
-	// Tolerated are those of v1alpha1.ManualRun.Tolerated in Desired that have not cleared yet.
+	// Tolerated are the interlocks that were tripped when the manual run began, and that have not cleared yet.
 	Tolerated []string `json:"tolerated,omitempty"`
-	// Progress is what the next runtime continues. A change of it is no change of the reported state.
+	// Progress lets the next runtime continue after a failover. A change of only this field causes no message in a watch.
 	Progress Progress `json:"progress,omitzero"`
 	// Blockers are the measured problems that refuse the next automatic START or RESTART.
 	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
+
+	// The safe state.
+
 	// Stop is empty unless the Unit holds, or its stop has failed.
 	Stop Stop `json:"stop,omitzero"`
-	// FailedStop is the latch of equipment that has failed to stop, or nil. It has no times. It is nil after its CLEAR.
+	// FailedStop is set from the time when equipment fails to stop until a user sends CLEAR. The server adds its times.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 	// ProvenStop is the ID of the cleared DesiredState.FailedStop once the equipment has been safe for safeWithin since the CLEAR.
 	ProvenStop string `json:"provenStop,omitempty"`
-	// OutOfService has the written devices that are out of service or are owed a stop, by name.
+	// OutOfService has the devices with outputs that are out of service, or that have missed a stop meanwhile. It is sorted by name.
 	OutOfService []v1alpha1.DeviceOutOfService `json:"outOfService,omitempty"`
 	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
 	Equipment *Equipment `json:"equipment,omitempty"`
-	// HoldPlan is the digest of the hold plan in force. It is empty if the Unit has no hold values and no logic.
+	// HoldPlan is a digest of the settings that decide what a hold does. It is empty if the Unit has no hold values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
 	// BeforeHoldValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
 	BeforeHoldValues bool `json:"beforeHoldValues,omitempty"`
@@ -82,14 +92,17 @@ type ReportedState struct {
 	Confirmed int `json:"confirmed,omitempty"`
 	// Sent are the outputs that cannot be read, and whose devices have accepted their hold value.
 	Sent []TagKey `json:"sent,omitempty"`
-	// Outstanding are all other outputs while the Unit holds.
+	// Outstanding are the outputs that are neither Confirmed nor Sent while the Unit holds.
 	Outstanding []HoldWrite `json:"outstanding,omitempty"`
 	// Watchdogs are the watchdog tags whose device answers but rejects their values.
 	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
 	// OutOfRange are the hold values and the values of steps outside the range that their device reports. START is then refused.
 	OutOfRange []HoldWrite `json:"outOfRange,omitempty"`
-	// Latch is the runtime's own hold, or nil. It survives a restart of the program.
+	// Latch is a hold or completion that the runtime has begun without the server, or nil. It survives a restart of the program.
 	Latch *Latch `json:"latch,omitempty"`
+
+	// Devices, alarms and the runtime itself.
+
 	// Modules are the devices from the view of the runtime, sorted by name.
 	Modules []ModuleConnection `json:"modules,omitempty"`
 	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
@@ -103,7 +116,7 @@ type ReportedState struct {
 	// AlarmsKnown is false until the runtime has got the stored alarms, and after it has stepped down. Until then, a missing alarm has not
 	// ended.
 	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
-	// Events shows whether events wait at EventsPath. A change of it is no change of the reported state.
+	// Events shows whether events wait at EventsPath. A change of only this field causes no message in a watch.
 	Events EventState `json:"events,omitempty"`
 	// Publishing is nil if the runtime has no settings for MQTT.
 	Publishing *Publishing `json:"publishing,omitempty"`
@@ -136,11 +149,12 @@ type Permissive struct {
 
 // Progress is what the active runtime has measured of a run. The server keeps it only in memory.
 type Progress struct {
-	// Delays are those of the interlocks and of completeWhen that have for.
+	// Delays has an entry for each interlock, and for completeWhen, if its field "for" delays it.
 	Delays []Delay `json:"delays,omitempty"`
 	// Count is empty unless completeWhen has a counter.
 	Count Count `json:"count,omitzero"`
-	// Refreshed has a checksum for each refreshed tag that is not compared and has not lost its value. It covers where the tag writes.
+	// Refreshed has a checksum for each tag that the runtime writes periodically without reading it back, unless the tag has lost its
+	// value. The checksum covers where the tag writes.
 	Refreshed []uint32 `json:"refreshed,omitempty"`
 	// Tripped are the interlocks whose last event is their trip.
 	Tripped []string `json:"tripped,omitempty"`
@@ -158,7 +172,7 @@ type Delay struct {
 	Elapsed time.Duration `json:"elapsed,omitempty"`
 }
 
-// PreviousProgress is the progress of a previous runtime. It needs no common clock.
+// PreviousProgress is the progress of a previous runtime. It has an age instead of a time, so the clocks need not agree.
 type PreviousProgress struct {
 	Progress
 	// Age is the time since that runtime reported it.
@@ -350,11 +364,11 @@ type DeviceProblem string
 const (
 	// DeviceWithoutValues means that the last read of each tag failed.
 	DeviceWithoutValues DeviceProblem = "NoValues"
-	// DeviceUnreadable means that this has lasted for the fault time of the IOModule.
+	// DeviceUnreadable means that all reads have failed for the fault time of the IOModule.
 	DeviceUnreadable DeviceProblem = "Unreadable"
 	// DeviceExchanged means that the device reports an identity that its IOModule does not allow.
 	DeviceExchanged DeviceProblem = "Exchanged"
-	// DeviceHalted means that the device reports a failure or a stopped program, or its heartbeat stands still. It ends 5 s after that.
+	// DeviceHalted means that the device reports a failure or a stopped program, or its heartbeat stands still. It lasts 5 s longer.
 	DeviceHalted DeviceProblem = "Halted"
 	// DeviceUnproven means that the runtime has not yet seen the heartbeat of the device change.
 	DeviceUnproven DeviceProblem = "Unproven"
@@ -362,7 +376,8 @@ const (
 
 // Holds reports whether the problem holds a running Unit. An unknown problem does.
 func (p DeviceProblem) Holds() bool {
-	return p != "" && p != DeviceWithoutValues && p != DeviceUnproven
+	onlyBlocksStart := p == DeviceWithoutValues || p == DeviceUnproven
+	return p != "" && !onlyBlocksStart
 }
 
 // TagList is the response to a GET of TagsPath, sorted by ControlModule and name.
@@ -401,7 +416,7 @@ func (v *TagValue) Key() TagKey { return TagKey{ControlModule: v.ControlModule, 
 
 // TagInterval summarizes the values of a tag in a TrendInterval, in engineering units. True is 1.
 type TagInterval struct {
-	// Time is the begin of the interval by the runtime's clock.
+	// Time is the beginning of the interval by the runtime's clock.
 	Time time.Time `json:"time"`
 	Min  float64   `json:"min"`
 	Max  float64   `json:"max"`
@@ -442,22 +457,22 @@ type TagEvent struct {
 // TagNumbers are new values with the same source time. They take a twentieth of the space of a TagValue.
 type TagNumbers struct {
 	SourceTime time.Time `json:"sourceTime"`
-	// First is the place of the first tag in the last snapshot, from 0.
+	// First is the index of the first tag in the last snapshot, from 0.
 	First int `json:"first"`
 	// Values has the TagValue.Value of that tag and the next ones, separated by commas. An unchanged tag is empty: "1.5,,true".
 	// One text takes much less time to decode than a list.
 	Values string `json:"values"`
 }
 
-// All returns the place and the value of each changed tag.
+// All returns the index and the value of each changed tag.
 func (n TagNumbers) All() iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
-		place := n.First
+		index := n.First
 		for value := range strings.SplitSeq(n.Values, ",") {
-			if value != "" && !yield(place, value) {
+			if value != "" && !yield(index, value) {
 				return
 			}
-			place++
+			index++
 		}
 	}
 }

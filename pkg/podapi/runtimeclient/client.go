@@ -38,11 +38,11 @@ type Client struct {
 // controllers, use wire.CredentialsOf.
 func New(address, namespace string, credentials wire.Credentials, dial wire.Dial, c clock.Clock) *Client {
 	requests := wire.Client{Peer: "the runtime", URL: "https://" + address, Clock: c}
-	requests.HTTP = wire.HTTPClient(namespace, credentials, dial, false, 0)
+	requests.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{})
 	desiredStates := requests
-	desiredStates.HTTP = wire.HTTPClient(namespace, credentials, dial, true, 0)
+	desiredStates.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{KeepAlive: true})
 	writes := requests
-	writes.HTTP = wire.HTTPClient(namespace, credentials, dial, false, writeTimeout)
+	writes.HTTP = wire.HTTPClient(namespace, credentials, dial, wire.HTTPOptions{Timeout: writeTimeout})
 	return &Client{requests: requests, writes: writes, desiredStates: desiredStates}
 }
 

@@ -155,10 +155,16 @@ func (r *Runtimes) client(ctx context.Context, unit *physical.Unit) (TagClient, 
 		return nil, apierrors.NewTimeoutError("timeout while reading the pod of the Unit's runtime", 0)
 	case err != nil:
 		return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("cannot read the pod of the runtime of unit %s: %v", unit.Name, err))
-	case pod.Status.PodIP == "" || pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil:
+	case !isServing(pod):
 		return nil, unreachable(unit, "its pod "+name+" is not running")
 	}
 	return r.dial(unit.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(runtimeapi.Port))), nil
+}
+
+// isServing reports whether the pod of a runtime can accept connections.
+func isServing(pod *corev1.Pod) bool {
+	started := pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != ""
+	return started && pod.DeletionTimestamp == nil
 }
 
 // checkUnit returns an error if the runtime still has a deleted Unit with the same name.

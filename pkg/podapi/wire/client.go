@@ -101,16 +101,23 @@ func (c Client) Do(request *http.Request) (io.ReadCloser, error) {
 	defer func() { _ = response.Body.Close() }()
 	text, _ := io.ReadAll(io.LimitReader(response.Body, maxError))
 	refusal := &Error{}
-	if json.Unmarshal(text, refusal) == nil && refusal.Code == response.StatusCode && refusal.Error() != "" {
+	decoded := json.Unmarshal(text, refusal) == nil && refusal.Error() != ""
+	if decoded && refusal.Code == response.StatusCode {
 		return nil, refusal
 	}
 	return nil, &StatusError{Peer: c.Peer, Code: response.StatusCode, Body: string(text[:min(len(text), maxShown)])}
 }
 
-// HTTPClient returns a client that connects only to peers of the namespace. It reads the credentials again for every connection. With keep,
-// it keeps two connections to each peer between requests, because a runtime reads conditions and other tags concurrently. timeout is how
-// long a peer may take to respond; the default is 5 s.
-func HTTPClient(namespace string, credentials Credentials, dial Dial, keep bool, timeout time.Duration) *http.Client {
+// HTTPOptions are the optional settings of HTTPClient.
+type HTTPOptions struct {
+	// KeepAlive keeps two connections to each peer between requests, because a runtime reads conditions and other tags concurrently.
+	KeepAlive bool
+	// Timeout is how long a peer may take to respond. The default is 5 s.
+	Timeout time.Duration
+}
+
+// HTTPClient returns a client that connects only to peers of the namespace. It reads the credentials again for every connection.
+func HTTPClient(namespace string, credentials Credentials, dial Dial, options HTTPOptions) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
 			DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -120,10 +127,10 @@ func HTTPClient(namespace string, credentials Credentials, dial Dial, keep bool,
 				}
 				return conn, nil
 			},
-			ResponseHeaderTimeout:  cmp.Or(timeout, connectTimeout),
-			ExpectContinueTimeout:  cmp.Or(timeout, connectTimeout),
+			ResponseHeaderTimeout:  cmp.Or(options.Timeout, connectTimeout),
+			ExpectContinueTimeout:  cmp.Or(options.Timeout, connectTimeout),
 			MaxResponseHeaderBytes: 16 << 10,
-			DisableKeepAlives:      !keep,
+			DisableKeepAlives:      !options.KeepAlive,
 			MaxIdleConnsPerHost:    2,
 			IdleConnTimeout:        idleTimeout,
 			DisableCompression:     true,

@@ -92,6 +92,8 @@ func IsCertificateError(err error) bool {
 		theirs tls.AlertError
 		remote *net.OpError
 	)
-	refusedByPeer := errors.As(err, &remote) && remote.Op == "remote error"
-	return errors.As(err, &ours) || errors.As(err, &theirs) || refusedByPeer
+	refusedByUs := errors.As(err, &ours)
+	remoteError := errors.As(err, &remote) && remote.Op == "remote error"
+	refusedByPeer := remoteError || errors.As(err, &theirs)
+	return refusedByUs || refusedByPeer
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// MaxWatches limits the clients that watch one path.
+	// MaxWatches limits the clients that watch one path. So watches of tags cannot take the slots of the controllers.
 	MaxWatches = 64
 	// MaxRequest is the maximum size of a request in bytes.
 	MaxRequest = 1 << 20

@@ -71,6 +71,7 @@ func receive[T any](ctx context.Context, c Client, body io.ReadCloser, limit int
 		case <-timer.C():
 			return &StaleError{Peer: c.Peer, Silence: StaleAfter}
 		case err := <-ended:
+			// The deferred function also waits for this result.
 			ended <- err
 			if ctx.Err() != nil {
 				return ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,7 +68,8 @@ func IsFrom(r *http.Request, uri string) bool {
 
 // CertificateExpired reports whether the client's certificate has expired. A stream must not outlive it.
 func CertificateExpired(r *http.Request, now time.Time) bool {
-	return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && now.After(r.TLS.PeerCertificates[0].NotAfter)
+	hasCertificate := r.TLS != nil && len(r.TLS.PeerCertificates) > 0
+	return hasCertificate && now.After(r.TLS.PeerCertificates[0].NotAfter)
 }
 
 // PeerError means that the peer's certificate is valid but not for an allowed peer.
@@ -118,7 +120,7 @@ func FileCredentials(dir string, onError func(error)) Credentials {
 				return err
 			}
 		}
-		if certificate != nil && bytes.Equal(now[0], read[0]) && bytes.Equal(now[1], read[1]) && bytes.Equal(now[2], read[2]) {
+		if certificate != nil && slices.EqualFunc(now[:], read[:], bytes.Equal) {
 			return nil
 		}
 		c, p, err := parse(now[0], now[1], now[2])

@@ -31,7 +31,8 @@ const (
 	startPoll = 250 * time.Millisecond
 )
 
-// scope collects the addresses that the probe examines. They come only from stored objects.
+// scope collects the addresses for an examination, in which the probe tries reads to find the quirks of a device. The reads can block the
+// line, the connection that all devices behind one gateway share. The addresses come only from stored objects.
 type scope struct {
 	channels plantconfig.Channels
 	keys     []groupKey
@@ -82,7 +83,9 @@ func (r *Reader) examine(ctx context.Context, module *physical.IOModule, address
 func (r *Reader) awaitStart(ctx context.Context, units sets.Set[types.NamespacedName]) string {
 	for wire.Sleep(ctx, clock.RealClock{}, startPoll) {
 		for key := range units {
-			if unit, err := r.unitOf(ctx, key); ctx.Err() == nil && (err != nil || canBeHeld(unit)) {
+			unit, err := r.unitOf(ctx, key)
+			mayHaveStarted := err != nil || canBeHeld(unit)
+			if ctx.Err() == nil && mayHaveStarted {
 				return key.Name
 			}
 		}
@@ -115,7 +118,9 @@ func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope
 		}
 		for tag := range config.AllTags(specs) {
 			period := ptr.Deref(tag.Period, metav1.Duration{Duration: plantconfig.DefaultPeriod}).Duration
-			urgent := specs[tag.IOModule] != nil && (compared[tag.TagKey] || tag.Role == physical.TagRoleWatchdog)
+			onLine := specs[tag.IOModule] != nil
+			holdsIfLate := compared[tag.TagKey] || tag.Role == physical.TagRoleWatchdog
+			urgent := onLine && holdsIfLate
 			switch {
 			case !urgent:
 			case !canBeHeld(unit):
@@ -146,7 +151,10 @@ func (r *Reader) unitOf(ctx context.Context, key types.NamespacedName) (*physica
 
 func canBeHeld(unit *physical.Unit) bool {
 	state := isa88.State(unit.Status.State)
-	return state != "" && state != isa88.Held && isa88.Active(state)
+	if state == "" || state == isa88.Held {
+		return false
+	}
+	return isa88.Active(state)
 }
 
 func couldHold(unit string) *quirk.Finding {

@@ -18,7 +18,7 @@ type limiter struct {
 
 func newLimiter() *limiter { return &limiter{byNamespace: map[string]int{}} }
 
-// acquire reserves a place if one is free. The caller must call release once.
+// acquire reserves a slot if one is free. The caller must call release once.
 func (l *limiter) acquire(namespace string) (release func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

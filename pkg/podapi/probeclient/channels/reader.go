@@ -139,10 +139,16 @@ func (r *Reader) probe(ctx context.Context, module *physical.IOModule) (string, 
 		return "", apierrors.NewTimeoutError("timeout while reading the probe's pod", retryAfter)
 	case err != nil:
 		return "", apierrors.NewServiceUnavailable(fmt.Sprintf("the probe's pod could not be read: %v", err))
-	case pod.Status.PodIP == "" || pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil:
+	case !isServing(pod):
 		return "", unavailable(module, "its probe, pod "+name+", is not running")
 	}
 	return net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(probeapi.Port)), nil
+}
+
+// isServing reports whether the pod of a probe can accept connections.
+func isServing(pod *corev1.Pod) bool {
+	started := pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != ""
+	return started && pod.DeletionTimestamp == nil
 }
 
 func unavailable(module *physical.IOModule, reason string) error {
@@ -198,8 +204,11 @@ func (r *Reader) simulated(
 	from := 0
 	all := spec.Channels
 	if query.Continue != "" {
-		text, valid := strings.CutPrefix(query.Continue, declaredToken)
-		if from, err = strconv.Atoi(text); !valid || err != nil || from < 0 || from > len(all) {
+		text, hasPrefix := strings.CutPrefix(query.Continue, declaredToken)
+		from, err = strconv.Atoi(text)
+		wellFormed := hasPrefix && err == nil
+		inRange := 0 <= from && from <= len(all)
+		if !wellFormed || !inRange {
 			return nil, apierrors.NewBadRequest(
 				fmt.Sprintf("continue=%q must be the value from an earlier page of this IOModule", query.Continue))
 		}
@@ -292,7 +301,7 @@ func channel(module *physical.IOModule, info driver.ChannelInfo) physical.Module
 	return out
 }
 
-// text limits a probe's text to 1024 bytes, and replaces its control characters. It removes nothing without a mark.
+// text limits a probe's text to 1024 bytes, and replaces its control characters. A shortened text ends with "…".
 func text(raw string) string {
 	const limit = 1024
 	const more = "…"

@@ -70,12 +70,12 @@ func (l *link) as(token oauth2.TokenSource, namespace string) (frontend.Target, 
 // concurrency limit.
 type reviewer struct {
 	cluster        Cluster
-	hosts, issuers *shares
+	hosts, issuers *semaphores
 	link           atomic.Pointer[link]
 }
 
 func newReviewer(cluster Cluster) *reviewer {
-	return &reviewer{cluster: cluster, hosts: newShares(maxReviewsOfHost), issuers: newShares(maxReviewsOfIssuer)}
+	return &reviewer{cluster: cluster, hosts: newSemaphores(maxReviewsOfHost), issuers: newSemaphores(maxReviewsOfIssuer)}
 }
 
 // userOf returns the name that the cluster gives to the owner of a token, which came with a request.

@@ -5,22 +5,22 @@ import (
 	"sync"
 )
 
-// shares is a semaphore for each group, such as a client address. It limits the calls that a group has in progress. Further calls wait.
-type shares struct {
+// semaphores has a semaphore for each group, such as a client address. It limits the calls that a group has in progress. Further calls wait.
+type semaphores struct {
 	limit int
 
 	mu     sync.Mutex
-	groups map[string]*share
+	groups map[string]*semaphore
 }
 
-type share struct {
+type semaphore struct {
 	slots chan struct{}
 	// calls includes those that wait.
 	calls int
 }
 
 // run makes a call as soon as its group has a free slot. It returns the error of the call, or that of the context.
-func (s *shares) run(ctx context.Context, group string, call func() error) error {
+func (s *semaphores) run(ctx context.Context, group string, call func() error) error {
 	slots := s.count(group, 1)
 	defer s.count(group, -1)
 	select {
@@ -33,12 +33,12 @@ func (s *shares) run(ctx context.Context, group string, call func() error) error
 }
 
 // count changes the number of calls of a group, and returns its slots.
-func (s *shares) count(group string, change int) chan struct{} {
+func (s *semaphores) count(group string, change int) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := s.groups[group]
 	if found == nil {
-		found = &share{slots: make(chan struct{}, s.limit)}
+		found = &semaphore{slots: make(chan struct{}, s.limit)}
 		s.groups[group] = found
 	}
 	if found.calls += change; found.calls == 0 {
@@ -47,4 +47,4 @@ func (s *shares) count(group string, change int) chan struct{} {
 	return found.slots
 }
 
-func newShares(limit int) *shares { return &shares{limit: limit, groups: map[string]*share{}} }
+func newSemaphores(limit int) *semaphores { return &semaphores{limit: limit, groups: map[string]*semaphore{}} }

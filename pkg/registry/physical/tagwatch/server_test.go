@@ -245,7 +245,7 @@ func TestLargeUnitArrivesInParts(t *testing.T) {
 // Req: R-01
 func TestWatchesAboveTheBoundGet429(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server := NewServer(newPlant(2, 5), Limits{Memory: 12 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
+		server := NewServer(newPlant(2, 5), Limits{Memory: 21 * watchOverhead, ValuesPerSecond: 100_000}, clock.RealClock{})
 		fill := func(userName string) (clients []*client) {
 			for {
 				c, err := open(t, server, userName)
@@ -349,7 +349,7 @@ func TestHostileRuntimeEndsOnlyItsWatches(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				server := NewServer(test.runtime, Limits{Memory: 12 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
+				server := NewServer(test.runtime, Limits{Memory: 10 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
 				var last watch.Event
 				for last = range mustOpen(t, server).ResultChan() {
 				}

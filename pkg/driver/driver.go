@@ -24,7 +24,7 @@ type Device interface {
 	// Read reads channels in as few requests as the protocol allows, and returns one sample for each, in the same order. It returns an
 	// error and no samples if the link fails. A Sample's Err concerns only its channel. Samples prove that the device responded if one has
 	// a Good or Uncertain status, or an Err with Answered. Invalid channels are reported without asking the device. The caller must not
-	// change the slice later. Each value is requested during the call, unless it has Options.Schedule.
+	// change the slice later. Each value is requested during the call, unless it has ReadOptions.Schedule.
 	Read(ctx context.Context, channels []Channel) ([]Sample, error)
 
 	// Write writes one raw value of the channel's data type. It never sends the value twice. After an error, MaybeDone reports whether the

@@ -32,12 +32,12 @@ const (
 	MaxPending   = 10 * time.Second
 )
 
-// ReadUntilSettled reads channels, and reads pending ones again while ctx has time, unless it has Options.WithoutWaiting.
+// ReadUntilSettled reads channels, and reads pending ones again while ctx has time, unless it has ReadOptions.WithoutWaiting.
 func ReadUntilSettled(
 	ctx context.Context, channels []Channel, read func(context.Context, []Channel) ([]Sample, error),
 ) ([]Sample, error) {
 	samples, err := read(ctx, channels)
-	if err != nil || OptionsOf(ctx).WithoutWaiting {
+	if err != nil || ReadOptionsOf(ctx).WithoutWaiting {
 		return samples, err
 	}
 	end := time.Now().Add(MaxPending)

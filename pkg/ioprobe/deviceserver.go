@@ -13,7 +13,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
@@ -81,7 +80,7 @@ func (p *Probe) serveRead(ctx context.Context, to probeapi.Target, r probeapi.Re
 				maxReaderName, maxPeriod))
 		}
 	}
-	ctx = driver.With(ctx, driver.Options{
+	ctx = driver.WithRead(ctx, driver.ReadOptions{
 		Schedule: r.Schedule, WithoutSubscription: r.WithoutSubscription, WithoutWaiting: r.WithoutWaiting,
 	})
 	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
@@ -118,7 +117,7 @@ func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Cont
 	return func(w http.ResponseWriter, r *http.Request) {
 		// A client sends the body of a write only when the probe asks for it. So a write is never older than this time.
 		working := &progress{lastSign: time.Now()}
-		ctx := driver.With(r.Context(), driver.Options{Wanted: working.awaited})
+		ctx := driver.WithWriteGuard(r.Context(), working.awaited)
 		slots := limit.ordinary
 		decode := json.Unmarshal
 		if r.Header.Get(probeapi.HoldHeader) == "true" {
@@ -238,7 +237,7 @@ func callAsReader[A any](
 	}
 	defer leave()
 	defer func() { err = replacingErrorIfEnded(s, err) }()
-	if !driver.OptionsOf(ctx).Once {
+	if driver.ReadOptionsOf(ctx).Purpose == driver.ForUnit {
 		s.lastUnitRead.Store(new(s.clock.Now()))
 	}
 	return asReader(ctx, s, do)
@@ -289,7 +288,7 @@ func (p *Probe) readValues(ctx context.Context, page *probeapi.ChannelPage) []re
 		}
 	}
 	p.mu.Unlock()
-	return reading.Channels(driver.With(ctx, driver.Options{Once: true}), p.options.Clock, &spec, page.Items, portion,
+	return reading.Channels(driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForUser}), p.options.Clock, &spec, page.Items, portion,
 		func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 			return p.readDevice(ctx, probeapi.Target{UID: page.UID}, channels)
 		})
@@ -304,7 +303,7 @@ func (s *supervisor) readByUnits() bool {
 // readDevice reads channels over the connection that supervises the device. Others may use that while a subscription begins.
 func (p *Probe) readDevice(ctx context.Context, to probeapi.Target, channels []driver.Channel) ([]driver.Sample, error) {
 	return driver.ReadUntilSettled(ctx, channels, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-		return callAsReader(driver.With(ctx, driver.Options{WithoutWaiting: true}), p, to, readOf(channels))
+		return callAsReader(driver.WithRead(ctx, driver.ReadOptions{WithoutWaiting: true}), p, to, readOf(channels))
 	})
 }
 
@@ -330,7 +329,7 @@ func (p *Probe) writeShared(ctx context.Context, to probeapi.Target, r probeapi.
 		return refused
 	}
 	defer done()
-	if err := call.MayWrite(ctx); err != nil {
+	if err := driver.MayWrite(ctx); err != nil {
 		return err
 	}
 	defer s.Recover(&err)

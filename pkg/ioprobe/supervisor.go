@@ -99,7 +99,7 @@ func (s *supervisor) run(ctx, measuring context.Context) {
 
 // followHeartbeat reads the device's heartbeat until ctx ends. It only informs users, so it has no priority over the reads of Units.
 func (s *supervisor) followHeartbeat(ctx context.Context) {
-	ctx = driver.With(ctx, driver.Options{Once: true, WithoutWaiting: true})
+	ctx = driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForUser, WithoutWaiting: true})
 	s.FollowHeartbeat(ctx, func(ctx context.Context, c []driver.Channel) ([]driver.Sample, error) {
 		return asReader(ctx, s, readOf(c))
 	})

@@ -250,7 +250,7 @@ func (r resolver) writtenBy(controlModule *v1alpha1.ControlModule) []*output {
 		add := func(outputs []driver.Output, rewrittenBy string) {
 			for _, written := range outputs {
 				all = append(all, &output{
-					location:      location{controlModule.Namespace, device, written.Place},
+					location:      location{controlModule.Namespace, device, written.Location},
 					Output:        written,
 					controlModule: controlModule,
 					tag:           i,

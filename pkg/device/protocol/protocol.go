@@ -49,7 +49,7 @@ type Protocol struct {
 	ReportsProperties bool
 	// ReportsState is true if a check may show a failure or a stopped program. Only status.reportsMode shows what one device does.
 	ReportsState bool
-	// Subscribes is true if the driver can answer repeated reads from a subscription. See driver.Options.Schedule.
+	// Subscribes is true if the driver can answer repeated reads from a subscription. See driver.ReadOptions.Schedule.
 	Subscribes bool
 	// ValueTime is the measured CPU time in which a runtime reads one of many values. It decides the requests of its pod.
 	ValueTime time.Duration

@@ -169,7 +169,7 @@ func s7Blocks(spec *v1alpha1.IOModuleSpec) quirk.Blocks {
 		PerRequest: s7.MaxItems,
 		Locate: func(channel driver.Channel) (quirk.Span, bool) {
 			v, err := address.Resolve(channel)
-			area := address.Place{Area: v.Area, Block: v.Block}.String()
+			area := address.Position{Area: v.Area, Block: v.Block}.String()
 			return quirk.Span{Area: area, First: v.Offset, Count: v.Size, Limit: quirk.Setting{Value: s7.MaxReadBytes}}, err == nil
 		},
 	}

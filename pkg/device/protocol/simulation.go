@@ -19,7 +19,7 @@ var simulationRow = Protocol{
 	AddressKey:      func(_ *v1alpha1.IOModuleSpec, text string) string { return text },
 	PartAddress:     appendPart,
 	Outputs: func(_ *v1alpha1.IOModuleSpec, channel driver.Channel) ([]driver.Output, error) {
-		return []driver.Output{{Place: channel.Address}}, nil
+		return []driver.Output{{Location: channel.Address}}, nil
 	},
 	Memory:            nil,
 	Registers:         nil,

@@ -55,7 +55,7 @@ func Channels(
 	started := c.Now()
 	if protocol.Subscribes(module) && len(points) > portion {
 		// The subscriptions of all portions begin together. The next read reports an error again.
-		_, _ = read(driver.With(ctx, driver.Options{WithoutWaiting: true}), NewBatch(points).Channels)
+		_, _ = read(driver.WithRead(ctx, driver.ReadOptions{WithoutWaiting: true}), NewBatch(points).Channels)
 	}
 	failed := (*Result)(nil)
 	for from := 0; from < len(points); from += portion {

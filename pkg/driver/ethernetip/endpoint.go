@@ -13,7 +13,6 @@ import (
 	"github.com/danomagnum/gologix"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
 
@@ -188,7 +187,7 @@ func (e *endpoint) run(ctx context.Context, d *device, q exchange) error {
 
 // send connects if necessary and runs an exchange. The device may have closed an unused connection. Only then does send try once more.
 func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Error {
-	timeout := call.Timeout(ctx, d.Timeout)
+	timeout := driver.RequestTimeout(ctx, d.Timeout)
 	deadline := time.Now().Add(timeout)
 	// step returns the deadline of the next request. For a hold, connecting does not use up the time of the later requests.
 	step := func() time.Time {
@@ -212,7 +211,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 				}
 			}
 			if q.writes {
-				if err = call.MayWrite(ctx); err != nil {
+				if err = driver.MayWrite(ctx); err != nil {
 					return err
 				}
 			}

@@ -12,7 +12,6 @@ import (
 	"github.com/goburrow/modbus"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
 
@@ -191,7 +190,7 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 		err := e.attempt(ctx, d, q)
 		deadline, limited := ctx.Deadline()
 		tooLate := limited && time.Until(deadline) < listenPeriod+min(d.timeout, defaultTimeout)/2
-		delaysHold := q.precaution && driver.OptionsOf(ctx).Hold && time.Since(started)+2*listenPeriod > call.Timeout(ctx, d.timeout)
+		delaysHold := q.precaution && driver.OptionsOf(ctx).Hold && time.Since(started)+2*listenPeriod > driver.RequestTimeout(ctx, d.timeout)
 		if !errors.Is(err, errMustWait) || tooLate || delaysHold || sleep(ctx, listenPeriod) != nil {
 			return err
 		}
@@ -237,7 +236,7 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 	cancel := context.CancelFunc(func() {})
 	if deadline, ok := ctx.Deadline(); ok {
 		// With less than its full time, the request could time out although the device works.
-		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(call.Timeout(ctx, d.timeout), time.Until(deadline)/2)))
+		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(driver.RequestTimeout(ctx, d.timeout), time.Until(deadline)/2)))
 	}
 	defer cancel()
 	hopeless := func() bool {
@@ -341,7 +340,7 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	risky := !d.unit.responsive || (q.optional && !q.proven)
 	return line.Request{
 		Class:   line.ClassOf(ctx, q.writes, suspect),
-		Timeout: call.Timeout(ctx, d.timeout) + e.pause(),
+		Timeout: driver.RequestTimeout(ctx, d.timeout) + e.pause(),
 		Usual:   d.cost,
 		Misses:  d.unit.misses,
 		AskedAt: d.unit.askedAt,
@@ -356,10 +355,10 @@ func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) tim
 	defer e.mu.Unlock()
 	if e.framing == FramingRTU {
 		// In Modbus RTU, a reply after a short slot would delay the next requests of its unit.
-		return call.Timeout(ctx, d.timeout)
+		return driver.RequestTimeout(ctx, d.timeout)
 	}
 	if d.unit.slow || driver.OptionsOf(ctx).Hold {
-		return cmp.Or(trial, call.Timeout(ctx, d.timeout))
+		return cmp.Or(trial, driver.RequestTimeout(ctx, d.timeout))
 	}
 	timeout := e.tolerableTimeout(d)
 	if !d.unit.suspect && !e.liveness.inDoubt {

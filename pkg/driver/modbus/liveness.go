@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 // liveness shows whether any unit behind an endpoint responds.
@@ -81,7 +80,7 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 	case driver.IsSilence(err) && !q.optional:
 		d.unit.responsive = false
 		d.unit.misses++
-		d.unit.responsiveToHolds = d.unit.responsiveToHolds && call.Timeout(ctx, d.timeout) < defaultTimeout
+		d.unit.responsiveToHolds = d.unit.responsiveToHolds && driver.RequestTimeout(ctx, d.timeout) < defaultTimeout
 	}
 }
 

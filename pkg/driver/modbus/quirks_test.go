@@ -32,7 +32,7 @@ func remedies(t *testing.T, c Config) string {
 	}
 	_, _ = d.Channels(t.Context(), 0)
 	time.Sleep(time.Second)
-	_, _ = d.Read(driver.With(t.Context(), driver.Options{Once: true}), c.Channels)
+	_, _ = d.Read(driver.WithRead(t.Context(), driver.ReadOptions{Purpose: driver.ForUser}), c.Channels)
 	var text strings.Builder
 	for _, f := range d.(quirk.Observer).Quirks() {
 		text.WriteString(f.Remedy + "\n")

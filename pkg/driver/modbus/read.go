@@ -144,7 +144,7 @@ type channelRead struct {
 // Read implements driver.Device. It reads adjacent channels of a table in one request. If the device refuses that, Read splits the request,
 // down to single channels, and remembers the split for a while.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	if !driver.OptionsOf(ctx).Once {
+	if driver.ReadOptionsOf(ctx).Purpose == driver.ForUnit {
 		d.endpoint.recordUse(d)
 	}
 	return d.readTracked(ctx, channels, d.tracker)

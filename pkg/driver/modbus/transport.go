@@ -11,7 +11,6 @@ import (
 	"github.com/goburrow/modbus"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
 
@@ -108,7 +107,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			return driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
 		}
 		if q.writes {
-			if err := call.MayWrite(ctx); err != nil {
+			if err := driver.MayWrite(ctx); err != nil {
 				return err
 			}
 		}
@@ -130,7 +129,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 		}
 		cutShort := errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) < slot*9/10
 		if cutShort && !q.writes && !errors.Is(err, errNotModbus) {
-			e.afterFailure(call.Timeout(ctx, d.timeout), untouched, err)
+			e.afterFailure(driver.RequestTimeout(ctx, d.timeout), untouched, err)
 			return &driver.Error{
 				Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no time for a response: the line to %s was busy", e.address),
 			}
@@ -141,7 +140,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 		} else if size, ok := errors.AsType[*sizeError](err); ok {
 			failure = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: size}
 		} else if !ambiguous {
-			e.afterFailure(call.Timeout(ctx, d.timeout), untouched, err)
+			e.afterFailure(driver.RequestTimeout(ctx, d.timeout), untouched, err)
 		}
 		if !q.optional && !errors.Is(ctx.Err(), context.Canceled) {
 			e.recordResult(d, slot, time.Since(sent), failure)

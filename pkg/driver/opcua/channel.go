@@ -20,7 +20,6 @@ import (
 	"github.com/gopcua/opcua/uasc"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 const (
@@ -398,7 +397,7 @@ func (c *channel) close() {
 // request sends a request and returns its reply after the header. The error is a ua.StatusCode if the server returned one, and otherwise an
 // error of the link.
 func (c *channel) request(ctx context.Context, request any, timeout time.Duration) (*decoder, error) {
-	return c.exchange(ctx, "MSG", request, c.authentication, call.Timeout(ctx, timeout))
+	return c.exchange(ctx, "MSG", request, c.authentication, driver.RequestTimeout(ctx, timeout))
 }
 
 func (c *channel) exchange(ctx context.Context, kind string, request any, session *ua.NodeID, timeout time.Duration) (*decoder, error) {

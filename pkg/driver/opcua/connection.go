@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 const (
@@ -382,7 +381,7 @@ func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Dur
 // do calls f with the session, within timeout in total. The session may be outdated, or the server may have closed it. Only then, and only
 // if f is repeatable, do calls f again with a new session.
 func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable bool, f func(context.Context, *session) error) error {
-	timeout = call.Timeout(ctx, timeout)
+	timeout = driver.RequestTimeout(ctx, timeout)
 	if driver.OptionsOf(ctx).Hold {
 		if err := c.connectForHold(ctx, timeout); err != nil {
 			return err

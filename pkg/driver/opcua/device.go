@@ -12,7 +12,6 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
@@ -207,7 +206,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 			}
 			request.node = at.node
 		}
-		if err := call.MayWrite(ctx); err != nil {
+		if err := driver.MayWrite(ctx); err != nil {
 			return err
 		}
 		d.connection.monitor.expectChange(request.attribute)

@@ -193,7 +193,7 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 		return nil
 	}
 	// Only the types of the values matter.
-	samples, err := d.Read(driver.With(ctx, driver.Options{WithoutSubscription: true}), channels)
+	samples, err := d.Read(driver.WithRead(ctx, driver.ReadOptions{WithoutSubscription: true}), channels)
 	if err != nil {
 		return err
 	}

@@ -165,7 +165,7 @@ func TestDownloadBetweenTwoRequestsIsNoticed(t *testing.T) {
 				}
 				return execute()
 			})
-			ctx := driver.With(t.Context(), driver.Options{WithoutSubscription: true})
+			ctx := driver.WithRead(t.Context(), driver.ReadOptions{WithoutSubscription: true})
 			var last any
 			for range 5 {
 				if samples, err := p.device.Read(ctx, []driver.Channel{{Address: opcuatest.NodeID("V0.Level")}}); err == nil {

@@ -177,7 +177,7 @@ func (m *monitor) startWorker() {
 
 // readerOf returns the reader of a call. It begins again if a namespace has changed. The caller holds mu.
 func (m *monitor) readerOf(ctx context.Context, d *device) *caller {
-	schedule := driver.OptionsOf(ctx).Schedule
+	schedule := driver.ReadOptionsOf(ctx).Schedule
 	key := readerKey{d, schedule.Reader}
 	bound, _ := d.observe(m.session)
 	r := m.readers[key]
@@ -197,7 +197,7 @@ func (m *monitor) serve(
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &caller{}
-	if s == m.session && len(m.items) > 0 && !driver.OptionsOf(ctx).WithoutSubscription {
+	if s == m.session && len(m.items) > 0 && !driver.ReadOptionsOf(ctx).WithoutSubscription {
 		r = m.readerOf(ctx, d)
 	}
 	now := time.Now()
@@ -298,7 +298,7 @@ type readResult struct {
 
 // admit monitors the values of a Read request, and replaces the samples that may be old.
 func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt time.Time, results []readResult, samples []driver.Sample) {
-	if len(results) == 0 || driver.OptionsOf(ctx).WithoutSubscription {
+	if len(results) == 0 || driver.ReadOptionsOf(ctx).WithoutSubscription {
 		return
 	}
 	m.mu.Lock()

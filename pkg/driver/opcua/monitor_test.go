@@ -15,7 +15,7 @@ import (
 
 // poll reads like the reader of a condition.
 func (p *plant) poll() ([]driver.Sample, error) {
-	return p.device.Read(driver.With(p.t.Context(), driver.Options{
+	return p.device.Read(driver.WithRead(p.t.Context(), driver.ReadOptions{
 		Schedule: driver.Schedule{Reader: "unit", Period: time.Second, Polled: true},
 	}), p.channels)
 }

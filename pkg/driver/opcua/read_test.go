@@ -104,7 +104,7 @@ func TestReadUsesFewRequests(t *testing.T) {
 					channels = append(channels, driver.Channel{Name: "c", Address: fmt.Sprintf("nsu=urn:plant;s=%d", i)})
 				}
 				for round := range 3 {
-					samples, err := dev.Read(driver.With(t.Context(), driver.Options{WithoutSubscription: true}), channels)
+					samples, err := dev.Read(driver.WithRead(t.Context(), driver.ReadOptions{WithoutSubscription: true}), channels)
 					require.NoError(t, err)
 					require.Len(t, samples, c.n)
 					for i, s := range samples {

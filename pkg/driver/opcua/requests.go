@@ -12,7 +12,6 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 const (
@@ -181,8 +180,9 @@ func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, inde
 // One dead PLC behind a gateway holds up a whole request, and only the gateway knows which nodes are its own. So if a request is overdue
 // while the server answers others, its nodes are read singly. Those without a response stall.
 func (d *device) readAttributes(ctx context.Context, s *session, all []attribute) (samples []sample, ordered bool, err error) {
-	options := driver.OptionsOf(ctx)
-	r := &nodeReader{connection: d.connection, session: s, timeout: call.Timeout(ctx, d.timeout), began: time.Now(), trial: options.Trial}
+	options := driver.ReadOptionsOf(ctx)
+	r := &nodeReader{connection: d.connection, session: s, timeout: driver.RequestTimeout(ctx, d.timeout), began: time.Now()}
+	r.trial = options.Purpose == driver.ForExamination
 	// The values must arrive before the previous ones are three periods old.
 	r.patience = min(r.timeout, cmp.Or(options.Schedule.Period, r.timeout)) / 2
 	r.patience = min(r.timeout, max(r.patience, 2*r.stalls.recordDuration(0)))

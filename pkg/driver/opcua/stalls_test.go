@@ -89,7 +89,7 @@ func (p *plant) followDeath(g gateway, dead map[string]bool, period time.Duratio
 		return dead[node.StringID()] && time.Since(began) > diesAt && time.Since(began) < returnsAt
 	}))
 	defer time.Sleep(g.wait)
-	ctx := driver.With(p.t.Context(), driver.Options{Schedule: driver.Schedule{Reader: "unit", Period: period, Polled: true}})
+	ctx := driver.WithRead(p.t.Context(), driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: period, Polled: true}})
 	goodAt := map[string]time.Duration{}
 	for now := time.Duration(0); now < returnsAt+backWithin+time.Second; now = time.Since(began) {
 		samples, err := p.device.Read(ctx, p.channels)
@@ -174,7 +174,7 @@ func TestLateNodeDoesNotWaitBehindDeadOnes(t *testing.T) {
 		p.pollFor(3)
 		slow.Store(true)
 		fast := driver.Schedule{Reader: "fast", Period: 200 * time.Millisecond, Polled: true}
-		samples, err := p.device.Read(driver.With(t.Context(), driver.Options{Schedule: fast}), p.channels)
+		samples, err := p.device.Read(driver.WithRead(t.Context(), driver.ReadOptions{Schedule: fast}), p.channels)
 		require.NoError(t, err)
 		assert.True(t, samples[0].Pending(), "it is not Bad before the timeout")
 		slow.Store(false)

@@ -76,7 +76,7 @@ func (p *plant) onMessage(change func(*ua.PublishResponse) bool) {
 }
 
 func (p *plant) readAs(reader string, period time.Duration) []driver.Sample {
-	samples, err := p.device.Read(driver.With(p.t.Context(), driver.Options{
+	samples, err := p.device.Read(driver.WithRead(p.t.Context(), driver.ReadOptions{
 		Schedule: driver.Schedule{Reader: reader, Period: period},
 	}), p.channels)
 	require.NoError(p.t, err)
@@ -184,8 +184,8 @@ func TestLazyServerNeverGivesOldValueAsGood(t *testing.T) {
 	for name, ctx := range map[string]context.Context{
 		"once":      context.Background(),
 		"hold":      driver.With(context.Background(), driver.Options{Hold: true}),
-		"scheduled": driver.With(context.Background(), driver.Options{Schedule: driver.Schedule{Reader: "unit", Period: time.Second}}),
-		"fast": driver.With(context.Background(), driver.Options{
+		"scheduled": driver.WithRead(context.Background(), driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: time.Second}}),
+		"fast": driver.WithRead(context.Background(), driver.ReadOptions{
 			Schedule: driver.Schedule{Reader: "unit", Period: 100 * time.Millisecond},
 		}),
 	} {
@@ -374,7 +374,7 @@ func TestNotificationsMayPrecedeTheirItems(t *testing.T) {
 // Req: F-12
 func TestPolledReaderGetsRequestedValuesAndChanges(t *testing.T) {
 	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
-		ctx := driver.With(t.Context(), driver.Options{Schedule: driver.Schedule{Reader: "unit", Period: time.Second, Polled: true}})
+		ctx := driver.WithRead(t.Context(), driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: time.Second, Polled: true}})
 		_, err := p.device.Read(ctx, p.channels)
 		require.NoError(t, err)
 		time.Sleep(2 * time.Second)

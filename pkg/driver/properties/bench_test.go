@@ -266,7 +266,7 @@ func (b *bench) keepReading(ctx context.Context, tags []*tag, polled bool, opene
 		polled = polled || t.HasRelated()
 	}
 	batch := reading.NewBatch(points)
-	ctx = driver.With(ctx, driver.Options{Schedule: driver.Schedule{Reader: "unit", Period: time.Second, Polled: polled}})
+	ctx = driver.WithRead(ctx, driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: time.Second, Polled: polled}})
 	repeatCall(ctx, benchTime, func(ctx context.Context) time.Duration {
 		start := b.history.now()
 		var samples []driver.Sample

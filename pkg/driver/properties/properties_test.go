@@ -160,7 +160,7 @@ func (r *run) keepReading(ctx context.Context, device driver.Device, points []po
 		start := r.history.now()
 		if reads++; reads%4 != 0 {
 			// A driver with subscriptions may answer these reads from notifications.
-			ctx = driver.With(ctx, driver.Options{Schedule: driver.Schedule{Reader: "unit", Period: r.period}})
+			ctx = driver.WithRead(ctx, driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: r.period}})
 		}
 		samples, err := device.Read(ctx, channels)
 		for i, p := range points {

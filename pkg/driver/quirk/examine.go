@@ -56,7 +56,7 @@ type examination struct {
 
 // Examine returns the quirks that affect the groups. It returns none if the device answers nothing.
 func (x Examiner) Examine(ctx context.Context, groups []Group) []Finding {
-	ctx = driver.With(ctx, driver.Options{Once: true, Trial: true, WithoutSubscription: true})
+	ctx = driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForExamination, WithoutSubscription: true})
 	if x.Blocks.Locate == nil {
 		x.Blocks.PerRequest = listSize
 		x.Blocks.Locate = func(c driver.Channel) (Span, bool) {

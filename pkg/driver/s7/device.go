@@ -23,7 +23,7 @@ type device struct {
 	maxGap   int
 	declared []driver.Channel
 	// checked has the first byte of each readable channel.
-	checked []address.Place
+	checked []address.Position
 	// reads and lists keep ignored requests from delaying the others.
 	reads, lists backoff.Tracker
 	refused      refusedValues
@@ -53,14 +53,14 @@ func resolveSingle(channel driver.Channel) (address.Value, *driver.Error) {
 }
 
 // checkedPlaces validates declared channels, and returns the bytes that a check may read.
-func checkedPlaces(channels []driver.Channel) (places []address.Place, _ error) {
+func checkedPlaces(channels []driver.Channel) (places []address.Position, _ error) {
 	for _, channel := range channels {
 		v, err := resolve(channel)
 		if err != nil {
 			return nil, err
 		}
 		if channel.Access != driver.AccessWrite {
-			places = append(places, v.Place)
+			places = append(places, v.Position)
 		}
 	}
 	return places, nil
@@ -79,12 +79,12 @@ const (
 )
 
 // checkedPlace returns the byte that an alternative of the check reads.
-func (d *device) checkedPlace(alternative int) address.Place {
+func (d *device) checkedPlace(alternative int) address.Position {
 	last := len(d.checked) - 1
 	switch {
 	case last < 0:
 		// Without channels, MB0 shows whether the CPU permits reads.
-		return address.Place{Area: address.Flags}
+		return address.Position{Area: address.Flags}
 	case alternative == checkLastChannel:
 		return d.checked[last]
 	case alternative == checkMiddleChannel:
@@ -144,13 +144,13 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		if err != nil {
 			return err
 		}
-		return parseWrite(response, v.Place)
+		return parseWrite(response, v.Position)
 	}})
 }
 
 // checkText returns an error unless the CPU has a STRING of the channel's length at its address.
 func (d *device) checkText(ctx context.Context, v *address.Value) error {
-	header, err := d.fetchSpan(ctx, span{v.Place, 1}, 0)
+	header, err := d.fetchSpan(ctx, span{v.Position, 1}, 0)
 	if err != nil {
 		return err
 	}

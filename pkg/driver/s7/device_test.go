@@ -73,7 +73,7 @@ func TestUnsafeWritesAreNotSent(t *testing.T) {
 			assert.Error(r, err, c.channel)
 			assert.False(r, driver.MaybeDone(err), c.channel)
 		}
-		unwanted := driver.With(r.Context(), driver.Options{Wanted: func() bool { return false }})
+		unwanted := driver.WithWriteGuard(r.Context(), func() bool { return false })
 		assert.Error(r, r.Write(unwanted, channelAt("MW0", ""), 1))
 		assert.Empty(r, r.requests(s7test.Write))
 		assert.NoError(r, r.Write(r.Context(), textAt(100, 254), strings.Repeat("x", 211)))

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
 
@@ -100,11 +99,11 @@ func (e *endpoint) send(ctx context.Context, timeout time.Duration, q exchange) 
 	}
 	return e.failureOf(q.do(func(request pdu) (pdu, error) {
 		if q.writes {
-			if err := call.MayWrite(ctx); err != nil {
+			if err := driver.MayWrite(ctx); err != nil {
 				return pdu{}, err
 			}
 		}
-		response, err := e.ask(ctx, request, cmp.Or(q.trial, call.Timeout(ctx, timeout)))
+		response, err := e.ask(ctx, request, cmp.Or(q.trial, driver.RequestTimeout(ctx, timeout)))
 		if err == nil && response.errorCode != 0 {
 			return pdu{}, requestError(response.errorCode)
 		}
@@ -151,7 +150,7 @@ func (e *endpoint) connect(ctx context.Context, timeout time.Duration) error {
 	if err != nil {
 		return e.connectError(err)
 	}
-	response, err := e.ask(ctx, setupRequest(), call.Timeout(ctx, timeout))
+	response, err := e.ask(ctx, setupRequest(), driver.RequestTimeout(ctx, timeout))
 	switch {
 	case err != nil:
 		return e.connectError(err)

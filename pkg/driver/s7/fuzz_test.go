@@ -38,8 +38,8 @@ func FuzzResponses(f *testing.F) {
 		}
 		response, _ = parseResponse(setupRequest(), raw)
 		_, _ = parseSetup(response)
-		response, _ = parseResponse(writeBitRequest(address.Place{}, 0, true), raw)
-		_ = parseWrite(response, address.Place{})
+		response, _ = parseResponse(writeBitRequest(address.Position{}, 0, true), raw)
+		_ = parseWrite(response, address.Position{})
 		records, _ := fetchList(listMode, func(request pdu) (pdu, error) { return parseResponse(request, raw) })
 		answerOf(records)
 		identityOf(records, records)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/backoff"
 )
 
@@ -137,7 +136,7 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 		Count: 1,
 		Key:   func(int) string { return fmt.Sprint(id) },
 		Send: func(ctx context.Context, _ int, trial time.Duration) (err error) {
-			records, err = d.readList(ctx, id, cmp.Or(trial, call.Timeout(ctx, d.module.Timeout)))
+			records, err = d.readList(ctx, id, cmp.Or(trial, driver.RequestTimeout(ctx, d.module.Timeout)))
 			if driver.ReasonOf(err) == driver.ReasonNotSupported {
 				return nil
 			}

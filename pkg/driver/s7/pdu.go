@@ -112,7 +112,7 @@ func parseSetup(response pdu) (int, error) {
 
 // span is a range of bytes, which is one item of a read.
 type span struct {
-	address.Place
+	address.Position
 	size int
 }
 
@@ -161,7 +161,7 @@ func parseRead(response pdu, blocks []block) ([]item, error) {
 		switch {
 		case code != itemOK:
 			// A refused item has no data, but many CPUs report a length of 4.
-			items[i].refused = itemError(code, b.Place)
+			items[i].refused = itemError(code, b.Position)
 			continue
 		case transport == transportByte && size%8 == 0:
 			size /= 8
@@ -185,7 +185,7 @@ func parseRead(response pdu, blocks []block) ([]item, error) {
 	return items, nil
 }
 
-func writeBytesRequest(at address.Place, data []byte) pdu {
+func writeBytesRequest(at address.Position, data []byte) pdu {
 	return pdu{
 		kind:       kindJob,
 		parameters: appendAddress([]byte{functionWrite, 1}, typeByte, span{at, len(data)}, 0),
@@ -194,7 +194,7 @@ func writeBytesRequest(at address.Place, data []byte) pdu {
 }
 
 // writeBitRequest lets the CPU change one bit, so that the other bits of the byte stay as the program sets them.
-func writeBitRequest(at address.Place, bit int, on bool) pdu {
+func writeBitRequest(at address.Position, bit int, on bool) pdu {
 	data := []byte{0, transportBit, 0, 1, 0}
 	if on {
 		data[itemHeader] = 1
@@ -203,7 +203,7 @@ func writeBitRequest(at address.Place, bit int, on bool) pdu {
 }
 
 // parseWrite returns the result of writing one item.
-func parseWrite(response pdu, at address.Place) error {
+func parseWrite(response pdu, at address.Position) error {
 	switch {
 	case len(response.parameters) != listHeader || response.parameters[1] != 1 || len(response.data) != 1:
 		return malformed("another number of items")

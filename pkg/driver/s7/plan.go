@@ -59,7 +59,7 @@ func (l limits) join(values []channelValue, refused map[span]time.Time) []block 
 	var blocks []block
 	for i := 0; i < len(values); {
 		first := i
-		b := block{span: span{Place: values[i].Place}, refusedAt: refused[values[i].span()]}
+		b := block{span: span{Position: values[i].Position}, refusedAt: refused[values[i].span()]}
 		for ; i < len(values); i++ {
 			v := &values[i]
 			size := max(b.size, v.Offset-b.Offset+min(v.Size, l.item()))
@@ -76,7 +76,7 @@ func (l limits) join(values []channelValue, refused map[span]time.Time) []block 
 	return blocks
 }
 
-func (v *channelValue) span() span { return span{v.Place, v.Size} }
+func (v *channelValue) span() span { return span{v.Position, v.Size} }
 
 // pack puts blocks into requests, so that each request and its response fit into a PDU.
 func (l limits) pack(blocks []block) [][]block {

@@ -75,7 +75,7 @@ func (r reading) read(ctx context.Context, blocks []block, trial time.Duration) 
 		case len(b.values) == 1:
 			r.refused.add(&b.values[0])
 			r.refuse(refused, b)
-		case time.Since(b.refusedAt) < splitEvery && !driver.OptionsOf(ctx).Once:
+		case time.Since(b.refusedAt) < splitEvery && driver.ReadOptionsOf(ctx).Purpose == driver.ForUnit:
 			r.refuse(refused, b)
 		default:
 			half := len(b.values) / 2
@@ -125,7 +125,7 @@ func (r reading) store(ctx context.Context, b block, data []byte, response uint3
 func (r reading) readLongText(ctx context.Context, v *address.Value, trial time.Duration) (driver.Sample, error) {
 	var texts [2][]byte
 	for i := range texts {
-		for s := (span{Place: v.Place}); len(texts[i]) < v.Size; s.Offset += s.size {
+		for s := (span{Position: v.Position}); len(texts[i]) < v.Size; s.Offset += s.size {
 			s.size = min(r.item(), v.Size-len(texts[i]))
 			part, err := r.fetchSpan(ctx, s, trial)
 			if refused := refusalOf(err); refused != nil {

@@ -40,7 +40,7 @@ func refusalOf(err error) *driver.Error {
 }
 
 // itemError names the usual causes of a refused item. CPUs have no special code for an optimized block.
-func itemError(code byte, at address.Place) *driver.Error {
+func itemError(code byte, at address.Position) *driver.Error {
 	const clearOptimized = `In TIA Portal, check its offsets, and clear "Optimized block access"`
 	inBlock := at.Area == address.DataBlocks
 	switch {

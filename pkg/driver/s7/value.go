@@ -54,18 +54,18 @@ func writeRequest(v address.Value, value any) (pdu, error) {
 	bits, fits := driver.ToBits(v.DataType, value)
 	switch {
 	case v.DataType == driver.Bool && isBool:
-		return writeBitRequest(v.Place, v.Bit, on), nil
+		return writeBitRequest(v.Position, v.Bit, on), nil
 	case v.DataType == driver.String && isText:
 		raw, err := address.EncodeText(text, v.Size-address.TextHeader)
 		if err != nil {
 			return pdu{}, fmt.Errorf("the text %w", err)
 		}
 		v.Offset++
-		return writeBytesRequest(v.Place, append([]byte{byte(len(raw))}, raw...)), nil
+		return writeBytesRequest(v.Position, append([]byte{byte(len(raw))}, raw...)), nil
 	case !fits:
 		return pdu{}, fmt.Errorf("a %s cannot hold %v", v.DataType, value)
 	case v.DataType.BCD():
 		bits = bcd.Encode(bits)
 	}
-	return writeBytesRequest(v.Place, binary.BigEndian.AppendUint64(nil, bits)[8-v.Size:]), nil
+	return writeBytesRequest(v.Position, binary.BigEndian.AppendUint64(nil, bits)[8-v.Size:]), nil
 }

@@ -99,7 +99,7 @@ type IdentifyResponse struct {
 // ReadRequest asks for the values of channels.
 type ReadRequest struct {
 	Channels []Channel `json:"channels"`
-	// Schedule, WithoutSubscription and WithoutWaiting are those of driver.Options. Schedule.Reader is unique among all clients.
+	// Schedule, WithoutSubscription and WithoutWaiting are those of driver.ReadOptions. Schedule.Reader is unique among all clients.
 	Schedule            driver.Schedule `json:"schedule,omitzero"`
 	WithoutSubscription bool            `json:"withoutSubscription,omitempty"`
 	WithoutWaiting      bool            `json:"withoutWaiting,omitempty"`

@@ -39,9 +39,9 @@ func (c *Client) Identify(ctx context.Context, to probeapi.Target) (*probeapi.Id
 	})
 }
 
-// Read reads channels of an IOModule, with the driver.Options of ctx.
+// Read reads channels of an IOModule, with the driver.Options and driver.ReadOptions of ctx.
 func (c *Client) Read(ctx context.Context, to probeapi.Target, channels []probeapi.Channel) (*probeapi.ReadResponse, error) {
-	options := driver.OptionsOf(ctx)
+	options := driver.ReadOptionsOf(ctx)
 	response, err := post[probeapi.ReadResponse](ctx, c, probeapi.ReadPath(to.UID), to.Device, func(milliseconds int64) any {
 		return probeapi.ReadRequest{
 			Channels: channels, TimeoutMilliseconds: milliseconds,

@@ -97,10 +97,10 @@ func (d *remoteDevice) Channels(context.Context, int) (driver.ChannelList, error
 func (d *remoteDevice) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 	ctx, cancel := d.withTimeout(ctx)
 	defer cancel()
-	if schedule := driver.OptionsOf(ctx).Schedule; schedule != (driver.Schedule{}) {
+	if schedule := driver.ReadOptionsOf(ctx).Schedule; schedule != (driver.Schedule{}) {
 		// Other runtimes have readers with the same name.
 		schedule.Reader = d.probe.name + "/" + schedule.Reader
-		ctx = driver.With(ctx, driver.Options{Schedule: schedule})
+		ctx = driver.WithRead(ctx, driver.ReadOptions{Schedule: schedule})
 	}
 	samples := make([]driver.Sample, 0, len(channels))
 	for len(samples) < len(channels) {

@@ -80,7 +80,7 @@ func (a attempt) run(ctx context.Context) error {
 	}
 	if work.hasWrites() && len(work.observed) > 0 {
 		// Find all differences first, so that they are corrected in the declared order.
-		if err := a.read(driver.With(first, driver.Options{WithoutWaiting: true}), work.observed); err != nil {
+		if err := a.read(driver.WithRead(first, driver.ReadOptions{WithoutWaiting: true}), work.observed); err != nil {
 			return err
 		}
 		work = a.work()
@@ -97,7 +97,7 @@ func (a attempt) run(ctx context.Context) error {
 	}
 	if a.route == usualRoute {
 		// The path stays open, so a later attempt gets the values of a new subscription. Writes may become due meanwhile.
-		ctx = driver.With(ctx, driver.Options{WithoutWaiting: true})
+		ctx = driver.WithRead(ctx, driver.ReadOptions{WithoutWaiting: true})
 	}
 	return a.read(ctx, work.reads)
 }
@@ -185,7 +185,7 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 	tags := a.tagsOf(points...)
 	started := a.now()
 	err := a.device.ReadNow(ctx, a.path, tags)
-	postponed := errors.Is(err, driver.ErrPending) && driver.OptionsOf(ctx).WithoutWaiting
+	postponed := errors.Is(err, driver.ErrPending) && driver.ReadOptionsOf(ctx).WithoutWaiting
 	failed := err != nil && !postponed
 	if failed && a.device.CheckNow(driver.With(ctx, driver.Options{Hold: true}), a.path) != nil {
 		return err

@@ -120,5 +120,5 @@ func (d *Device) readProperties(ctx context.Context, tags []*config.Tag) ([]driv
 	for i := range channels {
 		channels[i].WithProperties = true
 	}
-	return d.tryRead(driver.With(ctx, driver.Options{WithoutSubscription: true}), d.Driver, channels)
+	return d.tryRead(driver.WithRead(ctx, driver.ReadOptions{WithoutSubscription: true}), d.Driver, channels)
 }

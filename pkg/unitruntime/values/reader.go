@@ -287,7 +287,7 @@ func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Co
 	}
 	// Such a driver needs the period also if the IOModule has turned subscriptions off.
 	if protocol.Named(d.Module().Spec.Protocol).Subscribes {
-		ctx = driver.With(ctx, driver.Options{Schedule: read.group.driverSchedule()})
+		ctx = driver.WithRead(ctx, driver.ReadOptions{Schedule: read.group.driverSchedule()})
 	}
 	read.started = d.options.Clock.Now()
 	read.err = call(ctx, channels, func(ctx context.Context) (err error) {

@@ -65,12 +65,13 @@ func appendPortion(samples, next []driver.Sample, delay time.Duration) []driver.
 // readPortion reads the first channels on the own connection. It reads all for a hold, and if it must wait for a subscription.
 func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channels []driver.Channel, portion int) ([]driver.Sample, error) {
 	options := driver.OptionsOf(ctx)
+	schedule := driver.ReadOptionsOf(ctx).Schedule
 	ctx = driver.WithoutSchedule(ctx)
-	if !p.subscribes(options) {
+	if !p.subscribes(options, schedule) {
 		if !options.Hold {
 			channels = channels[:min(portion, len(channels))]
 		}
-		ctx = driver.With(ctx, driver.Options{WithoutSubscription: true})
+		ctx = driver.WithRead(ctx, driver.ReadOptions{WithoutSubscription: true})
 	}
 	started := time.Now()
 	samples, err := readAll(ctx, own, channels)
@@ -83,21 +84,21 @@ func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channel
 
 // subscribes reports whether a read takes the second that a subscription needs to begin. Some reads must: a server may refresh only
 // subscribed values, although no check has shown that.
-func (p *sharedPath) subscribes(read driver.Options) bool {
+func (p *sharedPath) subscribes(read driver.Options, schedule driver.Schedule) bool {
 	switch d := p.device; {
 	case !d.Subscribes():
 		return false
 	case d.needsSubscription.Load(), d.HeartbeatInDoubt():
 		return true
-	case !read.Condition, read.Schedule == driver.Schedule{}:
+	case !read.Condition, schedule == driver.Schedule{}:
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last, known := p.subscribedAt[read.Schedule.Reader]
+	last, known := p.subscribedAt[schedule.Reader]
 	due := known && time.Since(last) >= subscribePeriod
 	if due || !known {
-		p.subscribedAt[read.Schedule.Reader] = time.Now()
+		p.subscribedAt[schedule.Reader] = time.Now()
 	}
 	return due
 }

@@ -125,7 +125,7 @@ func TestDiscoveryDescribesChannels(t *testing.T) {
 			continue
 		}
 		channel := driver.Channel{Name: item.Name, Address: item.Address, DataType: item.DataType}
-		_, err := drivertest.ReadOne(driver.With(t.Context(), driver.Options{WithoutSubscription: true}), device, channel)
+		_, err := drivertest.ReadOne(driver.WithRead(t.Context(), driver.ReadOptions{WithoutSubscription: true}), device, channel)
 		assert.NoError(t, err, item.Name)
 	}
 }

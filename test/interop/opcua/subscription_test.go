@@ -29,7 +29,7 @@ func TestSubscriptionDeliversAcrossRestart(t *testing.T) {
 		channels = append(channels, driver.Channel{Address: fmt.Sprint(plant, "s=Flat.", i)})
 		want = append(want, float64(i))
 	}
-	ctx := driver.With(t.Context(), driver.Options{Schedule: driver.Schedule{Reader: "unit", Period: 2 * time.Second}})
+	ctx := driver.WithRead(t.Context(), driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: 2 * time.Second}})
 	patiently := testkit.Within(time.Minute).Every(200 * time.Millisecond)
 
 	awaitNotified := func() {

@@ -253,7 +253,7 @@ func (a Address) BoolOfArray() Address {
 var firstElement = regexp.MustCompile(`\[0+(,0+)*\]`)
 
 func (a Address) output() driver.Output {
-	output := driver.Output{Place: string(a.Path)}
+	output := driver.Output{Location: string(a.Path)}
 	if a.Bit != NoBit {
 		output.Kind = "bit"
 		output.Part = strconv.Itoa(a.Bit)

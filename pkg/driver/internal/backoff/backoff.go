@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 const (
@@ -68,7 +67,7 @@ type failure struct {
 
 // Read sends the requests. Those that failed last time go last, and rest between their trials.
 func (t *Tracker) Read(ctx context.Context, r Requests) error {
-	if driver.OptionsOf(ctx).Trial {
+	if driver.ReadOptionsOf(ctx).Purpose == driver.ForExamination {
 		for i := range r.Count {
 			if err := r.Send(ctx, i, t.Timeout); err != nil {
 				return err
@@ -77,7 +76,7 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 		return nil
 	}
 	order, suspects, retryAt := t.plan(ctx, r)
-	timeout := call.Timeout(ctx, t.Timeout)
+	timeout := driver.RequestTimeout(ctx, t.Timeout)
 	started := time.Now()
 	responds := suspects > 1 || (r.Count > 0 && order[0].count > 0)
 	if responds {

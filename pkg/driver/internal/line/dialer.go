@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 // Dialer opens the connections of one line. Only the holder of the line may use it.
@@ -23,7 +22,7 @@ type Dialer struct {
 // Connect dials within the timeout of an IOModule, and returns the deadline for the first request. It calls onFailure, which may be nil, if
 // the peer is the cause of the error.
 func (d *Dialer) Connect(ctx context.Context, timeout time.Duration, onFailure func(*driver.Error)) (net.Conn, time.Time, error) {
-	timeout = call.Timeout(ctx, timeout)
+	timeout = driver.RequestTimeout(ctx, timeout)
 	suspect := d.Unreachable && !driver.OptionsOf(ctx).Hold
 
 	deadline := time.Now().Add(timeout)

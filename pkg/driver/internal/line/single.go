@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 // Single is a line to one device. All IOModules that share it succeed or fail together.
@@ -52,7 +51,7 @@ type linkFailure struct {
 // Run waits for the line, and runs an exchange.
 func (s *Single) Run(ctx context.Context, m *Module, q Exchange) error {
 	waitingSince := time.Now()
-	timeout := call.Timeout(ctx, m.Timeout)
+	timeout := driver.RequestTimeout(ctx, m.Timeout)
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	waitCtx, cancel := context.WithTimeout(ctx, timeout*3/2)

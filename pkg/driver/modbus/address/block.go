@@ -75,7 +75,7 @@ func (b Block) place(offset int) string { return string(b.Table) + ":" + strconv
 func (b Block) Outputs() []driver.Output {
 	outputs := make([]driver.Output, b.Count)
 	for i := range outputs {
-		outputs[i].Place = b.place(b.Offset + i)
+		outputs[i].Location = b.place(b.Offset + i)
 	}
 	return outputs
 }

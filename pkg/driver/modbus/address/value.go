@@ -286,12 +286,12 @@ func Outputs(channel driver.Channel, addressing Addressing) ([]driver.Output, er
 	var outputs []driver.Output
 	if v.Mask == 0 {
 		for i := range v.Size {
-			outputs = append(outputs, driver.Output{Place: place(i)})
+			outputs = append(outputs, driver.Output{Location: place(i)})
 		}
 	}
 	for bit := range 16 {
 		if v.Mask>>bit&1 == 1 {
-			outputs = append(outputs, driver.Output{Place: place(0), Kind: "bit", Part: strconv.Itoa(bit)})
+			outputs = append(outputs, driver.Output{Location: place(0), Kind: "bit", Part: strconv.Itoa(bit)})
 		}
 	}
 	return outputs, nil

@@ -332,7 +332,7 @@ func Outputs(channel driver.Channel) ([]driver.Output, error) {
 	if err != nil {
 		return nil, err
 	}
-	output := driver.Output{Place: a.Node.identifier() + a.suffix(), Kind: "ns", Part: strconv.Itoa(int(a.Node.Namespace))}
+	output := driver.Output{Location: a.Node.identifier() + a.suffix(), Kind: "ns", Part: strconv.Itoa(int(a.Node.Namespace))}
 	switch {
 	case a.URI != "":
 		output.Kind = "nsu"

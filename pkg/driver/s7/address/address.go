@@ -31,8 +31,8 @@ const (
 // areas has the English and German letters. The V memory of a LOGO! is its DB1.
 var areas = map[string]Area{"I": Inputs, "E": Inputs, "Q": Outputs, "A": Outputs, "M": Flags, "V": DataBlocks}
 
-// Place is one byte of a PLC.
-type Place struct {
+// Position is one byte of a PLC.
+type Position struct {
 	Area Area
 	// Block is the number of the data block, or 0.
 	Block  int
@@ -40,10 +40,10 @@ type Place struct {
 }
 
 // String returns the address of the byte.
-func (p Place) String() string { return p.format("B") }
+func (p Position) String() string { return p.format("B") }
 
 // format returns the address with the letter of a width.
-func (p Place) format(letter string) string {
+func (p Position) format(letter string) string {
 	if p.Area == DataBlocks {
 		return fmt.Sprintf("DB%d.DB%s%d", p.Block, letter, p.Offset)
 	}
@@ -53,7 +53,7 @@ func (p Place) format(letter string) string {
 
 // notation is what the text of an address says.
 type notation struct {
-	Place
+	Position
 	letter string
 	// firstBit is the 3 of DB1.DBX0.3.
 	firstBit int
@@ -92,7 +92,7 @@ func parse(text string) (notation, error) {
 	if match == nil {
 		return notation{}, explain(upper)
 	}
-	n := notation{Place: Place{Area: DataBlocks, Block: number(match[1]), Offset: number(match[5])}, letter: match[2] + match[4]}
+	n := notation{Position: Position{Area: DataBlocks, Block: number(match[1]), Offset: number(match[5])}, letter: match[2] + match[4]}
 	if name := match[3]; name != "" {
 		n.Area = areas[name]
 		n.Block = 0

@@ -34,7 +34,7 @@ var defaultTypes = map[string]driver.DataType{"X": driver.Bool, "B": driver.Uint
 
 // Value is the memory of a channel.
 type Value struct {
-	Place
+	Position
 	// Bit is the bit of a bool in its byte.
 	Bit      int
 	DataType driver.DataType
@@ -75,7 +75,7 @@ func (n notation) resolve(dataType driver.DataType, count int) (Value, error) {
 	}
 	dataType = cmp.Or(dataType, defaultTypes[n.letter])
 	form, known := forms[dataType]
-	v := Value{Place: n.Place, Bit: n.firstBit, DataType: dataType, Size: form.size, Count: max(count, 1)}
+	v := Value{Position: n.Position, Bit: n.firstBit, DataType: dataType, Size: form.size, Count: max(count, 1)}
 	switch {
 	case !known:
 		return Value{}, fmt.Errorf("must have another dataType: %s is unknown", dataType)
@@ -173,12 +173,12 @@ func Written(channel driver.Channel, logo bool) (outputs []driver.Output, _ erro
 		output = driver.Output{Kind: "bit", Part: strconv.Itoa(v.Bit)}
 	}
 	mirrored := v.Block == 1 && (logo || inV(channel))
-	for at := v.Place; at.Offset < v.Offset+v.Size; at.Offset++ {
-		output.Place = at.String()
+	for at := v.Position; at.Offset < v.Offset+v.Size; at.Offset++ {
+		output.Location = at.String()
 		outputs = append(outputs, output)
 		for _, m := range mirrors {
 			if mirrored && at.Offset >= m.first && at.Offset < m.end {
-				output.Place = Place{Area: m.area, Offset: at.Offset - m.first}.String()
+				output.Location = Position{Area: m.area, Offset: at.Offset - m.first}.String()
 				outputs = append(outputs, output)
 			}
 		}

@@ -166,19 +166,6 @@ export interface Approval {
 }
 
 //////////
-// source: changes.go
-
-export interface Update {
-  place?: Place
-  frame?: Frame
-  head?: unknown /* json.RawMessage */
-  rows?: { [key: string]: unknown /* json.RawMessage */ }
-  order?: string[]
-  reply?: Reply
-  beat?: number /* int64 */
-}
-
-//////////
 // source: cluster.go
 
 export interface Outage {
@@ -225,7 +212,7 @@ export interface DeviceRow extends Overrides {
 // source: feed.go
 
 //////////
-// source: follow.go
+// source: follower.go
 
 //////////
 // source: history.go
@@ -385,6 +372,16 @@ export interface Operation {
 }
 
 //////////
+// source: marks.go
+
+export const MarkFailure = 'F'
+export const MarkFunctionCheck = 'C'
+export const MarkSpecification = 'S'
+export const MarkMaintenance = 'M'
+export const MarkUnknown = '?'
+export type Mark = typeof MarkFailure | typeof MarkFunctionCheck | typeof MarkSpecification | typeof MarkMaintenance | typeof MarkUnknown
+
+//////////
 // source: notices.go
 
 export interface Notice {
@@ -458,16 +455,6 @@ export interface LostDevice {
 // source: readers.go
 
 //////////
-// source: reasons.go
-
-export const MarkFailure = 'F'
-export const MarkFunctionCheck = 'C'
-export const MarkSpecification = 'S'
-export const MarkMaintenance = 'M'
-export const MarkUnknown = '?'
-export type Mark = typeof MarkFailure | typeof MarkFunctionCheck | typeof MarkSpecification | typeof MarkMaintenance | typeof MarkUnknown
-
-//////////
 // source: recovery.go
 
 export interface Recoverable {
@@ -475,6 +462,9 @@ export interface Recoverable {
   causes: string
   blocker?: string
 }
+
+//////////
+// source: requests.go
 
 //////////
 // source: safestate.go
@@ -577,9 +567,6 @@ export interface AbnormalUnits {
   first?: Standing[]
   count: number /* int */
 }
-
-//////////
-// source: steady.go
 
 //////////
 // source: sweeps.go
@@ -688,6 +675,19 @@ export interface DeviceChain extends DeviceRow {
   controller?: string
   node?: string
   machine?: string
+}
+
+//////////
+// source: updates.go
+
+export interface Update {
+  place?: Place
+  frame?: Frame
+  head?: unknown /* json.RawMessage */
+  rows?: { [key: string]: unknown /* json.RawMessage */ }
+  order?: string[]
+  reply?: Reply
+  beat?: number /* int64 */
 }
 
 //////////

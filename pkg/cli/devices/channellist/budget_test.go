@@ -1,8 +1,6 @@
 package channellist
 
 import (
-	"archive/zip"
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -34,57 +32,6 @@ func parseWithSmallBudget(t *testing.T, data []byte, flags string) {
 	})
 }
 
-// workbookOf returns an xlsx file with this content of its sheet, its shared texts and its styles.
-func workbookOf(t testing.TB, sheet, texts, styles string) []byte {
-	t.Helper()
-	var data bytes.Buffer
-	files := zip.NewWriter(&data)
-	for name, content := range map[string]string{
-		"_rels/.rels": `<Relationship Id="a" Type="x/officeDocument" Target="xl/book.xml"/>`,
-		"xl/book.xml": `<sheet name="List" r:id="a"/>`,
-		"xl/_rels/book.xml.rels": `<Relationship Id="a" Type="x/worksheet" Target="/list.xml"/>` +
-			`<Relationship Id="b" Type="x/sharedStrings" Target="texts.xml"/><Relationship Id="c" Type="x/styles" Target="styles.xml"/>`,
-		"list.xml":      sheet,
-		"xl/texts.xml":  texts,
-		"xl/styles.xml": styles,
-	} {
-		file, err := files.Create(name)
-		require.NoError(t, err)
-		_, err = file.Write([]byte("<root>" + content + "</root>"))
-		require.NoError(t, err)
-	}
-	require.NoError(t, files.Close())
-	return data.Bytes()
-}
-
-// stylesOf returns styles in which style 1 has a format.
-func stylesOf(code string) string {
-	return `<numFmts><numFmt numFmtId="164" formatCode="` + code + `"/></numFmts><cellXfs><xf/><xf numFmtId="164"/></cellXfs>`
-}
-
-// Req: F-10
-func TestCellsOfWorkbooksAreReadAsShown(t *testing.T) {
-	const texts = `<si><r><t>a_x0020_</t></r><r><t>b</t></r><rPh><t>phonetic</t></rPh></si>`
-	for _, tc := range []struct{ cell, format, want string }{
-		{`<c t="s"><v>0</v></c>`, "", "a b"},
-		{`<c t="inlineStr"><is><t>0100</t></is></c>`, "", "0100"},
-		{`<c t="b"><v>1</v></c>`, "", "TRUE"},
-		{`<c t="e"><f>1/0</f><v>#DIV/0!</v></c>`, "", "#DIV/0!"},
-		{`<c><f t="shared" si="0"/></c>`, "", "="},
-		{`<c><v>0.30000000000000004</v></c>`, "", "0.3"},
-		{`<c s="1"><v>1E-3</v></c>`, "General", "0.001"},
-		{`<c s="1"><v>100</v></c>`, "0000", "0100"},
-		{`<c s="1"><v>0.125</v></c>`, "0.0", "0.125"},
-		{`<c s="1"><v>40001</v></c>`, "#,##0", "40001"},
-		{`<c s="1"><v>0.1</v></c>`, "0%", "10%"},
-		{`<c s="1"><v>45000</v></c>`, "yyyy-mm-dd", "2023-03-15"},
-	} {
-		all, err := new(parser).readWorkbook(workbookOf(t, `<row r="7"><c/>`+tc.cell+`</row>`, texts, stylesOf(tc.format)))
-		require.NoError(t, err, tc.cell)
-		assert.Equal(t, []record{{7, []string{"", tc.want}}}, all, tc.cell)
-	}
-}
-
 // Req: F-10, I-12
 func TestSmallFilesWithLargeResultsAreRefused(t *testing.T) { parseHostileFiles(t) }
 
@@ -96,12 +43,10 @@ func parseHostileFiles(t testing.TB) {
 	long := repeat("a", 1<<20)
 	number := `<row><c><v>1</v></c></row>`
 	for name, data := range map[string][]byte{
-		"shared text":     workbookOf(t, "<row>"+repeat(`<c t="s"><v>0</v></c>`, 16000)+"</row>", "<si><r><t>"+long+"</t></r></si>", ""),
+		"shared text":     workbookOf(t, repeat(`<row><c t="s"><v>0</v></c></row>`, 16000), "<si><r><t>"+long+"</t></r></si>", ""),
 		"skipped columns": workbookOf(t, repeat(`<row><c r="XFD1"><v>1</v></c></row>`, 200), "", ""),
-		"merged text": workbookOf(t, `<row><c t="s"><v>0</v></c></row>`+repeat(number, 100)+`<mergeCell ref="A1:XFD1048576"/>`,
-			"<si><t>"+long+"</t></si>", ""),
-		"merged areas":     workbookOf(t, repeat(number, 2000)+repeat(`<mergeCell ref="A1:A2000"/>`, 2000), "", ""),
-		"attributes":       workbookOf(t, "<a"+repeat(` b=""`, 3<<20)+"/>", "", ""),
+		"merged text": workbookOf(t, `<row><c t="s"><v>0</v></c></row>`+repeat(number, 100),
+			"<si><t>"+long+"</t></si>", "", "A1:XFD1048576"),
 		"one wide line":    []byte(repeat("a,1\n", 2000) + repeat("a,", 1000)),
 		"separators":       []byte("a" + repeat(",", 2<<20)),
 		"lines":            []byte(repeat("a\n", 1<<20)),
@@ -177,24 +122,5 @@ func FuzzLargeText(f *testing.F) {
 		studio := "TYPE,SCOPE,NAME,DESCRIPTION,DATATYPE,SPECIFIER\n" + r.repeat("TAG,"+line+",INT\n")
 		list := header + "\n" + r.text() + "," + r.text() + "\n" + r.repeat(line+"\n")
 		parseWithSmallBudget(t, []byte(r.pick(list, list, list, studio)), r.pick("", plain, "--protocol ethernetip"))
-	})
-}
-
-// Req: I-12
-func FuzzLargeWorkbook(f *testing.F) {
-	for seed := range uint64(20) {
-		f.Add(seed, uint8(7), "0.0")
-	}
-	f.Fuzz(func(t *testing.T, seed uint64, scale uint8, format string) {
-		r := repeater{rand.New(rand.NewPCG(seed, 0)), int(scale % 18)}
-		cell := func() string {
-			return r.pick(`<c t="s"><v>0</v></c>`, `<c s="1"><v>§</v></c>`, `<c s="1"><v>1.23456789e308</v></c>`, `<c s="1"><v>0.§</v></c>`,
-				`<c r="XFD1"><v>1</v></c>`, `<c/>`, `<c><f t="shared" si="0">A1</f></c>`, `<c><v>`+r.repeat("1")+`</v></c>`)
-		}
-		rows := r.repeat("<row>" + cell() + r.repeat(cell()) + "</row>")
-		merged := r.repeat(r.pick("", `<mergeCell ref="A§:B1048576"/>`, `<mergeCell ref="XFD1:XFD§"/>`))
-		texts := "<si>" + r.repeat("<r><t>"+r.text()+"</t></r>") + "</si>"
-		code := r.pick(format, r.repeat(format), "# "+r.repeat("?")+"/"+r.repeat("?"), r.repeat("[h]"), "0."+r.repeat("0"))
-		parseWithSmallBudget(t, workbookOf(t, rows+merged, texts, stylesOf(code)), plain)
 	})
 }

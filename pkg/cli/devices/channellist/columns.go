@@ -133,10 +133,7 @@ func (p *parser) findHeader(all []record) error {
 
 // findColumns gives each column a meaning, or asks for it.
 func (p *parser) findColumns() error {
-	width := len(p.header.cells)
-	for _, row := range p.rows {
-		width = max(width, len(row.cells))
-	}
+	width := max(len(p.header.cells), maxWidth(p.rows))
 	for i := range width {
 		c := &column{index: i, header: shorten(printable(p.header.at(i)), maxHeader), replacements: map[string]string{}}
 		c.isComment = comments.MatchString(normalize(c.header))

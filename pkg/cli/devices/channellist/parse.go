@@ -1,7 +1,7 @@
 // Package channellist reads and writes lists of channels in the forms in which engineers have them (F-07, F-10).
 // It never guesses: anything that could change a value is understood, or becomes a Question.
 //
-// A file becomes records (text.go, workbook.go, sheet.go, studio.go). Each column gets a meaning (meanings.go, columns.go). Each line
+// A file becomes records (text.go, workbook.go, studio.go). Each column gets a meaning (meanings.go, columns.go). Each line
 // becomes a channel (row.go, address.go, scaling.go, siemens.go). checks.go looks for contradictions. budget.go limits time and memory.
 package channellist
 

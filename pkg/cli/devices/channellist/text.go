@@ -68,6 +68,16 @@ func (r record) at(index int) string {
 	return r.cells[index]
 }
 
+// maxWidth returns the number of cells in the longest line.
+func maxWidth(rows []record) int {
+	width := 0
+	for _, row := range rows {
+		width = max(width, len(row.cells))
+	}
+	return width
+}
+
+// isEmpty reports whether a cell is empty, or has only a placeholder such as "-" or "n/a".
 func isEmpty(cell string) bool {
 	return strings.Trim(cell, "-–—:/") == "" || strings.EqualFold(cell, "n/a")
 }

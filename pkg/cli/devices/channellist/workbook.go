@@ -4,112 +4,218 @@ import (
 	"archive/zip"
 	"bytes"
 	"cmp"
-	"encoding/xml"
 	"errors"
 	"fmt"
-	"path"
-	"regexp"
+	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/xuri/excelize/v2"
 )
 
-// workbook has what the sheets of an xlsx file share. excelize cannot read the file for us: it builds whole rows and merged areas, and
-// copies a shared text for each cell, before its caller can count anything.
-type workbook struct {
-	archive
-	// sheets has the names of the sheets, and sheetParts their files.
-	sheets, sheetParts []string
-	texts              []string
-	formats            numberFormats
+// maxUnpacked is the maximum size in bytes of all files in a workbook, which is a zip archive. It does not bound the memory of excelize
+// for a crafted file, because excelize builds a whole line or sheet before the budget can count it.
+const maxUnpacked = 32 << 20
+
+var errUnreadable = errors.New("open it in a spreadsheet program, and save only the list in a new xlsx or CSV file")
+
+// unreadable adds advice to a problem that excelize has found. It shortens the problem, which may quote the file.
+func unreadable(problem any) error {
+	return fmt.Errorf("%s: %w", shorten(fmt.Sprint(problem), 100), errUnreadable)
 }
 
 // readWorkbook returns the records of one sheet of an xlsx file.
-func (p *parser) readWorkbook(data []byte) ([]record, error) {
-	files, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
-	if err != nil {
-		return nil, err
-	}
-	book := &workbook{archive: archive{&p.budget, files.File}, formats: numberFormats{budget: &p.budget}}
-	if err := book.open(); err != nil {
-		return nil, err
-	}
-	switch {
-	case len(book.sheets) == 0:
-		return nil, errors.New("it has no sheets: save it as xlsx or CSV")
-	case p.sheet == "" && slices.Contains(book.sheets, tiaSheet):
-		p.sheet = tiaSheet
-	case p.sheet == "" && len(book.sheets) > 1:
-		p.ask("The workbook has several sheets. Which one has the channels?", "sheet", "<"+strings.Join(book.sheets, "|")+">")
-		return nil, nil
-	case p.sheet != "" && !slices.Contains(book.sheets, p.sheet):
-		return nil, fmt.Errorf("--sheet %s must be one of %q", p.sheet, book.sheets)
-	}
-	name := cmp.Or(p.sheet, book.sheets[0])
-	p.findSectionTable(name)
-	return book.readSheet(book.sheetParts[slices.Index(book.sheets, name)])
-}
-
-// open reads the names of the sheets, the shared texts and the formats of numbers.
-func (w *workbook) open() error {
-	root, err := w.relationsOf("")
-	if err != nil {
-		return err
-	}
-	main := root.byType["officeDocument"]
-	parts, err := w.relationsOf(main)
-	if err != nil {
-		return err
-	}
-	err = w.read(main, handlers{"sheet": func(_ *xml.Decoder, sheet xml.StartElement) error {
-		name := attribute(sheet, "name")
-		w.sheets = append(w.sheets, name)
-		w.sheetParts = append(w.sheetParts, parts.byID[attribute(sheet, "id")])
-		return w.spend(len(name), textCost)
-	}})
-	if part, found := parts.byType["sharedStrings"]; found && err == nil {
-		err = w.read(part, handlers{"si": func(decoder *xml.Decoder, start xml.StartElement) error {
-			var text richText
-			err := decoder.DecodeElement(&text, &start)
-			w.texts = append(w.texts, text.String())
-			return err
-		}})
-	}
-	if part, found := parts.byType["styles"]; found && err == nil {
-		err = w.read(part, w.formats.handlers())
-	}
-	return err
-}
-
-// relations has the files to which a file refers.
-type relations struct{ byID, byType map[string]string }
-
-func (w *workbook) relationsOf(part string) (relations, error) {
-	found := relations{byID: map[string]string{}, byType: map[string]string{}}
-	folder, name := path.Split(part)
-	return found, w.read(folder+"_rels/"+name+".rels", handlers{"Relationship": func(_ *xml.Decoder, relation xml.StartElement) error {
-		target, absolute := strings.CutPrefix(attribute(relation, "Target"), "/")
-		if !absolute {
-			target = path.Join(folder, target)
+func (p *parser) readWorkbook(data []byte) (all []record, err error) {
+	defer func() {
+		// excelize panics on some invalid files.
+		if recover() != nil {
+			err = unreadable("it is damaged")
 		}
-		found.byID[attribute(relation, "Id")] = target
-		found.byType[path.Base(attribute(relation, "Type"))] = target
-		return w.spend(len(target), textCost)
-	}})
+	}()
+	// With two equal limits, excelize writes no temporary files.
+	book, err := excelize.OpenReader(bytes.NewReader(data), excelize.Options{UnzipSizeLimit: maxUnpacked, UnzipXMLSizeLimit: maxUnpacked})
+	if err != nil {
+		return nil, unreadable(err)
+	}
+	defer func() { _ = book.Close() }()
+	if err := verifyChecksums(data); err != nil {
+		return nil, unreadable(err)
+	}
+	names := book.GetSheetList()
+	switch {
+	case len(names) == 0:
+		return nil, unreadable("it has no sheets")
+	case p.sheet == "" && slices.Contains(names, tiaSheet):
+		p.sheet = tiaSheet
+	case p.sheet == "" && len(names) > 1:
+		p.ask("The workbook has several sheets. Which one has the channels?", "sheet", "<"+strings.Join(names, "|")+">")
+		return nil, nil
+	case p.sheet != "" && !slices.Contains(names, p.sheet):
+		return nil, fmt.Errorf("--sheet %s must be one of %q", p.sheet, names)
+	}
+	s := &sheet{budget: &p.budget, book: book, name: cmp.Or(p.sheet, names[0])}
+	p.findSectionTable(s.name)
+	for _, step := range []func() error{s.readRows, s.markUncomputedFormulas, s.repeatMergedCells} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	for _, row := range s.rows {
+		all = appendRecord(all, row.line, row.cells)
+	}
+	return all, nil
 }
 
-// richText is a text, or its parts with different fonts.
-type richText struct {
-	Text  string   `xml:"t"`
-	Parts []string `xml:"r>t"`
+// verifyChecksums finds damage that could change an address or a factor. excelize ignores the checksums of the archive.
+func verifyChecksums(data []byte) error {
+	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		return err
+	}
+	for _, file := range archive.File {
+		content, err := file.Open()
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(io.Discard, io.LimitReader(content, maxUnpacked))
+		if err := errors.Join(err, content.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// escapedCharacter matches the form in which a workbook stores characters that XML does not allow.
-var escapedCharacter = regexp.MustCompile(`_x[0-9A-Fa-f]{4}_`)
+// sheet collects the cells of one sheet of a workbook.
+type sheet struct {
+	*budget
+	book *excelize.File
+	name string
+	// rows has the lines that have cells, in their order.
+	rows []record
+}
 
-func (r richText) String() string {
-	return escapedCharacter.ReplaceAllStringFunc(r.Text+strings.Join(r.Parts, ""), func(escaped string) string {
-		code, _ := strconv.ParseUint(escaped[2:6], 16, 16)
-		return string(rune(code))
-	})
+// readRows reads each line twice: as the file stores it, and as a spreadsheet shows it.
+func (s *sheet) readRows() error {
+	storedRows, storedErr := s.book.Rows(s.name)
+	shownRows, shownErr := s.book.Rows(s.name)
+	if err := cmp.Or(storedErr, shownErr); err != nil {
+		return unreadable(err)
+	}
+	for line := 1; storedRows.Next() && shownRows.Next(); line++ {
+		stored, storedErr := storedRows.Columns(excelize.Options{RawCellValue: true})
+		shown, shownErr := shownRows.Columns()
+		if err := cmp.Or(storedErr, shownErr); err != nil {
+			return unreadable(err)
+		}
+		if len(stored) == 0 {
+			continue
+		}
+		if err := s.spend(1, lineCost); err != nil {
+			return err
+		}
+		row := record{line: line, cells: shown}
+		for index, value := range stored {
+			if err := s.set(&row, index, cellText(value, row.at(index))); err != nil {
+				return err
+			}
+		}
+		s.rows = append(s.rows, row)
+	}
+	if err := cmp.Or(storedRows.Close(), shownRows.Close()); err != nil {
+		return unreadable(err)
+	}
+	return nil
+}
+
+// cellText returns the text that a cell shows, such as "0100" or a date. But if the cell's format only hides, rounds or groups the digits
+// of a number, it returns all digits: a factor of 0.125 must not become 0.1.
+func cellText(stored, shown string) string {
+	value, err := strconv.ParseFloat(stored, 64)
+	if err != nil || shown == stored {
+		return stored
+	}
+	allDigits := strconv.FormatFloat(rounded(value), 'f', -1, 64)
+	visible, err := strconv.ParseFloat(strings.ReplaceAll(strings.TrimSpace(shown), ",", ""), 64)
+	if err != nil {
+		return cmp.Or(shown, allDigits)
+	}
+	if strings.Contains(shown, "E") {
+		return allDigits // Scientific notation also rounds whole numbers.
+	}
+	roundedOrGrouped := visible != value || thousands.MatchString(shown)
+	if roundedOrGrouped && math.Abs(visible-value) < 1 {
+		return allDigits
+	}
+	return shown
+}
+
+// markUncomputedFormulas writes "=FORMULA" into the cells whose formula has no saved result. Otherwise they would count as empty.
+func (s *sheet) markUncomputedFormulas() error {
+	if err := s.spendOnGaps(s.rows); err != nil {
+		return err
+	}
+	width := maxWidth(s.rows)
+	for i := range s.rows {
+		row := &s.rows[i]
+		for index := range width {
+			if row.at(index) != "" {
+				continue
+			}
+			name, nameErr := excelize.CoordinatesToCellName(index+1, row.line)
+			// Unlike Rows, GetCellValue reports a damaged cell. Inside a merged area, it returns the value of the area.
+			value, valueErr := s.book.GetCellValue(s.name, name, excelize.Options{RawCellValue: true})
+			formula, formulaErr := s.book.GetCellFormula(s.name, name)
+			if err := cmp.Or(nameErr, valueErr, formulaErr); err != nil {
+				return unreadable(err)
+			}
+			if value != "" || formula == "" {
+				continue
+			}
+			if err := s.set(row, index, "="+formula); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// repeatMergedCells repeats the text of a merged area in each of its lines, in the first column of the area.
+func (s *sheet) repeatMergedCells() error {
+	const withoutValues = true
+	areas, err := s.book.GetMergeCells(s.name, withoutValues)
+	if err != nil {
+		return unreadable(err)
+	}
+	for _, area := range areas {
+		left, top, startErr := excelize.CellNameToCoordinates(area.GetStartAxis())
+		_, bottom, endErr := excelize.CellNameToCoordinates(area.GetEndAxis())
+		if err := cmp.Or(startErr, endErr); err != nil {
+			return unreadable(err)
+		}
+		i, found := slices.BinarySearchFunc(s.rows, top, func(row record, line int) int { return row.line - line })
+		text := ""
+		if found {
+			text = s.rows[i].at(left - 1)
+			i++
+		}
+		for ; i < len(s.rows) && s.rows[i].line <= bottom; i++ {
+			if err := s.set(&s.rows[i], left-1, text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// set stores a cell, and adds missing cells before it. It charges all of them to the budget.
+func (s *sheet) set(row *record, index int, text string) error {
+	missing := max(0, index+1-len(row.cells))
+	if err := cmp.Or(s.spend(max(1, missing), cellCost), s.spend(len(text), textCost)); err != nil {
+		return err
+	}
+	row.cells = append(row.cells, make([]string, missing)...)
+	row.cells[index] = text
+	return nil
 }

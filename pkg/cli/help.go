@@ -96,7 +96,8 @@ func printFlags(out io.Writer, cmd *cobra.Command) {
 	const indent = "      "
 	heading := "\nFlags:\n"
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
-		if flag.Hidden || flag.Name == "help" || cmd.Root().PersistentFlags().Lookup(flag.Name) == flag {
+		common := flag.Name == "help" || cmd.Root().PersistentFlags().Lookup(flag.Name) == flag
+		if flag.Hidden || common {
 			return
 		}
 		// Only a set can describe a flag with its type and its default.

@@ -60,7 +60,8 @@ func (h helpFlag) Set(value string) error {
 
 // checkCommand returns an error if the first argument is meant as a part of the command's name.
 func checkCommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 || (!cmd.HasSubCommands() && !verbBeforeNoun(cmd, args)) {
+	expectsCommand := cmd.HasSubCommands() || verbBeforeNoun(cmd, args)
+	if len(args) == 0 || !expectsCommand {
 		return nil
 	}
 	path := strings.Fields(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().CommandPath()))
@@ -104,6 +105,7 @@ func closestCommands(cmd *cobra.Command, words []string) (paths []string, best i
 	return paths, best
 }
 
+// similarity returns the score of the word that is closest to the name of a command, or 0.
 func similarity(cmd *cobra.Command, words []string) int {
 	score := 0
 	for _, word := range words {
@@ -119,5 +121,6 @@ func similarity(cmd *cobra.Command, words []string) int {
 
 // hasName reports whether a word is the name of a command, its plural, or another word that users try for it.
 func hasName(cmd *cobra.Command, word string) bool {
-	return word == cmd.Name() || word == cmd.Name()+"s" || slices.Contains(cmd.SuggestFor, word)
+	ownName := word == cmd.Name() || word == cmd.Name()+"s"
+	return ownName || slices.Contains(cmd.SuggestFor, word)
 }

@@ -46,7 +46,7 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 		Short:             "Acknowledge alarms",
 		Long:              acknowledgeLong + "\n\n" + terminal.ExitCodesHelp,
 		Example:           acknowledgeExample,
-		ValidArgsFunction: completeNames(env, true, func(alarm v1alpha1.Alarm) bool { return alarm.AwaitsAcknowledgement() }),
+		ValidArgsFunction: completeNames(env, severalAlarms, func(alarm v1alpha1.Alarm) bool { return alarm.AwaitsAcknowledgement() }),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			choices := slices.DeleteFunc([]bool{len(args) > 0, c.unit != "", c.all}, func(given bool) bool { return !given })
 			if len(choices) != 1 {
@@ -69,6 +69,11 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 
 // parseName reads the name of an alarm, also in the form of -o name.
 func parseName(arg string) string { return strings.TrimPrefix(arg, resourceName("")) }
+
+// isUnknownAlarm reports whether an error means that this alarm does not exist, rather than the whole API.
+func isUnknownAlarm(err error, name string) bool {
+	return frontend.NotFound(err, name) && !frontend.NotServed(err)
+}
 
 func unknownAlarm(name, namespace string) error {
 	return frontend.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
@@ -100,7 +105,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 	for _, alarm := range alarms {
 		err := c.send(ctx, &alarm)
 		// An alarm that is gone has ended, and another user has acknowledged it.
-		gone := err != nil && frontend.NotFound(err, alarm.Name) && !frontend.NotServed(err)
+		gone := err != nil && isUnknownAlarm(err, alarm.Name)
 		switch {
 		case err == nil || gone:
 			done = append(done, alarm.Name)

@@ -42,9 +42,9 @@ type listCommand struct {
 	connection.Environment
 	frontend.Target
 
-	unit                                     string
-	output                                   terminal.Output
-	everywhere, watching, shelved, noHeaders bool
+	unit                                        string
+	output                                      terminal.Output
+	allNamespaces, watching, shelved, noHeaders bool
 }
 
 // NewCommand returns the command alarm with its verbs.
@@ -68,7 +68,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 				return frontend.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
 					"Follow the journal instead: kubectl fieldplane journal --type Alarm -w -o json")
 			}
-			if c.Target, err = env.ConnectIn(c.everywhere); err != nil {
+			if c.Target, err = env.ConnectIn(c.allNamespaces); err != nil {
 				return err
 			}
 			ctx, cancel := env.Interruptible(cmd.Context())
@@ -79,7 +79,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 			return c.show(ctx)
 		},
 	}
-	cmd.Flags().BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Show all namespaces")
+	cmd.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "Show all namespaces")
 	cmd.Flags().BoolVarP(&c.watching, "watch", "w", false, "Print changes until Ctrl-C")
 	cmd.Flags().BoolVar(&c.shelved, "shelved", false, "List the shelved alarms instead of the others")
 	c.output.AddFlag(cmd, "wide", "name")
@@ -133,7 +133,7 @@ func (c *listCommand) show(ctx context.Context) error {
 
 // checkUnit returns an error if the Unit does not exist. A user must not take a typo for a Unit without alarms.
 func (c *listCommand) checkUnit(ctx context.Context) error {
-	if c.unit == "" || c.everywhere {
+	if c.unit == "" || c.allNamespaces {
 		return nil
 	}
 	if _, err := frontend.GetUnit(ctx, c.Target, c.unit); frontend.NotFound(err, c.unit) {
@@ -144,7 +144,7 @@ func (c *listCommand) checkUnit(ctx context.Context) error {
 }
 
 func (c *listCommand) table(alarms []v1alpha1.Alarm) *terminal.Table {
-	table := Table(alarms, c.everywhere, c.output.Wide(), c.Clock.Now())
+	table := Table(alarms, c.allNamespaces, c.output.Wide(), c.Clock.Now())
 	table.MaxWidth = c.TableWidth(table.Wide, c.noHeaders || c.watching)
 	return table
 }
@@ -197,7 +197,9 @@ func changes(previous, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool
 	for _, alarm := range current {
 		old, wasShown := shown[key(alarm)]
 		delete(shown, key(alarm))
-		if (wasShown || !hides(alarm)) && (old.State != alarm.Status.State || old.OccurrenceID != alarm.Status.OccurrenceID) {
+		visible := wasShown || !hides(alarm)
+		differs := old.State != alarm.Status.State || old.OccurrenceID != alarm.Status.OccurrenceID
+		if visible && differs {
 			changed = append(changed, alarm)
 		}
 	}
@@ -210,6 +212,12 @@ func changes(previous, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool
 	return changed
 }
 
+// Values for the argument several of completeNames.
+const (
+	oneAlarm      = false
+	severalAlarms = true
+)
+
 // completeNames completes the names of the alarms that a command is for.
 func completeNames(env connection.Environment, several bool, offers func(v1alpha1.Alarm) bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -219,7 +227,8 @@ func completeNames(env connection.Environment, several bool, offers func(v1alpha
 		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			alarms, err := list(ctx, t, "")
 			for _, alarm := range alarms {
-				if strings.HasPrefix(alarm.Name, toComplete) && offers(alarm) && !slices.Contains(args, alarm.Name) {
+				candidate := offers(alarm) && !slices.Contains(args, alarm.Name)
+				if candidate && strings.HasPrefix(alarm.Name, toComplete) {
 					out = append(out, cobra.CompletionWithDesc(alarm.Name, frontend.Clean(alarm.Status.Summary)))
 				}
 			}

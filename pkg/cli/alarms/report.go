@@ -38,9 +38,9 @@ type reportCommand struct {
 	connection.Environment
 	frontend.Target
 
-	unit       string
-	everywhere bool
-	output     terminal.Output
+	unit          string
+	allNamespaces bool
+	output        terminal.Output
 }
 
 // report is the result for -o.
@@ -72,14 +72,14 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 			if now.Sub(begin) < interval {
 				return frontend.NewError(fmt.Sprintf("--since %s is less than 10 minutes ago", since), "Use a time such as 24h.")
 			}
-			if c.Target, err = env.ConnectIn(c.everywhere); err != nil {
+			if c.Target, err = env.ConnectIn(c.allNamespaces); err != nil {
 				return err
 			}
 			return c.run(cmd.Context(), begin, now)
 		},
 	}
 	cmd.Flags().StringVar(&since, "since", "24h", "Begin this long ago or at this local time")
-	cmd.Flags().BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Count all namespaces")
+	cmd.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "Count all namespaces")
 	c.output.AddFlag(cmd)
 	connection.CompleteFlag(cmd, "since", "8h", "24h", "168h")
 	return cmd
@@ -141,7 +141,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 }
 
 func (c *reportCommand) qualified(namespace, name string) string {
-	if c.everywhere {
+	if c.allNamespaces {
 		return namespace + "/" + name
 	}
 	return name
@@ -166,7 +166,7 @@ func (c *reportCommand) printTables(f figures, stale []string) {
 	add("Time in floods", fmt.Sprintf("%.1f %%", 100*f.FloodShare), "below 1 %")
 	add("Chattering", len(chattering), "0", chattering...)
 	add("Stale", len(stale), "below 5", stale...)
-	c.PrintTable(table, false)
+	c.PrintTable(table, terminal.WithHeaders)
 	if f.Total == 0 {
 		return
 	}
@@ -176,5 +176,5 @@ func (c *reportCommand) printTables(f figures, stale []string) {
 		frequent.Add(terminal.Cells(fmt.Sprint(source.Count), share, source.Name)...)
 	}
 	fmt.Fprintln(c.Out)
-	c.PrintTable(frequent, false)
+	c.PrintTable(frequent, terminal.WithHeaders)
 }

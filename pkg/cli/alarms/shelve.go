@@ -37,7 +37,7 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 		Short:             "Put an alarm aside for a limited time",
 		Long:              shelveLong + "\n\n" + terminal.ExitCodesHelp,
 		Example:           shelveExample,
-		ValidArgsFunction: completeNames(env, false, func(alarm v1alpha1.Alarm) bool { return alarm.Shelvable() }),
+		ValidArgsFunction: completeNames(env, oneAlarm, func(alarm v1alpha1.Alarm) bool { return alarm.Shelvable() }),
 		Args:              oneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			reason = strings.TrimSpace(reason)
@@ -66,7 +66,7 @@ func newUnshelveCommand(env connection.Environment) *cobra.Command {
 		Long: "End the shelf of an alarm now. If the alarm is active, it is then Acknowledged. You need create on alarms/shelve.\n\n" +
 			terminal.ExitCodesHelp,
 		Example:           unshelveExample,
-		ValidArgsFunction: completeNames(env, false, Shelved),
+		ValidArgsFunction: completeNames(env, oneAlarm, Shelved),
 		Args:              oneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return sendShelf(cmd.Context(), env, parseName(args[0]), v1alpha1.AlarmShelveRequestSpec{Unshelve: true}, "is unshelved")
@@ -98,7 +98,7 @@ func sendShelf(ctx context.Context, env connection.Environment, name string, spe
 	case err == nil:
 		fmt.Fprintln(env.Out, name, result)
 		return nil
-	case frontend.NotFound(err, name) && !frontend.NotServed(err):
+	case isUnknownAlarm(err, name):
 		return unknownAlarm(name, t.Namespace)
 	case apierrors.IsBadRequest(err):
 		return frontend.NewError(frontend.Clean(err.Error()), "To acknowledge it: kubectl fieldplane alarm acknowledge "+name)

@@ -25,7 +25,8 @@ func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
 		ofUnit := slices.ContainsFunc(frontend.AlarmSources(&alarm), func(source v1alpha1.AlarmSpec) bool {
 			return source.Kind == isa18.KindUnit && source.Name == unit
 		})
-		return isa18.Normal(&alarm) || (unit != "" && !ofUnit)
+		unrelated := unit != "" && !ofUnit
+		return isa18.Normal(&alarm) || unrelated
 	})
 	slices.SortFunc(selected, func(a, b v1alpha1.Alarm) int { return compare(&a, &b) })
 	return selected

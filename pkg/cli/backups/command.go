@@ -93,7 +93,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 				for _, b := range backups {
 					table.Add(terminal.Cells(b.Name, b.Time.Format(time.RFC3339), strconv.FormatInt(b.Size, 10))...)
 				}
-				env.PrintTable(table, false)
+				env.PrintTable(table, terminal.WithHeaders)
 				return nil
 			})
 		},
@@ -155,7 +155,7 @@ type byteCounter struct {
 
 func (c *byteCounter) Write(data []byte) (int, error) {
 	c.bytes += int64(len(data))
-	c.progress.Show(0, 0, fmt.Sprintf("%d MB fetched", c.bytes/1e6))
+	c.progress.Show(fmt.Sprintf("%d MB fetched", c.bytes/1e6))
 	return len(data), nil
 }
 

@@ -58,10 +58,10 @@ func Open(flags *Flags, errOut io.Writer) (frontend.Target, error) {
 	return target, nil
 }
 
-// ConnectIn is Connect. If everywhere is true, the target has all namespaces.
-func (e Environment) ConnectIn(everywhere bool) (frontend.Target, error) {
+// ConnectIn is Connect. If allNamespaces is true, the target has all namespaces.
+func (e Environment) ConnectIn(allNamespaces bool) (frontend.Target, error) {
 	t, err := e.Connect()
-	if everywhere {
+	if allNamespaces {
 		t.Namespace = metav1.NamespaceAll
 	}
 	return t, err

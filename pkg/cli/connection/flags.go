@@ -44,7 +44,7 @@ func (f *Flags) Contexts() (names []string, selected string) {
 }
 
 // In returns the flags for another context, with its own cluster, user and namespace.
-// It keeps the impersonation, because that may remove rights.
+// It keeps the impersonation, because that may remove permissions.
 func (f *Flags) In(context string) *Flags {
 	other := &Flags{kubeconfig: f.kubeconfig, userExtra: f.userExtra, overrides: clientcmd.ConfigOverrides{CurrentContext: context}}
 	user := f.overrides.AuthInfo

@@ -68,13 +68,16 @@ func (c *acceptCommand) run(ctx context.Context) error {
 	return c.allow(ctx, identity)
 }
 
-// awaitExchange is read, but waits for the probe if the runtime of a Unit has found the other device first.
+// awaitExchange returns the IOModule and the identity of its device. A Unit's runtime can notice an exchanged device before the IOModule's
+// probe does. In that case, awaitExchange waits until the probe reports the new identity.
 func (c *acceptCommand) awaitExchange(ctx context.Context) (*v1alpha1.IOModule, v1alpha1.DeviceIdentity, error) {
 	deadline := time.Now().Add(identityWait)
 	for {
 		module, identity, err := c.read(ctx)
-		if err != nil || !plantconfig.IdentitiesOf(&module.Spec, module.Status.Baseline).Allow(identity) ||
-			time.Now().After(deadline) || !c.unitReportsExchange(ctx) {
+		if err != nil || !plantconfig.IdentitiesOf(&module.Spec, module.Status.Baseline).Allow(identity) {
+			return module, identity, err
+		}
+		if time.Now().After(deadline) || !c.unitReportsExchange(ctx) {
 			return module, identity, err
 		}
 		select {

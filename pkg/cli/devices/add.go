@@ -113,7 +113,8 @@ func (c addCommand) run(ctx context.Context) error {
 	if len(names) > 0 {
 		fmt.Fprintln(c.Out, terminal.Names(names), "created")
 	}
-	if err != nil || c.timeout <= 0 || len(modules) == 0 {
+	waits := c.timeout > 0 && len(modules) > 0
+	if err != nil || !waits {
 		return err
 	}
 	return c.showFirstStates(ctx, modules)
@@ -131,8 +132,9 @@ func completeFound(env connection.Environment) cobra.CompletionFunc {
 				if len(args) == 0 {
 					out = append(out, cobra.CompletionWithDesc(scan.Name, string(scan.Status.Phase)))
 				}
+				chosen := len(args) > 0 && scan.Name == args[0]
 				for i := range scan.Status.Devices {
-					if len(args) > 0 && scan.Name == args[0] && scan.Status.Devices[i].IOModule == "" {
+					if chosen && scan.Status.Devices[i].IOModule == "" {
 						out = append(out, frontend.FoundName(&scan.Status.Devices[i]))
 					}
 				}

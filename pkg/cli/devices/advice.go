@@ -2,6 +2,7 @@ package devices
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
@@ -28,17 +29,21 @@ func securityAdvice(module *v1alpha1.IOModule, usual string) string {
 	reason := driver.Reason(module.Status.Reason)
 	anonymous := cmp.Or(connection.Identity, v1alpha1.OPCUAIdentityAnonymous) == v1alpha1.OPCUAIdentityAnonymous
 	stored := connection.TrustedCertificateKey != ""
-	// If a server does not show its certificate, the driver encrypts for the stored one. The server cannot report that it has another one.
+	// If a server does not present its certificate, the driver encrypts for the stored certificate. If that is outdated, the server cannot
+	// decrypt the request, and reports one of these misleading reasons.
 	wrongPassword := reason == driver.ReasonCredentialsRejected && connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone
-	mayBeOutdated := wrongPassword || reason == driver.ReasonClientCertificateRejected || reason == driver.ReasonConnectionLost
+	failedHandshake := slices.Contains(
+		[]driver.Reason{driver.ReasonClientCertificateRejected, driver.ReasonConnectionLost, driver.ReasonCertificateUnusable}, reason)
+	mayBeOutdated := wrongPassword || failedHandshake
+	trustedNow := presented != nil && presented.Thumbprint == trustedThumbprint(module)
 	switch {
-	case reason == driver.ReasonCertificateUntrusted && presented != nil && presented.Thumbprint == trustedThumbprint(module):
+	case reason == driver.ReasonCertificateUntrusted && trustedNow:
 		return "The IOModule trusts this certificate now. " + runAgain
 	case reason == driver.ReasonCredentialsRejected && anonymous:
 		return "The server needs a user. Set spec.opcua.identity to UserName, with userName and credentialsKey."
 	case reason == driver.ReasonCredentialsRejected && connection.Identity == v1alpha1.OPCUAIdentityCertificate:
 		return "Add the user's certificate to the users of the device, or set spec.opcua.identity to UserName."
-	case stored && (mayBeOutdated || reason == driver.ReasonCertificateUnusable):
+	case stored && mayBeOutdated:
 		return usual + "\nspec.opcua.trustedCertificateKey needs the device's present certificate, or that of its CA."
 	default:
 		return usual

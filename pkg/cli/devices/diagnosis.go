@@ -18,7 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// check is one of the checks of a device, in their order.
+// check is a step of "device doctor". The steps follow a connection from the probe, which is the pod that watches the device, to the
+// first value. Most results are not measured again: the reason in the IOModule's status shows which step has failed.
 type check int
 
 const (
@@ -87,6 +88,8 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 	failed := false
 	for _, c := range withDifferences(checksOf(module), module) {
 		f := checkResult{check: c, result: resultOK, detail: describe(module, c)}
+		hasProblem := known && c == problem.check
+		problemWhileOnline := online && hasProblem
 		switch {
 		case failed:
 			f.result = resultNotTried
@@ -100,12 +103,12 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 			f.advice = "Check that this is the right device. Then: kubectl fieldplane device accept IOMODULE"
 		case online && c == checkValue:
 			f = firstValue(module, channels, err)
-			if f.result != resultOK && known && problem.check == checkValue {
+			if f.result != resultOK && hasProblem {
 				f.result = resultFailed
 				f.detail = reason + ": " + status.Message
 				f.advice = advice
 			}
-		case c == checkState, online && known && c == problem.check:
+		case c == checkState || problemWhileOnline:
 			f.result = resultFailed
 			f.detail = reason + ": " + status.Message
 			f.advice = advice
@@ -136,7 +139,7 @@ func checksOf(module *v1alpha1.IOModule) []check {
 	return append(checks, checkValue, checkTiming)
 }
 
-// withDifferences adds the checks that are shown only if the device differs from its baseline, or is halted.
+// withDifferences adds the checks that are shown only if the device is halted, or differs from the device that was first seen.
 func withDifferences(checks []check, module *v1alpha1.IOModule) []check {
 	if frontend.Exchanged(module) != nil && module.Status.Identity != nil {
 		checks = append(checks, checkIdentity)
@@ -156,7 +159,8 @@ func halted(module *v1alpha1.IOModule) bool {
 	status := &module.Status
 	reason := driver.Reason(status.Reason)
 	notRunning := reason == driver.ReasonServerNotRunning && status.Health != v1alpha1.HealthNormal
-	reported := reason == driver.ReasonProgramStopped || status.Health == v1alpha1.HealthFailure || notRunning
+	stopped := reason == driver.ReasonProgramStopped || notRunning
+	reported := stopped || status.Health == v1alpha1.HealthFailure
 	return reported && status.State == v1alpha1.ModuleOnline
 }
 

@@ -47,7 +47,7 @@ func newDoctorCommand(env connection.Environment) *cobra.Command {
 	output.AddFlag(cmd)
 	return command.bind(env, cmd, func(ctx context.Context) error {
 		progress := env.NewProgress()
-		progress.Show(0, 0, "Examining the device. That can take 45 s.")
+		progress.Show("Examining the device. That can take 45 s.")
 		found, err := examine(ctx, command.Target, command.module)
 		progress.End()
 		if err != nil {
@@ -77,6 +77,8 @@ type reportedCheck struct {
 	Advice string `json:"advice,omitempty"`
 }
 
+// examine runs the checks, and lets the device's probe look for quirks. A quirk is a deviation from the protocol that needs a setting,
+// such as wrong values in large reads. A quirk that explains a failed check replaces its advice. The others become hints.
 func examine(ctx context.Context, target frontend.Target, name string) (*examination, error) {
 	module, err := readModule(ctx, target, name)
 	if err != nil {
@@ -105,7 +107,8 @@ func examine(ctx context.Context, target frontend.Target, name string) (*examina
 	var checks []reportedCheck
 	for _, f := range diagnose(module, channels, err) {
 		// Any problem can explain such a failed check. Wrong values also fail a check of values that has passed.
-		explainable := f.result == resultFailed && (f.check == checkValue || suspectsQuirk)
+		dependsOnQuirks := f.check == checkValue || suspectsQuirk
+		explainable := f.result == resultFailed && dependsOnQuirks
 		cause := slices.IndexFunc(findings, func(q v1alpha1.DeviceQuirk) bool {
 			if explainable {
 				return isProblem(q)
@@ -147,7 +150,7 @@ func (e *examination) print(t terminal.Terminal) {
 		row[1].Tone = tones[check.Result]
 		table.Add(row...)
 	}
-	t.PrintTable(table, false)
+	t.PrintTable(table, terminal.WithHeaders)
 	if untried != "" {
 		fmt.Fprintf(t.Out, "\n%s\n", untried)
 	}

@@ -21,7 +21,7 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 	progress := c.NewProgress()
 	defer progress.End()
 	for c.Clock.Since(progress.Since) < c.timeout && slices.ContainsFunc(modules, awaitsMeasurement) {
-		progress.Show(0, 0, "waiting for the first measurement")
+		progress.Show("waiting for the first measurement")
 		if err := c.Pause(ctx, frontend.PollInterval); err != nil {
 			return err
 		}
@@ -60,15 +60,17 @@ func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
 // awaitsMeasurement reports whether an IOModule has no state yet, or is Online without a list of channels.
 func awaitsMeasurement(module *v1alpha1.IOModule) bool {
 	state := cmp.Or(module.Status.State, v1alpha1.ModuleUnknown)
-	awaitsChannels := state == v1alpha1.ModuleOnline && module.Status.ChannelCount == nil && canHaveChannels(module)
-	return state == v1alpha1.ModuleUnknown || awaitsChannels
+	if state == v1alpha1.ModuleOnline {
+		return module.Status.ChannelCount == nil && canHaveChannels(module)
+	}
+	return state == v1alpha1.ModuleUnknown
 }
 
 func canHaveChannels(module *v1alpha1.IOModule) bool {
 	return module.Spec.ProfileRef != nil || protocol.Named(module.Spec.Protocol).ReportsChannels
 }
 
-// nextStep returns the state of a new IOModule, and the command that leads on.
+// nextStep returns the state of a new IOModule, and the command to run next.
 func nextStep(module *v1alpha1.IOModule) string {
 	status := &module.Status
 	plugin := "kubectl fieldplane -n " + module.Namespace

@@ -49,12 +49,13 @@ func (c *moduleCommand) bind(env connection.Environment, cmd *cobra.Command, run
 func readModule(ctx context.Context, target frontend.Target, name string) (*v1alpha1.IOModule, error) {
 	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return nil, frontend.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
+		return nil, frontend.ExplainModule(err, target.Namespace, name, "read the IOModule", readPermission)
 	}
 	return module, nil
 }
 
-// patchSpec changes fields of the IOModule, if it has not changed since it was read.
+// patchSpec changes fields of the IOModule, if it has not changed since it was read. The server refuses edits while a Unit uses the device.
+// patchSpec then unlocks the Units that the refusal names, and tries again.
 func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule, spec map[string]any) error {
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": module.ResourceVersion}, "spec": spec})
 	if err != nil {
@@ -73,13 +74,14 @@ func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule
 		_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
 	}
 	if err != nil {
-		return frontend.ExplainModule(err, c.Namespace, c.module, "change the IOModule", writeRight)
+		return frontend.ExplainModule(err, c.Namespace, c.module, "change the IOModule", writePermission)
 	}
 	fmt.Fprint(c.ErrOut, frontend.ManifestWarning(module, spec))
 	return nil
 }
 
-// unlock unlocks a Unit for an edit that the user has confirmed. If lock fails, the unlock expires.
+// unlock unlocks a Unit for an edit that the user has confirmed. The returned function locks the Unit again. If that
+// request fails, the unlock expires by itself.
 func (c *moduleCommand) unlock(ctx context.Context, unit string) (lock func(), err error) {
 	began, err := frontend.Override(ctx, c.Target, unit, v1alpha1.OverrideRequestSpec{
 		Type: v1alpha1.OverrideUnlock, Duration: &metav1.Duration{Duration: unlockTime}, Reason: "accept the device of " + c.module,

@@ -41,7 +41,7 @@ func newProfileListCommand(env connection.Environment) *cobra.Command {
 			for _, profile := range frontend.IncludedProfiles() {
 				table.Add(terminal.Cells(profile.Name, profile.Annotations[descriptionAnnotation])...)
 			}
-			env.PrintTable(table, false)
+			env.PrintTable(table, terminal.WithHeaders)
 			return nil
 		},
 	}

@@ -25,7 +25,8 @@ func runtimeHints(ctx context.Context, target frontend.Target, module *v1alpha1.
 	}
 	for _, unit := range units.Items {
 		health := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
-		if health != nil && health.Reason == v1alpha1.ReasonSubscriptionUnreliable && mayUse(ctx, target, unit.Name, module.Name) {
+		unreliable := health != nil && health.Reason == v1alpha1.ReasonSubscriptionUnreliable
+		if unreliable && mayUse(ctx, target, unit.Name, module.Name) {
 			evidence := "the runtime of Unit " + unit.Name + " no longer trusts a subscription"
 			hints = append(hints, v1alpha1.DeviceQuirk{Evidence: evidence, Remedy: frontend.Clean(health.Message)})
 		}

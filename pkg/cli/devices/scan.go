@@ -129,7 +129,7 @@ func (c scanCommand) run(ctx context.Context) error {
 			return err
 		}
 	} else if len(devices) > 0 {
-		c.PrintTable(foundTable(devices, c.output.Wide()), false)
+		c.PrintTable(foundTable(devices, c.output.Wide()), terminal.WithHeaders)
 	}
 	if scan.Status.Phase == v1alpha1.ScanFailed {
 		return frontend.NewUnfinished(fmt.Sprintf("the scan failed after %d addresses: %s",
@@ -150,7 +150,8 @@ func (c scanCommand) run(ctx context.Context) error {
 
 // needsProfile reports whether a new IOModule for the device would lack the list of its registers.
 func needsProfile(device v1alpha1.FoundDevice) bool {
-	return device.IOModule == "" && device.Profile == "" && protocol.Named(device.Protocol).Registers != nil
+	unconfigured := device.IOModule == "" && device.Profile == ""
+	return unconfigured && protocol.Named(device.Protocol).Registers != nil
 }
 
 // follow shows the progress of a scan until it ends.
@@ -162,7 +163,7 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 		scan, err := c.get(ctx, name)
 		switch {
 		case frontend.Retriable(err):
-			shown.Show(0, 0, "no answer from the server; trying again")
+			shown.Show("no answer from the server; trying again")
 		case err != nil:
 			return nil, c.explain(err)
 		case scan.Status.CompletedAt != nil:
@@ -174,10 +175,10 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 				fmt.Fprintln(c.ErrOut, frontend.Clean(message))
 				explained = message
 			}
-			shown.Show(0, 0,
+			shown.Show(
 				fmt.Sprintf("DeviceScan %s: %d addresses tried, %d devices answered", name, scan.Status.Tried, len(scan.Status.Devices)))
 		default:
-			shown.Show(0, 0, fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(frontend.Clean(scan.Status.Message), "waiting")))
+			shown.Show(fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(frontend.Clean(scan.Status.Message), "waiting")))
 		}
 		if err := c.Pause(ctx, frontend.PollInterval); err != nil {
 			return nil, err

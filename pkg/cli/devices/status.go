@@ -13,17 +13,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
+// Ranks of IOModules and Controllers in the tables of "status", most urgent first.
+const (
+	rankFault = iota
+	rankOffline
+	rankOther
+	rankOutOfService
+)
+
+// ModuleRow returns the row of an IOModule for "status".
 func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	status := &module.Status
 	state := status.State
-	rank := 2
+	rank := rankOther
 	emphasis := terminal.Warning
 	switch state {
 	case v1alpha1.ModuleFault:
-		rank = 0
+		rank = rankFault
 		emphasis = terminal.Alarm
 	case v1alpha1.ModuleOffline:
-		rank = 1
+		rank = rankOffline
 		emphasis = terminal.Alarm
 	case "":
 		state = v1alpha1.ModuleUnknown
@@ -32,7 +41,7 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	message := status.Message
 	since := status.LastTransitionTime
 	if exchanged := frontend.Exchanged(module); exchanged != nil {
-		rank = 0
+		rank = rankFault
 		emphasis = terminal.Alarm
 		reason = exchanged.Type
 		message = exchanged.Message
@@ -40,7 +49,7 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	}
 	if out := module.OutOfServiceAt(now); out != nil {
 		// A user works on it already.
-		rank = 3
+		rank = rankOutOfService
 		emphasis = terminal.Warning
 		reason = strings.TrimSuffix(string(out.Type)+", "+reason, ", ")
 	}
@@ -65,12 +74,13 @@ func ControllerReady(controller *v1alpha1.Controller) bool {
 	}
 }
 
+// ControllerRow returns the row of a Controller for "status".
 func ControllerRow(controller *v1alpha1.Controller, now time.Time) terminal.Row {
 	status := &controller.Status
-	rank := 1
+	rank := rankOther
 	emphasis := terminal.Warning
 	if status.Phase == v1alpha1.ControllerNotReady {
-		rank = 0
+		rank = rankFault
 		emphasis = terminal.Alarm
 	}
 	reason := ""

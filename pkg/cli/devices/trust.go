@@ -22,10 +22,10 @@ IOModule. From then on, the IOModule trusts only this certificate.`
 const trustExample = `  # Show the certificate of a server and trust it
   kubectl fieldplane device trust plc-1`
 
-// Rights that the commands need.
+// Permissions that the commands need.
 const (
-	readRight  = "It needs get on iomodules, as in the ClusterRole fieldplane-view."
-	writeRight = "It needs patch on iomodules, as in the ClusterRole fieldplane-edit."
+	readPermission  = "It needs get on iomodules, as in the ClusterRole fieldplane-view."
+	writePermission = "It needs patch on iomodules, as in the ClusterRole fieldplane-edit."
 )
 
 // trustCommand is one run of the command.
@@ -113,10 +113,11 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 		frontend.Clean(certificate.Thumbprint))
 	trusted := trustedThumbprint(module)
 	// A SHA-1 thumbprint cannot be compared with this one, but the state shows whether it matches.
-	comparable := len(trusted) == len(certificate.Thumbprint)
-	differs := comparable && trusted != certificate.Thumbprint
-	distrusted := trusted != "" && !comparable && module.Status.Reason == string(driver.ReasonCertificateUntrusted)
-	if differs || distrusted {
+	changed := trusted != certificate.Thumbprint
+	if len(trusted) != len(certificate.Thumbprint) {
+		changed = trusted != "" && module.Status.Reason == string(driver.ReasonCertificateUntrusted)
+	}
+	if changed {
 		c.Warn("the certificate has changed. Until now, %s has trusted %s.", c.module, trusted)
 		c.Warn("continue only if you know why, for example because the device was replaced.")
 	}

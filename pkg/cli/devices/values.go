@@ -16,11 +16,11 @@ const valuesEvery = 2 * time.Second
 // watch shows the values until it is interrupted. A terminal shows the current table. Elsewhere there is a line for each changed value. It
 // returns an error only if the server refuses the first read.
 func (c channelsCommand) watch(ctx context.Context) error {
-	to := c.Display()
-	screen := &terminal.Screen{Out: c.Out, Colours: to.Colours}
+	display := c.Display()
+	screen := &terminal.Screen{Out: c.Out, Colours: display.Colours}
 	var last *v1alpha1.IOModuleChannels
 	render := func(note terminal.Span) []terminal.Line {
-		width, _ := to.Size()
+		width, _ := display.Size()
 		lines := []terminal.Line{terminal.LeftAndRight(note, c.Clock.Now().Format("15:04:05"), width)}
 		table := c.table(last.Items)
 		table.MaxWidth = width
@@ -28,31 +28,32 @@ func (c channelsCommand) watch(ctx context.Context) error {
 	}
 	defer func() {
 		screen.Close()
-		if to.Draws && last != nil {
+		if display.Draws && last != nil {
 			_ = c.PrintLines(render(terminal.Span{Text: "Ended at the time on the right."}))
 		}
 	}()
 	for {
 		read, err := frontend.Channels(ctx, c.Target, c.module, c.filter, c.values)
 		note := terminal.Span{Text: fmt.Sprintf("Read every %s. Press Ctrl-C to end.", valuesEvery), Tone: terminal.Good}
+		canRetry := last != nil && frontend.Retriable(err)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && (last == nil || !frontend.Retriable(err)):
+		case err != nil && !canRetry:
 			return frontend.ExplainChannels(err, c.Namespace, c.module)
 		case err != nil:
 			note = terminal.Span{Text: "OUT OF DATE. Trying again: " + frontend.FirstLine(err), Tone: terminal.Alarm}
-			if !to.Draws {
+			if !display.Draws {
 				fmt.Fprintln(c.ErrOut, note.Text)
 			}
-		case !to.Draws:
+		case !display.Draws:
 			c.printChanges(last, read)
 			last = read
 		default:
 			last = read
 		}
-		if to.Draws {
-			width, height := to.Size()
+		if display.Draws {
+			width, height := display.Size()
 			if err := screen.Draw(terminal.Clip(render(note), width, height, "Select channels with --filter"), width, height); err != nil {
 				return err
 			}
@@ -76,7 +77,8 @@ func (c channelsCommand) printChanges(last, now *v1alpha1.IOModuleChannels) {
 	var changed []v1alpha1.ModuleChannel
 	for _, channel := range now.Items {
 		before, had := known[channel.Address]
-		if !had || terminal.Value(before.Value, "") != terminal.Value(channel.Value, "") || before.Status != channel.Status {
+		differs := terminal.Value(before.Value, "") != terminal.Value(channel.Value, "") || before.Status != channel.Status
+		if !had || differs {
 			changed = append(changed, channel)
 		}
 	}
@@ -87,8 +89,9 @@ func (c channelsCommand) printChanges(last, now *v1alpha1.IOModuleChannels) {
 	table := c.table(changed)
 	table.MinWidths = c.table(now.Items).Widths()
 	stamp := c.Clock.Now().UTC().Format(terminal.TimeFormat)
-	for i, line := range table.Lines(c.noHeaders || last != nil) {
-		if i == 0 && !c.noHeaders && last == nil {
+	withHeader := !c.noHeaders && last == nil
+	for i, line := range table.Lines(!withHeader) {
+		if i == 0 && withHeader {
 			fmt.Fprintf(c.Out, "%-*s %s\n", len(stamp), "TIME", line.Render(0, false))
 			continue
 		}

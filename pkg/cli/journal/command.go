@@ -55,12 +55,12 @@ type command struct {
 	connection.Environment
 	frontend.Target
 
-	unit, since, before, user       string
-	runID, batchID                  string
-	types                           []string
-	after, cursorFile               string
-	output                          terminal.Output
-	everywhere, watching, noHeaders bool
+	unit, since, before, user          string
+	runID, batchID                     string
+	types                              []string
+	after, cursorFile                  string
+	output                             terminal.Output
+	allNamespaces, watching, noHeaders bool
 
 	selectors fields.Set
 	cursor    *cursor
@@ -101,7 +101,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	flags.StringVar(&c.batchID, "batch", "", "Show the reports of the runs of the batch with this id")
 	flags.StringSliceVar(&c.types, "type", nil, "Show only these types of records, for example Hold,Alarm")
 	flags.StringVar(&c.user, "user", "", "Show only what this user did")
-	flags.BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Show all namespaces")
+	flags.BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "Show all namespaces")
 	flags.BoolVarP(&c.watching, "watch", "w", false, "Follow the journal until Ctrl-C")
 	flags.StringVar(&c.after, "after", "", "Begin after the record with this number, and not at --since")
 	flags.StringVar(&c.cursorFile, "cursor-file", "", "Begin after the number in this file, and keep the file up to date")
@@ -120,7 +120,7 @@ func (c *command) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.Target, err = c.ConnectIn(c.everywhere); err != nil {
+	if c.Target, err = c.ConnectIn(c.allNamespaces); err != nil {
 		return err
 	}
 	ctx, cancel := c.Interruptible(ctx)
@@ -146,12 +146,14 @@ func (c *command) start(ctx context.Context) error {
 
 // readFlags checks the flags, and sets the cursor and the selectors.
 func (c *command) readFlags() (err error) {
-	if c.before != "" && (c.watching || c.cursorFile != "") {
+	openEnded := c.watching || c.cursorFile != ""
+	if c.before != "" && openEnded {
 		return frontend.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
 	}
-	continues := c.watching || c.cursorFile != "" || c.after != ""
-	both := c.runID != "" && c.batchID != ""
-	if c.reports() && (continues || both) {
+	continues := openEnded || c.after != ""
+	continuesReport := continues && c.reports()
+	twoReports := c.runID != "" && c.batchID != ""
+	if continuesReport || twoReports {
 		return frontend.NewError("--run and --batch cannot be used together, or with -w, --after or --cursor-file", "Remove one of them.")
 	}
 	known := recordTypes()
@@ -188,23 +190,26 @@ func (c *command) selectTimes() (err error) {
 			return err
 		}
 	}
+	defaultsToShift := !c.reports() && c.cursorFile == ""
 	switch {
 	case c.before != "" && !begin.Before(end):
 		return frontend.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
 	case c.cursor.set:
 		// A follower that was stopped for long must not skip its older records.
-	case c.since != "" || (!c.reports() && c.cursorFile == ""):
+	case c.since != "" || defaultsToShift:
 		c.selectors[v1alpha1.RecordSinceField] = SelectorTime(begin)
 	}
 	return nil
 }
 
+// reports is true if the user asks for the report of a run or a batch.
 func (c *command) reports() bool { return c.runID != "" || c.batchID != "" }
 
-// printWanted prints the records that match what the server cannot select.
+// printWanted prints the records of the types in --type, and all gaps. The server cannot select several types.
 func (c *command) printWanted(records []v1alpha1.JournalRecord) error {
 	records = slices.DeleteFunc(records, func(record v1alpha1.JournalRecord) bool {
-		return record.Type != v1alpha1.RecordGap && len(c.types) > 0 && !slices.Contains(c.types, string(record.Type))
+		otherType := len(c.types) > 0 && !slices.Contains(c.types, string(record.Type))
+		return otherType && record.Type != v1alpha1.RecordGap
 	})
 	if err := c.print(records); err != nil {
 		return frontend.NewError("cannot write the records: "+err.Error(), "Check the program or the file that gets the output.")

@@ -58,7 +58,8 @@ func (c *cursor) String() string {
 // advance moves the cursor forward to a resource version, and saves it.
 func (c *cursor) advance(resourceVersion string) error {
 	number, err := strconv.ParseUint(resourceVersion, 10, 64)
-	if err != nil || (c.set && number <= c.number) {
+	alreadyPassed := c.set && number <= c.number
+	if err != nil || alreadyPassed {
 		// A cursor that stays behind loses no record.
 		return nil
 	}

@@ -24,7 +24,8 @@ type printer func([]v1alpha1.JournalRecord) error
 // printer returns the printer of the output format.
 func (c *command) printer() printer {
 	// The output of a cursor continues a file that has the headers.
-	noHeaders := c.noHeaders || (c.cursor.set && c.cursor.file != "")
+	continuesFile := c.cursor.set && c.cursor.file != ""
+	noHeaders := c.noHeaders || continuesFile
 	switch {
 	case c.output.Format == "csv":
 		return csvPrinter(terminal.Verbatim(c.Out), noHeaders)
@@ -39,7 +40,7 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 	zone := c.Clock.Now().Location()
 	wide := c.output.Wide()
 	header := terminal.Columns("TIME")
-	if c.everywhere {
+	if c.allNamespaces {
 		header = append(header, terminal.Column{Name: "NAMESPACE"})
 	}
 	header = slices.Concat(header, terminal.Columns("UNIT", "USER"), terminal.WideColumns("NUMBER", "TYPE", "RUN"))
@@ -57,12 +58,13 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 		for i := range records {
 			record := &records[i]
 			cells := []string{record.OccurredAt.In(zone).Format(timeFormat)}
-			if c.everywhere {
+			if c.allNamespaces {
 				cells = append(cells, record.Namespace)
 			}
 			cells = append(cells, record.Unit, record.Actor, record.Name, string(record.Type), record.RunID)
 			text := frontend.DescribeRecord(record, zone)
-			if wide && frontend.ListsValues(record) && len(record.Changes) > 0 {
+			hasValues := frontend.ListsValues(record) && len(record.Changes) > 0
+			if wide && hasValues {
 				text += ": " + frontend.RecordChanges(record)
 			}
 			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: text, Tone: Tone(record)})...)
@@ -161,12 +163,18 @@ func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 func Tone(record *v1alpha1.JournalRecord) terminal.Tone {
 	alarmBegan := frontend.AlarmBegan(record)
 	canFail := record.Type != v1alpha1.RecordRun && record.Type != v1alpha1.RecordAlarm
-	failed := canFail && record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
+	notDone := record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
+	failed := canFail && notDone
+	overrideBegan := record.Type == v1alpha1.RecordOverride && record.Action == v1alpha1.ActionBegan
+	overrides := overrideBegan || record.Override
+	problemBegan := alarmBegan || record.Action == v1alpha1.ActionTripped
+	problem := problemBegan || failed
 	switch {
-	case record.Type == v1alpha1.RecordGap, record.Type == v1alpha1.RecordHold, alarmBegan && record.Priority == v1alpha1.AlarmHigh:
+	case record.Type == v1alpha1.RecordGap, record.Type == v1alpha1.RecordHold:
 		return terminal.Alarm
-	case alarmBegan, failed, record.Override, record.Action == v1alpha1.ActionTripped,
-		record.Type == v1alpha1.RecordOverride && record.Action == v1alpha1.ActionBegan:
+	case alarmBegan && record.Priority == v1alpha1.AlarmHigh:
+		return terminal.Alarm
+	case problem || overrides:
 		return terminal.Warning
 	default:
 		return terminal.Plain

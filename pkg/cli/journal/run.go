@@ -52,7 +52,9 @@ func (c *command) reportRun(ctx context.Context, id string) error {
 		}
 		c.print = c.printer()
 	}
-	if c.user != "" || c.since != "" || c.before != "" {
+	// The head needs all records of the run, but the table shows only the selected ones.
+	limitsTime := c.since != "" || c.before != ""
+	if c.user != "" || limitsTime {
 		maps.Copy(selectors, c.selectors)
 		if records, err = c.readSorted(ctx, selectors); err != nil {
 			return err
@@ -78,7 +80,7 @@ func (c *command) printHead(report *frontend.RunReport) error {
 			name = ""
 		}
 	}
-	lines := append(table.Lines(true), nil)
+	lines := append(table.Lines(terminal.NoHeaders), nil)
 	if c.printed > 0 {
 		lines = slices.Insert(lines, 0, nil)
 	}

@@ -26,7 +26,7 @@ import (
 const kubeconfigLong = `Get a short-lived kubeconfig for the Kubernetes API of a TalosCluster. Its certificate has your user name, and
 cannot be revoked. The private key is created on this computer.
 
-Without --group it has no rights until a RoleBinding in that cluster names you. --group needs the verb escalate.`
+Without --group it has no permissions until a RoleBinding in that cluster names you. --group needs the verb escalate.`
 
 const kubeconfigExample = `  # Write a kubeconfig for one hour into a new file
   kubectl fieldplane cluster kubeconfig plant --file plant.kubeconfig
@@ -167,17 +167,17 @@ func (a *accessCommand) explain(err error) error {
 	if apierrors.HasStatusCause(err, v1alpha1.CauseUserRefused) {
 		return frontend.NewError("the server refuses: "+frontend.Clean(err.Error()), "Check your user name: kubectl auth whoami")
 	}
-	right := frontend.Permission{
+	permission := frontend.Permission{
 		Verb: "create", Resource: "talosclusters", Subresource: a.subresource, Role: "fieldplane-" + a.subresource,
 		AllNamespaces: a.subresource == v1alpha1.SubresourceTalosconfig,
 	}
 	if apierrors.HasStatusCause(err, v1alpha1.CauseEscalationRefused) {
-		right.Verb = "escalate"
-		right.Role = "fieldplane-access-escalate"
-		right.AllNamespaces = true
+		permission.Verb = "escalate"
+		permission.Role = "fieldplane-access-escalate"
+		permission.AllNamespaces = true
 	}
 	return frontend.MachineRequest{
-		Operation: "get a " + a.subresource, Namespace: a.Namespace, Cluster: a.cluster, Permission: right,
+		Operation: "get a " + a.subresource, Namespace: a.Namespace, Cluster: a.cluster, Permission: permission,
 	}.Explain(err)
 }
 
@@ -207,7 +207,7 @@ func (a *accessCommand) report(certificate *x509.Certificate, endpoints []string
 	case forTalos:
 		fmt.Fprintf(a.ErrOut, "Choose a machine with --nodes, for example: talosctl --nodes %s version\n", frontend.Clean(endpoints[0]))
 	case groups == "":
-		fmt.Fprintf(a.ErrOut, "It has no rights until a RoleBinding or ClusterRoleBinding in that cluster names the user %s.\n", user)
+		fmt.Fprintf(a.ErrOut, "It has no permissions until a RoleBinding or ClusterRoleBinding in that cluster names the user %s.\n", user)
 		fmt.Fprintln(a.ErrOut, "The first administrator creates it with a kubeconfig from --group system:masters.")
 	}
 }

@@ -144,7 +144,7 @@ func explainRefusal(err error) error {
 	return frontend.NewError(frontend.Clean(refusal.Problem), frontend.Clean(refusal.Advice)+" Nothing was written.")
 }
 
-// checkOnServer checks the rights, the stored objects and the rules of the server. It does not send the Secrets.
+// checkOnServer checks the permissions, the stored objects and the rules of the server. It does not send the Secrets.
 func (a adoptCommand) checkOnServer(ctx context.Context, plan adoption.Plan) error {
 	writes, err := missingWrites(ctx, a.Target, plan)
 	if err != nil {

@@ -153,14 +153,15 @@ func parseDryRun(value string) (bool, error) {
 
 // parse checks the flags without the server.
 func (f approveFlags) parse() (frontend.ApprovalValues, error) {
-	w := frontend.ApprovalValues{
+	values := frontend.ApprovalValues{
 		Role: v1alpha1.MachineRole(f.role), Hostname: f.hostname, AcceptUnverified: f.acceptUnverified, AcceptShared: f.acceptShared,
 	}
 	var err error
-	if w.Labels, err = parseLabels(f.labels); err != nil {
-		return frontend.ApprovalValues{}, frontend.NewError("--label "+err.Error(), "Write it as KEY=VALUE, for example --label line=mixing")
+	if values.Labels, err = parseLabels(f.labels); err != nil {
+		return frontend.ApprovalValues{}, frontend.NewError("--label "+err.Error(),
+			"Write it as KEY=VALUE, for example --label line=mixing")
 	}
-	if w.Taints, err = parseTaints(f.taints); err != nil {
+	if values.Taints, err = parseTaints(f.taints); err != nil {
 		return frontend.ApprovalValues{}, frontend.NewError("--taint "+err.Error(),
 			"Write it as KEY=VALUE:EFFECT, for example --taint plant=mixing:NoSchedule")
 	}
@@ -169,16 +170,16 @@ func (f approveFlags) parse() (frontend.ApprovalValues, error) {
 		return frontend.ApprovalValues{}, frontend.NewError("--install-disk and --install-disk-selector cannot be used together",
 			"Use one of them.")
 	case f.disk != "":
-		w.Install = &v1alpha1.MachineInstall{Disk: f.disk}
+		values.Install = &v1alpha1.MachineInstall{Disk: f.disk}
 	case f.diskSelector != "":
 		selector, err := parseSelector(f.diskSelector)
 		if err != nil {
 			return frontend.ApprovalValues{}, frontend.NewError("--install-disk-selector: "+err.Error(),
 				"Write it as KEY=VALUE,..., for example type=ssd,serial=S3Z9; the keys are "+selectorKeys)
 		}
-		w.Install = &v1alpha1.MachineInstall{DiskSelector: selector}
+		values.Install = &v1alpha1.MachineInstall{DiskSelector: selector}
 	}
-	if err := w.Check(); err != nil {
+	if err := values.Check(); err != nil {
 		return frontend.ApprovalValues{}, err
 	}
 	if f.fingerprint != "" {
@@ -190,9 +191,9 @@ func (f approveFlags) parse() (frontend.ApprovalValues, error) {
 			return frontend.ApprovalValues{}, frontend.NewError("--fingerprint "+err.Error(),
 				"Copy it from the last line \"server certificate issued\" on the machine's console.")
 		}
-		w.Fingerprint = strings.TrimSpace(f.fingerprint)
+		values.Fingerprint = strings.TrimSpace(f.fingerprint)
 	}
-	return w, nil
+	return values, nil
 }
 
 // run shows the machine and its review before it asks and writes, so that users approve only what they have seen.
@@ -246,8 +247,10 @@ func (a approveCommand) run(ctx context.Context) error {
 
 // show prints the machine and its review, if a question follows or the user asks for a dry run.
 func (a approveCommand) show(approval *frontend.ReviewedApproval) error {
-	answered := a.yes && (a.renew || approval.Review.Renewal == nil)
-	preview := a.Preview(!a.dryRun && (answered || approval.Unchanged()))
+	renewalAnswered := a.renew || approval.Review.Renewal == nil
+	answered := a.yes && renewalAnswered
+	noQuestion := answered || approval.Unchanged()
+	preview := a.Preview(noQuestion && !a.dryRun)
 	printHardware(preview, approval.Shown, approval.Wanted.Spec.Install, a.Clock.Now())
 	printReview(a.Terminal, preview, approval.Review)
 	if v1alpha1.IsApproved(approval.Shown) && !equality.Semantic.DeepEqual(approval.Shown.Spec, approval.Wanted.Spec) {
@@ -257,12 +260,13 @@ func (a approveCommand) show(approval *frontend.ReviewedApproval) error {
 	return a.output.print(approval.Review)
 }
 
-// warnWithoutControlPlane prints nothing if it cannot list the machines: an approver may have rights for only one.
+// warnWithoutControlPlane prints nothing if it cannot list the machines: an approver may have permissions for only one.
 func (a approveCommand) warnWithoutControlPlane(ctx context.Context, cluster string) {
 	machines, err := listMachines(ctx, a.Target)
 	found := slices.ContainsFunc(machines, func(machine v1alpha1.TalosMachine) bool {
 		joins := v1alpha1.IsApproved(&machine) || v1alpha1.IsConfigured(&machine)
-		return joins && machine.Spec.ClusterRef.Name == cluster && machine.Spec.Role == v1alpha1.RoleControlPlane
+		member := joins && machine.Spec.ClusterRef.Name == cluster
+		return member && machine.Spec.Role == v1alpha1.RoleControlPlane
 	})
 	if err == nil && !found {
 		a.Warn("the worker waits for a control plane, and cluster %s has none. Approve a machine with --role controlplane.", cluster)

@@ -86,7 +86,7 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 		switch {
 		case err != nil && frontend.OutcomeUnknown(err):
 			// The request is stored, so it survives a restart of the server.
-			shown.Show(0, 0, "no answer from the server; trying again")
+			shown.Show("no answer from the server; trying again")
 		case err != nil:
 			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: b.Namespace, Cluster: b.cluster}.Explain(err)
 		case cluster.Status.Backup == nil:
@@ -98,9 +98,9 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 			return nil, frontend.NewError("the backup failed: "+frontend.Clean(backupCondition(cluster).Message),
 				"The server tries again until it succeeds. "+b.seeCondition())
 		case answers(cluster.Status.Backup.AttemptedAt):
-			shown.Show(0, 0, "the server takes the backup")
+			shown.Show("the server takes the backup")
 		default:
-			shown.Show(0, 0, "waiting for the backup to begin")
+			shown.Show("waiting for the backup to begin")
 		}
 	}
 	return nil, frontend.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())

@@ -66,7 +66,8 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 
 func (c *consentCommand) check() error {
 	c.reason = strings.TrimSpace(c.reason)
-	if c.withdraw && (c.skipDrain || c.reason != "") {
+	givesConsent := c.skipDrain || c.reason != ""
+	if c.withdraw && givesConsent {
 		return frontend.NewError("--withdraw cannot be used with --skip-drain or --reason", "Use only --withdraw.")
 	}
 	return nil
@@ -82,11 +83,12 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 		return c.withdrawFrom(ctx, shown)
 	}
 	consent := ptr.Deref(operation.RequiredConsent, v1alpha1.Consent{})
+	assessed := len(operation.Blockers) > 0 || operation.Consent != nil
 	switch {
 	case operation.Step == v1alpha1.StepFailed:
 		printOperation(c.Out, shown)
 		return progressOfOperation(frontend.OperationOf(shown)).failure
-	case operation.Step == v1alpha1.StepWaiting && len(operation.Blockers) == 0 && operation.Consent == nil:
+	case operation.Step == v1alpha1.StepWaiting && !assessed:
 		return frontend.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
 	case c.skipDrain && !consent.SkipDrain:
 		return frontend.NewError("the server can drain the Node, and knows the health of the cluster", "Remove --skip-drain.")
@@ -163,7 +165,7 @@ func (c *consentCommand) withdrawFrom(ctx context.Context, machine *v1alpha1.Tal
 }
 
 func (c *consentCommand) send(ctx context.Context, operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) error {
-	// The time makes sure that the consent goes only to the operation that was shown.
+	// The id makes sure that the consent goes only to the operation that was shown.
 	body := &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{OperationID: operation.ID, Consent: consent}}
 	_, err := c.Client.TalosV1alpha1().TalosMachines(c.Namespace).GiveConsent(ctx, c.machine, body, metav1.CreateOptions{})
 	if err == nil {

@@ -86,11 +86,11 @@ func (d *discoverCommand) run(ctx context.Context) error {
 		fmt.Fprintln(d.Out, "List the machines with:", frontend.PluginCommand(d.Namespace, "machine list --pending"))
 		return d.output.print(request)
 	}
-	swept, err := d.follow(ctx, request.Status.RequestedAt, before.Status.Discovery)
+	search, err := d.follow(ctx, request.Status.RequestedAt, before.Status.Discovery)
 	if err != nil {
 		return err
 	}
-	return d.report(ctx, swept, known)
+	return d.report(ctx, search, known)
 }
 
 // knownMachines returns the names of all machines, or nil if the user may not list them.
@@ -119,19 +119,19 @@ func (d *discoverCommand) follow(
 	for {
 		cluster, err := pollCluster(ctx, d.Target, d.cluster)
 		// The request is stored, so it survives a restart of the server.
-		passes := err != nil && frontend.OutcomeUnknown(err)
+		temporary := err != nil && frontend.OutcomeUnknown(err)
 		begun := false
 		switch {
-		case passes:
-			shown.Show(0, 0, "no answer from the server; trying again")
+		case temporary:
+			shown.Show("no answer from the server; trying again")
 		case err != nil:
 			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 		default:
-			swept := cluster.Status.Discovery
-			if begun = startedAfterRequest(swept, before, requestedAt); begun && swept.CompletedAt != nil {
+			search := cluster.Status.Discovery
+			if begun = startedAfterRequest(search, before, requestedAt); begun && search.CompletedAt != nil {
 				return cluster, nil
 			}
-			showSweep(shown, swept, begun)
+			showSearch(shown, search, begun)
 		}
 		if !d.Clock.Now().Before(deadline) {
 			shown.End()
@@ -143,30 +143,35 @@ func (d *discoverCommand) follow(
 	}
 }
 
-func showSweep(shown *terminal.Progress, swept *v1alpha1.DiscoveryStatus, begun bool) {
+// hasStarted reports whether the status shows a search, which may have ended.
+func hasStarted(search *v1alpha1.DiscoveryStatus) bool {
+	return search != nil && search.StartedAt != nil
+}
+
+func showSearch(shown *terminal.Progress, search *v1alpha1.DiscoveryStatus, begun bool) {
 	switch {
 	case begun:
-		shown.Show(swept.Asked, swept.Candidates,
-			fmt.Sprintf("%d/%d asked, %d answered, %d registered", swept.Asked, swept.Candidates, swept.Answered, swept.Registered))
-	case swept != nil && swept.StartedAt != nil && swept.CompletedAt == nil:
-		shown.Show(0, 0, "waiting for the end of an earlier search")
+		shown.ShowBar(search.Asked, search.Candidates,
+			fmt.Sprintf("%d/%d asked, %d answered, %d registered", search.Asked, search.Candidates, search.Answered, search.Registered))
+	case hasStarted(search) && search.CompletedAt == nil:
+		shown.Show("waiting for the end of an earlier search")
 	default:
-		shown.Show(0, 0, "waiting for the search to begin")
+		shown.Show("waiting for the search to begin")
 	}
 }
 
 // startedAfterRequest reports whether a search began after the request. Times have whole seconds, so an earlier search may have the
 // same time.
-func startedAfterRequest(swept, before *v1alpha1.DiscoveryStatus, requestedAt *metav1.Time) bool {
+func startedAfterRequest(search, before *v1alpha1.DiscoveryStatus, requestedAt *metav1.Time) bool {
 	switch {
-	case swept == nil || swept.StartedAt == nil:
+	case !hasStarted(search):
 		return false
-	case requestedAt != nil && swept.StartedAt.Truncate(time.Second).Before(requestedAt.Truncate(time.Second)):
+	case requestedAt != nil && search.StartedAt.Truncate(time.Second).Before(requestedAt.Truncate(time.Second)):
 		return false
-	case before == nil || before.StartedAt == nil || !before.StartedAt.Equal(swept.StartedAt):
+	case !hasStarted(before) || !before.StartedAt.Equal(search.StartedAt):
 		return true
 	default:
-		return before.CompletedAt != nil && !before.CompletedAt.Equal(swept.CompletedAt)
+		return before.CompletedAt != nil && !before.CompletedAt.Equal(search.CompletedAt)
 	}
 }
 
@@ -186,16 +191,16 @@ func (d *discoverCommand) timedOut(err error, begun bool) error {
 
 // report shows the result of the search.
 func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosCluster, known map[string]bool) error {
-	swept := cluster.Status.Discovery
+	search := cluster.Status.Discovery
 	// Times have whole seconds, so the difference may be negative.
-	took := max(0, swept.CompletedAt.Sub(swept.StartedAt.Time))
+	took := max(0, search.CompletedAt.Sub(search.StartedAt.Time))
 	fmt.Fprintf(d.Out, "TalosCluster %s/%s: %d addresses asked in %s, %d answered in maintenance mode, %d registered.\n",
 		d.Namespace, d.cluster,
-		swept.Candidates, took.Round(time.Second), swept.Answered, swept.Registered)
-	if swept.Answered == 0 && len(swept.Weak)+len(swept.Collisions) == 0 {
+		search.Candidates, took.Round(time.Second), search.Answered, search.Registered)
+	if search.Answered == 0 && len(search.Weak)+len(search.Collisions) == 0 {
 		fmt.Fprint(d.Out, "Only machines in maintenance mode answer: Talos without a configuration, on port 50000.\n")
 	}
-	result := searchResult{DiscoveryStatus: swept, Machines: []machineState{}}
+	result := searchResult{DiscoveryStatus: search, Machines: []machineState{}}
 	if known == nil {
 		fmt.Fprintln(d.ErrOut, "The machines that answered are not shown: you may not list talosmachines.")
 	} else {
@@ -206,16 +211,16 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 		seen := d.sightings(machines, known)
 		if len(seen) > 0 {
 			fmt.Fprintln(d.Out)
-			d.PrintTable(sightingTable(seen, machines), false)
+			d.PrintTable(sightingTable(seen, machines), terminal.WithHeaders)
 		}
-		d.printAnswerCount(swept, seen)
+		d.printAnswerCount(search, seen)
 		for _, one := range seen {
 			result.Machines = append(result.Machines, stateOf(one.machine))
 		}
 	}
 	if found := findings([]v1alpha1.TalosCluster{*cluster}); len(found) > 0 {
 		fmt.Fprint(d.Out, "\nMachines with an incomplete or ambiguous identity:\n")
-		d.PrintTable(findingTable(found, d.Clock.Now(), false, false), false)
+		d.PrintTable(findingTable(found, d.Clock.Now(), false, false), terminal.WithHeaders)
 		printHints(d.Terminal, found)
 	}
 	if err := d.output.print(result); err != nil {
@@ -240,12 +245,12 @@ func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[
 	var fresh, old []sighting
 	for i := range machines {
 		machine := &machines[i]
+		inMaintenance := !v1alpha1.IsConfigured(machine) || frontend.BackInMaintenance(machine)
 		switch {
 		case machine.Spec.ClusterRef.Name != d.cluster:
 		case !known[machine.Name]:
 			fresh = append(fresh, sighting{machine, true})
-		case machine.Status.ObservedEndpoint != "" &&
-			(!v1alpha1.IsConfigured(machine) || frontend.BackInMaintenance(machine)):
+		case machine.Status.ObservedEndpoint != "" && inMaintenance:
 			old = append(old, sighting{machine, false})
 		}
 	}
@@ -253,9 +258,9 @@ func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[
 }
 
 // printAnswerCount prints how many known machines answered. The status does not contain their names.
-func (d *discoverCommand) printAnswerCount(swept *v1alpha1.DiscoveryStatus, seen []sighting) {
+func (d *discoverCommand) printAnswerCount(search *v1alpha1.DiscoveryStatus, seen []sighting) {
 	old := 0
-	answered := int(swept.Answered) - len(swept.Weak)
+	answered := int(search.Answered) - len(search.Weak)
 	for _, one := range seen {
 		if one.isNew {
 			answered--
@@ -263,7 +268,7 @@ func (d *discoverCommand) printAnswerCount(swept *v1alpha1.DiscoveryStatus, seen
 			old++
 		}
 	}
-	for _, collision := range swept.Collisions {
+	for _, collision := range search.Collisions {
 		if _, registered := describeCollision(collision); registered == notRegistered {
 			answered--
 		}

@@ -65,7 +65,8 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 	table := printers.GetNewTabWriter(&lines)
 	for _, disk := range disks {
 		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\t%s\n",
-			frontend.Clean(disk.Path), frontend.DiskSize(disk.SizeBytes), diskType(disk), frontend.Clean(disk.Model), frontend.Clean(disk.Serial))
+			frontend.Clean(disk.Path), frontend.DiskSize(disk.SizeBytes), diskType(disk),
+			frontend.Clean(disk.Model), frontend.Clean(disk.Serial))
 	}
 	_ = table.Flush()
 	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")

@@ -62,7 +62,7 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 		case deleted, now.Sub(notRefusedAt) >= refusalPatience:
 			return "", f.request.Explain(err)
 		case err != nil:
-			shown.Show(0, 0, "no answer from the server; trying again")
+			shown.Show("no answer from the server; trying again")
 			if !frontend.Answered(err) {
 				f.Live.Disconnect()
 			}
@@ -75,7 +75,7 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 			shown.End()
 			f.Warn("%s", current.text)
 		default:
-			shown.Show(0, 0, frontend.Clean(current.text))
+			shown.Show(frontend.Clean(current.text))
 		}
 		if now.Sub(started) >= f.timeout {
 			problem := fmt.Sprintf("%s after %s", f.unfinished, f.timeout)

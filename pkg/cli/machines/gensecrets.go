@@ -24,7 +24,7 @@ import (
 )
 
 const genSecretsLong = `Create the secrets of a cluster, in the Secret that spec.secretsRef of its TalosCluster names. The Secret is in the
-namespace of the fieldplane server. You need the right to create Secrets there.
+namespace of the fieldplane server. You need the permission to create Secrets there.
 
 The command never replaces a Secret, because machines that have the old secrets would be out of reach. For the same reason it
 creates no new secrets for a cluster with configured machines. Restore their secrets with --from-file.
@@ -197,7 +197,10 @@ func machineWithOtherSecrets(cluster *v1alpha1.TalosCluster, machines []v1alpha1
 	for i := range machines {
 		machine := &machines[i]
 		sent := machine.Status.Configuration
-		if machine.Spec.ClusterRef.Name != cluster.Name || sent == nil || (sent.IntendedAt == nil && sent.AppliedAt == nil) {
+		if machine.Spec.ClusterRef.Name != cluster.Name || sent == nil {
+			continue
+		}
+		if sent.IntendedAt == nil && sent.AppliedAt == nil {
 			continue
 		}
 		// If the status of a machine has no hash, the operator decides.
@@ -214,9 +217,10 @@ func (g *genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Se
 	probe := secret.DeepCopy()
 	probe.Data = map[string][]byte{bundle.Key: []byte("dry run")}
 	_, err := g.Secrets.Secrets(g.secretNamespace).Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+	cannotCreate := apierrors.IsForbidden(err) || apierrors.IsNotFound(err)
 	switch {
 	case err == nil:
-	case g.output.Structured() && (apierrors.IsForbidden(err) || apierrors.IsNotFound(err)):
+	case g.output.Structured() && cannotCreate:
 		// Another user may apply the output.
 		g.Warn("you cannot create it now: %s", err)
 	default:
@@ -242,7 +246,7 @@ func (g *genSecretsCommand) explain(name string, err error) error {
 		failed.Problem = "the server refuses: " + frontend.Clean(err.Error())
 		failed.Advice = fmt.Sprintf(
 			"Creating it needs create on secrets in namespace %s; check with: kubectl auth can-i create secrets -n %s. "+
-				"A user with this right can apply the output of --dry-run -o yaml.", g.secretNamespace, g.secretNamespace)
+				"A user with this permission can apply the output of --dry-run -o yaml.", g.secretNamespace, g.secretNamespace)
 	case apierrors.IsNotFound(err):
 		failed.Advice = "Name the namespace in which the fieldplane server runs with --server-namespace."
 	case !g.dryRun && frontend.OutcomeUnknown(err):

@@ -92,7 +92,7 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 	for _, link := range frontend.HardwareOf(old).Links {
 		oldNames[link.PermanentMAC] = link.Name
 	}
-	taken := map[string]string{}
+	oldMACs := map[string]string{}
 	for _, mac := range used {
 		switch same := slices.IndexFunc(cabled, func(link v1alpha1.MachineLink) bool { return link.Name == oldNames[mac] }); {
 		case newMACs[mac] != "":
@@ -103,11 +103,11 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 		default:
 			return nil, frontend.NewError("it is not clear which link of the new machine gets the settings of "+frontend.Clean(mac), advice)
 		}
-		if other := taken[newMACs[mac]]; other != "" {
+		if other := oldMACs[newMACs[mac]]; other != "" {
 			return nil, frontend.NewError(fmt.Sprintf("%s and %s would both go to the link %s", other, mac, frontend.Clean(newMACs[mac])),
 				advice)
 		}
-		taken[newMACs[mac]] = mac
+		oldMACs[newMACs[mac]] = mac
 	}
 	return newMACs, nil
 }

@@ -139,6 +139,7 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 	r.Fingerprint = values.Fingerprint
 	r.Address, _ = netip.ParseAddr(f.address)
 	r.StaticAddress, _ = netip.ParsePrefix(f.staticAddress)
+	configuresLink := r.Link != "" || r.Gateway != ""
 	switch {
 	case !f.listImages && !r.Address.Is4():
 		return r, frontend.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address),
@@ -146,7 +147,7 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 	case f.staticAddress != "" && !r.StaticAddress.Addr().Is4():
 		return r, frontend.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
 			"Write it like 192.0.2.10/24.")
-	case f.staticAddress == "" && (r.Link != "" || r.Gateway != ""):
+	case f.staticAddress == "" && configuresLink:
 		return r, frontend.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
 	case !registryPath.MatchString(r.Registry):
 		return r, frontend.NewError("--registry is not HOST[/PATH]",
@@ -213,9 +214,13 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 	}
 }
 
+func choosesDisk(install *v1alpha1.MachineInstall) bool {
+	return install.Disk != "" || install.DiskSelector != nil
+}
+
 // validateDisk explains a wrong choice of the install disk. init has no server that could do that.
 func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) error {
-	if install == nil || (install.Disk == "" && install.DiskSelector == nil) {
+	if install == nil || !choosesDisk(install) {
 		return frontend.NewError("the install disk is missing",
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
 	}

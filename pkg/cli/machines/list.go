@@ -47,7 +47,7 @@ type listCommand struct {
 
 func newListCommand(env connection.Environment) *cobra.Command {
 	command := listCommand{Environment: env}
-	everywhere := false
+	allNamespaces := false
 	cmd := &cobra.Command{
 		Use:               "list [MACHINE]",
 		SuggestFor:        []string{"pending", "get"},
@@ -62,13 +62,13 @@ func newListCommand(env connection.Environment) *cobra.Command {
 					return err
 				}
 			}
-			if command.Target, err = env.ConnectIn(everywhere); err != nil {
+			if command.Target, err = env.ConnectIn(allNamespaces); err != nil {
 				return err
 			}
 			return command.run(cmd.Context())
 		},
 	}
-	cmd.Flags().BoolVarP(&everywhere, "all-namespaces", "A", false, "List all namespaces")
+	cmd.Flags().BoolVarP(&allNamespaces, "all-namespaces", "A", false, "List all namespaces")
 	cmd.Flags().BoolVar(&command.pending, "pending", false, "List only the machines that wait for approval")
 	command.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
@@ -100,7 +100,7 @@ func (c listCommand) run(ctx context.Context) error {
 	clusters, err := c.Client.TalosV1alpha1().TalosClusters(c.Namespace).List(ctx, metav1.ListOptions{})
 	switch {
 	case apierrors.IsForbidden(err):
-		// An approver needs no right on clusters.
+		// An approver needs no permission on clusters.
 		fmt.Fprintln(c.ErrOut, "Machines without a usable identity are not shown: you may not list talosclusters.")
 		clusters = &v1alpha1.TalosClusterList{}
 	case err != nil:
@@ -114,12 +114,13 @@ func (c listCommand) run(ctx context.Context) error {
 		c.explainEmpty(clusters.Items)
 	}
 	// Programs that read the rows expect only machines.
-	if len(found) > 0 && c.name == "" && !c.noHeaders {
+	showsFindings := c.name == "" && !c.noHeaders
+	if showsFindings && len(found) > 0 {
 		if len(machines) > 0 {
 			fmt.Fprintln(c.Out)
 		}
 		fmt.Fprintln(c.Out, "Machines with an incomplete or ambiguous identity:")
-		c.PrintTable(findingTable(found, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), false)
+		c.PrintTable(findingTable(found, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), terminal.WithHeaders)
 		printHints(c.Terminal, found)
 	}
 	return nil
@@ -146,15 +147,15 @@ func describeSearch(cluster *v1alpha1.TalosCluster, now time.Time) string {
 		return "declares no addresses to search"
 	}
 	text := "declares " + frontend.Clean(strings.Join(append(slices.Clone(declared.Cidrs), declared.Addresses...), ", "))
-	switch swept := cluster.Status.Discovery; {
+	switch search := cluster.Status.Discovery; {
 	case cluster.Spec.Paused:
 		return text + "; it is paused and not searched"
-	case swept == nil || swept.StartedAt == nil:
+	case !hasStarted(search):
 		return text + "; not searched yet"
-	case swept.CompletedAt == nil:
+	case search.CompletedAt == nil:
 		return text + "; the search is running"
 	default:
 		return fmt.Sprintf("%s; searched %s ago: %d addresses, %d answered in maintenance mode",
-			text, terminal.Age(now, *swept.CompletedAt), swept.Candidates, swept.Answered)
+			text, terminal.Age(now, *search.CompletedAt), search.Candidates, search.Answered)
 	}
 }

@@ -166,7 +166,7 @@ func TestWorkerWithoutControlPlaneIsExplained(t *testing.T) {
 	s := newSession(worker, plugintest.PlantCluster())
 	s.Run(t, "machine", "list").WantOK(t)
 	s.Run(t, "cluster", "status", "plant").WantOK(t)
-	row, shown := MachineRow(worker, plugintest.Now())
+	row, shown := MachineRow(worker)
 	assert.True(t, shown)
 	golden.Record(t, row.State)
 

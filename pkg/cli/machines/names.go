@@ -23,7 +23,7 @@ const nameHelp = "\n\nMACHINE is the host name, the serial number or the UUID of
 
 // resolveMachine returns the name of the TalosMachine that a user means.
 func resolveMachine(ctx context.Context, t frontend.Target, name string) (string, error) {
-	// A UUID needs no right to list machines, and no machine can claim it as its serial number. Firmware shows it in upper case.
+	// A UUID needs no permission to list machines, and no machine can claim it as its serial number. Firmware shows it in upper case.
 	if machinename.IsUUID(name) {
 		return strings.ToLower(name), nil
 	}
@@ -72,7 +72,7 @@ func matchMachines(machines []v1alpha1.TalosMachine, name string) []*v1alpha1.Ta
 		switch {
 		case strings.EqualFold(machine.Name, name):
 			exact = append(exact, machine)
-		case passedOn(machine, name, machines):
+		case nameInherited(machine, name, machines):
 		case slices.ContainsFunc(otherNames(machine), func(other string) bool { return strings.EqualFold(other, name) }),
 			len(name) >= shortestPrefix && strings.HasPrefix(machine.Name, strings.ToLower(name)):
 			found = append(found, machine)
@@ -96,14 +96,17 @@ func uniqueNames(machine *v1alpha1.TalosMachine, all []v1alpha1.TalosMachine) []
 	return append(names, machine.Name)
 }
 
-// passedOn reports whether name is the host name of a removed machine that an approved machine has now, as after a replacement.
+// nameInherited reports whether name is the host name of a removed machine that an approved machine has now, as after a replacement.
 // A host name that is also the serial number still names the removed machine.
-func passedOn(machine *v1alpha1.TalosMachine, name string, all []v1alpha1.TalosMachine) bool {
+func nameInherited(machine *v1alpha1.TalosMachine, name string, all []v1alpha1.TalosMachine) bool {
 	onlyHostname := strings.EqualFold(frontend.Hostname(machine), name) && !strings.EqualFold(machine.Spec.Identity.Serial, name)
-	return removed(machine) && onlyHostname &&
-		slices.ContainsFunc(all, func(other v1alpha1.TalosMachine) bool {
-			return other.Namespace == machine.Namespace && v1alpha1.IsApproved(&other) && strings.EqualFold(frontend.Hostname(&other), name)
-		})
+	if !removed(machine) || !onlyHostname {
+		return false
+	}
+	return slices.ContainsFunc(all, func(other v1alpha1.TalosMachine) bool {
+		hasName := other.Namespace == machine.Namespace && strings.EqualFold(frontend.Hostname(&other), name)
+		return hasName && v1alpha1.IsApproved(&other)
+	})
 }
 
 // otherNames returns the host names and the serial number of a machine.
@@ -147,7 +150,7 @@ func parseCluster(command string, args []string) (string, error) {
 	}
 	resource, group, _ := strings.Cut(strings.ToLower(kind), ".")
 	otherGroup := group != "" && group != v1alpha1.GroupName
-	otherResource := resource != "cluster" && resource != "taloscluster" && resource != "talosclusters" && resource != "tc"
+	otherResource := !slices.Contains([]string{"cluster", "taloscluster", "talosclusters", "tc"}, resource)
 	if otherGroup || otherResource {
 		return "", frontend.NewError(fmt.Sprintf("%s needs a TalosCluster, not %q", command, kind), form)
 	}

@@ -13,7 +13,8 @@ import (
 // progressOfOperation returns the step as one line, or the failure.
 func progressOfOperation(o *frontend.Operation) progress {
 	if o.Failed() {
-		return progress{failure: frontend.NewUnfinished(frontend.Clean(frontend.JoinParts(o.Title+" failed", o.Message)), frontend.Clean(o.Advice))}
+		problem := frontend.Clean(frontend.JoinParts(o.Title+" failed", o.Message))
+		return progress{failure: frontend.NewUnfinished(problem, frontend.Clean(o.Advice))}
 	}
 	return progress{text: withCommand(frontend.JoinParts(string(o.Step), o.Summary), o.Command), needsUser: o.Command != ""}
 }

@@ -123,9 +123,11 @@ func (r rebootCommand) printChange(out io.Writer, machine *v1alpha1.TalosMachine
 // follow waits until the machine is back.
 func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine) error {
 	hash := shown.Status.PendingConfigHash
-	done, unfinished := "runs the new configuration", "the machine does not run the new configuration"
+	done := "runs the new configuration"
+	unfinished := "the machine does not run the new configuration"
 	if hash == "" {
-		done, unfinished = "is back", "the machine is not back"
+		done = "is back"
+		unfinished = "the machine is not back"
 	}
 	begun := false
 	took, err := follower{
@@ -153,10 +155,11 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, b
 	if hash != "" {
 		reached = machine.Status.ConfigHash == hash
 	}
+	succeeded := reached && !machine.Status.Operation.Removes()
 	switch {
 	case !v1alpha1.IsApproved(machine):
 		return fail("the machine is no longer approved", "List machines with: "+frontend.PluginCommand(r.Namespace, "machine list"))
-	case operation == nil && reached && !machine.Status.Operation.Removes():
+	case operation == nil && succeeded:
 		return progress{done: true}
 	case operation == nil:
 		return fail("the reboot was replaced or cancelled"+upToDateMessage(machine), "Run the command again to see what waits now.")
@@ -170,7 +173,8 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, b
 // upToDateMessage returns the reason why the machine does not run the configuration yet.
 func upToDateMessage(machine *v1alpha1.TalosMachine) string {
 	found := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-	if found == nil || found.Status == metav1.ConditionTrue || found.Message == "" {
+	outdated := found != nil && found.Status != metav1.ConditionTrue
+	if !outdated || found.Message == "" {
 		return ""
 	}
 	return ": " + frontend.Clean(found.Message)

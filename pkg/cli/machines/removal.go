@@ -37,13 +37,15 @@ type removal struct {
 
 // removed reports whether a machine is out of its cluster, and its host name and addresses are free.
 func removed(machine *v1alpha1.TalosMachine) bool {
-	return !v1alpha1.IsApproved(machine) && machine.Status.Configuration == nil && !machine.Status.Operation.Removes()
+	member := v1alpha1.IsApproved(machine) || machine.Status.Configuration != nil
+	return !member && !machine.Status.Operation.Removes()
 }
 
 // requested reports whether the server already works on this removal.
 func (r *removal) requested() bool {
 	operation := r.machine.Status.Operation
-	return operation != nil && operation.Type == r.kind && operation.Step != v1alpha1.StepFailed
+	active := operation != nil && operation.Step != v1alpha1.StepFailed
+	return active && operation.Type == r.kind
 }
 
 // preview prints the machine and the effects of the removal, and returns an error if the server would refuse it.
@@ -150,9 +152,11 @@ func (r *removal) warnOfControllers(ctx context.Context, newMachine *v1alpha1.Ta
 	for i := range list.Items {
 		spec := &list.Items[i].Spec
 		name := list.Items[i].Name
-		byNode := spec.NodeName != "" && (spec.NodeName == r.machine.Status.NodeName || spec.NodeName == frontend.Hostname(r.machine))
+		sameNode := spec.NodeName == r.machine.Status.NodeName || spec.NodeName == frontend.Hostname(r.machine)
+		byNode := spec.NodeName != "" && sameNode
+		byMachine := spec.MachineRef != nil && spec.MachineRef.Name == r.machine.Name
 		switch {
-		case !byNode && (spec.MachineRef == nil || spec.MachineRef.Name != r.machine.Name):
+		case !byNode && !byMachine:
 		case newMachine == nil:
 			r.Warn("Controller %s is on this machine. It has no Node until you change it or the machine joins again.", name)
 		case byNode && spec.NodeName == frontend.Hostname(newMachine):

@@ -115,12 +115,13 @@ func (r *replaceCommand) run(ctx context.Context) error {
 		fmt.Fprint(r.Out, "\nNothing was stored (dry run).\n")
 		return nil
 	}
-	if next != nil && !r.approval.yes && !r.Interactive() {
+	asksNew := next != nil && !r.approval.yes
+	if asksNew && !r.Interactive() {
 		return frontend.NewError("nothing was replaced: no terminal to confirm on",
 			"Read the text above, then run the command again with --confirm "+machinename.Of(r.machine)+" --yes.")
 	}
-	due := !removed(r.machine) && !r.requested()
-	if due {
+	needsRemoval := !removed(r.machine) && !r.requested()
+	if needsRemoval {
 		if err := r.confirm("To confirm that the old machine is switched off for good", "removed"); err != nil {
 			return err
 		}
@@ -128,7 +129,7 @@ func (r *replaceCommand) run(ctx context.Context) error {
 	if err := r.copyPatches(ctx, next); err != nil {
 		return err
 	}
-	if due {
+	if needsRemoval {
 		if err := r.request(ctx); err != nil {
 			return err
 		}
@@ -153,7 +154,7 @@ type succession struct {
 	patch map[string]any
 }
 
-// prepare checks the new machine and the user's rights. It returns nil if the replacement is complete.
+// prepare checks the new machine and the user's permissions. It returns nil if the replacement is complete.
 func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	values, err := r.approval.parse()
 	if err != nil {
@@ -167,8 +168,9 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v1alpha1.IsApproved(stored) && removed(r.machine) && stored.Spec.Role == r.machine.Spec.Role &&
-		frontend.Hostname(stored) == frontend.Hostname(r.machine) {
+	exchanged := v1alpha1.IsApproved(stored) && removed(r.machine)
+	inherited := stored.Spec.Role == r.machine.Spec.Role && frontend.Hostname(stored) == frontend.Hostname(r.machine)
+	if exchanged && inherited {
 		fmt.Fprintf(r.Out, "The old machine is removed, and %s is approved. Nothing to do.\n", machinename.Of(stored))
 		return nil, nil
 	}
@@ -184,7 +186,7 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
 		next.patch = map[string]any{"spec": map[string]any{"configPatches": next.wanted.Spec.ConfigPatches}}
 	}
-	if err := requireRights(ctx, r.Target, r.rights(next)); err != nil {
+	if err := requirePermissions(ctx, r.Target, r.permissions(next)); err != nil {
 		return nil, err
 	}
 	return next, r.checkApproval(ctx, next)
@@ -223,13 +225,13 @@ func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
 	return nil
 }
 
-// rights returns the rights for the remaining steps.
-func (r *replaceCommand) rights(next *succession) []right {
-	var rights []right
+// permissions returns the permissions for the remaining steps.
+func (r *replaceCommand) permissions(next *succession) []permission {
+	var permissions []permission
 	add := func(verb, subresource, machine string) {
-		needed := talosRight(verb, "talosmachines", subresource, r.Namespace)
+		needed := talosPermission(verb, "talosmachines", subresource, r.Namespace)
 		needed.Name = machine
-		rights = append(rights, needed)
+		permissions = append(permissions, needed)
 	}
 	if !removed(r.machine) && !r.requested() {
 		add("create", "replace", r.machine.Name)
@@ -239,16 +241,17 @@ func (r *replaceCommand) rights(next *succession) []right {
 	if next.patch != nil {
 		add("patch", "", next.stored.Name)
 	}
-	return rights
+	return permissions
 }
 
 // describe prints the old machine, the effects of its removal, and the values of the new one. next may be nil.
 func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
-	due := !removed(r.machine) && !r.requested()
-	asksOld := due && r.confirmation == ""
+	needsRemoval := !removed(r.machine) && !r.requested()
+	asksOld := needsRemoval && r.confirmation == ""
 	asksNew := next != nil && !r.approval.yes
-	preview := r.Preview(!asksOld && !asksNew && !r.dryRun)
-	if !due {
+	asks := asksOld || asksNew
+	preview := r.Preview(!asks && !r.dryRun)
+	if !needsRemoval {
 		printParagraph(preview, "The removal of "+machinename.Of(r.machine)+" was already requested.")
 	} else if err := r.preview(ctx, preview); err != nil {
 		return err
@@ -312,7 +315,8 @@ func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
 // futureAddress returns the endpoint of the old machine if it becomes a static address of the new one, else "".
 func futureAddress(old, newMachine *v1alpha1.TalosMachine) string {
 	address, err := netip.ParseAddr(old.Spec.Endpoint)
-	if err != nil || old.Spec.Endpoint == newMachine.Spec.Endpoint || !slices.Contains(addresses.Of(newMachine), address) {
+	inherited := err == nil && slices.Contains(addresses.Of(newMachine), address)
+	if !inherited || old.Spec.Endpoint == newMachine.Spec.Endpoint {
 		return ""
 	}
 	return address.String()

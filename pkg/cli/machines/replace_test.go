@@ -131,7 +131,7 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := replacementSession(t, member(test.old), plugintest.SpareMachine(test.spare))
 			s.NoTerminal = true
-			s.Denied = func(r right) bool { return r.Verb == test.denied }
+			s.Denied = func(r permission) bool { return r.Verb == test.denied }
 			wantNothingStored(t, s.Run(t, strings.Fields(test.command)...))
 		})
 	}

@@ -2,7 +2,6 @@ package machines
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -35,7 +34,7 @@ func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
 			machine.Status.Phase = v1alpha1.MachineRunning
 			machine.Status.Conditions = []metav1.Condition{{Type: tc.kind, Status: tc.status, Reason: tc.reason, Message: "why"}}
 
-			row, shown := MachineRow(machine, time.Time{})
+			row, shown := MachineRow(machine)
 			assert.Equal(t, tc.shown, shown)
 			assert.Equal(t, tc.shown, row.State == "Running "+tc.reason+": why")
 			assert.Equal(t, tc.shown, frontend.Summarize(machine).Problem == "why")
@@ -56,18 +55,18 @@ func TestOperationsAreShownUnlessTheyOnlyQueue(t *testing.T) {
 		"Running Upgrade to Talos v1.13.9 failed":     member(plugintest.InOperation(upgrade, v1alpha1.StepFailed)),
 		"Running Reset: Waiting":                      member(plugintest.InOperation(v1alpha1.OperationReset, v1alpha1.StepWaiting)),
 	} {
-		row, shown := MachineRow(machine, time.Time{})
+		row, shown := MachineRow(machine)
 		assert.Equal(t, want, row.State)
 		assert.Equal(t, want != "Running", shown, want)
 	}
 }
 
 func TestClusterIsShownDuringAnUpgrade(t *testing.T) {
-	row, shown := ClusterRow(plugintest.PlantCluster(talosUpgrade(v1alpha1.UpgradeFailed, "no image")), time.Time{})
+	row, shown := ClusterRow(plugintest.PlantCluster(talosUpgrade(v1alpha1.UpgradeFailed, "no image")))
 	assert.True(t, shown)
 	assert.Equal(t, "UpgradeFailed", row.State)
 
-	_, shown = ClusterRow(plugintest.PlantCluster(plugintest.Upgraded), time.Time{})
+	_, shown = ClusterRow(plugintest.PlantCluster(plugintest.Upgraded))
 	assert.False(t, shown)
 }
 
@@ -75,7 +74,7 @@ func TestClusterIsShownAfterAFailedBackup(t *testing.T) {
 	for reason, want := range map[string]bool{v1alpha1.ReasonBackupSecretInvalid: true, v1alpha1.ReasonFirstBackup: false} {
 		cluster := plugintest.PlantCluster()
 		cluster.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackedUp, Status: metav1.ConditionFalse, Reason: reason}}
-		_, shown := ClusterRow(cluster, time.Time{})
+		_, shown := ClusterRow(cluster)
 		assert.Equal(t, want, shown, reason)
 	}
 }

@@ -48,21 +48,21 @@ func storePlan(ctx context.Context, env connection.Environment, t frontend.Targe
 
 // plannedWrite stores one object of a plan.
 type plannedWrite struct {
-	object string
-	rights []right
+	object      string
+	permissions []permission
 	// send takes the option DryRun of the request.
 	send func(ctx context.Context, dryRun []string) error
 }
 
-// missingWrites returns the writes that a plan still needs, in their order. It fails if the user lacks a right for one of them, or if a
-// stored object contradicts the plan.
+// missingWrites returns the writes that a plan still needs, in their order. It fails if the user lacks a permission for one of them,
+// or if a stored object contradicts the plan.
 func missingWrites(ctx context.Context, t frontend.Target, plan adoption.Plan) ([]plannedWrite, error) {
 	namespace := plan.Cluster.Namespace
-	reads := []right{talosRight("get", "talosclusters", "", namespace), talosRight("get", "talosmachines", "", namespace)}
+	reads := []permission{talosPermission("get", "talosclusters", "", namespace), talosPermission("get", "talosmachines", "", namespace)}
 	for _, secret := range plan.Secrets {
-		reads = append(reads, right{Verb: "get", Resource: "secrets", Namespace: secret.Namespace})
+		reads = append(reads, permission{Verb: "get", Resource: "secrets", Namespace: secret.Namespace})
 	}
-	if err := requireRights(ctx, t, reads); err != nil {
+	if err := requirePermissions(ctx, t, reads); err != nil {
 		return nil, err
 	}
 
@@ -84,8 +84,8 @@ func missingWrites(ctx context.Context, t frontend.Target, plan adoption.Plan) (
 			return nil, err
 		}
 	}
-	rights := xslices.FlatMap(p.writes, func(write plannedWrite) []right { return write.rights })
-	return p.writes, requireRights(ctx, t, rights)
+	permissions := xslices.FlatMap(p.writes, func(write plannedWrite) []permission { return write.permissions })
+	return p.writes, requirePermissions(ctx, t, permissions)
 }
 
 // checkOtherNamespaces refuses machines that another namespace manages, if the user may see them.
@@ -100,7 +100,8 @@ func checkOtherNamespaces(ctx context.Context, t frontend.Target, plan adoption.
 	for i := range list.Items {
 		stored := &list.Items[i]
 		planned := slices.ContainsFunc(plan.Machines, func(m *v1alpha1.TalosMachine) bool { return m.Name == stored.Name })
-		if planned && v1alpha1.IsApproved(stored) && stored.Namespace != plan.Cluster.Namespace {
+		managedElsewhere := v1alpha1.IsApproved(stored) && stored.Namespace != plan.Cluster.Namespace
+		if planned && managedElsewhere {
 			return contradiction("talosmachine/"+stored.Name, "is already approved in namespace "+stored.Namespace,
 				"Use -n "+stored.Namespace+", or withdraw the approvals and delete the TalosMachines there.")
 		}
@@ -123,8 +124,8 @@ func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) err
 	switch {
 	case apierrors.IsNotFound(err):
 		p.writes = append(p.writes, plannedWrite{
-			object: object,
-			rights: []right{{Verb: "create", Resource: "secrets", Namespace: secret.Namespace}},
+			object:      object,
+			permissions: []permission{{Verb: "create", Resource: "secrets", Namespace: secret.Namespace}},
 			send: func(ctx context.Context, dryRun []string) error {
 				sent := secret.DeepCopy()
 				if dryRun != nil {
@@ -146,7 +147,10 @@ func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) err
 
 func sameSecret(stored, wanted *corev1.Secret) bool {
 	for key, data := range wanted.Data {
-		if !bytes.Equal(stored.Data[key], data) && (key != bundle.Key || !sameBundle(stored.Data[key], data)) {
+		if bytes.Equal(stored.Data[key], data) {
+			continue
+		}
+		if key != bundle.Key || !sameBundle(stored.Data[key], data) {
 			return false
 		}
 	}
@@ -157,7 +161,8 @@ func sameSecret(stored, wanted *corev1.Secret) bool {
 func sameBundle(a, b []byte) bool {
 	hashA, errA := hashOfBundle(a)
 	hashB, errB := hashOfBundle(b)
-	return errA == nil && errB == nil && hashA == hashB
+	readable := errA == nil && errB == nil
+	return readable && hashA == hashB
 }
 
 func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCluster) error {
@@ -168,8 +173,8 @@ func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCl
 	case apierrors.IsNotFound(err) && !frontend.NotServed(err):
 		p.discovery = cluster.Spec.Discovery
 		p.writes = append(p.writes, plannedWrite{
-			object: object,
-			rights: []right{talosRight("create", "talosclusters", "", cluster.Namespace)},
+			object:      object,
+			permissions: []permission{talosPermission("create", "talosclusters", "", cluster.Namespace)},
 			send: func(ctx context.Context, dryRun []string) error {
 				sent := cluster.DeepCopy()
 				if dryRun != nil {
@@ -207,14 +212,14 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 
 	objects := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
 	write := plannedWrite{
-		object: "talosmachine/" + machine.Name,
-		rights: []right{talosRight("approve", "talosmachines", "approval", machine.Namespace)},
+		object:      "talosmachine/" + machine.Name,
+		permissions: []permission{talosPermission("approve", "talosmachines", "approval", machine.Namespace)},
 	}
 	stored, err := objects.Get(ctx, machine.Name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		stored = &v1alpha1.TalosMachine{}
-		write.rights = append(write.rights, talosRight("create", "talosmachines", "", machine.Namespace))
+		write.permissions = append(write.permissions, talosPermission("create", "talosmachines", "", machine.Namespace))
 		write.send = func(ctx context.Context, dryRun []string) error {
 			_, err := objects.Create(ctx, machine, metav1.CreateOptions{DryRun: dryRun})
 			return err
@@ -227,12 +232,13 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 		if err := checkReplaceable(stored, machine); err != nil {
 			return err
 		}
-		write.rights = append(write.rights, talosRight("update", "talosmachines", "", machine.Namespace))
+		write.permissions = append(write.permissions, talosPermission("update", "talosmachines", "", machine.Namespace))
 		write.send = func(ctx context.Context, dryRun []string) error { return p.replacePending(ctx, machine, dryRun) }
 	}
 	declared, err := ranges.Parse(p.discovery.Addresses, p.discovery.Cidrs)
-	if endpoint := machine.Spec.Endpoint; endpoint != stored.Spec.Endpoint && (err != nil || !declared.Contains(endpoint)) {
-		write.rights = append(write.rights, talosRight("update", "talosmachines", "endpoint", machine.Namespace))
+	inDeclaredRange := err == nil && declared.Contains(machine.Spec.Endpoint)
+	if machine.Spec.Endpoint != stored.Spec.Endpoint && !inDeclaredRange {
+		write.permissions = append(write.permissions, talosPermission("update", "talosmachines", "endpoint", machine.Namespace))
 	}
 	p.writes = append(p.writes, write)
 	return nil
@@ -280,22 +286,22 @@ func contradiction(object, problem, advice string) error {
 	return frontend.NewError(object+" "+problem, "Nothing was replaced. "+advice)
 }
 
-type right = authorizationv1.ResourceAttributes
+type permission = authorizationv1.ResourceAttributes
 
-func talosRight(verb, resource, subresource, namespace string) right {
-	return right{Verb: verb, Group: v1alpha1.GroupName, Resource: resource, Subresource: subresource, Namespace: namespace}
+func talosPermission(verb, resource, subresource, namespace string) permission {
+	return permission{Verb: verb, Group: v1alpha1.GroupName, Resource: resource, Subresource: subresource, Namespace: namespace}
 }
 
-// requireRights returns an error with all rights that the user lacks.
-func requireRights(ctx context.Context, t frontend.Target, rights []right) error {
+// requirePermissions returns an error with all permissions that the user lacks.
+func requirePermissions(ctx context.Context, t frontend.Target, permissions []permission) error {
 	var missing []string
-	for i, r := range rights {
-		if slices.Contains(rights[:i], r) {
+	for i, r := range permissions {
+		if slices.Contains(permissions[:i], r) {
 			continue
 		}
 		allowed, err := t.Live.Allowed(ctx, r)
 		if err != nil {
-			return frontend.MachineRequest{Operation: "check your rights", Namespace: r.Namespace}.Explain(err)
+			return frontend.MachineRequest{Operation: "check your permissions", Namespace: r.Namespace}.Explain(err)
 		}
 		if !allowed {
 			resource := strings.TrimSuffix(r.Resource+"/"+r.Subresource, "/")
@@ -303,8 +309,8 @@ func requireRights(ctx context.Context, t frontend.Target, rights []right) error
 		}
 	}
 	if len(missing) > 0 {
-		return frontend.NewError("you lack rights: "+strings.Join(missing, "; "),
-			"Nothing was written. Ask an administrator for these rights, or to run the command.")
+		return frontend.NewError("you lack permissions: "+strings.Join(missing, "; "),
+			"Nothing was written. Ask an administrator for these permissions, or to run the command.")
 	}
 	return nil
 }
@@ -336,7 +342,7 @@ func awaitAdoption(ctx context.Context, env connection.Environment, t frontend.T
 			if env.Clock.Since(start) >= timeout {
 				return frontend.NewUnfinished(problem, fmt.Sprintf("The server still tries after %s. Check it: %s", timeout, inspect))
 			}
-			shown.Show(0, 0, frontend.Clean(machinename.Of(planned)+": "+blocker))
+			shown.Show(frontend.Clean(machinename.Of(planned) + ": " + blocker))
 			if err := env.Pause(ctx, frontend.PollInterval); err != nil {
 				return err
 			}

@@ -268,14 +268,15 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 	rolledBack := change != nil && change.RolledBack
 	abandoned := change != nil && u.cluster.Status.Lock == nil
 	stopped := rolledBack || abandoned
-	if !paused && !failed && !stopped {
+	stuck := failed || stopped
+	if !paused && !stuck {
 		if u.cluster.Spec.Paused {
 			return frontend.NewError("spec.paused stops all work on TalosCluster "+u.cluster.Name, "Set spec.paused to false.")
 		}
 		fmt.Fprintf(u.Out, "Upgrades of cluster %s are not paused, and none has failed. Nothing to do.\n", u.cluster.Name)
 		return u.finish(ctx, unfinishedVersions(u.cluster))
 	}
-	// Only the end of a pause ends a failure.
+	// The server repeats a failed step only when a pause ends. So begin a pause if there is none.
 	if !paused {
 		if err := u.setPause(ctx, "resume the upgrade", true); err != nil {
 			return err

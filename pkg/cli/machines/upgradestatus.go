@@ -20,15 +20,20 @@ func unfinished(upgrade *v1alpha1.UpgradeProgress) bool {
 	return upgrade != nil && upgrade.Phase != v1alpha1.UpgradeComplete
 }
 
+// hasReached reports whether an upgrade to this version is complete.
+func hasReached(upgrade *v1alpha1.UpgradeProgress, version string) bool {
+	return upgrade.Phase == v1alpha1.UpgradeComplete && sameVersion(upgrade.Version, version)
+}
+
 // unfinishedVersions returns the versions in the spec that the cluster has not reached yet.
 func unfinishedVersions(cluster *v1alpha1.TalosCluster) v1alpha1.UpgradePlanSpec {
 	var versions v1alpha1.UpgradePlanSpec
 	talos := frontend.ProgressOfTalos(cluster)
-	if wanted := cluster.Spec.Upgrade.TalosVersion; talos == nil || unfinished(talos) || !sameVersion(talos.Version, wanted) {
+	if wanted := cluster.Spec.Upgrade.TalosVersion; talos == nil || !hasReached(talos, wanted) {
 		versions.TalosVersion = wanted
 	}
 	kubernetes := frontend.ProgressOfKubernetes(cluster)
-	if wanted := cluster.Spec.KubernetesVersion; unfinished(kubernetes) || (kubernetes != nil && !sameVersion(kubernetes.Version, wanted)) {
+	if wanted := cluster.Spec.KubernetesVersion; kubernetes != nil && !hasReached(kubernetes, wanted) {
 		versions.KubernetesVersion = wanted
 	}
 	return versions
@@ -108,7 +113,8 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 		if operation := frontend.OperationOf(machine); operation != nil {
 			cells = append(cells, terminal.Cells(string(machine.Status.Operation.Type), string(operation.Step),
 				terminal.Since(u.Clock.Now(), operation.Since), operation.Summary)...)
-			if operation.Step != v1alpha1.StepWaiting || operation.AwaitsConsent || machine.Status.Operation.Consent != nil {
+			involvesConsent := operation.AwaitsConsent || machine.Status.Operation.Consent != nil
+			if operation.Step != v1alpha1.StepWaiting || involvesConsent {
 				detailed = append(detailed, machine)
 			}
 		} else if waits := waitingFor(machine); waits != "" {
@@ -117,7 +123,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 		table.Add(cells...)
 	}
 	fmt.Fprintln(u.Out)
-	u.PrintTable(table, false)
+	u.PrintTable(table, terminal.WithHeaders)
 	for _, machine := range detailed {
 		fmt.Fprintln(u.Out)
 		printOperation(u.Out, machine)
@@ -198,7 +204,8 @@ func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade frontend
 		// The machine only adds its name and a hint, so an error does not matter.
 		machine, _ = frontend.GetMachine(ctx, u.Target, upgrade.MachineName)
 	}
-	if upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && frontend.AwaitsConsent(machine.Status.Operation) {
+	awaitsConsent := machine != nil && frontend.AwaitsConsent(machine.Status.Operation)
+	if upgrade.Phase == v1alpha1.UpgradeWaiting && awaitsConsent {
 		operation := frontend.OperationOf(machine)
 		upgrade.Message = operation.Summary
 		upgrade.Command = operation.Command

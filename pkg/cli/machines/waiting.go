@@ -17,7 +17,8 @@ func waitingFor(machine *v1alpha1.TalosMachine) string {
 		return "nothing, rejected: " + machine.Spec.Rejected.Reason
 	}
 	waits, _, _ := attention(machine)
-	if waits == "" && v1alpha1.IsApproved(machine) && machine.Status.Phase != v1alpha1.MachineRunning {
+	joining := v1alpha1.IsApproved(machine) && machine.Status.Phase != v1alpha1.MachineRunning
+	if waits == "" && joining {
 		if v1alpha1.IsConfigured(machine) {
 			return "its installation"
 		}

@@ -26,7 +26,8 @@ type Command struct {
 	frontend.Target
 
 	Type v1alpha1.OverrideType
-	// Name is that of the Unit or IOModule. The check of the arguments sets it, and the Subject.
+	// Name is the name of the Unit or IOModule. Subject is the interlock or tag of a bypass, or the user of an unlock.
+	// The Args function of the command sets both.
 	Name, Subject string
 
 	duration time.Duration
@@ -40,8 +41,9 @@ func (c *Command) Bind(cmd *cobra.Command, run func(context.Context) error) *cob
 	cmd.Long += "\n\n" + commonLong + "\n\n" + terminal.ExitCodesHelp
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c.reason = strings.TrimSpace(c.reason)
+		begins := c.duration != 0 || c.reason != ""
 		switch {
-		case c.end && (c.duration != 0 || c.reason != ""):
+		case c.end && begins:
 			return frontend.NewError("--end cannot be used with --for or --reason", "Remove one of them.")
 		case !c.end && c.duration < time.Second:
 			return frontend.NewError(cmd.Name()+" needs --for with a time of at least 1s", "Add a time such as --for 30m, or use --end.")

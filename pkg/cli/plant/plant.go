@@ -60,7 +60,7 @@ type section struct {
 }
 
 // read reads all kinds in parallel, or only the Unit that the user named and its alarms. It fails only if no kind can be read, because a
-// user may have rights on only some.
+// user may have permissions on only some.
 func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
@@ -76,10 +76,11 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 		readerOf("talosclusters", ofTalos.TalosClusters(c.Namespace).List, &plant.clusters),
 	}
 	if c.unit != "" {
-		for _, other := range reads[2:] {
+		const unitsAndAlarms = 2
+		for _, other := range reads[unitsAndAlarms:] {
 			plant.missing[other.resource] = true
 		}
-		reads = reads[:2]
+		reads = reads[:unitsAndAlarms]
 	}
 	errs := make([]error, len(reads))
 	var all sync.WaitGroup
@@ -89,7 +90,9 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	all.Wait()
 
 	plant.noteMissing(reads, errs)
-	if !slices.Contains(errs, nil) || (c.unit != "" && errs[0] != nil) {
+	allFailed := !slices.Contains(errs, nil)
+	namedUnitFailed := c.unit != "" && errs[0] != nil
+	if allFailed || namedUnitFailed {
 		return nil, c.explain(errs[0])
 	}
 	plant.alarms = alarms.Select(plant.alarms, c.unit)
@@ -235,7 +238,8 @@ func (p *plant) sections() []section {
 	}
 	for i := range p.modules {
 		module := &p.modules[i]
-		if module.Status.State != physical.ModuleOnline || module.OutOfServiceAt(p.now) != nil || frontend.Exchanged(module) != nil {
+		healthy := module.Status.State == physical.ModuleOnline && frontend.Exchanged(module) == nil
+		if !healthy || module.OutOfServiceAt(p.now) != nil {
 			add(moduleSection, module, devices.ModuleRow(module, p.now))
 		}
 	}
@@ -245,12 +249,12 @@ func (p *plant) sections() []section {
 		}
 	}
 	for i := range p.machines {
-		if row, waits := machines.MachineRow(&p.machines[i], p.now); waits {
+		if row, waits := machines.MachineRow(&p.machines[i]); waits {
 			add(machineSection, &p.machines[i], row)
 		}
 	}
 	for i := range p.clusters {
-		if row, unsettled := machines.ClusterRow(&p.clusters[i], p.now); unsettled {
+		if row, unsettled := machines.ClusterRow(&p.clusters[i]); unsettled {
 			add(clusterSection, &p.clusters[i], row)
 		}
 	}
@@ -323,27 +327,28 @@ func (p *plant) summaryLines(where string, width int) []terminal.Line {
 	const separator = "; "
 	whole := p.summary(where)[0]
 	var out []terminal.Line
-	now := ""
+	line := ""
 	for _, part := range strings.SplitAfter(whole.Text, separator) {
-		if now != "" && terminal.TextWidth(strings.TrimRight(now+part, " ")) > width {
-			out = append(out, terminal.Line{{Text: now, Tone: whole.Tone}})
-			now = "  "
+		if line != "" && terminal.TextWidth(strings.TrimRight(line+part, " ")) > width {
+			out = append(out, terminal.Line{{Text: line, Tone: whole.Tone}})
+			line = "  "
 		}
-		now += part
+		line += part
 	}
-	return terminal.Fit(width, append(out, terminal.Line{{Text: now, Tone: whole.Tone}})...)
+	return terminal.Fit(width, append(out, terminal.Line{{Text: line, Tone: whole.Tone}})...)
 }
 
 // summary counts all objects in one line.
 func (p *plant) summary(where string) terminal.Line {
 	var parts []string
 	emphasis := terminal.Good
-	worse := func(than terminal.Tone) {
-		if emphasis == terminal.Good || than == terminal.Alarm {
-			emphasis = than
+	escalate := func(tone terminal.Tone) {
+		if emphasis == terminal.Good || tone == terminal.Alarm {
+			emphasis = tone
 		}
 	}
 	sections := p.sections()
+	// count adds a part such as "3 Units (1 Held, 2 Running)". of has the number of objects in each state.
 	count := func(resource, one, many string, total int, of map[string]int, order []string, tones map[string]terminal.Tone) {
 		if p.missing[resource] {
 			return
@@ -358,7 +363,7 @@ func (p *plant) summary(where string) terminal.Line {
 			if of[state] > 0 {
 				states = append(states, fmt.Sprintf("%d %s", of[state], state))
 				if tone, bad := tones[state]; bad {
-					worse(tone)
+					escalate(tone)
 				}
 			}
 		}
@@ -380,9 +385,9 @@ func (p *plant) summary(where string) terminal.Line {
 			tones[state] = t
 		}
 		if row.Rank == units.RankAlarm {
-			worse(terminal.Alarm)
+			escalate(terminal.Alarm)
 		} else if row.Rank == units.RankUnhealthy {
-			worse(terminal.Warning)
+			escalate(terminal.Warning)
 		}
 	}
 	count("units", "Unit", "Units", len(p.units), states, order, tones)
@@ -392,7 +397,7 @@ func (p *plant) summary(where string) terminal.Line {
 		for i := range p.alarms {
 			states[string(p.alarms[i].Status.State)]++
 			if tone := alarms.Tone(&p.alarms[i]); tone != terminal.Plain {
-				worse(tone)
+				escalate(tone)
 			}
 		}
 		count("alarms", "alarm", "alarms", len(p.alarms), states, []string{"Unacknowledged", "Acknowledged", "Returned", "Shelved"},

@@ -52,9 +52,10 @@ type statusCommand struct {
 	noHeaders bool
 }
 
+// NewStatusCommand returns the command status.
 func NewStatusCommand(env connection.Environment) *cobra.Command {
 	command := &statusCommand{Environment: env}
-	everywhere := false
+	allNamespaces := false
 	cmd := &cobra.Command{
 		Use:               "status [UNIT]",
 		Short:             "Show the state of the plant",
@@ -68,7 +69,7 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 					"Watch the kinds themselves: kubectl get units,iomodules -o json --watch")
 			}
 			var err error
-			if command.Target, err = env.ConnectIn(everywhere); err != nil {
+			if command.Target, err = env.ConnectIn(allNamespaces); err != nil {
 				return err
 			}
 			ctx, cancel := env.Interruptible(cmd.Context())
@@ -79,7 +80,7 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 			return command.show(ctx)
 		},
 	}
-	cmd.Flags().BoolVarP(&everywhere, "all-namespaces", "A", false, "Show all namespaces")
+	cmd.Flags().BoolVarP(&allNamespaces, "all-namespaces", "A", false, "Show all namespaces")
 	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "Update the state until Ctrl-C")
 	command.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers and the summary")
@@ -112,8 +113,8 @@ func (c *statusCommand) show(ctx context.Context) error {
 	return c.PrintLines(append(lines, c.tables(plant, false, c.TableWidth(c.output.Wide(), c.noHeaders))...))
 }
 
-// tables returns a table for each kind. If tight, healthy Units are only counted.
-func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.Line {
+// tables returns a table for each kind. If hideHealthy, healthy Units are only counted.
+func (c *statusCommand) tables(plant *plant, hideHealthy bool, maxWidth int) []terminal.Line {
 	var lines []terminal.Line
 	namespaces := c.Namespace == metav1.NamespaceAll
 	for _, section := range plant.sections() {
@@ -124,7 +125,7 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 			lines = append(lines, nil)
 		}
 		all := len(section.rows)
-		if tight && section.kind.Kind == "Unit" {
+		if hideHealthy && section.kind.Kind == "Unit" {
 			section.rows = slices.DeleteFunc(section.rows, func(row plantRow) bool { return row.Rank >= units.RankRunning })
 		}
 		var table *terminal.Table
@@ -134,7 +135,7 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 			table = section.table(namespaces)
 		}
 		table.Wide = c.output.Wide()
-		table.MaxWidth = limit
+		table.MaxWidth = maxWidth
 		if len(table.Rows) > 0 {
 			lines = append(lines, table.Lines(c.noHeaders)...)
 		}
@@ -142,32 +143,35 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 			lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", well), Tone: terminal.Dim}})
 		}
 	}
-	// The details of a Unit have its overrides.
-	if table := plant.overrides(namespaces); c.unit == "" && !c.noHeaders && len(table.Rows) > 0 {
-		table.MaxWidth = limit
-		lines = append(append(lines, nil), table.Lines(false)...)
+	if c.noHeaders {
+		return lines
 	}
-	if c.unit != "" && !c.noHeaders {
+	// The details of a Unit have its overrides.
+	if table := plant.overrides(namespaces); c.unit == "" && len(table.Rows) > 0 {
+		table.MaxWidth = maxWidth
+		lines = append(append(lines, nil), table.Lines(terminal.WithHeaders)...)
+	}
+	if c.unit != "" {
 		for i := range plant.units {
 			unit := plant.texts.Label(&plant.units[i])
 			details := slices.Concat(units.Details(unit, plant.now), units.BlockerDetails(unit), units.AdviceDetails(unit))
-			lines = append(lines, detailLines(details, limit)...)
+			lines = append(lines, detailLines(details, maxWidth)...)
 		}
 	}
 	return lines
 }
 
 // detailLines returns an empty line and a line for each detail, or nil.
-func detailLines(details []units.Detail, limit int) []terminal.Line {
+func detailLines(details []units.Detail, maxWidth int) []terminal.Line {
 	if len(details) == 0 {
 		return nil
 	}
 	table := terminal.NewDetails()
-	table.MaxWidth = limit
+	table.MaxWidth = maxWidth
 	for _, detail := range details {
 		table.Add(terminal.Span{Text: detail.Name + ":"}, detail.Span)
 	}
-	return append([]terminal.Line{nil}, table.Lines(true)...)
+	return append([]terminal.Line{nil}, table.Lines(terminal.NoHeaders)...)
 }
 
 func (c *statusCommand) scope() string {

@@ -84,7 +84,7 @@ type Session struct {
 
 	Out, ErrOut string
 	Code        int
-	// Denied reports whether the user lacks a right. By default the user has all rights.
+	// Denied reports whether the user lacks a permission. By default the user has all permissions.
 	Denied func(authorizationv1.ResourceAttributes) bool
 	// Disconnects counts how often the plugin has closed its connections.
 	Disconnects int
@@ -262,8 +262,8 @@ func (s *Session) connect(namespace string) frontend.Target {
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
 		ServiceAccounts: s.Core.CoreV1(), RoleBindings: s.Core.RbacV1(),
 		Live: frontend.Live{
-			Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
-				return s.Denied == nil || !s.Denied(right), nil
+			Allowed: func(_ context.Context, permission authorizationv1.ResourceAttributes) (bool, error) {
+				return s.Denied == nil || !s.Denied(permission), nil
 			},
 			Disconnect: func() { s.Disconnects++ },
 		},

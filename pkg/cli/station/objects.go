@@ -60,7 +60,8 @@ func remove(ctx context.Context, t frontend.Target, name string) (bool, error) {
 	hadSecret, secretErr := removeObject(ctx, t.Secrets.Secrets(t.Namespace), "Secret", name)
 	hadAccount, accountErr := removeObject(ctx, t.ServiceAccounts.ServiceAccounts(t.Namespace), "ServiceAccount", name)
 	hadBinding, bindingErr := removeObject(ctx, t.RoleBindings.RoleBindings(t.Namespace), "RoleBinding", name)
-	return hadSecret || hadAccount || hadBinding, cmp.Or(secretErr, accountErr, bindingErr)
+	hadIdentity := hadSecret || hadAccount
+	return hadIdentity || hadBinding, cmp.Or(secretErr, accountErr, bindingErr)
 }
 
 // deleter is the part of a generated client that removeObject needs.
@@ -92,5 +93,6 @@ func explain(err error, operation string) error {
 	if _, hasAdvice := errors.AsType[*frontend.Error](err); hasAdvice {
 		return err
 	}
-	return frontend.Explain(err, operation, "to manage Secrets, ServiceAccounts and RoleBindings, and the rights of the role "+role)
+	return frontend.Explain(err, operation,
+		"to manage Secrets, ServiceAccounts and RoleBindings, and the permissions of the role "+role)
 }

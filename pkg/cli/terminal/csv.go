@@ -19,7 +19,8 @@ var (
 func EscapeCell(cell string) string {
 	isFormula := formula.MatchString(strings.TrimLeft(cell, " ")) && !signedNumber.MatchString(cell)
 	unprintable := !utf8.ValidString(cell) || strings.ContainsFunc(cell, func(r rune) bool { return !unicode.IsPrint(r) })
-	if isFormula || innerFormula.MatchString(cell) || unprintable {
+	hasFormula := isFormula || innerFormula.MatchString(cell)
+	if hasFormula || unprintable {
 		return LiteralCell(cell)
 	}
 	return cell

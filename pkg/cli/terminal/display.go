@@ -32,7 +32,8 @@ const (
 // displayOf describes a stream. It follows https://no-color.org.
 func displayOf(out io.Writer, getenv func(string) string) Display {
 	file, ok := out.(*os.File)
-	if !ok || !term.IsTerminal(int(file.Fd())) || getenv("TERM") == "dumb" {
+	onTerminal := ok && isTerminal(file)
+	if !onTerminal || getenv("TERM") == "dumb" {
 		return Display{Size: func() (int, int) { return DefaultWidth, DefaultHeight }}
 	}
 	return Display{
@@ -40,7 +41,7 @@ func displayOf(out io.Writer, getenv func(string) string) Display {
 		Colours: getenv("NO_COLOR") == "",
 		Size: func() (int, int) {
 			width, height, err := term.GetSize(int(file.Fd()))
-			if err != nil || width <= 0 || height <= 0 {
+			if err != nil || min(width, height) <= 0 {
 				return DefaultWidth, DefaultHeight
 			}
 			return width, height

@@ -27,7 +27,8 @@ func (t *Table) layout() layout {
 	}
 	for count := len(shown); ; count-- {
 		l := layout{Table: t, beside: shown[:count], below: shown[count:], widths: t.Widths(), gap: normalGap}
-		if t.MaxWidth == 0 || l.narrow() || count == 1 {
+		fits := t.MaxWidth == 0 || l.narrow()
+		if fits || count == 1 {
 			return l
 		}
 	}

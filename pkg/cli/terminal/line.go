@@ -13,6 +13,7 @@ import (
 // Tone is the urgency of a text. Colours show it, but never as the only sign.
 type Tone int
 
+// The tones of texts.
 const (
 	Plain Tone = iota
 	Good
@@ -36,6 +37,7 @@ type Span struct {
 // Line is a line of output.
 type Line []Span
 
+// TextLine joins texts to a plain line, without control characters.
 func TextLine(pieces ...string) Line { return Line{{Text: frontend.Clean(strings.Join(pieces, ""))}} }
 
 // Render returns the line, cut to a width; 0 means no limit.

@@ -44,11 +44,13 @@ func (o *Output) choices() string {
 
 func (o *Output) String() string { return o.Format }
 
+// Type returns the name of the flag's value in the help.
 func (o *Output) Type() string { return "format" }
 
 // Set selects a format. It refuses a wrong format or template before the command sends anything.
 func (o *Output) Set(value string) error {
 	format, template, _ := strings.Cut(value, "=")
+	isJSONPath := format == "jsonpath" || format == "jsonpath-as-json"
 	switch {
 	case value == "" || slices.Contains(o.ownFormats, value):
 		o.printer = nil
@@ -56,7 +58,7 @@ func (o *Output) Set(value string) error {
 		o.printer = &printers.JSONPrinter{}
 	case value == "yaml":
 		o.printer = &printers.YAMLPrinter{}
-	case template != "" && (format == "jsonpath" || format == "jsonpath-as-json"):
+	case template != "" && isJSONPath:
 		printer, err := printers.NewJSONPathPrinter(template)
 		if err != nil {
 			return err
@@ -138,10 +140,17 @@ func withKind(value any) any {
 	return object
 }
 
-func notYAML(r rune) bool { return unicode.IsControl(r) || r == '\uFFFE' || r == '\uFFFF' }
+// notYAML reports whether YAML forbids a character.
+func notYAML(r rune) bool {
+	noncharacter := r == '\uFFFE' || r == '\uFFFF'
+	return noncharacter || unicode.IsControl(r)
+}
 
 // unprintable reports whether a character can harm a terminal. Ordinary JSON keeps some, such as U+009B.
-func unprintable(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsGraphic(r) }
+func unprintable(r rune) bool {
+	whitespace := r == '\n' || r == '\t'
+	return !whitespace && !unicode.IsGraphic(r)
+}
 
 // escape replaces characters with the escapes of JSON.
 func escape(text string, replaces func(rune) bool) string {

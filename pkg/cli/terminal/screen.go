@@ -17,6 +17,7 @@ type Screen struct {
 const (
 	// EnterScreen saves the content, hides the cursor and turns off line wrapping. A wrapped line would move all others.
 	EnterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l"
+	// LeaveScreen reverses EnterScreen.
 	LeaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
 	home        = "\x1b[H"
 	clearLine   = "\x1b[K"

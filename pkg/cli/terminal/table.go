@@ -76,6 +76,12 @@ func (t *Table) Widths() []int {
 	return widths
 }
 
+// Values for the argument noHeaders, for commands without the flag --no-headers.
+const (
+	WithHeaders = false
+	NoHeaders   = true
+)
+
 // Lines returns the lines of the table.
 func (t *Table) Lines(noHeaders bool) []Line {
 	layout := t.layout()
@@ -97,7 +103,8 @@ func (t *Table) Lines(noHeaders bool) []Line {
 // TableWidth returns the MaxWidth of a table. A row is always one line with -o wide, and in a pipe if programs read the lines.
 func (t Terminal) TableWidth(wide, forPrograms bool) int {
 	display := t.Display()
-	if wide || (forPrograms && !display.Draws) {
+	pipedToProgram := forPrograms && !display.Draws
+	if wide || pipedToProgram {
 		return 0
 	}
 	return display.Width()
@@ -132,6 +139,7 @@ func writeLines(out io.Writer, lines []Line, colours bool) error {
 	return err
 }
 
+// Cells returns a plain cell for each text.
 func Cells(texts ...string) []Span {
 	out := make([]Span, len(texts))
 	for i, text := range texts {

@@ -22,6 +22,7 @@ func Names(names []string) string {
 	return frontend.Clean(shortlist.Join(names, count))
 }
 
+// Age returns the time from then to now as kubectl shows it, such as "5m", or "unknown".
 func Age(now time.Time, then metav1.Time) string {
 	if then.IsZero() {
 		return "unknown"

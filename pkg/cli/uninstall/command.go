@@ -30,7 +30,7 @@ The store, the journal, and the server's namespace with your Secrets stay. A new
 the store, all objects in it, the journal on its volume, and the client certificates for OPC UA servers are deleted too.
 To keep the records, export them first: see journal. A journal in your own PostgreSQL always stays.
 
-You need the rights of a cluster administrator.`
+You need the permissions of a cluster administrator.`
 
 const example = `  # Remove fieldplane, and keep the store for a new installation
   kubectl fieldplane uninstall
@@ -210,7 +210,9 @@ func (u uninstallCommand) printRest(served bool) {
 func explain(err error, exitCode int) error {
 	advice := "Run the command again. It continues where it stopped."
 	if apierrors.IsForbidden(err) && !apierrors.HasStatusCause(err, plantconfig.CauseUnitLocked) {
-		advice = "You need the rights of a cluster administrator."
+		advice = "You need the permissions of a cluster administrator."
 	}
-	return &frontend.Error{Cause: err, Problem: frontend.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished}
+	return &frontend.Error{
+		Cause: err, Problem: frontend.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished,
+	}
 }

@@ -25,7 +25,8 @@ const (
 
 	// stepLimit is the longest time that one step may take.
 	stepLimit = 10 * time.Minute
-	// forceAfter is the time after the grace period of a pod. Its node is then lost, and would keep the pod's namespace from being deleted.
+	// forceAfter is how long a pod may outlast its grace period before it is deleted by force. Such a pod is on a lost node, and would
+	// keep its namespace from being deleted.
 	forceAfter = 30 * time.Second
 	// parallel is the number of requests at the same time.
 	parallel = 32
@@ -148,7 +149,7 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 			return fmt.Errorf("%s %s is not deleted after %s. Its finalizers are %q",
 				s.resource.Resource, strings.TrimPrefix(remaining.Namespace+"/"+remaining.Name, "/"), stepLimit, remaining.Finalizers)
 		}
-		progress.Show(0, 0, fmt.Sprintf("deleting %s: %d left", s.resource.Resource, len(list.Items)))
+		progress.Show(fmt.Sprintf("deleting %s: %d left", s.resource.Resource, len(list.Items)))
 		failed := make([]error, len(list.Items))
 		workqueue.ParallelizeUntil(ctx, parallel, len(list.Items), func(i int) {
 			object := &list.Items[i]
@@ -160,7 +161,9 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 				options.GracePeriodSeconds = new(int64)
 			}
 			err := objects.Namespace(object.Namespace).Delete(ctx, object.Name, options)
-			if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
+			// After a conflict, another object has the name. The next round deletes it.
+			gone := apierrors.IsNotFound(err) || apierrors.IsConflict(err)
+			if err != nil && !gone {
 				failed[i] = fmt.Errorf("delete %s %s: %w",
 					s.resource.Resource, strings.TrimPrefix(object.Namespace+"/"+object.Name, "/"), err)
 			}

@@ -12,6 +12,9 @@ import (
 )
 
 // confirmClear shows the failed stop, warns that equipment may move, and asks the user.
+//
+// A stop has failed if the equipment has not reached its safe state within safeWithin. The Unit then stops writing the watchdogs of its
+// devices, so that they switch off by themselves. CLEAR resumes the watchdogs, which is why equipment may move again.
 func (c *unitCommand) confirmClear(ctx context.Context) error {
 	unit, err := c.readFirst(ctx)
 	if err != nil {
@@ -39,11 +42,12 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 		case err != nil && !frontend.Retriable(err):
 			return c.unconfirmed(err)
 		case err != nil:
-			c.progress.Show(0, 0, "no answer from the server; trying again")
+			c.progress.Show("no answer from the server; trying again")
 		case unit.Status.FailedStop == nil && !plantconfig.StopOf(unit).ClearUnconfirmed:
 			return nil
 		case unit.Status.FailedStop.Latched():
-			return frontend.NewUnfinished("the stop has failed again: "+frontend.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
+			return frontend.NewUnfinished("the stop has failed again: "+frontend.Clean(unit.Status.FailedStop.Message),
+				c.adviceIfUnsafe(unit))
 		case plantconfig.StopOf(unit).Clear == v1alpha1.ClearNeedsOverride:
 			return frontend.NewUnfinished("the watchdogs pause again: "+frontend.Clean(unit.Status.Stop.Message), c.adviceIfUnsafe(unit))
 		default:
@@ -54,7 +58,7 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 				// CLEAR sends the stop commands again, with the waits between them.
 				limit += max(unit.Spec.Sequences.TotalWait(v1alpha1.SequenceHold), unit.Spec.Sequences.TotalWait(v1alpha1.SequenceStop))
 			}
-			c.progress.Show(0, 0, fmt.Sprintf("waiting until the equipment has stood still for %s", safeWithin))
+			c.progress.Show(fmt.Sprintf("waiting until the equipment has stood still for %s", safeWithin))
 		}
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
 			return frontend.NewUnfinished("CLEAR was executed, but the equipment has not stood still long enough yet",

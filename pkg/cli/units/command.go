@@ -58,7 +58,7 @@ After restart --manual, hold and restart continue the automatic run. A run that 
 
 With several names or --held-by-devices, the command instead lists the Units, asks once, and restarts them one after the other. It skips
 a Unit that was held in a manual run, or that gets another cause or command before its turn. A failure does not stop the others,
-but Ctrl-C does. The exit code is 2 if only some Units restart. You also need the right to get the Units, and for
+but Ctrl-C does. The exit code is 2 if only some Units restart. You also need the permission to get the Units, and for
 --held-by-devices to list them. --manual, --override and --set are only for one Unit.`,
 			example: `  # Restart a Unit after the repair
   kubectl fieldplane restart mixing --reason 'pump 3 is tight again'
@@ -156,14 +156,15 @@ After a failed stop, the exit code is 2 until a user runs clear.
 
 With several names, -l or --all, all Units get the command at the same time. Each failure is printed at once. The exit code is
 2 if the command succeeds only for some. With -o, the results are printed as a List. Only -l and --all need
-the right to list Units.`
+the permission to list Units.`
 
 const unitCommandLong = `
 
 The command waits until the Unit reaches the new state, and a terminal shows the steps meanwhile. If an answer is lost, it sends the
 same id again, and the server executes the command only once.`
 
-// unitCommand is one run of a command to a Unit.
+// unitCommand is one run of a command to a Unit, such as hold or start. It sends the command, waits for the new state (follow.go), and
+// after a stop also for the safe state of the equipment (safestate.go). For several Units, each one gets a copy (several.go).
 type unitCommand struct {
 	connection.Environment
 	frontend.Target
@@ -181,9 +182,9 @@ type unitCommand struct {
 	timeout  time.Duration
 	output   terminal.Output
 
-	// confirmedHold is the client.HoldVersion of one of several Units that restart.
+	// confirmedHold is the frontend.HoldVersion of one of several Units that restart.
 	confirmedHold string
-	// messages gets the messages. Out is only for objects if the user wants them.
+	// messages gets the texts for people. It is Out, or ErrOut if -o reserves Out for objects.
 	messages io.Writer
 	progress *terminal.Progress
 	// readEvery is the time between two reads of the Unit.
@@ -332,7 +333,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 	return c.printOutput(response, c.unit)
 }
 
-// readFirst reads the Unit before the command is sent. It returns nil if the user may not read Units: no command needs that right.
+// readFirst reads the Unit before the command is sent. It returns nil if the user may not read Units, which no command requires.
 func (c *unitCommand) readFirst(ctx context.Context) (*v1alpha1.Unit, error) {
 	unit, err := frontend.GetUnit(ctx, c.Target, c.unit)
 	if err != nil && !apierrors.IsForbidden(err) {
@@ -344,16 +345,18 @@ func (c *unitCommand) readFirst(ctx context.Context) (*v1alpha1.Unit, error) {
 // result returns a text such as "Held, safe" for a command that has succeeded.
 func (c *unitCommand) result(response *v1alpha1.UnitCommand) string {
 	state := frontend.OrUnknown(string(response.Status.State))
+	startsOneUnit := c.starts && !c.several()
+	uncheckedClear := c.command == v1alpha1.CommandClear && c.noWait
 	switch {
 	case frontend.IsAccepted(response):
 		return string(c.command) + " accepted, not executed yet"
 	case c.safeState != "":
 		return state + ", " + c.safeState
-	case c.command.Stops(), c.command == v1alpha1.CommandClear && c.noWait:
+	case c.command.Stops() || uncheckedClear:
 		return state + ", safe state not checked"
 	case c.command == v1alpha1.CommandClear:
 		return state + ", the failed stop is cleared"
-	case c.starts && !c.several() && response.Status.RunID != "":
+	case startsOneUnit && response.Status.RunID != "":
 		return state + ", run " + frontend.Clean(response.Status.RunID)
 	default:
 		return state
@@ -378,7 +381,7 @@ func (c *unitCommand) printOutput(result any, names ...string) error {
 // send sends the command, and reports each new problem until the server answers.
 func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	defer c.progress.End()
-	showProgress := func() { c.progress.Show(0, 0, "sending "+string(c.command)) }
+	showProgress := func() { c.progress.Show("sending " + string(c.command)) }
 	showProgress()
 	command := frontend.Command{
 		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout, ConfirmedHold: c.confirmedHold,

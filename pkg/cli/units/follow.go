@@ -15,12 +15,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// follow waits until the Unit reaches the new state. It keeps answer up to date.
+// follow waits until the Unit reaches the new state. First the server must execute the accepted command, and then the Unit
+// must pass its transient state, such as Holding. follow keeps the response up to date.
 func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand) error {
 	defer c.progress.End()
 	started := c.Clock.Now()
-	done := false
-	toward := destination(c.command)
+	executed := false
+	goal := destination(c.command)
 	var unit *v1alpha1.Unit
 	var readErr error
 	for {
@@ -29,10 +30,10 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 		if record == nil {
 			return frontend.NewUnfinished("the server returned no result for the command", c.unitAdvice())
 		}
-		if !done {
+		if !executed {
 			switch record.Outcome {
 			case v1alpha1.CommandDone:
-				done = true
+				executed = true
 				c.progress.End()
 				c.warnOfRecord(record)
 				if c.noWait {
@@ -41,26 +42,26 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				if c.command == v1alpha1.CommandClear {
 					return c.awaitProvenStop(ctx, started)
 				}
-				if toward == state {
+				if goal == state {
 					return c.awaitSafeState(ctx, started)
 				}
 			case v1alpha1.CommandAccepted:
 				if c.noWait {
 					return nil
 				}
-				c.progress.Show(0, 0, fmt.Sprintf("%s accepted; waiting for its execution", c.command))
+				c.progress.Show(fmt.Sprintf("%s accepted; waiting for its execution", c.command))
 			default:
 				return frontend.NotExecuted(c.command, record, state, c.nextSteps(unit))
 			}
 		}
-		if done {
-			if toward == v1alpha1.UnitRunning && runEnded(state) {
+		if executed {
+			if goal == v1alpha1.UnitRunning && runEnded(state) {
 				c.progress.End()
 				c.Warn("the run ends at once: completeWhen is true")
 				c.completes = true
-				toward = v1alpha1.UnitComplete
+				goal = v1alpha1.UnitComplete
 			}
-			arrived, err := c.arrived(ctx, state, toward, unit)
+			arrived, err := c.arrived(ctx, state, goal, unit)
 			if err != nil {
 				return err
 			}
@@ -68,7 +69,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				return c.awaitSafeState(ctx, started)
 			}
 			c.warnIfUnsafe(unit)
-			c.progress.Show(0, 0, c.waitingFor(unit, state, toward))
+			c.progress.Show(c.waitingFor(unit, state, goal))
 		}
 
 		if waited := c.Clock.Now().Sub(started); waited >= c.waitLimit(unit) {
@@ -76,17 +77,17 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			if readErr != nil {
 				c.Warn("the state may be out of date, because the Unit cannot be read: %s", frontend.FirstLine(readErr))
 			}
-			return c.timedOut(unit, done, toward)
+			return c.timedOut(unit, executed, goal)
 		}
 		if c.Pause(ctx, c.readEvery) != nil {
 			c.progress.End()
-			return c.interrupted(done, state, toward)
+			return c.interrupted(executed, state, goal)
 		}
-		looked, err := frontend.GetUnit(ctx, c.Target, c.unit)
+		latest, err := frontend.GetUnit(ctx, c.Target, c.unit)
 		readErr = err
 		switch {
 		case err == nil:
-			unit = looked
+			unit = latest
 			if record := frontend.FindRecord(unit, c.id); record != nil {
 				response.Status.Record = record
 			}
@@ -101,7 +102,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 		case !frontend.Retriable(err) && ctx.Err() == nil:
 			return frontend.ReadRequest("follow the command", c.Namespace, c.unit).Explain(err)
 		default:
-			c.progress.Show(0, 0, "no answer from the server; trying again")
+			c.progress.Show("no answer from the server; trying again")
 		}
 	}
 }
@@ -127,11 +128,11 @@ func stateAllows(state v1alpha1.UnitState, command v1alpha1.UnitCommandName) boo
 }
 
 // arrived reports whether the Unit has the new state, or returns why it cannot reach it.
-func (c *unitCommand) arrived(ctx context.Context, state, toward v1alpha1.UnitState, unit *v1alpha1.Unit) (bool, error) {
-	if state == toward {
+func (c *unitCommand) arrived(ctx context.Context, state, goal v1alpha1.UnitState, unit *v1alpha1.Unit) (bool, error) {
+	if state == goal {
 		return true, nil
 	}
-	if next, ends := isa88.Completed(isa88.State(state)); ends && v1alpha1.UnitState(next) == toward {
+	if next, ends := isa88.Completed(isa88.State(state)); ends && v1alpha1.UnitState(next) == goal {
 		return false, nil
 	}
 	if unit == nil {
@@ -141,7 +142,7 @@ func (c *unitCommand) arrived(ctx context.Context, state, toward v1alpha1.UnitSt
 		}
 	}
 	missed := &frontend.Error{
-		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, frontend.OrUnknown(string(state)), c.divertedBy(unit)),
+		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", goal, frontend.OrUnknown(string(state)), c.divertedBy(unit)),
 		Advice:  c.nextSteps(c.awaitAdvice(ctx, unit)),
 	}
 	if c.hasSteps(unit) || c.endsSafe() {
@@ -161,31 +162,35 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 	if unit == nil {
 		return ""
 	}
-	hold := unit.Status.Hold
-	last := unit.Status.LastCommand
-	held := isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held && hold != nil
-	switch {
-	case held && hold.Cause() == v1alpha1.HoldCauseSequence:
-		return ", because the " + frontend.Clean(cmp.Or(firstCause(unit), "sequence failed"))
-	case held && hold.Cause() == v1alpha1.HoldCauseInterlock:
-		return ", held by " + frontend.Clean(cmp.Or(firstCause(unit), "an interlock"))
-	case held && hold.Cause() == v1alpha1.HoldCauseOutput && firstCause(unit) != "":
-		return ": " + frontend.Clean(firstCause(unit))
-	case held:
-		return ", held by " + heldBy(unit)
-	case last != nil && last.ID != c.id:
+	if isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held && unit.Status.Hold != nil {
+		return holdClause(unit)
+	}
+	if last := unit.Status.LastCommand; last != nil && last.ID != c.id {
 		return fmt.Sprintf(", by %s of %s", frontend.Clean(string(last.Command)), frontend.OrUnknown(last.Actor))
+	}
+	return ""
+}
+
+// holdClause continues the sentence "it is Held" with the cause of the hold.
+func holdClause(unit *v1alpha1.Unit) string {
+	switch cause := unit.Status.Hold.Cause(); {
+	case cause == v1alpha1.HoldCauseSequence:
+		return ", because the " + frontend.Clean(cmp.Or(firstCause(unit), "sequence failed"))
+	case cause == v1alpha1.HoldCauseInterlock:
+		return ", held by " + frontend.Clean(cmp.Or(firstCause(unit), "an interlock"))
+	case cause == v1alpha1.HoldCauseOutput && firstCause(unit) != "":
+		return ": " + frontend.Clean(firstCause(unit))
 	default:
-		return ""
+		return ", held by " + heldBy(unit)
 	}
 }
 
 // waitingFor describes what a transient state waits for.
-func (c *unitCommand) waitingFor(unit *v1alpha1.Unit, state, toward v1alpha1.UnitState) string {
+func (c *unitCommand) waitingFor(unit *v1alpha1.Unit, state, goal v1alpha1.UnitState) string {
 	if running := frontend.RunningSequence(unit); running != nil {
 		return frontend.Clean(running.Describe())
 	}
-	line := fmt.Sprintf("%s; waiting for %s", frontend.OrUnknown(string(state)), toward)
+	line := fmt.Sprintf("%s; waiting for %s", frontend.OrUnknown(string(state)), goal)
 	if reason := explainTransient(unit); reason != "" {
 		line += ": " + reason
 	}
@@ -218,12 +223,12 @@ func describeReason(condition *metav1.Condition) string {
 	return frontend.Clean(strings.TrimSpace(condition.Reason + " " + condition.Message))
 }
 
-func (c *unitCommand) timedOut(unit *v1alpha1.Unit, done bool, toward v1alpha1.UnitState) error {
+func (c *unitCommand) timedOut(unit *v1alpha1.Unit, executed bool, goal v1alpha1.UnitState) error {
 	limit := c.waitLimit(unit)
-	if !done {
+	if !executed {
 		return frontend.NewUnfinished(fmt.Sprintf("%s was accepted but not executed within %s", c.command, limit), c.unitAdvice())
 	}
-	problem := fmt.Sprintf("%s was executed, but the Unit is not %s after %s", c.command, toward, limit)
+	problem := fmt.Sprintf("%s was executed, but the Unit is not %s after %s", c.command, goal, limit)
 	if unit != nil {
 		problem = fmt.Sprintf("%s was executed, but the Unit is still %s after %s",
 			c.command, frontend.OrUnknown(string(unit.Status.State)), limit)
@@ -236,13 +241,13 @@ func (c *unitCommand) timedOut(unit *v1alpha1.Unit, done bool, toward v1alpha1.U
 	return frontend.NewUnfinished(problem, "The command stays valid. "+c.unitAdvice())
 }
 
-func (c *unitCommand) interrupted(done bool, state, toward v1alpha1.UnitState) error {
-	if !done {
+func (c *unitCommand) interrupted(executed bool, state, goal v1alpha1.UnitState) error {
+	if !executed {
 		return frontend.NewUnfinished(fmt.Sprintf("interrupted: %s was accepted but not executed yet", c.command),
 			"The command stays valid. "+c.unitAdvice())
 	}
 	return frontend.NewUnfinished(fmt.Sprintf("interrupted: %s was executed, and the Unit was %s on its way to %s",
-		c.command, frontend.OrUnknown(string(state)), toward),
+		c.command, frontend.OrUnknown(string(state)), goal),
 		"The Unit continues by itself. "+c.unitAdvice())
 }
 

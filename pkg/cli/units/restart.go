@@ -24,7 +24,8 @@ func (c *unitCommand) addRestartFlags(cmd *cobra.Command) {
 
 // checkRestartFlags refuses flags that do not fit the selection.
 func (c *unitCommand) checkRestartFlags(cmd *cobra.Command) error {
-	changesRun := c.manual || c.override || len(c.assignments) > 0
+	changesRun := c.manual || len(c.assignments) > 0
+	onlyForOneUnit := changesRun || c.override
 	switch hasSelector := cmd.Flags().Changed("selector"); {
 	case hasSelector && !c.heldByDevices:
 		return frontend.NewError("nothing was sent: -l needs --held-by-devices", "Add it, or name the Units.")
@@ -32,7 +33,7 @@ func (c *unitCommand) checkRestartFlags(cmd *cobra.Command) error {
 		return frontend.NewError("nothing was sent: the selector of -l is empty", "Name the labels, or remove -l.")
 	case c.heldByDevices && len(c.names) > 0:
 		return frontend.NewError("nothing was sent: names and --held-by-devices exclude each other", "Use only one of them.")
-	case c.several() && changesRun:
+	case c.several() && onlyForOneUnit:
 		return frontend.NewError("nothing was sent: --manual, --override and --set are only for one Unit", "Restart that Unit separately.")
 	default:
 		return nil
@@ -137,6 +138,6 @@ func (c *unitCommand) confirmRestart(selected []selectedUnit) error {
 	}
 	dialog := c.Terminal
 	dialog.Out = c.messages
-	dialog.PrintTable(table, false)
+	dialog.PrintTable(table, terminal.WithHeaders)
 	return dialog.Confirm(terminal.Question{Text: "Equipment will move. Restart these Units in this order?", Done: "sent", Flag: "--yes"})
 }

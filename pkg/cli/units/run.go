@@ -47,7 +47,9 @@ func (o *runOptions) parse(cmd *cobra.Command) error {
 	for _, assignment := range o.assignments {
 		name, text, _ := strings.Cut(assignment, "=")
 		value, err := strconv.ParseFloat(text, 64)
-		if name == "" || err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+		finite := !math.IsNaN(value) && !math.IsInf(value, 0)
+		isNumber := err == nil && finite
+		if name == "" || !isNumber {
 			return frontend.NewError(fmt.Sprintf("nothing was sent: --set %q is not NAME=NUMBER", assignment),
 				"Write the number without its unit, for example: --set size=40")
 		}
@@ -82,7 +84,7 @@ func (c *unitCommand) completeParameters(cmd *cobra.Command, args []string, pref
 
 // printManualRun prints the end and the limits of the manual run that the command has begun.
 func (c *unitCommand) printManualRun(ctx context.Context) {
-	// The command does not need the right to read Units.
+	// The command does not need the permission to read Units.
 	if unit, err := frontend.GetUnit(ctx, c.Target, c.unit); err == nil {
 		for _, detail := range manualDetails(unit, c.Clock.Now()) {
 			c.Warn("%s", detail.Text)

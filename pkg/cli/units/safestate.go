@@ -32,7 +32,8 @@ func (c *unitCommand) endsSafe() bool { return c.command.Stops() || c.completes 
 
 // withStopLocally adds StopLocally to any error that leaves the safe state in doubt.
 func (c *unitCommand) withStopLocally(err error) error {
-	if err == nil || !c.endsSafe() || c.safeState != "" {
+	inDoubt := c.endsSafe() && c.safeState == ""
+	if err == nil || !inDoubt {
 		return err
 	}
 	return fmt.Errorf("%w\n%s", err, StopLocally)
@@ -63,7 +64,7 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) err
 			c.warnIfUnsafe(unit)
 			err = errors.New(cmp.Or(safe.Message, safe.Reason))
 		}
-		c.progress.Show(0, 0, "waiting for the safe state: "+frontend.Clean(err.Error()))
+		c.progress.Show("waiting for the safe state: " + frontend.Clean(err.Error()))
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
 			return c.unconfirmed(err)
 		}

@@ -17,10 +17,10 @@ import (
 
 // selection has the arguments and flags that choose the Units of a command.
 type selection struct {
-	names           []string
-	selector        selectorFlag
-	all, everywhere bool
-	heldByDevices   bool
+	names              []string
+	selector           selectorFlag
+	all, allNamespaces bool
+	heldByDevices      bool
 }
 
 // selectorFlag refuses a second selector. An ordinary flag would drop the first one, and its Units would keep running.
@@ -51,14 +51,20 @@ type selectedUnit struct {
 func (s *selection) addFlags(cmd *cobra.Command) {
 	cmd.Flags().VarP(&s.selector, "selector", "l", "Select the Units with these labels, for example line=1")
 	cmd.Flags().BoolVar(&s.all, "all", false, "Select all Units of the namespace")
-	cmd.Flags().BoolVarP(&s.everywhere, "all-namespaces", "A", false, "With -l or --all: select in all namespaces")
+	cmd.Flags().BoolVarP(&s.allNamespaces, "all-namespaces", "A", false, "With -l or --all: select in all namespaces")
 	connection.CompleteFlag(cmd, "selector")
 }
 
-// lists reports whether the server chooses the Units. An empty variable in a script must not select all of them.
-func (s *selection) lists() bool { return s.all || strings.TrimSpace(s.selector.String()) != "" }
+// selectsOnServer reports whether -l or --all chooses the Units. An empty -l, as from an unset variable in a script, selects none.
+func (s *selection) selectsOnServer() bool {
+	return s.all || strings.TrimSpace(s.selector.String()) != ""
+}
 
-func (s *selection) several() bool { return s.lists() || s.heldByDevices || len(s.names) > 1 }
+// several reports whether the command can be for more than one Unit.
+func (s *selection) several() bool {
+	byFlags := s.selectsOnServer() || s.heldByDevices
+	return byFlags || len(s.names) > 1
+}
 
 // readArguments checks the selection, and sets unit if it is one name.
 func (c *unitCommand) readArguments(cmd *cobra.Command, args []string) (err error) {
@@ -68,13 +74,15 @@ func (c *unitCommand) readArguments(cmd *cobra.Command, args []string) (err erro
 			return err
 		}
 	}
+	namesAndFlags := c.selectsOnServer() && len(args) > 0
+	bothFlags := c.all && c.selector != ""
 	switch {
 	case len(args) > 1 && !c.takesSeveral():
 		return frontend.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
 			"Write: kubectl fieldplane "+c.name()+" UNIT")
-	case c.lists() && len(args) > 0, c.all && c.selector != "":
+	case namesAndFlags || bothFlags:
 		return frontend.NewError("nothing was sent: names, -l and --all exclude each other", "Use only one of them.")
-	case c.everywhere && !c.lists():
+	case c.allNamespaces && !c.selectsOnServer():
 		return frontend.NewError("nothing was sent: -A needs -l or --all", "For named Units, choose the namespace with -n.")
 	case !c.several():
 		c.unit, err = ParseUnit(c.name()+" UNIT", args)
@@ -84,7 +92,7 @@ func (c *unitCommand) readArguments(cmd *cobra.Command, args []string) (err erro
 
 // selectUnits returns each selected Unit once. It sends no request for named Units.
 func (c *unitCommand) selectUnits(ctx context.Context) ([]selectedUnit, error) {
-	if c.lists() {
+	if c.selectsOnServer() {
 		return c.matchingUnits(ctx)
 	}
 	return c.namedUnits(), nil
@@ -106,7 +114,7 @@ func (c *unitCommand) namedUnits() []selectedUnit {
 
 func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error) {
 	namespace := c.Namespace
-	if c.everywhere {
+	if c.allNamespaces {
 		namespace = metav1.NamespaceAll
 	}
 	list, err := c.listUnits(ctx, namespace)
@@ -115,7 +123,8 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 			"list on units for -l and --all. Name the Units instead")
 	}
 	if len(list.Items) == 0 {
-		return nil, frontend.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, frontend.DescribeNamespace(namespace)),
+		return nil, frontend.NewError(
+			fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, frontend.DescribeNamespace(namespace)),
 			"List them with: kubectl get units -A --show-labels")
 	}
 	var selected []selectedUnit
@@ -132,7 +141,8 @@ func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha
 		attempt, cancel := context.WithTimeout(ctx, frontend.AttemptTimeout)
 		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector.String()})
 		cancel()
-		if !frontend.Retriable(err) || ctx.Err() != nil || c.Clock.Since(started) >= c.timeout {
+		outOfTime := ctx.Err() != nil || c.Clock.Since(started) >= c.timeout
+		if !frontend.Retriable(err) || outOfTime {
 			return list, err
 		}
 		if first {

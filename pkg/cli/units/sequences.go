@@ -11,7 +11,8 @@ import (
 // FailedSequence returns the last hold, stop, abort or complete sequence if it has failed. Other failures are causes of a hold.
 func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	sequence := unit.Status.Sequence
-	if sequence == nil || sequence.Phase != v1alpha1.SequenceFailed || !sequence.Name.EndsWithHoldValues() {
+	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
+	if !failed || !sequence.Name.EndsWithHoldValues() {
 		return nil
 	}
 	return sequence

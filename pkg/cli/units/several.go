@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// readSpacing is the least average time between the reads of all Units. Many reads must not keep the server from the commands.
+// readSpacing is the average time between two reads, over all selected Units. Faster polling would delay the commands on the server.
 const readSpacing = 20 * time.Millisecond
 
 // unitResult is the result of a command for one of several Units.
@@ -123,7 +123,7 @@ func (c *unitCommand) printSuccesses(results []unitResult) {
 }
 
 func (c *unitCommand) label(namespace, name string) string {
-	if c.everywhere {
+	if c.allNamespaces {
 		return namespace + "/" + name
 	}
 	return name
@@ -142,7 +142,7 @@ func (c *unitCommand) summarize(results []unitResult) error {
 	}
 	problem := fmt.Sprintf("%s has not succeeded for %d of %d Units: %s", c.command, len(failed), len(results), strings.Join(failed, ", "))
 	advice := "The lines above have the causes."
-	if c.everywhere {
+	if c.allNamespaces {
 		advice += fmt.Sprintf("\nTo repeat it for one Unit: kubectl fieldplane %s UNIT -n NAMESPACE", c.name())
 	}
 	if slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed }) {
@@ -160,7 +160,7 @@ type sharedTerminal struct {
 func (s *sharedTerminal) show(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.progress.Show(0, 0, text)
+	s.progress.Show(text)
 }
 
 // unitWriter begins each line with the name of a Unit.

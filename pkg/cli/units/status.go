@@ -150,7 +150,9 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 		case interlock.Trip != nil:
 			notes = append(notes, interlock.Name+" "+interlock.State)
 		}
-		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil
+		if interlock.Bypass != nil || interlock.Trip != nil {
+			urgent = true
+		}
 	}
 	for _, tag := range plantconfig.BypassedSensors(unit, now) {
 		notes = append(notes, tag+" bypassed")
@@ -163,6 +165,31 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 	if len(frontend.UnlockedFor(unit, now)) > 0 {
 		notes = append(notes, "unlocked")
 	}
+	problems, urgentProblem := conditionNotes(unit)
+	notes = append(notes, problems...)
+	urgent = urgent || urgentProblem
+	count := unit.Status.AlarmCount
+	for _, alarm := range active {
+		urgent = urgent || alarm.Status.Priority == v1alpha1.AlarmHigh
+	}
+	switch {
+	case count == 1:
+		notes = append(notes, "1 tag alarm")
+	case count > 1:
+		notes = append(notes, fmt.Sprintf("%d tag alarms", count))
+	}
+	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted {
+		notes = append(notes, string(last.Command)+" not executed yet")
+	}
+	if count := len(unit.Status.Overridden); count > 0 {
+		notes = append(notes, fmt.Sprintf("%d ignored", count))
+		urgent = true
+	}
+	return notes, urgent
+}
+
+// conditionNotes returns a note for each condition of a Unit that reports a problem, and true if one is urgent.
+func conditionNotes(unit *v1alpha1.Unit) (notes []string, urgent bool) {
 	if frontend.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		notes = append(notes, v1alpha1.ConditionTransientStateTimeout)
 		urgent = true
@@ -190,23 +217,6 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 		if found.Reason != v1alpha1.ReasonRuntimeUnreachable {
 			notes = append(notes, cmp.Or(found.Reason, check.kind))
 		}
-	}
-	count := unit.Status.AlarmCount
-	for _, alarm := range active {
-		urgent = urgent || alarm.Status.Priority == v1alpha1.AlarmHigh
-	}
-	switch {
-	case count == 1:
-		notes = append(notes, "1 tag alarm")
-	case count > 1:
-		notes = append(notes, fmt.Sprintf("%d tag alarms", count))
-	}
-	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted {
-		notes = append(notes, string(last.Command)+" not executed yet")
-	}
-	if count := len(unit.Status.Overridden); count > 0 {
-		notes = append(notes, fmt.Sprintf("%d ignored", count))
-		urgent = true
 	}
 	return notes, urgent
 }

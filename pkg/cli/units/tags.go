@@ -91,13 +91,14 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			for _, arg := range args[1:] {
 				command.only = append(command.only, runtimeapi.ParseTagKey(arg))
 			}
+			validSince := command.since >= runtimeapi.TrendInterval && command.since <= runtimeapi.MaxSince
 			switch {
 			case command.output.Format == "name" && command.watching:
 				return frontend.NewError("-o name cannot be used with -w", "Remove one of them.")
 			case cmd.Flags().Changed("since") && command.watching:
 				return frontend.NewError("--since cannot be used with -w",
 					"Remove one of them. The console shows trends that move: kubectl fieldplane console")
-			case cmd.Flags().Changed("since") && (command.since < runtimeapi.TrendInterval || command.since > runtimeapi.MaxSince):
+			case cmd.Flags().Changed("since") && !validSince:
 				return frontend.NewError(fmt.Sprintf("--since %s is not possible", command.since),
 					"Use a time from 10s to 1h. Older values belong to a historian.")
 			}
@@ -230,10 +231,11 @@ func (c *tagsCommand) options() v1alpha1.TagListOptions {
 	return options
 }
 
-// explain explains an error of the server. It refuses the trends of too many tags.
+// explain adds advice to an error of the server.
 func (c *tagsCommand) explain(err error) error {
 	explained := frontend.TagsRequest(c.Namespace, c.unit, "get").Explain(err)
-	if failed, ok := errors.AsType[*frontend.Error](explained); ok && c.since > 0 && apierrors.IsBadRequest(err) {
+	tooManyTrends := c.since > 0 && apierrors.IsBadRequest(err)
+	if failed, ok := errors.AsType[*frontend.Error](explained); ok && tooManyTrends {
 		failed.Advice = "Name ControlModules or tags: " +
 			frontend.PluginCommand(c.Namespace, "tags", c.unit, "CONTROLMODULE[/TAG]... --since 10m")
 	}

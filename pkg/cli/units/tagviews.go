@@ -15,7 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// closingView is a view that has to end its output.
+// closingView shows the stream of "tags -w", and ends its output with close. There are three views: tagScreen for a terminal, tagLines for
+// a pipe, and tagObjects for -o. The TagBoard that they get has the latest value of each tag, and the state of the connection.
 type closingView interface {
 	frontend.TagView
 	close(board *frontend.TagBoard)
@@ -126,7 +127,9 @@ func (v *tagLines) Changed(board *frontend.TagBoard, event watch.EventType, tags
 
 // sameReading reports whether two readings differ only in time.
 func sameReading(a, b *v1alpha1.TagValue) bool {
-	return ptr.Equal(a.Value, b.Value) && a.Quality == b.Quality && a.Status == b.Status && a.StatusCode == b.StatusCode
+	sameValue := ptr.Equal(a.Value, b.Value) && a.Quality == b.Quality
+	sameStatus := a.Status == b.Status && a.StatusCode == b.StatusCode
+	return sameValue && sameStatus
 }
 
 // tagScreen redraws a table of the tags.
@@ -140,7 +143,7 @@ type tagScreen struct {
 	drawn terminal.Frame
 }
 
-// The next frame shows the change.
+// Changed does nothing, like Lost and Found, because the next frame shows the change.
 func (*tagScreen) Changed(*frontend.TagBoard, watch.EventType, *v1alpha1.UnitTags) error { return nil }
 
 func (*tagScreen) Lost(*frontend.TagBoard) {}

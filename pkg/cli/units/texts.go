@@ -14,7 +14,8 @@ import (
 // textsTimeout is short, because a command works without texts.
 const textsTimeout = 2 * time.Second
 
-// ReadTexts returns the texts of the tags that a Unit's conditions and steps use. It leaves out what it cannot read.
+// ReadTexts returns the texts of the tags that a Unit's conditions and steps use. A text is the name of a value, such as "Running" for 2.
+// ReadTexts leaves out the texts that it cannot read.
 func ReadTexts(ctx context.Context, t frontend.Target, unit *v1alpha1.Unit) frontend.Texts {
 	texts := frontend.Texts{}
 	references := frontend.NamedValues(unit)

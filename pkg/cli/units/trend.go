@@ -16,8 +16,9 @@ const (
 	// minSparkline is the width of a sparkline in a narrow terminal.
 	minSparkline = 10
 	// levels are the characters of a sparkline, from the lowest value of a tag to its highest. noLevel is a time without a usable value.
-	levels  = "▁▂▃▄▅▆▇█"
-	noLevel = '·'
+	levels     = "▁▂▃▄▅▆▇█"
+	levelCount = 8
+	noLevel    = '·'
 )
 
 // trendPrinter shows the values of tags in the time before end.
@@ -39,6 +40,12 @@ func newTrendPrinter(tags []v1alpha1.TagValue, since time.Duration, now time.Tim
 
 // table returns the table of trends. The sparklines take the rest of the width; 0 is no limit.
 func (p trendPrinter) table(tags []v1alpha1.TagValue, width int) *terminal.Table {
+	const (
+		minColumn   = 2
+		maxColumn   = 3
+		trendColumn = 5
+		columnGap   = 3
+	)
 	table := &terminal.Table{Header: []terminal.Column{
 		{Name: "TAG"},
 		{Name: "NOW", AlignRight: true, MinWidth: 16},
@@ -52,21 +59,21 @@ func (p trendPrinter) table(tags []v1alpha1.TagValue, width int) *terminal.Table
 		low, high := rangeOf(tag.Trend)
 		row := []terminal.Span{{Text: tag.Tag}, currentValue(tag), {}, {}, {Text: tag.EngineeringUnit}, {}}
 		if len(tag.Trend) > 0 {
-			row[2].Text = numberText(tag, low)
-			row[3].Text = numberText(tag, high)
+			row[minColumn].Text = numberText(tag, low)
+			row[maxColumn].Text = numberText(tag, high)
 		}
 		table.Add(row...)
 	}
 	cells := int(p.since / runtimeapi.TrendInterval)
 	if width > 0 {
 		used := 0
-		for _, w := range table.Widths()[:5] {
-			used += w + 3
+		for _, w := range table.Widths()[:trendColumn] {
+			used += w + columnGap
 		}
 		cells = min(cells, max(width-used, minSparkline))
 	}
 	for i := range tags {
-		table.Rows[i][5].Text = p.sparkline(tags[i].Trend, max(cells, 1))
+		table.Rows[i][trendColumn].Text = p.sparkline(tags[i].Trend, max(cells, 1))
 	}
 	return table
 }
@@ -85,11 +92,13 @@ func currentValue(tag *v1alpha1.TagValue) terminal.Span {
 
 // numberText returns a number of a trend like the value of its tag.
 func numberText(tag *v1alpha1.TagValue, number float64) string {
-	if tag.Value != nil && (*tag.Value == "true" || *tag.Value == "false") {
+	if tag.Value != nil && isBoolean(*tag.Value) {
 		return strconv.FormatBool(number != 0)
 	}
 	return reading.FormatReal(number, 64)
 }
+
+func isBoolean(value string) bool { return value == "true" || value == "false" }
 
 // rangeOf returns the lowest and the highest value of a trend.
 func rangeOf(trend []v1alpha1.TagInterval) (low, high float64) {
@@ -120,7 +129,7 @@ func (p trendPrinter) sparkline(trend []v1alpha1.TagInterval, cells int) string 
 		level := 0
 		if high > low {
 			// Users who can edit the namespace control the runtime, so the last value may be outside this range.
-			level = min(max(int((interval.Last-low)/(high-low)*8), 0), 7)
+			level = min(max(int((interval.Last-low)/(high-low)*levelCount), 0), levelCount-1)
 		}
 		line[cell] = []rune(levels)[level]
 	}

@@ -3,6 +3,7 @@ package units
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ func ParseUnit(form string, args []string) (string, error) {
 	}
 	resource, group, _ := strings.Cut(strings.ToLower(kind), ".")
 	otherGroup := group != "" && group != v1alpha1.GroupName
-	otherResource := resource != "unit" && resource != "units" && resource != "un"
+	otherResource := !slices.Contains([]string{"unit", "units", "un"}, resource)
 	if otherGroup || otherResource {
 		return "", frontend.NewError(fmt.Sprintf("the command needs a Unit, not %q", kind), form)
 	}

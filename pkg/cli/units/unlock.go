@@ -2,7 +2,7 @@ package units
 
 import (
 	"fmt"
-	"strings"
+	"regexp"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +24,9 @@ const unlockExample = `  # Edit a running Unit yourself
   # End all unlocks
   kubectl fieldplane unlock mixing --end`
 
+// serviceAccountName matches NAMESPACE:NAME.
+var serviceAccountName = regexp.MustCompile(`^[^:]+:[^:]+$`)
+
 func newUnlockCommand(env connection.Environment) *cobra.Command {
 	c := &overrides.Command{Environment: env, Type: v1alpha1.OverrideUnlock}
 	var account string
@@ -35,13 +38,13 @@ func newUnlockCommand(env connection.Environment) *cobra.Command {
 		Example:           unlockExample,
 		ValidArgsFunction: CompleteOneUnit(env, offers),
 		Args: func(cmd *cobra.Command, args []string) (err error) {
-			switch namespace, name, _ := strings.Cut(account, ":"); {
+			switch {
 			case len(args) != 1:
 				return frontend.NewError("unlock takes one Unit", "Write: kubectl fieldplane "+cmd.Use)
 			case !cmd.Flags().Changed("serviceaccount"):
 			case c.Subject != "":
 				return frontend.NewError("--editor cannot be used with --serviceaccount", "Remove one of them.")
-			case namespace == "" || name == "" || strings.Contains(name, ":"):
+			case !serviceAccountName.MatchString(account):
 				return frontend.NewError(fmt.Sprintf("--serviceaccount %q is not NAMESPACE:NAME", account),
 					"Write, for example, flux-system:kustomize-controller. For other users, use --editor.")
 			default:

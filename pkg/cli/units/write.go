@@ -96,14 +96,17 @@ func isWritable(unit *v1alpha1.Unit, name string, role v1alpha1.TagRole) bool {
 func parseAssignment(assignment string, declared []v1alpha1.Tag) (v1alpha1.TagWrite, error) {
 	controlModule, rest, ok := strings.Cut(assignment, "/")
 	name, value, assigned := strings.Cut(rest, "=")
+	isDeclared := slices.ContainsFunc(declared, func(tag v1alpha1.Tag) bool { return tag.Name == name })
 	for _, tag := range declared {
-		after, fits := strings.CutPrefix(rest, tag.Name+"=")
-		if fits && (!slices.ContainsFunc(declared, func(t v1alpha1.Tag) bool { return t.Name == name }) || tag.Name == name) {
+		if after, fits := strings.CutPrefix(rest, tag.Name+"="); fits && !isDeclared {
 			name = tag.Name
 			value = after
+			break
 		}
 	}
-	if !ok || !assigned || controlModule == "" || name == "" {
+	hasSeparators := ok && assigned
+	hasNames := controlModule != "" && name != ""
+	if !hasSeparators || !hasNames {
 		return v1alpha1.TagWrite{}, frontend.NewError(fmt.Sprintf("%q is not CONTROLMODULE/TAG=VALUE", assignment),
 			"Name the ControlModule, its tag and the value, for example: pump-3/speed=1450")
 	}

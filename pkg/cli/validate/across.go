@@ -18,6 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// checkAcrossObjects finds the problems that no single object shows, such as duplicates and missing references. It checks each namespace
+// separately. Objects without a namespace may be meant for several namespaces, so their folders decide which ones belong together.
 func (v *validation) checkAcrossObjects(ctx context.Context) {
 	namespaces := map[string][]object{}
 	for _, o := range v.valid {
@@ -69,7 +71,7 @@ func separate(objects []object) [][]object {
 	return sets
 }
 
-// branch returns the highest folder of a file whose parent also contains the other file's folder.
+// branch returns the folder at which the path of a file leaves the path of another file. For a/b/c/x.yaml and a/d/y.yaml, it returns a/b.
 func branch(path, other string) string {
 	folder := filepath.Dir(path)
 	for !within(filepath.Dir(other), filepath.Dir(folder)) && folder != filepath.Dir(folder) {
@@ -126,7 +128,7 @@ func (v *validation) lint(ctx context.Context, set []object) {
 // isFollowUp reports whether a finding may exist only because an invalid object is left out.
 func (v *validation) isFollowUp(err *field.Error) bool {
 	if err.Type == field.ErrorTypeNotFound {
-		return v.broken[fmt.Sprint(err.BadValue)] || v.broken[""]
+		return v.broken[fmt.Sprint(err.BadValue)] || v.broken[unknownName]
 	}
 	// A pattern can match the tags of any ControlModule.
 	isPattern := strings.HasPrefix(err.Field, "spec.publish.") || strings.HasPrefix(err.Field, "spec.metrics.")

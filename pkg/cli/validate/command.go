@@ -62,6 +62,9 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
+// unknownName stands for an object that could have any name.
+const unknownName = ""
+
 // validation is one run of the command.
 type validation struct {
 	terminal.Terminal
@@ -70,7 +73,7 @@ type validation struct {
 	// total counts the objects of fieldplane, and valid has those that are valid by themselves.
 	total int
 	valid []object
-	// broken has the names of the other objects. It has "" if a name is unknown.
+	// broken has the names of the other objects. It has unknownName if a document cannot be read.
 	broken   map[string]bool
 	findings []finding
 }
@@ -93,7 +96,8 @@ func (v *validation) report(allowWarnings bool) error {
 	counts := map[lint.Severity]int{}
 	for _, f := range slices.CompactFunc(v.findings, func(a, b finding) bool { return compare(a, b) == 0 }) {
 		counts[f.severity]++
-		fmt.Fprintln(terminal.Verbatim(v.Out), frontend.Clean(fmt.Sprintf("%s:%d:%d: %s: %s", f.file, f.line, f.column, f.severity, f.text)))
+		line := fmt.Sprintf("%s:%d:%d: %s: %s", f.file, f.line, f.column, f.severity, f.text)
+		fmt.Fprintln(terminal.Verbatim(v.Out), frontend.Clean(line))
 	}
 	summary := fmt.Sprintf("%s and %s in %s", english.Plural(counts[lint.Error], "error", ""),
 		english.Plural(counts[lint.Warning], "warning", ""), english.Plural(v.total, "object", ""))

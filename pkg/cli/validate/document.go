@@ -70,7 +70,8 @@ func spend(node *yaml.Node, left, depth int) int {
 	if node.Alias != nil {
 		node = node.Alias
 	}
-	left -= len(node.Value) + 8
+	const bytesPerNode = 8
+	left -= len(node.Value) + bytesPerNode
 	if depth > maxDepth {
 		return -1
 	}
@@ -103,6 +104,7 @@ func firstDuplicate(node *yaml.Node, parent *field.Path) (path *field.Path, firs
 		case node.Kind == yaml.SequenceNode:
 			path, first, second = firstDuplicate(child, parent.Index(i))
 		case i%2 == 1:
+			// In a mapping, keys and values alternate. This child is a value.
 			path, first, second = firstDuplicate(child, parent.Child(node.Content[i-1].Value))
 		case keys[child.Value] != nil && child.Value != "<<":
 			return parent.Child(child.Value), keys[child.Value], child

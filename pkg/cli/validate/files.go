@@ -64,10 +64,11 @@ func (v *validation) read(name string) ([]file, error) {
 func (v *validation) readFolder(root string) ([]file, error) {
 	var files []file
 	var patches []string
-	// The separator follows a symbolic link.
+	// With a separator at its end, WalkDir follows a root that is a symbolic link.
 	root += string(filepath.Separator)
 	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
 		isHidden := name != root && strings.HasPrefix(filepath.Base(name), ".")
+		hasManifestName := !isHidden && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name))
 		switch {
 		case err != nil:
 			return err
@@ -76,7 +77,7 @@ func (v *validation) readFolder(root string) ([]file, error) {
 		case entry.IsDir() && isFile(filepath.Join(name, "Chart.yaml")):
 			v.note("chart", "helm template", name)
 			return filepath.SkipDir
-		case isHidden || !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name)) || !isFile(name):
+		case !hasManifestName || !isFile(name):
 			return nil
 		}
 		text, err := readFile(name)

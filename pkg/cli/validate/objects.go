@@ -53,13 +53,14 @@ func (v *validation) add(o object, severity lint.Severity, errs ...*field.Error)
 	}
 }
 
+// checkFile checks each object of a file by itself, and collects the valid ones for the checks across objects.
 func (v *validation) checkFile(ctx context.Context, f file) {
 	before := v.total
 	for _, d := range split(f) {
 		body, err := d.parse()
 		if err != nil {
 			v.findings = append(v.findings, d.syntaxError(err))
-			v.broken[""] = true
+			v.broken[unknownName] = true
 		}
 		if err != nil || !bytes.HasPrefix(body, []byte("{")) {
 			continue
@@ -73,7 +74,7 @@ func (v *validation) checkFile(ctx context.Context, f file) {
 		if path, first, second := firstDuplicate(d.root, nil); path != nil && bytes.Contains(d.text, []byte(".fieldplane.dev/v")) {
 			problem := fmt.Sprintf("duplicate field, also in line %d; remove one, or add a missing - or ---", d.linesBefore+first.Line)
 			v.addAt(o, second, lint.Error, path.String(), problem)
-			v.broken[""] = true
+			v.broken[unknownName] = true
 		}
 		v.checkObject(ctx, o, body)
 	}
@@ -108,7 +109,8 @@ var apiVersions = []string{physical.SchemeGroupVersion.String(), talos.SchemeGro
 func (h header) isOurs() bool {
 	isMisspelled := strings.Contains(h.APIVersion, "fieldplane") || typo.Nearest(h.APIVersion, apiVersions) != ""
 	hasDomain := strings.Contains(h.APIVersion, ".")
-	return isMisspelled || (!hasDomain && slices.Contains(manifest.Kinds(), h.Kind))
+	lacksGroup := !hasDomain && slices.Contains(manifest.Kinds(), h.Kind)
+	return isMisspelled || lacksGroup
 }
 
 // decode sets o.decoded, and checks it.

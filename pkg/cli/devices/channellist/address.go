@@ -13,9 +13,10 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// location is the place of a value in a Modbus device.
+// location is the position of a value in a Modbus device. Data sheets write it in many notations, such as 100, 0x64, 100-101 or 40101.
+// The functions in this file convert them to the notation of the API, or ask the user if a notation can have several meanings.
 type location struct {
-	// table is empty while the place is unknown.
+	// table is empty while the position is unknown.
 	table  string
 	offset int
 	// part is a bit, a range of bits, "low" or "high".
@@ -24,10 +25,24 @@ type location struct {
 	bits int
 }
 
+// isBit reports whether the table has single bits instead of registers.
 func (l location) isBit() bool { return l.table == "coil" || l.table == "discrete" }
 
+// isWholeRegister reports whether the location is known, and is neither a bit nor a part of a register.
+func (l location) isWholeRegister() bool {
+	hasRegisters := l.table != "" && !l.isBit()
+	return hasRegisters && l.part == ""
+}
+
+// A reference number, such as 40001, has the table in its first digit.
+const (
+	minReferenceDigits = 5
+	maxReferenceDigits = 6
+)
+
 var (
-	ownAddress = regexp.MustCompile(`^(?:(coil|discrete|input|holding):([0-9]+)|sunspec:[^.]*)(\[[0-9]+\])?(?:\.(.+))?$`)
+	// apiAddress matches the notation of the API, such as holding:100, holding:100[4] or holding:100.3.
+	apiAddress = regexp.MustCompile(`^(?:(coil|discrete|input|holding):([0-9]+)|sunspec:[^.]*)(\[[0-9]+\])?(?:\.(.+))?$`)
 	// listAddress matches a number, then a last register or a part.
 	listAddress    = regexp.MustCompile(`^(\$?\w+)(?:\s*(-|–|~|…|\.\.+|/|,|\+|&| to )\s*(\w+)|\.b?([0-9]{1,2}(?:-[0-9]{1,2})?|low|high))?$`)
 	markedHex      = regexp.MustCompile(`^(?i)(?:(?:0?x|\$)([0-9a-f]{1,4})|([0-9a-f]+)h)$`)
@@ -79,8 +94,8 @@ func (p *parser) register(text string) int {
 
 // readLocation converts an address to the notation of the API, without its part.
 func (e *entry) readLocation(text string) {
-	table, ok := e.readTable()
-	if parts := ownAddress.FindStringSubmatch(text); parts != nil {
+	table, tableIsClear := e.readTable()
+	if parts := apiAddress.FindStringSubmatch(text); parts != nil {
 		if table != "" && table != parts[1] {
 			e.askLine(columnTable, "has an address of another table")
 		}
@@ -105,7 +120,8 @@ func (e *entry) readLocation(text string) {
 		size := e.register(last) - first + 1
 		otherSize := e.registers != 0 && e.registers != size
 		badPair := strings.ContainsAny(parts[2], "/,+&") && size != 2
-		if size < 1 || otherSize || badPair {
+		contradictory := otherSize || badPair
+		if size < 1 || contradictory {
 			e.askCell(columnAddress, "does not fit its last register or its size")
 			return
 		}
@@ -116,17 +132,26 @@ func (e *entry) readLocation(text string) {
 		e.ask("Are the addresses sent as they are (0), minus 1 (1), or is their first digit the table (40001 or 40000 is holding:0)?",
 			"first-register", "<0|1|40001|40000>")
 	}
+	if tableIsClear {
+		e.locateRegister(parts[1], table)
+	}
+}
+
+// locateRegister applies --first-register and --table to a register number. table is the one that the line names, or "".
+func (e *entry) locateRegister(text, table string) {
+	first := e.register(text)
+	titleNamesOtherTable := e.sectionTable != "" && e.sectionTable != e.table
 	switch {
-	case !ok:
-	case len(e.firstRegister) > 1:
-		e.readReference(parts[1], table)
+	case len(e.firstRegister) >= minReferenceDigits:
+		e.readReference(text, table)
 	case table == "" && e.table == "":
 		e.incomplete = true
-		if e.firstRegister != "" || len(parts[1]) < 5 || atoi(parts[1]) < 0 {
+		mayBeReference := len(text) >= minReferenceDigits && atoi(text) >= 0
+		if e.firstRegister != "" || !mayBeReference {
 			e.ask("Which table has the registers? For a part of the list, use --set LINES:table=TABLE",
 				"table", "<holding|input|coil|discrete>")
 		}
-	case table == "" && e.sectionTable != "" && e.sectionTable != e.table:
+	case table == "" && titleNamesOtherTable:
 		e.askLine(columnTable, fmt.Sprintf("is below a title that names the table %s, but --table is %s", e.sectionTable, e.table))
 	case first < atoi(e.firstRegister):
 		e.askCell(columnAddress, "is less than --first-register")
@@ -160,26 +185,29 @@ func (e *entry) cutKepwareSize(text string) string {
 
 // readReference reads a number whose first digit is the table.
 func (e *entry) readReference(text, table string) {
-	if len(text) < 5 {
+	if len(text) < minReferenceDigits {
 		// Spreadsheets remove the leading zeros of coils.
 		if cmp.Or(table, e.table) != "coil" {
 			e.askLine(columnTable, "has a reference number with less than 5 digits, which only a coil can have")
 			return
 		}
-		text = strings.Repeat("0", 5-len(text)) + text
+		text = strings.Repeat("0", minReferenceDigits-len(text)) + text
 	}
-	own := tablesByDigit[text[0]]
+	referencedTable := tablesByDigit[text[0]]
 	offset := atoi(text[1:]) - atoi(e.firstRegister)%10
 	if table == "" && e.table != "coil" {
 		table = e.table
 	}
+	validParts := referencedTable != "" && offset >= 0
+	validNotation := len(text) <= maxReferenceDigits && e.radix != "16"
 	switch {
-	case own == "" || offset < 0 || len(text) > 6 || e.radix == "16":
+	case !validParts || !validNotation:
 		e.askLine(columnAddress, "has no decimal reference number such as 40001. Check --first-register")
-	case table != "" && table != own:
-		e.askLine(columnTable, fmt.Sprintf("has the table %s, but a reference number of %s. Check --first-register", table, own))
+	case table != "" && table != referencedTable:
+		e.askLine(columnTable,
+			fmt.Sprintf("has the table %s, but a reference number of %s. Check --first-register", table, referencedTable))
 	default:
-		e.locate(own, offset)
+		e.locate(referencedTable, offset)
 		e.channel.Address = fmt.Sprintf("%c%0*d", text[0], len(text)-1, offset+1)
 		e.list.Addressing = v1alpha1.ModbusAddressingReference
 	}
@@ -189,8 +217,12 @@ func (e *entry) readReference(text, table string) {
 func (e *entry) readTable() (string, bool) {
 	text := e.cell(columnTable)
 	found := tablesOf(text)
-	switch raw, variant, c := e.source(columnTable); {
-	case raw == "" && c != nil && len(c.values) > 1 && len(e.firstRegister) == 1:
+	raw, variant, c := e.source(columnTable)
+	plainNumbers := e.firstRegister == "0" || e.firstRegister == "1"
+	lacksTable := raw == "" && plainNumbers
+	severalTables := c != nil && len(c.values) > 1
+	switch {
+	case lacksTable && severalTables:
 		e.askLine(columnTable, "has no table, and other lines have different ones")
 	case text == "":
 		return "", raw == ""
@@ -235,21 +267,27 @@ func (e *entry) bitsOf(from, to int) string {
 		low--
 		high--
 	}
-	if low == high && e.location.bits > 1 && e.location.bits < 16 {
+	isBitField := e.location.bits > 1 && e.location.bits < 16
+	if low == high && isBitField {
 		high = low + e.location.bits - 1
 	}
 	t := e.channel.DataType
 	isNumber := t != "" && t != v1alpha1.DataTypeBool
+	allBits := low == 0 && high == 16*widthOf(t)-1
+	severalRegisters := widthOf(t) > 1 || t == v1alpha1.DataTypeString
+	// Lists often repeat the type of a status word in the line of each of its bits.
+	sharedWord := e.addressUses[e.cell(columnAddress)] > 1 && strings.HasSuffix(string(t), "int16")
 	switch {
-	case low == 0 && high == 16*widthOf(t)-1 && isNumber:
-	case e.isModbus() && (widthOf(t) > 1 || t == v1alpha1.DataTypeString):
+	case allBits && isNumber:
+	// The whole value needs no part.
+	case e.isModbus() && severalRegisters:
 		e.askLine(columnBit, "has a bit, but its type has several registers. Set no bit for the whole value")
 	case low < high:
 		if t == v1alpha1.DataTypeUint8 {
 			e.channel.DataType = v1alpha1.DataTypeUint16
 		}
 		return fmt.Sprintf("%d-%d", low, high)
-	case isNumber && (e.addressUses[e.cell(columnAddress)] < 2 || !strings.HasSuffix(string(t), "int16")):
+	case isNumber && !sharedWord:
 		e.askLine(columnBit, "has one bit, but the type of a number. Set no bit for the whole value, or set the type bool")
 	default:
 		e.channel.DataType = v1alpha1.DataTypeBool
@@ -269,28 +307,39 @@ func (e *entry) fitToRegisters() {
 	t := e.channel.DataType
 	stated := cmp.Or(e.encoding.registers, e.registers)
 	e.registers = widthOf(t) * int(ptr.Deref(e.channel.Count, 1))
-	wholeRegister := e.location.part == "" && e.location.table != "" && !e.location.isBit()
+	unsizedString := t == v1alpha1.DataTypeString && e.channel.Count == nil
+	smallInteger := strings.Contains(string(t), "int") && widthOf(t) == 1
+	namesBitTable := func() bool { return e.location.isBit() && e.cell(columnTable) != "" }
 	switch {
 	case t == "" && e.incomplete:
-	case t == v1alpha1.DataTypeString && e.channel.Count == nil && stated > 0:
+	// The type is an open question.
+	case unsizedString && stated > 0:
 		e.confirmSize()
 		e.registers = stated
 		e.channel.Count = ptr.To(int32(stated))
-	case t == v1alpha1.DataTypeString && e.channel.Count == nil && !e.incomplete:
+	case unsizedString && !e.incomplete:
 		e.askLine(columnRegisters, "has a string without its number of registers")
 	case stated > 0 && stated != e.registers:
 		if e.confirmSize(); !e.incomplete {
 			e.askLine(columnType, fmt.Sprintf("has %d registers, but %s needs %d. Set type, registers or elements", stated, t, e.registers))
 		}
-	case e.location.isBit() && strings.Contains(string(t), "int") && widthOf(t) == 1 && e.cell(columnTable) != "":
+	case smallInteger && namesBitTable():
 		e.channel.DataType = v1alpha1.DataTypeBool
-	case wholeRegister && strings.HasSuffix(string(t), "int8"):
+	case e.location.isWholeRegister():
+		e.checkFillsRegister()
+	}
+}
+
+// checkFillsRegister asks about a value that has the address of a whole register, but is smaller.
+func (e *entry) checkFillsRegister() {
+	switch t := e.channel.DataType; {
+	case strings.HasSuffix(string(t), "int8"):
 		e.askType(fmt.Sprintf("has 8 bits. Is it the whole register (int16, uint16), or one byte (%s,low or %[1]s,high)?", t))
-	case wholeRegister && e.location.bits == 8 && e.hasByteType():
+	case e.location.bits == 8 && e.hasByteType():
 		// The user has answered the question above.
-	case wholeRegister && e.location.bits%16 != 0 && !e.incomplete:
+	case e.location.bits%16 != 0 && !e.incomplete:
 		e.askLine(columnBit, "is smaller than its register. Set its bits, or set registers=1")
-	case wholeRegister && t == v1alpha1.DataTypeBool && !e.incomplete:
+	case t == v1alpha1.DataTypeBool && !e.incomplete:
 		e.askLine(columnType, "has a bool in a register, but no bit. Set the type uint16, or set bit or table")
 	}
 }

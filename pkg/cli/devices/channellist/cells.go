@@ -23,6 +23,7 @@ type decimal rune
 var (
 	plainNumber   = regexp.MustCompile(`^[-+]?[0-9]+([.,][0-9]+)?([eE][-+]?[0-9]+)?$`)
 	groupedNumber = regexp.MustCompile(`^[-+]?[0-9]{1,3}([\pZ'][0-9]{3})+([.,][0-9]+)?$`)
+	// thousands matches a number such as 1,500, whose separator can also group thousands.
 	thousands     = regexp.MustCompile(`^[-+]?[1-9][0-9]{0,2}[.,][0-9]{3}$`)
 	rangeOfValues = regexp.MustCompile(
 		`^\[?\s*([-+]?[0-9][0-9.,]*)\s*(?:\.\.+|\.*…\.*|to|bis|-|–|;|~)\s*([-+]?[0-9][0-9.,]*)\s*\]?\s*([\pL°%]*)$`)
@@ -75,7 +76,8 @@ func (d decimal) number(cell string) (float64, error) {
 		cell = strings.Replace(cell, ",", ".", 1)
 	}
 	value, err := strconv.ParseFloat(cell, 64)
-	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+	finite := !math.IsNaN(value) && !math.IsInf(value, 0)
+	if err != nil || !finite {
 		return 0, errors.New(`must be a number, such as "0.1"`)
 	}
 	return value, nil
@@ -124,7 +126,7 @@ func atoi(text string) int {
 	return int(n)
 }
 
-// rounded removes the false digits of a calculation.
+// rounded rounds to 15 digits, which removes the errors of floating-point arithmetic: 0.30000000000000004 becomes 0.3.
 func rounded(f float64) float64 {
 	// The text of a float is always valid.
 	f, _ = strconv.ParseFloat(strconv.FormatFloat(f, 'g', 15, 64), 64)
@@ -132,9 +134,12 @@ func rounded(f float64) float64 {
 }
 
 var (
-	resolution   = regexp.MustCompile(`^(?:[x×*]? ?(0[.,][0-9]+|1/10+)|(10*(?:[.,]00?)?))\s*([\pL°%℃℉].*)?$`)
+	// resolution matches the value of one step with an optional unit, such as "0.1 V" or "1/10".
+	resolution = regexp.MustCompile(`^(?:[x×*]? ?(0[.,][0-9]+|1/10+)|(10*(?:[.,]00?)?))\s*([\pL°%℃℉].*)?$`)
+	// digitsOfUnit matches digits that belong to the name of a unit, as in m3 or CO2.
 	digitsOfUnit = regexp.MustCompile(`(?i)^1/\pL|(m|s|ft|in)\^?[23]|h2o|co2|min-1`)
-	notOnlyUnit  = regexp.MustCompile(`(?i)[0-9,;=+]|^x$|tenth|hundredth|thousand|zehntel|deci[^bm]|centi[^gm]|bcd|signed|float`)
+	// notOnlyUnit matches signs that a cell also states a scale or a type.
+	notOnlyUnit = regexp.MustCompile(`(?i)[0-9,;=+]|^x$|tenth|hundredth|thousand|zehntel|deci[^bm]|centi[^gm]|bcd|signed|float`)
 )
 
 // unit reads a unit with the factor that some data sheets write before it: "V" or "0.1 V".
@@ -192,6 +197,7 @@ var (
 		"holding": "holding", "hold": "holding", "hr": "holding", "4x": "holding",
 		"input": "input", "ir": "input", "3x": "input",
 	}
+	// tablesByCode has the table of each Modbus function code. Hexadecimal codes begin with x.
 	tablesByCode = map[string]string{
 		"1": "coil", "5": "coil", "15": "coil", "x1": "coil", "x5": "coil", "xf": "coil",
 		"2": "discrete", "x2": "discrete",
@@ -242,9 +248,12 @@ func textsOf(cell string) map[string]string {
 		text := strings.Trim(cell[key[1]:end], " ;,|\n")
 		value, err := strconv.ParseInt(cell[key[2]:key[3]], 0, 64)
 		number := strconv.FormatInt(value, 10)
+		if err != nil || texts[number] != "" {
+			return nil
+		}
 		// "1 = 0.1 V" is a factor, and "0 - 100" is a range.
 		looksNumeric := len(keys) == 1 && strings.ContainsAny(text, "0123456789")
-		if err != nil || texts[number] != "" || notOnlyText.MatchString(text) || looksNumeric {
+		if notOnlyText.MatchString(text) || looksNumeric {
 			return nil
 		}
 		texts[number] = strings.Join(strings.Fields(text), " ")
@@ -281,7 +290,8 @@ func noValueCell(values []string) string {
 func quotient(dividend, divisor float64) float64 {
 	a, validA := new(big.Rat).SetString(strconv.FormatFloat(dividend, 'g', 15, 64))
 	b, validB := new(big.Rat).SetString(strconv.FormatFloat(divisor, 'g', 15, 64))
-	if !validA || !validB || divisor == 0 {
+	finite := validA && validB
+	if !finite || divisor == 0 {
 		return dividend / divisor
 	}
 	result, _ := a.Quo(a, b).Float64()

@@ -17,7 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// Hints are words in free text that can change a value.
+// Hints match words in free text that can change a value, such as "in tenths" or "low word". The parser never applies such a remark.
+// It only asks the user to check it.
 var (
 	factorHint = regexp.MustCompile(`(?i)(?:[×*/÷]|(?:^|[^0-9])x)\s*10+(?:\b|\pL)|\b10+ ?(?:x\b|[×*]|ths|m[AVs]\b|k?Wh?\b)|10\^|` +
 		`(?:^|[^0-9.])0[.,][0-9]*[1-9]|[0-9] ?(?:=|->|means|is) ?-?[0-9]+[.,][0-9]|\b1 ?= ?10+|[×*÷] ?[0-9]|\b100+ ?= ?[0-9]|` +
@@ -36,6 +37,7 @@ var (
 	codeHint    = regexp.MustCompile(`(?i)fun[ck]tions?\W*(?:code)?\W*(?:0x)?0?([1-4])`)
 )
 
+// askRemark asks the user to check a text that matches a hint.
 func (p *parser) askRemark(line int, text string, hint *regexp.Regexp) {
 	text = printable(text)
 	at := hint.FindStringIndex(strings.ReplaceAll(text, "_", " "))
@@ -59,6 +61,7 @@ func (p *parser) readTitle(row record) {
 
 var radixHint = regexp.MustCompile(`(?i)\bhex|\b(?:slave|unit.?id)\b`)
 
+// findSectionTable remembers the Modbus table that a title names, such as "Input registers", for the lines below it.
 func (p *parser) findSectionTable(title string) {
 	if found := tablesOf(tableHint.FindString(title)); len(found) == 1 {
 		p.sectionTable = found[0]
@@ -69,12 +72,15 @@ func (p *parser) findSectionTable(title string) {
 
 // checkRemarks asks about names and remarks that state something that the channel does not have.
 func (e *entry) checkRemarks() {
-	if e.exported || e.location.isBit() || unscaled(e.channel.DataType) {
+	if e.exported || !e.isScalable() {
 		return
 	}
 	factor, _, source := e.source(columnFactor)
-	unclearFactor := factor != "" && (source == nil || source.unclear)
-	hasFactor := isScaled(e.channel.Scaling) || e.channel.ScaleFrom != "" || unclearFactor
+	// A factor from --set has no column. Like a factor in an unclear column, it has the user's attention.
+	userDecides := source == nil || source.unclear
+	factorOfUser := factor != "" && userDecides
+	scaled := isScaled(e.channel.Scaling) || e.channel.ScaleFrom != ""
+	hasFactor := scaled || factorOfUser
 	for _, c := range e.columns {
 		if !c.meaning.isFreeText() {
 			continue
@@ -96,11 +102,19 @@ func (e *entry) checkRemarks() {
 		if slices.ContainsFunc(typeHint.FindAllString(strings.ReplaceAll(text, "_", " "), -1), e.contradictsType) {
 			e.askRemark(e.row.line, text, typeHint)
 		}
-		named := tablesOf(tableHint.FindString(text))
-		if len(named) == 1 && e.table != "" && named[0] != e.table && e.cell(columnTable) == "" {
+		if e.contradictsTableFlag(text) {
 			e.askRemark(e.row.line, text, tableHint)
 		}
 	}
+}
+
+// contradictsTableFlag reports whether the line takes its table from --table, but a remark names another table.
+func (e *entry) contradictsTableFlag(remark string) bool {
+	named := tablesOf(tableHint.FindString(remark))
+	if len(named) != 1 || e.table == "" {
+		return false
+	}
+	return named[0] != e.table && e.cell(columnTable) == ""
 }
 
 // contradictsType reports whether a word of a remark names another type. It returns false while the type is an open question.
@@ -130,7 +144,8 @@ func commonWidth(rows []record) int {
 
 // checkWidth asks about a line with too many cells. A separator in a text without quotes moves the next cells to other columns.
 func (e *entry) checkWidth() {
-	if !e.workbook && len(e.row.cells) > e.width && !slices.Contains(e.accepted, "shifts") {
+	mayBeShifted := !e.workbook && len(e.row.cells) > e.width
+	if mayBeShifted && !slices.Contains(e.accepted, "shifts") {
 		e.ask("has too many cells, so some may be in the wrong column. Correct them with --set, then accept the line",
 			"accept", "<shifts>", e.row.line)
 	}

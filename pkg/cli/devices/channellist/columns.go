@@ -74,26 +74,39 @@ var number = regexp.MustCompile(`^(?i)(0?x[0-9a-f]+|[0-9][0-9a-f]*h?)( ?[-.~] ?[
 
 // isData reports whether a line looks like a channel.
 func isData(row record) bool {
-	return len(row.filled()) > 1 && slices.ContainsFunc(row.cells, func(cell string) bool {
-		return number.MatchString(cell) || ownAddress.MatchString(cell) || strings.HasPrefix(cell, "ns=")
-	})
+	return len(row.filled()) > 1 && slices.ContainsFunc(row.cells, isAddress)
 }
 
-// headerOf returns the index of the line with the headers, or -1.
+// isAddress reports whether a cell looks like an address of Modbus or OPC UA.
+func isAddress(cell string) bool {
+	modbus := number.MatchString(cell) || apiAddress.MatchString(cell)
+	return modbus || strings.HasPrefix(cell, "ns=")
+}
+
+// headerOf returns the index of the line with the headers, or -1. The line with the most known headers and filled cells wins.
 func headerOf(all []record) int {
+	const (
+		searchedLines = 100
+		// headerScore is the score of a known header. A filled cell scores 1.
+		headerScore = 10
+	)
 	best := -1
 	bestScore := 1
 	dataLines := 0
 	hasData := slices.ContainsFunc(all, isData)
-	for i, row := range all[:min(len(all), 100)] {
+	for i, row := range all[:min(len(all), searchedLines)] {
 		known := knownHeaders(row)
-		score := 10*known + len(row.filled())
+		score := headerScore*known + len(row.filled())
+		firstClearHeader := known >= 2 && bestScore <= 2*headerScore
 		switch {
 		case isData(row):
 			dataLines++
 		case len(row.filled()) < 2:
-		case dataLines > 0 && (known < 2 || bestScore > 20):
+		// The line is a title.
+		case dataLines > 0 && !firstClearHeader:
+		// Text between channels is rarely the header.
 		case known < 2 && !hasData:
+		// Without recognizable addresses, the line may be a channel.
 		case score > bestScore:
 			best = i
 			bestScore = score
@@ -226,6 +239,7 @@ func (p *parser) answerCell(text string) bool {
 	return false
 }
 
+// recognize takes the meaning of a column from its header. If the header has several meanings, the cells decide, or else the user.
 func (p *parser) recognize(c *column) {
 	candidates := meaningsOf(c.header)
 	if p.isS7() {
@@ -287,12 +301,15 @@ func (p *parser) findDecimal() {
 	}
 }
 
+// checkColumns asks about columns that are repeated, ambiguous or missing.
 func (p *parser) checkColumns() {
 	for _, c := range p.columns {
-		if !c.confirmed && c.meaning == columnDescription && p.column(columnName) == nil {
+		assumedDescription := !c.confirmed && c.meaning == columnDescription
+		if assumedDescription && p.column(columnName) == nil {
 			c.meaning = columnName
 		}
-		repeatable := c.meaning.isFreeText() || c.meaning == "" || c.meaning == columnIgnore
+		unused := c.meaning == "" || c.meaning == columnIgnore
+		repeatable := unused || c.meaning.isFreeText()
 		if first := p.column(c.meaning); first != c && !repeatable {
 			p.askColumn(first, fmt.Sprintf("has the same purpose as %q. Which one applies?", c.key))
 			p.askColumn(c, fmt.Sprintf("has the same purpose as %q. Which one applies?", first.key))
@@ -316,28 +333,44 @@ func (p *parser) doubtAbout(c *column) string {
 		return !slices.ContainsFunc(c.values, func(cell string) bool { return !slices.Contains(allowed, cell) })
 	}
 	header := normalize(c.header)
-	unclearFactor := func(cell string) bool {
-		_, explicit := argumentOf("scale", cell)
-		f, err := p.decimal.factor(cell)
-		if err != nil {
-			return header == "sf"
-		}
-		mayDivide := f != 1 && (header == "gain" || strings.Contains(c.header, "/"))
-		isFraction := f > 0 && f <= 1
-		return !explicit && (!isFraction || header == "sf" || mayDivide)
-	}
+	unclearFactor := func(cell string) bool { return p.isUnclearFactor(c, cell) }
+	powerOfTen := c.meaning == columnDecimals || c.meaning == columnExponent
+	unclearPower := powerOfTen && !only("0")
+	unclearFactors := c.meaning == columnFactor && slices.ContainsFunc(c.values, unclearFactor)
+	rawLimits := []meaning{columnRawMin, columnRawMax, columnRawRange}
+	// Exports of Kepware have these columns.
+	clamps := strings.HasPrefix(header, "clamp") && !only("0")
+	rounds := header == "scaleddatatype" && !only("Float", "Double")
 	switch {
-	case c.meaning == columnFactor && slices.ContainsFunc(c.values, unclearFactor),
-		(c.meaning == columnDecimals || c.meaning == columnExponent) && !only("0"):
+	case unclearFactors || unclearPower:
 		return "can mean raw × n (factor), raw ÷ n (divisor), raw × 10^n (exponent) or raw ÷ 10^n (decimals). Which one?"
 	case c.meaning == columnOffset && !only("0", "0.0"):
 		return "can be added after the factor (offset) or before it (rawOffset), or be an address. Which one?"
 	case c.meaning == columnBit && !slices.ContainsFunc(c.values, func(cell string) bool { return strings.HasPrefix(cell+"-", "0-") }):
 		return "has no bit 0. Is the lowest bit 0 (bit) or 1 (bitFrom1)?"
-	case c.meaning == columnRawMin || c.meaning == columnRawMax || c.meaning == columnRawRange:
+	case slices.Contains(rawLimits, c.meaning):
 		return "can be a limit, or a point of the scaling (rawLow, rawHigh). Which one?"
-	case strings.HasPrefix(header, "clamp") && !only("0"), header == "scaleddatatype" && !only("Float", "Double"):
+	case clamps || rounds:
 		return "limits or rounds scaled values, but channels do not. Can it be ignored?"
 	}
 	return ""
+}
+
+// isUnclearFactor reports whether a cell in a column of factors could also be a divisor or an exponent.
+func (p *parser) isUnclearFactor(c *column, cell string) bool {
+	header := normalize(c.header)
+	mayBeExponent := header == "sf" // In SunSpec, a "scale factor" is an exponent.
+	factor, err := p.decimal.factor(cell)
+	if err != nil {
+		return mayBeExponent
+	}
+	if _, explicit := argumentOf("scale", cell); explicit {
+		return false
+	}
+	isFraction := factor > 0 && factor <= 1
+	if mayBeExponent || !isFraction {
+		return true
+	}
+	mayDivide := header == "gain" || strings.Contains(c.header, "/")
+	return mayDivide && factor != 1
 }

@@ -120,7 +120,8 @@ func escape(column meaning, cell string) string {
 	literal := isEmpty(cell) || clean(cell) != cell
 	if column == columnUnit {
 		name, _, err := decimal('.').unit(cell)
-		literal = literal || err != nil || name != cell
+		plainUnit := err == nil && name == cell
+		literal = literal || !plainUnit
 	}
 	if cell != "" && literal {
 		return terminal.LiteralCell(cell)
@@ -151,5 +152,6 @@ func isExport(header record, rows []record) bool {
 		}
 	}
 	hasNumber := func(row record) bool { return number.MatchString(row.at(1)) }
-	return len(rest) == 0 && (header.at(1) == referenceHeader || !slices.ContainsFunc(rows, hasNumber))
+	clearAddresses := header.at(1) == referenceHeader || !slices.ContainsFunc(rows, hasNumber)
+	return len(rest) == 0 && clearAddresses
 }

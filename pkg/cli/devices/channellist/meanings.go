@@ -54,6 +54,7 @@ const (
 	columnIgnore      meaning = "ignore"
 )
 
+// oneOf returns an expression that matches a whole text with one of the patterns.
 func oneOf(patterns ...string) *regexp.Regexp {
 	return regexp.MustCompile("^(?:" + strings.Join(patterns, "|") + ")$")
 }
@@ -125,6 +126,7 @@ var alternatives = [][]meaning{
 	{columnRange, columnRawRange},
 }
 
+// group returns a meaning together with its alternatives.
 func (m meaning) group() []meaning {
 	for _, group := range alternatives {
 		if slices.Contains(group, m) {
@@ -136,7 +138,7 @@ func (m meaning) group() []meaning {
 
 // isFreeText reports whether cells with this meaning are words for people. A list may have several such columns.
 func (m meaning) isFreeText() bool {
-	return m == columnName || m == columnDescription || m == columnRemark
+	return slices.Contains([]meaning{columnName, columnDescription, columnRemark}, m)
 }
 
 // fits reports whether a cell is typical of a meaning that shares its headers with others.
@@ -160,7 +162,7 @@ func (m meaning) fits(cell string) bool {
 // normalize returns a text without case, spaces and punctuation. It keeps the signs of arithmetic, except "/" and "-".
 func normalize(text string) string {
 	return strings.Map(func(r rune) rune {
-		if !unicode.IsLetter(r) && !unicode.IsNumber(r) && !strings.ContainsRune("%÷×^+", r) {
+		if !unicode.In(r, unicode.Letter, unicode.Number) && !strings.ContainsRune("%÷×^+", r) {
 			return -1
 		}
 		return unicode.ToLower(r)

@@ -159,7 +159,8 @@ func (p *parser) readOptions() error {
 		name, answer, found := cutAnswer(text)
 		_, isValue := answeredEncoding(answer, 1)
 		isStructure := p.isS7() && answer == "struct"
-		if known := isValue || isStructure; !known || !found {
+		known := isValue || isStructure
+		if !known || !found {
 			return fmt.Errorf("--type %s must be TEXT=TYPE, with bool, int8 to int64, uint8 to uint64, float32, float64, "+
 				"bcd16, bcd32 or string", text)
 		}
@@ -176,7 +177,8 @@ func (p *parser) readOptions() error {
 		numbers, rest, _ := strings.Cut(text, ":")
 		name, value, found := strings.Cut(rest, "=")
 		lines, ok := parseLines(numbers)
-		if _, known := headers[meaning(name)]; !ok || !found || !known {
+		wellFormed := ok && found
+		if _, known := headers[meaning(name)]; !wellFormed || !known {
 			return fmt.Errorf("--set %s must be LINES:MEANING=VALUE, such as 7-9:factor=0.1", text)
 		}
 		p.overrides = append(p.overrides, override{lines, meaning(name), value})

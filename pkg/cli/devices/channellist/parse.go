@@ -55,19 +55,22 @@ func shorten(text string, length int) string {
 	return text
 }
 
-// parser reads one list.
+// parser reads one list. It does not stop at a doubt: it records a Question and continues, so that the user gets all questions at once.
 type parser struct {
 	Options
 	budget
+	// typeAnswers, skipped and overrides are the parsed flags --type, --skip-lines and --set.
 	typeAnswers map[string]string
 	skipped     lineSet
 	overrides   []override
 
-	header   record
-	rows     []record
-	columns  []*column
-	decimal  decimal
+	header  record
+	rows    []record
+	columns []*column
+	decimal decimal
+	// exported is true for a list that Format has written. Such a list needs no questions about its notation.
 	exported bool
+	// kepware is true for an export of the OPC server Kepware, and workbook for an xlsx file.
 	kepware  bool
 	workbook bool
 	// width is the usual number of cells in a line.
@@ -79,10 +82,12 @@ type parser struct {
 	// blockOffsets has the offset of the last line of each data block.
 	blockOffsets map[string]int
 
-	entries       []*entry
-	list          List
+	entries []*entry
+	list    List
+	// questionIndex has the index in list.Questions for the text, flag and answer of each question.
 	questionIndex map[[3]string]int
-	lineNotes     map[string][]int
+	// lineNotes has the lines to which each note applies.
+	lineNotes map[string][]int
 }
 
 // Parse reads a list. It returns an error for a wrong option or an unreadable file.

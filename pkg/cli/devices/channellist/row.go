@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// entry is a line that becomes a channel.
+// entry is a line that becomes a channel. Each method read… fills some fields of the channel from the cells. If a cell is not clear, the
+// method records a question for the user and marks the entry as incomplete.
 type entry struct {
 	*parser
 	row      record
@@ -41,7 +42,10 @@ func (e *entry) source(m meaning) (string, meaning, *column) {
 // cell returns the text for a meaning or one of its alternatives. It is empty while the column is not clear.
 func (e *entry) cell(m meaning) string {
 	text, _, c := e.source(m)
-	if c != nil && c.unclear && m != columnAddress && text != "" {
+	unclear := c != nil && c.unclear
+	// Addresses are read anyway, so that the other questions about the line are found.
+	needsAnswer := text != "" && m != columnAddress
+	if unclear && needsAnswer {
 		e.incomplete = true
 		return ""
 	}
@@ -88,7 +92,9 @@ func (e *entry) askLine(m meaning, problem string) {
 
 // confirm asks for the meaning of a column, unless the user has chosen it.
 func (e *entry) confirm(m meaning, question string) {
-	if text, _, c := e.source(m); c != nil && !c.confirmed && text != "" {
+	text, _, c := e.source(m)
+	unconfirmed := c != nil && !c.confirmed
+	if unconfirmed && text != "" {
 		e.incomplete = true
 		e.askColumn(c, question)
 	}
@@ -106,6 +112,7 @@ func lookUp[T any](e *entry, m meaning, words map[string]T, problem string) (T, 
 
 var unusedName = oneOf("reserved?|reserviert|notused|unused|保留|预留")
 
+// readRows turns each line below the header into a channel, a note or a question.
 func (p *parser) readRows() error {
 	p.inspectAddresses()
 	p.width = max(len(p.header.cells), commonWidth(p.rows))
@@ -122,14 +129,14 @@ func (p *parser) readRows() error {
 		}
 		address = text
 		e.readName()
-		single := len(slices.Compact(row.filled())) == 1 && (p.isModbus() || len(row.filled()) == 1)
+		onlyAddress := e.hasOneText() && number.MatchString(text)
+		reserved := !p.exported && unusedName.MatchString(normalize(e.channel.Name))
 		switch {
 		case !p.exported && knownHeaders(row) > 2:
 			p.ask("has other headers. Import each table separately, with --header-line", "skip-lines", "<LINES>", row.line)
-		case single && number.MatchString(text), !p.exported && unusedName.MatchString(normalize(e.channel.Name)):
+		case onlyAddress || reserved:
 			p.noteLine(row.line, "Left out, because reserved or only an address")
-		case single && (text == "" || !unsplitLine.MatchString(text)),
-			text == "" && !isData(row) && e.cell(columnType)+e.cell(columnUnit)+e.cell(columnFactor) == "":
+		case e.isTitle(text):
 			p.readTitle(row)
 		case p.isS7() && e.isComposite():
 			e.skipComposite(text)
@@ -140,6 +147,27 @@ func (p *parser) readRows() error {
 		}
 	}
 	return nil
+}
+
+// hasOneText reports whether the line has only one text. For Modbus, several cells may repeat it. In other protocols, a channel's name
+// can equal its address.
+func (e *entry) hasOneText() bool {
+	texts := e.row.filled()
+	if e.isModbus() {
+		texts = slices.Compact(texts)
+	}
+	return len(texts) == 1
+}
+
+// isTitle reports whether the line is a title or a remark instead of a channel.
+func (e *entry) isTitle(address string) bool {
+	if e.hasOneText() && !unsplitLine.MatchString(address) {
+		return true
+	}
+	if address != "" || isData(e.row) {
+		return false
+	}
+	return e.cell(columnType)+e.cell(columnUnit)+e.cell(columnFactor) == ""
 }
 
 // unsplitLine matches a channel whose cells have another separator than the rest of the list.
@@ -174,6 +202,7 @@ func (e *entry) readName() {
 	e.channel.Description = description
 }
 
+// read fills the channel from the cells, and adds the entry to the list.
 func (e *entry) read(address string) {
 	e.channel.Address = address
 	e.channel.Name = cmp.Or(e.channel.Name, address)
@@ -211,7 +240,9 @@ func (e *entry) read(address string) {
 			e.askCell(columnTexts, `must be numbers with texts, such as "0=Off; 1=Running"`)
 		}
 	}
-	if e.channel.Texts != nil && isScaled(e.channel.Scaling) && !e.exported && !e.isAnswered(columnFactor) {
+	scaledTexts := e.channel.Texts != nil && isScaled(e.channel.Scaling)
+	factorConfirmed := e.exported || e.isAnswered(columnFactor)
+	if scaledTexts && !factorConfirmed {
 		e.askLine(columnFactor, "has texts for numbers, but also a scale. Which factor applies?")
 	}
 	e.checkRemarks()
@@ -226,10 +257,17 @@ func (e *entry) continuesPrevious() bool {
 	}
 	previous := e.entries[len(e.entries)-1]
 	distance := e.location.offset - previous.location.offset
-	return e.location.table == previous.location.table && distance > 0 && distance < previous.registers &&
-		!slices.ContainsFunc(e.columns, func(c *column) bool {
-			return c.meaning != columnAddress && c.meaning != columnIgnore && c.cell(e.row) != "" && c.cell(e.row) != c.cell(previous.row)
-		})
+	insidePrevious := distance > 0 && distance < previous.registers
+	if e.location.table != previous.location.table || !insidePrevious {
+		return false
+	}
+	hasNewText := func(c *column) bool {
+		if c.meaning == columnAddress || c.meaning == columnIgnore {
+			return false
+		}
+		return c.cell(e.row) != "" && c.cell(e.row) != c.cell(previous.row)
+	}
+	return !slices.ContainsFunc(e.columns, hasNewText)
 }
 
 var sizeWithUnit = regexp.MustCompile(`^([1-9][0-9]{0,3})(?:\.0)?[ -]*(?:(bit|byte|word|register)s?)?$`)
@@ -277,7 +315,7 @@ func (e *entry) readType() {
 	text := printable(e.cell(columnType))
 	answer, answered := e.typeAnswers[text]
 	registers := e.registers / int(ptr.Deref(e.channel.Count, 1))
-	if e.isCIP() || e.isS7() {
+	if e.isEtherNetIP() || e.isS7() {
 		registers = 1 // INT has 16 bits in these PLCs.
 	}
 	if e.kepware {
@@ -288,17 +326,15 @@ func (e *entry) readType() {
 	} else if e.isS7() {
 		text = e.cutSiemensSize(text)
 	}
+	leftToDevice := text == "Default" && !e.isModbus()
 	known := true
 	switch {
-	case text == "" && (e.location.isBit() || e.location.part != "" || e.cell(columnBit) != ""):
+	case text == "" && e.addressImpliesType():
 	case answered:
 		e.encoding, known = answeredEncoding(answer, registers)
-	case text == "" && (e.exported || !e.isModbus()), text == "Default" && !e.isModbus():
-	case text == "" && slices.ContainsFunc(e.columns, func(c *column) bool { return c.unclear && c.hasTypes() }):
-		e.incomplete = true
 	case text == "":
-		e.askType("is missing. Which type do these lines have? For single lines, use --set LINES:type=TYPE")
-	default:
+		e.askMissingType()
+	case !leftToDevice:
 		e.encoding, known = encodingOf(text, registers)
 	}
 	if !known && e.isS7() {
@@ -321,15 +357,38 @@ func (e *entry) readType() {
 	e.channel.DataType = v1alpha1.DataType(name)
 }
 
+// addressImpliesType reports whether the line addresses bits or a byte, which need no type.
+func (e *entry) addressImpliesType() bool {
+	inAddress := e.location.isBit() || e.location.part != ""
+	return inAddress || e.cell(columnBit) != ""
+}
+
+// askMissingType asks for the type of a Modbus register, unless an unclear column may have it.
+func (e *entry) askMissingType() {
+	if e.exported || !e.isModbus() {
+		return
+	}
+	if slices.ContainsFunc(e.columns, func(c *column) bool { return c.unclear && c.hasTypes() }) {
+		e.incomplete = true
+		return
+	}
+	e.askType("is missing. Which type do these lines have? For single lines, use --set LINES:type=TYPE")
+}
+
 func (e *entry) readWordOrder() {
 	order, _ := lookUp(e, columnWordOrder, wordOrders, "must be ABCD (big-endian), CDAB (low word first), BADC or DCBA (little-endian)")
-	if order != "" && e.encoding.order != "" && order != e.encoding.order {
+	statedTwice := order != "" && e.encoding.order != ""
+	if statedTwice && order != e.encoding.order {
 		e.askLine(columnWordOrder, "has two different word orders")
 	}
 	e.channel.WordOrder = cmp.Or(order, e.encoding.order, e.channel.WordOrder)
 	text, _, _ := e.source(columnWordOrder)
+	stated := e.channel.WordOrder != "" || text != ""
+	severalRegisters := e.isModbus() && widthOf(e.channel.DataType) > 1
+	if stated || !severalRegisters {
+		return
+	}
 	switch {
-	case e.channel.WordOrder != "" || text != "" || !e.isModbus() || widthOf(e.channel.DataType) == 1:
 	case e.wordOrder != "":
 		e.channel.WordOrder = v1alpha1.WordOrder(e.wordOrder)
 	case !strings.HasPrefix(e.channel.Address, "sunspec:"):

@@ -44,10 +44,11 @@ func (e *entry) readFactor() *float64 {
 		return nil
 	}
 	_, variant, c := e.source(columnFactor)
+	otherCellsDivide := c != nil && c.hasFractions
 	switch {
 	case strings.EqualFold(text, "none"):
 		return nil
-	case c != nil && c.hasFractions && multiplication.MatchString(text):
+	case otherCellsDivide && multiplication.MatchString(text):
 		// Lists write "1/10" for values that are read and "*10" for values that are written, with the same meaning.
 		e.askCell(variant, "can apply to reading or to writing, because other cells divide. Write it as a plain number")
 		return nil
@@ -85,7 +86,9 @@ func (e *entry) readUnit() float64 {
 		return 1
 	}
 	name, factor, err := e.decimal.unit(text)
-	if step, rest, found := strings.Cut(text, " "); found && plainNumber.MatchString(step) && e.isAnswered(columnUnit) {
+	step, rest, found := strings.Cut(text, " ")
+	beginsWithNumber := found && plainNumber.MatchString(step)
+	if beginsWithNumber && e.isAnswered(columnUnit) {
 		// In a list, "25 ms" can also be a rated value. In an answer, it is one step.
 		name = rest
 		factor, err = decimal('.').number(step)
@@ -98,11 +101,13 @@ func (e *entry) readUnit() float64 {
 	return factor
 }
 
+// readScaling sets the factor and the offset. A list can state them in their own columns, in the unit, in the type, or as two points.
 func (e *entry) readScaling() {
 	e.channel.ScaleFrom = e.cell(columnScaleFrom)
 	s := v1alpha1.Scaling{Factor: e.readFactor(), Offset: e.number(columnOffset)}
-	if strings.HasPrefix(string(e.channel.DataType), "float") && ptr.Deref(s.Factor, 1) != 1 &&
-		!strings.Contains(e.cell(columnFactor), "(") {
+	scaledFloat := strings.HasPrefix(string(e.channel.DataType), "float") && ptr.Deref(s.Factor, 1) != 1
+	// A cell such as "scale(0.1)" leaves no doubt.
+	if scaledFloat && !strings.Contains(e.cell(columnFactor), "(") {
 		e.confirm(columnFactor, "has numbers for floats. Do they scale the value, or only state its precision?")
 	}
 	for _, factor := range []float64{e.readUnit(), cmp.Or(e.encoding.factor, 1)} {
@@ -119,20 +124,29 @@ func (e *entry) readScaling() {
 	}
 	e.readTwoPoints(&s)
 	// Many lists have the factor 1 in all lines.
-	declaresScaling := s != (v1alpha1.Scaling{}) && !unscaled(e.channel.DataType) && !e.location.isBit()
+	declaresScaling := s != (v1alpha1.Scaling{}) && e.isScalable()
 	if isScaled(&s) || declaresScaling {
 		e.channel.Scaling = &s
 	}
 }
 
+// isScalable reports whether the channel is a number.
+func (e *entry) isScalable() bool { return !unscaled(e.channel.DataType) && !e.location.isBit() }
+
+// isScaled reports whether a scaling changes values.
 func isScaled(s *v1alpha1.Scaling) bool {
-	return s != nil && (ptr.Deref(s.Factor, 1) != 1 || ptr.Deref(s.Offset, 0) != 0)
+	if s == nil {
+		return false
+	}
+	return ptr.Deref(s.Factor, 1) != 1 || ptr.Deref(s.Offset, 0) != 0
 }
 
 // readTwoPoints reads a scaling that maps a raw range to a scaled range.
 func (e *entry) readTwoPoints(s *v1alpha1.Scaling) {
 	linear, stated := lookUp(e, columnScalingMode, map[string]bool{"linear": true, "none": false}, "must be Linear or None")
-	if !linear && (stated || e.kepware || e.column(columnScalingMode) != nil) {
+	listHasModes := e.kepware || e.column(columnScalingMode) != nil
+	modeDecides := stated || listHasModes
+	if modeDecides && !linear {
 		return
 	}
 	var points []float64
@@ -141,14 +155,17 @@ func (e *entry) readTwoPoints(s *v1alpha1.Scaling) {
 			points = append(points, *n)
 		}
 	}
+	needsPoints := linear && s.Factor == nil
+	twoPoints := len(points) == 4 && points[0] != points[1]
 	switch {
-	case len(points) == 0 && (!linear || s.Factor != nil):
-	case len(points) < 4 || points[0] == points[1] || isScaled(s):
+	case len(points) == 0 && !needsPoints:
+	case !twoPoints || isScaled(s):
 		e.askLine(columnScalingMode, "needs two different points (rawLow, rawHigh, scaledLow, scaledHigh) and no factor, or the mode None")
 	default:
-		span := points[1] - points[0]
-		s.Factor = ptr.To(quotient(points[3]-points[2], span))
-		if offset := quotient(points[2]*points[1]-points[3]*points[0], span); offset != 0 {
+		rawLow, rawHigh, scaledLow, scaledHigh := points[0], points[1], points[2], points[3]
+		span := rawHigh - rawLow
+		s.Factor = ptr.To(quotient(scaledHigh-scaledLow, span))
+		if offset := quotient(scaledLow*rawHigh-scaledHigh*rawLow, span); offset != 0 {
 			s.Offset = &offset
 		}
 	}
@@ -174,19 +191,23 @@ func (e *entry) limit(m meaning, text string) *float64 {
 	return ptr.To(driver.NewScaling(ptr.Deref(s.Factor, 1), ptr.Deref(s.Offset, 0)).ScaleFloat(*n, 64, 0))
 }
 
+// readLimits sets the range of the channel from a minimum and a maximum, or from one cell such as "0..100".
 func (e *entry) readLimits() {
 	low := e.cell(columnMin)
 	high := e.cell(columnMax)
-	if low == "0" && high == "0" && !e.exported {
+	bothZero := low == "0" && high == "0"
+	if bothZero && !e.exported {
 		e.noteLine(e.row.line, "No limits, because minimum and maximum are 0")
 		low = ""
 		high = ""
 	}
 	limits := v1alpha1.ValueRange{Low: e.limit(columnMin, low), High: e.limit(columnMax, high)}
 	text := e.cell(columnRange)
-	switch ends := rangeOfValues.FindStringSubmatch(text); {
+	ends := rangeOfValues.FindStringSubmatch(text)
+	onlyRange := ends != nil && low+high == ""
+	switch {
 	case text == "":
-	case ends != nil && low+high == "" && unitsAgree(ends[3], e.channel.EngineeringUnit):
+	case onlyRange && unitsAgree(ends[3], e.channel.EngineeringUnit):
 		limits.Low = e.limit(columnRange, strings.TrimRight(ends[1], "."))
 		limits.High = e.limit(columnRange, ends[2])
 		e.channel.EngineeringUnit = cmp.Or(e.channel.EngineeringUnit, ends[3])
@@ -198,21 +219,34 @@ func (e *entry) readLimits() {
 	lowest := ptr.Deref(limits.Low, 0)
 	highest := ptr.Deref(limits.High, 1)
 	isBool := e.channel.DataType == v1alpha1.DataTypeBool || e.location.isBit()
-	rangeOfBool := isBool && lowest == 0 && highest == 1
+	zeroToOne := lowest == 0 && highest == 1
+	rangeOfBool := isBool && zeroToOne
 	if limits == (v1alpha1.ValueRange{}) || rangeOfBool {
 		return
 	}
 	e.channel.Range = &limits
+	if !e.exported && !e.incomplete {
+		e.checkLimitsFitType(lowest, highest)
+	}
+}
+
+// checkLimitsFitType asks about limits that the channel cannot reach. They indicate a wrong type or a missing factor.
+func (e *entry) checkLimitsFitType(lowest, highest float64) {
 	t := string(e.channel.DataType)
 	s := ptr.Deref(e.channel.Scaling, v1alpha1.Scaling{})
+	unsigned := strings.HasPrefix(t, "uint") && ptr.Deref(s.Factor, 1) > 0
+	wholeValues := strings.Contains(t, "int") && s.Factor == nil
+	wholeLimits := lowest == math.Trunc(lowest) && highest == math.Trunc(highest)
 	switch {
-	case e.exported || e.incomplete:
-	case strings.HasPrefix(t, "uint") && ptr.Deref(s.Factor, 1) > 0 && lowest < min(0, ptr.Deref(s.Offset, 0)):
+	case unsigned && lowest < min(0, ptr.Deref(s.Offset, 0)):
 		e.askLine(columnType, "has a negative limit, but the type "+t)
-	case strings.Contains(t, "int") && s.Factor == nil && (lowest != math.Trunc(lowest) || highest != math.Trunc(highest)):
+	case wholeValues && !wholeLimits:
 		e.askLine(columnFactor, "has an integer with decimals in its limits, but no factor")
 	}
 }
 
 // unitsAgree reports whether two units are equal, or one of them is missing.
-func unitsAgree(a, b string) bool { return a == "" || b == "" || a == b }
+func unitsAgree(a, b string) bool {
+	missing := a == "" || b == ""
+	return missing || a == b
+}

@@ -15,7 +15,18 @@ var (
 	studioEscapes = strings.NewReplacer("$$", "$", "$'", "'", "$Q", `"`, "$N", " ", "$L", " ", "$R", " ", "$P", " ", "$T", " ")
 )
 
-func (p *parser) isCIP() bool { return p.Protocol == v1alpha1.ProtocolEtherNetIP }
+func (p *parser) isEtherNetIP() bool { return p.Protocol == v1alpha1.ProtocolEtherNetIP }
+
+// Indexes of the columns in a tag export of Studio 5000, the programming tool for Rockwell's PLCs.
+const (
+	studioKind = iota
+	studioScope
+	studioName
+	studioDescription
+	studioDataType
+	_ // SPECIFIER
+	studioAttributes
+)
 
 func isStudioHeader(row record) bool {
 	return strings.HasPrefix(strings.Join(row.cells, ","), "TYPE,SCOPE,NAME,DESCRIPTION,DATATYPE,SPECIFIER")
@@ -23,7 +34,7 @@ func isStudioHeader(row record) bool {
 
 // convertStudio converts a tag export of Studio 5000 or RSLogix 5000 to an ordinary list.
 func (p *parser) convertStudio(all []record) []record {
-	if !p.isCIP() {
+	if !p.isEtherNetIP() {
 		p.ask("The file is an export of Studio 5000. Only EtherNet/IP can read its tags", "protocol", "<ethernetip>")
 		return nil
 	}
@@ -32,14 +43,14 @@ func (p *parser) convertStudio(all []record) []record {
 	// With the header "description", the list would count as an exported one.
 	converted := []record{{all[at].line, []string{"name", "address", "type", "elements", "access", "Description"}}}
 	for _, row := range all[at+1:] {
-		scope := row.at(1)
-		name := row.at(2)
+		scope := row.at(studioScope)
+		name := row.at(studioName)
 		address := name
 		if scope != "" {
 			address = "Program:" + scope + "." + name
 			name = scope + "/" + name
 		}
-		attributes := strings.Join(row.cells[min(6, len(row.cells)):], ",")
+		attributes := strings.Join(row.cells[min(studioAttributes, len(row.cells)):], ",")
 		access := ""
 		if parts := studioAccess.FindStringSubmatch(attributes); parts != nil {
 			access = parts[1]
@@ -47,15 +58,15 @@ func (p *parser) convertStudio(all []record) []record {
 		if strings.Contains(attributes, "Constant := true") && access != "None" {
 			access = "Read"
 		}
-		switch dataType := studioType.FindStringSubmatch(row.at(4)); {
-		case row.at(0) != "TAG" && row.at(0) != "ALIAS":
+		switch dataType := studioType.FindStringSubmatch(row.at(studioDataType)); {
+		case row.at(studioKind) != "TAG" && row.at(studioKind) != "ALIAS":
 			p.noteLine(row.line, "Left out, because not a tag")
 		case access == "None" || strings.Contains(scope, ":"):
 			p.noteLine(row.line, "Left out, because without external access or inside an add-on instruction")
 		case dataType == nil:
 			p.noteLine(row.line, "Left out, because a structure or a matrix (the controller lists its members)")
 		default:
-			description := studioEscapes.Replace(row.at(3))
+			description := studioEscapes.Replace(row.at(studioDescription))
 			converted = append(converted, record{row.line, []string{name, address, dataType[1], dataType[2], access, description}})
 		}
 	}

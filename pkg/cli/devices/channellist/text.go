@@ -97,6 +97,7 @@ func separatorOf(text string) rune {
 				headers = max(headers, knownHeaders(row)-1)
 			}
 		}
+		// One more known header outweighs any number of lines.
 		if score := headers<<16 + lines; score > bestScore {
 			best = separator
 			bestScore = score
@@ -138,6 +139,7 @@ func split(text string, separator rune) []record {
 	return all
 }
 
+// appendRecord cleans the cells of a line, and appends the line unless it is empty.
 func appendRecord(all []record, line int, cells []string) []record {
 	for i, cell := range cells {
 		cells[i] = clean(cell)

@@ -67,6 +67,7 @@ var dataTypes = map[string]v1alpha1.DataType{
 }
 
 var (
+	// sizedInteger matches names such as uint16, s32 or 16bitunsigned. Its groups are: sign, "int", bits, sign, "int".
 	sizedInteger = regexp.MustCompile(
 		`^(u|ui|unsigned|bitfield|bitmap|enum|acc|s|signed|i|)(int|integer|)(8|16|32|64)(?:bits?|t|)(unsigned|signed|u|s|)(int|integer|)$`)
 	unsizedInteger = regexp.MustCompile(`^(u?int|(un)?signed(int|integer)?)$`)
@@ -119,6 +120,7 @@ func answeredEncoding(answer string, registers int) (encoding, bool) {
 	e, ok := encodingOf(parts[0], registers)
 	for _, part := range parts[1:] {
 		factor, err := decimal('.').factor(part)
+		validFactor := err == nil && factor != 0
 		switch {
 		case wordOrders[normalize(part)] != "":
 			e.order = wordOrders[normalize(part)]
@@ -126,7 +128,7 @@ func answeredEncoding(answer string, registers int) (encoding, bool) {
 			e.part = part
 		case e.dataType == v1alpha1.DataTypeString && atoi(part) > 0:
 			e.registers = atoi(part)
-		case strings.HasPrefix(part, "x") && err == nil && factor != 0:
+		case strings.HasPrefix(part, "x") && validFactor:
 			e.factor = factor
 		default:
 			return e, false

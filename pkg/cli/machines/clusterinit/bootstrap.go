@@ -11,13 +11,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// Reasons to wait, which the progress line shows.
 const (
 	talosInstalls = "the machine installs Talos"
 	etcdStarts    = "etcd starts"
 )
 
-// advanceEtcd bootstraps etcd only if the machine reports on the same connection that it has never had one. It returns the blocker, or ""
-// if etcd runs.
+// advanceEtcd takes the next step towards a running etcd on a configured machine. It returns the reason to wait, or "" if etcd runs.
+// A bootstrap creates an empty etcd, so a second one would split the cluster. advanceEtcd therefore bootstraps only if the machine
+// reports on the same connection that it has never had an etcd.
 func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, error) {
 	if r.request.Reinstall {
 		// The machine is not in maintenance mode, so it keeps the configuration that it has.
@@ -67,7 +69,7 @@ func (r *run) failures(ctx context.Context, session machine.Client) string {
 }
 
 func (r *run) bootstrap(ctx context.Context, session machine.Client, talosVersion string) (string, error) {
-	// With its image, etcd has data well within settleTime. Otherwise a slow download would look like a lost request.
+	// Pull the images first, so that etcd starts well within settleTime. Otherwise a slow download would look like a lost request.
 	summary, err := render.Preview(r.recordedPlan().input())
 	if err != nil {
 		return "", err

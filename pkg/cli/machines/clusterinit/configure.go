@@ -19,7 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
 )
 
-// advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the blocker, or "" if etcd runs.
+// advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the reason to wait, or ""
+// if etcd runs. A machine begins in maintenance mode, in which Talos has no configuration and accepts one from any client.
 func (r *run) advanceMachine(ctx context.Context) (string, error) {
 	if !r.record.perhapsSent() {
 		read, err := r.readHardware(ctx)

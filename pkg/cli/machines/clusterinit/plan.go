@@ -117,7 +117,10 @@ func (p plan) patches(flag string, files [][]byte, role v1alpha1.MachineRole) []
 // isPublic reports whether all viewers may read a patch. A comment can contain anything.
 func isPublic(patch []byte) bool {
 	settings, err := setting.List(patch)
-	return err == nil && len(settings) > 0 && setting.AllPublic(settings) && !bytes.Contains(patch, []byte("#"))
+	if err != nil || len(settings) == 0 {
+		return false
+	}
+	return setting.AllPublic(settings) && !bytes.Contains(patch, []byte("#"))
 }
 
 func (p plan) patchSecretName() string { return p.cluster.Name + "-patches" }
@@ -175,7 +178,9 @@ func (p plan) validateTalosVersion() error {
 		return fmt.Errorf("the machine boots or gets Talos %s, but the store's folder needs v1.12 or later. Use a newer Talos", version)
 	}
 	named := render.ImageVersion(spec.InstallImage)
-	if target := spec.Upgrade.TalosVersion; named != "" && target != "" && named != target {
+	target := spec.Upgrade.TalosVersion
+	bothSet := named != "" && target != ""
+	if bothSet && named != target {
 		return fmt.Errorf("--install-image has Talos %s, but --talos-version is %s. Use the same version", named, target)
 	}
 	return nil
@@ -238,7 +243,8 @@ func chooseLink(r Request, links []v1alpha1.MachineLink) (string, error) {
 	for _, link := range links {
 		named := r.Link == link.Name || strings.EqualFold(r.Link, link.PermanentMAC)
 		candidate := r.Link == "" && link.Up
-		if link.PermanentMAC != "" && (named || candidate) {
+		chosen := named || candidate
+		if chosen && link.PermanentMAC != "" {
 			macs = append(macs, link.PermanentMAC)
 		}
 	}

@@ -14,7 +14,8 @@ const (
 	maintenanceGrace = 2 * time.Minute
 )
 
-// record is what a later run cannot observe on the machine. Each request is recorded before it is sent. It contains no secrets.
+// record is the saved progress of "cluster init", so that a later run can continue. It has the facts that the machine does not show.
+// Each request is recorded before it is sent. The record contains no secrets.
 type record struct {
 	Flags       map[string]string        `json:"flags,omitempty"`
 	Identity    v1alpha1.MachineIdentity `json:"identity,omitzero"`
@@ -56,8 +57,10 @@ const (
 // inMaintenance returns the action for the recorded machine when it is in maintenance mode.
 func (r record) inMaintenance(fingerprint string, reinstall bool, now time.Time) maintenanceAction {
 	age := now.Sub(r.SentAt)
-	// With the same key, the machine has not restarted, so it was not installed and wiped in the meantime.
-	neverArrived := !r.Accepted && !r.Started && maintenance.SameFingerprint(r.Fingerprint, fingerprint)
+	confirmed := r.Accepted || r.Started
+	// With the same fingerprint, the machine has not restarted, so it was not installed and wiped in the meantime.
+	neverArrived := !confirmed && maintenance.SameFingerprint(r.Fingerprint, fingerprint)
+	mayBeStarting := !neverArrived && !r.Started
 	switch {
 	case !r.perhapsSent():
 		return install
@@ -65,7 +68,7 @@ func (r record) inMaintenance(fingerprint string, reinstall bool, now time.Time)
 		return refuseLostCluster
 	case neverArrived && age < settleTime:
 		return awaitStart
-	case !neverArrived && !r.Started && age < maintenanceGrace:
+	case mayBeStarting && age < maintenanceGrace:
 		return awaitStart
 	case reinstall:
 		return install

@@ -260,7 +260,7 @@ func (r *run) pull(ctx context.Context, session machine.Client, images []render.
 		if r.pulled[image] {
 			continue
 		}
-		r.progress.Show(0, 0, "pulling "+image.Name)
+		r.progress.Show("pulling " + image.Name)
 		switch err := session.PullImage(ctx, machine.Image(image)); {
 		case nodeerror.ClassOf(err) == nodeerror.Rejected:
 			return "", frontend.NewUnfinished(r.explain(err), advice)
@@ -307,7 +307,7 @@ func (r *run) await(ctx context.Context, awaited string, advance func(context.Co
 			return frontend.NewUnfinished(fmt.Sprintf("after %s, still %s", r.Timeout, text),
 				"Read the machine's console. Run the same command again to continue.")
 		}
-		r.progress.Show(0, 0, text)
+		r.progress.Show(text)
 		if err := r.Pause(ctx, pollInterval); err != nil {
 			return err
 		}

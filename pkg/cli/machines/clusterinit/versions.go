@@ -11,7 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// previousTalos is the release before that of the machinery. imageIn has its default images.
+// previousTalos is the release before that of the machinery, which is the Go library of Talos. The library knows only the default images
+// of its own release, so imageIn lists those of previousTalos.
 const previousTalos = "v1.13.9"
 
 // InstalledTalos returns the version that a machine gets. booted is the version of its medium, or "" if unknown.
@@ -19,7 +20,7 @@ func (r Request) InstalledTalos(booted string) string {
 	return cmp.Or(r.TalosVersion, render.ImageVersion(r.InstallImage), booted, gendata.VersionTag)
 }
 
-// contract returns the newest format that both the booted and the installed Talos can read.
+// contract returns the newest configuration format that both the booted and the installed Talos can read.
 func (r Request) contract(booted string) *config.VersionContract {
 	contract, _ := config.ParseContractFromVersion(gendata.VersionTag) // It cannot fail.
 	for _, version := range []string{booted, r.InstalledTalos(booted)} {

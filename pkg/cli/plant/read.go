@@ -1,0 +1,152 @@
+package plant
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/alarms"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
+)
+
+// plant has the objects of all kinds at one time.
+type plant struct {
+	units       []physical.Unit
+	alarms      []physical.Alarm
+	modules     []physical.IOModule
+	controllers []physical.Controller
+	machines    []talos.TalosMachine
+	clusters    []talos.TalosCluster
+	// texts are those of the Unit that the user named.
+	texts frontend.Texts
+	// missing has the kinds that could not be read. notes explain why.
+	missing map[string]bool
+	notes   []string
+	now     time.Time
+}
+
+// read reads all kinds in parallel, or only the Unit that the user named and its alarms. It fails only if no kind can be read, because a
+// user may have permissions on only some.
+func (c *statusCommand) read(ctx context.Context) (*plant, error) {
+	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
+	defer cancel()
+	plant := &plant{missing: map[string]bool{}, now: c.Clock.Now()}
+	ofPhysical := c.Client.PhysicalV1alpha1()
+	ofTalos := c.Client.TalosV1alpha1()
+	reads := []kindReader{
+		readerOf("units", ofPhysical.Units(c.Namespace).List, &plant.units),
+		readerOf("alarms", ofPhysical.Alarms(c.Namespace).List, &plant.alarms),
+		readerOf("iomodules", ofPhysical.IOModules(c.Namespace).List, &plant.modules),
+		readerOf("controllers", ofPhysical.Controllers(c.Namespace).List, &plant.controllers),
+		readerOf("talosmachines", ofTalos.TalosMachines(c.Namespace).List, &plant.machines),
+		readerOf("talosclusters", ofTalos.TalosClusters(c.Namespace).List, &plant.clusters),
+	}
+	if c.unit != "" {
+		const unitsAndAlarms = 2
+		for _, other := range reads[unitsAndAlarms:] {
+			plant.missing[other.resource] = true
+		}
+		reads = reads[:unitsAndAlarms]
+	}
+	errs := make([]error, len(reads))
+	var all sync.WaitGroup
+	for i := range reads {
+		all.Go(func() { errs[i] = reads[i].read(ctx) })
+	}
+	all.Wait()
+
+	plant.noteMissing(reads, errs)
+	allFailed := !slices.Contains(errs, nil)
+	namedUnitFailed := c.unit != "" && errs[0] != nil
+	if allFailed || namedUnitFailed {
+		return nil, c.explain(errs[0])
+	}
+	plant.alarms = alarms.Select(plant.alarms, c.unit)
+	if c.unit != "" {
+		plant.units = slices.DeleteFunc(plant.units, func(unit physical.Unit) bool { return unit.Name != c.unit })
+		if len(plant.units) == 0 {
+			return nil, frontend.NewError(fmt.Sprintf("%s: there is no Unit %s", c.scope(), c.unit), "List them with: kubectl get units -A")
+		}
+		if len(plant.units) == 1 {
+			plant.texts = units.ReadTexts(ctx, c.Target, &plant.units[0])
+		}
+	}
+	return plant, nil
+}
+
+// kindReader reads all objects of one resource.
+type kindReader struct {
+	resource string
+	read     func(context.Context) error
+}
+
+// readerOf returns a reader that stores the items of a list. T is the type of the items of L.
+func readerOf[L runtime.Object, T any](resource string, list func(context.Context, metav1.ListOptions) (L, error), items *[]T) kindReader {
+	return kindReader{resource, func(ctx context.Context) error {
+		result, err := list(ctx, metav1.ListOptions{})
+		if err != nil {
+			return err
+		}
+		return meta.EachListItem(result, func(item runtime.Object) error {
+			*items = append(*items, *any(item).(*T))
+			return nil
+		})
+	}}
+}
+
+// noteMissing records the kinds that could not be read, and the reasons.
+func (p *plant) noteMissing(reads []kindReader, errs []error) {
+	var forbidden []string
+	for i, err := range errs {
+		resource := reads[i].resource
+		switch {
+		case err == nil:
+			continue
+		case apierrors.IsForbidden(err):
+			forbidden = append(forbidden, resource)
+		case frontend.NotServed(err):
+			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. This cluster does not serve them.", resource))
+		default:
+			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. Cannot read them: %s", resource, frontend.Clean(err.Error())))
+		}
+		p.missing[resource] = true
+	}
+	if len(forbidden) > 0 {
+		p.notes = append(p.notes, "Not shown: "+strings.Join(forbidden, ", ")+". You may not list them.")
+	}
+}
+
+// explain returns the error for a plant that cannot be read.
+func (c *statusCommand) explain(err error) error {
+	failed := &frontend.Error{Cause: err, Problem: "cannot read the state of the plant: " + frontend.Clean(err.Error())}
+	switch {
+	case frontend.NotServed(err):
+		failed.Problem = "this cluster does not serve the API groups of fieldplane"
+		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
+			frontend.PhysicalAPIService
+	case apierrors.IsForbidden(err):
+		failed.Advice = "You need list on units, alarms, iomodules, controllers, talosmachines and talosclusters, " +
+			"as in the ClusterRole fieldplane-view."
+		if c.Namespace == metav1.NamespaceAll {
+			failed.Advice += " Without -A, the command reads only one namespace."
+		}
+	case apierrors.IsUnauthorized(err):
+		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
+	case frontend.Unavailable(err):
+		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + frontend.PhysicalAPIService
+	default:
+		failed.Advice = "Check that the cluster answers: kubectl version"
+	}
+	return failed
+}

@@ -2,7 +2,6 @@ package devices
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,7 +30,7 @@ func (c importCommand) printUnderstanding(list channellist.List) {
 
 // commandLine returns the running command for a shell. It has no inherited flags, which may contain a token.
 func commandLine(cmd *cobra.Command, file string) string {
-	words := []string{cmd.CommandPath(), shellWord(file)}
+	words := []string{cmd.CommandPath(), terminal.QuoteForShell(file)}
 	cmd.LocalFlags().VisitAll(func(flag *pflag.Flag) {
 		if !flag.Changed {
 			return
@@ -41,19 +40,10 @@ func commandLine(cmd *cobra.Command, file string) string {
 			values = list.GetSlice()
 		}
 		for _, value := range values {
-			words = append(words, "--"+flag.Name, shellWord(value))
+			words = append(words, "--"+flag.Name, terminal.QuoteForShell(value))
 		}
 	})
 	return strings.Join(words, " ")
-}
-
-var plainShellWord = regexp.MustCompile(`^[\w./][\w./:,=-]*$`)
-
-func shellWord(text string) string {
-	if plainShellWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(frontend.Clean(text), "'", `'\''`) + "'"
 }
 
 // questionsText returns all questions, and the command with a placeholder for each answer.
@@ -64,7 +54,7 @@ func questionsText(command string, questions []channellist.Question) string {
 	listed := map[string]bool{}
 	for _, question := range questions {
 		text = append(text, "* "+frontend.Clean(question.String()))
-		if answer := "--" + question.Flag + " " + shellWord(question.Answer); !listed[answer] {
+		if answer := "--" + question.Flag + " " + terminal.QuoteForShell(question.Answer); !listed[answer] {
 			listed[answer] = true
 			next = append(next, answer)
 		}

@@ -140,7 +140,7 @@ func (c scanCommand) run(ctx context.Context) error {
 	if i := slices.IndexFunc(devices, needsProfile); i >= 0 {
 		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Import its list, or choose a profile:\n"+
 			"  kubectl fieldplane profile list\nAdd each such device first:\n  %s %s --profile NAME\n",
-			add, shellWord(frontend.FoundName(&devices[i])))
+			add, terminal.QuoteForShell(frontend.FoundName(&devices[i])))
 	}
 	if slices.ContainsFunc(devices, func(device v1alpha1.FoundDevice) bool { return device.IOModule == "" && !needsProfile(device) }) {
 		fmt.Fprintf(c.ErrOut, "Create IOModules for all devices that have none:\n  %s\n", add)

@@ -1,6 +1,8 @@
 package terminal
 
 import (
+	"regexp"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,4 +41,14 @@ func Since(now time.Time, at *metav1.Time) string {
 		return ""
 	}
 	return Age(now, *at)
+}
+
+var plainShellWord = regexp.MustCompile(`^[\w./][\w./:,=-]*$`)
+
+// QuoteForShell returns a text as one argument of a command that users can copy. It adds quotes only if they are needed.
+func QuoteForShell(text string) string {
+	if plainShellWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(frontend.Clean(text), "'", `'\''`) + "'"
 }

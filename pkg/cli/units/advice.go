@@ -45,7 +45,7 @@ func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
 	case v1alpha1.AdviceOperate:
 		words = []string{"write", unit.Name, cmp.Or(step.Tags...) + "=VALUE"}
 	case v1alpha1.AdviceWrite:
-		words = []string{"write", unit.Name, step.Object + "=VALUE"}
+		words = []string{"write", unit.Name, terminal.QuoteForShell(step.Object + "=" + cmp.Or(step.Value, "VALUE"))}
 	case v1alpha1.AdviceBypass:
 		words = []string{"bypass", unit.Name, step.Object, overrideFlags}
 	case v1alpha1.AdviceOutOfService:

@@ -3,6 +3,7 @@ package units
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -30,4 +31,58 @@ func TestBlindInterlockIsNotCalledTripped(t *testing.T) {
 	shown := fmt.Sprint(Row(unit, nil, plugintest.Now()), Details(unit, plugintest.Now()))
 	assert.Contains(t, shown, "overfill blind")
 	assert.NotContains(t, shown, "tripped")
+}
+
+func TestAdvisedWriteHasTheKnownValue(t *testing.T) {
+	for value, want := range map[string]string{"-40.5": " tank/set=-40.5", "": " tank/set=VALUE", "a; b": " 'tank/set=a; b'"} {
+		step := v1alpha1.AdviceStep{Action: v1alpha1.AdviceWrite, Object: "tank/set", Value: value}
+		assert.Contains(t, commandLine(plugintest.Mixer(), step), want)
+	}
+}
+
+func TestHoldOfIdleUnitNeedsNoLocalStop(t *testing.T) {
+	refusal := apierrors.NewConflict(v1alpha1.Resource("units"), "mixer", errors.New("not allowed"))
+	for _, test := range []struct {
+		args        string
+		state       v1alpha1.UnitState
+		unreadable  bool
+		stopLocally bool
+	}{
+		{args: "hold mixer", state: v1alpha1.UnitIdle},
+		{args: "hold --all", state: v1alpha1.UnitIdle},
+		{args: "hold mixer", state: v1alpha1.UnitIdle, unreadable: true, stopLocally: true},
+		{args: "hold mixer other", state: v1alpha1.UnitIdle, stopLocally: true},
+		{args: "hold mixer", state: v1alpha1.UnitStopping, stopLocally: true},
+		{args: "stop mixer", state: v1alpha1.UnitIdle, stopLocally: true},
+	} {
+		s := newSession(plugintest.Mixer(plugintest.InState(test.state)))
+		s.AnswerUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, refusal }, nil, nil)
+		if test.unreadable {
+			s.Fail("get", "units", errors.New("no answer"))
+		}
+		s.RunUnrecorded(strings.Fields(test.args)...)
+		assert.NotZero(t, s.Code, "%+v", test)
+		assert.Equal(t, test.stopLocally, strings.Contains(s.ErrOut, StopLocally), "%+v", test)
+	}
+}
+
+func TestManualResetWarnsOnlyOfItsBlockers(t *testing.T) {
+	for reason, concernsManual := range map[string]bool{
+		v1alpha1.ReasonStopFailed:       true,
+		v1alpha1.ReasonStopUnproven:     true,
+		v1alpha1.ReasonNotSafe:          true,
+		v1alpha1.ReasonSafeStateUnknown: true,
+		v1alpha1.ReasonModuleFault:      false,
+		v1alpha1.ReasonInterlockTripped: false,
+	} {
+		warnings := func(flag string) string {
+			blocked := plugintest.Blocked(v1alpha1.UnitBlocker{Reason: reason, Message: reason})
+			s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitStopped), blocked))
+			s.AnswerUnits(plugintest.Done(v1alpha1.UnitIdle), nil, nil)
+			return s.RunUnrecorded("reset", "mixer", "--override", "--reason", "r", flag).ErrOut
+		}
+		assert.Contains(t, warnings("--manual=false"), reason)
+		assert.Equal(t, concernsManual, strings.Contains(warnings("--manual"), reason), reason)
+		assert.NotContains(t, warnings("--manual"), "more blockers")
+	}
 }

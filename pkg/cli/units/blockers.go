@@ -3,6 +3,7 @@ package units
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -37,12 +38,15 @@ func (c *unitCommand) warnOfOverride(ctx context.Context) error {
 	} else {
 		c.Warn("--override starts %s although required equipment may have a problem.", c.unit)
 	}
+	if unit != nil && c.skipsResetSequence() {
+		keepBlockersOfManualReset(&unit.Status)
+	}
 	switch {
 	case unit == nil:
 		c.Warn("the blockers are not shown: you may not read Units.")
-	case !c.manual && !stateAllows(unit.Status.State, c.command):
+	case !c.beginsManualRun() && !stateAllows(unit.Status.State, c.command):
 		// The blockers are those of another command. The server refuses this one.
-	case len(unit.Status.Blockers) == 0:
+	case len(unit.Status.Blockers) == 0 && frontend.UnlistedBlockers(unit) <= 0:
 		c.Warn("the server reports no blocker now. A blocker that appears before the command is executed is ignored too.")
 	default:
 		for _, blocker := range unit.Status.Blockers {
@@ -57,6 +61,19 @@ func (c *unitCommand) warnOfOverride(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (c *unitCommand) skipsResetSequence() bool {
+	return c.command == v1alpha1.CommandReset && c.manual
+}
+
+// keepBlockersOfManualReset removes the blockers of the reset sequence from a status. Without its sequence, RESET moves no equipment, so
+// only a failed or unconfirmed stop blocks it.
+func keepBlockersOfManualReset(status *v1alpha1.UnitStatus) {
+	reasons := []string{v1alpha1.ReasonStopFailed, v1alpha1.ReasonStopUnproven, v1alpha1.ReasonNotSafe, v1alpha1.ReasonSafeStateUnknown}
+	listed := len(status.Blockers)
+	status.Blockers = slices.DeleteFunc(status.Blockers, func(b v1alpha1.UnitBlocker) bool { return !slices.Contains(reasons, b.Reason) })
+	status.BlockerCount -= int32(listed - len(status.Blockers))
 }
 
 // warnOfRecord prints the warnings of an executed command, and the blockers that it has ignored.

@@ -164,7 +164,11 @@ func (c *unitCommand) start(ctx context.Context) error {
 		signal.Ignore(syscall.SIGPIPE)
 		return c.runSeveral(ctx)
 	}
-	return c.withStopLocally(c.run(ctx))
+	err = c.run(ctx)
+	if c.refusedAsIdle(ctx, err) {
+		return err
+	}
+	return c.withStopLocally(err)
 }
 
 func (c *unitCommand) run(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -20,6 +21,9 @@ const StopLocally = "The safe state is not confirmed: stop the equipment locally
 
 // CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
 const CheckAfterSequence = "The equipment may have missed steps. Check it."
+
+// idleCheckTimeout is short, because the check delays StopLocally.
+const idleCheckTimeout = time.Second
 
 // describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2". The Unit must have the condition SafeState.
 func describeSafeState(unit *v1alpha1.Unit) string {
@@ -37,6 +41,18 @@ func (c *unitCommand) withStopLocally(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w\n%s", err, StopLocally)
+}
+
+// refusedAsIdle reports whether the server has refused HOLD for an Idle Unit. Such a refusal needs no StopLocally: no run is active, and
+// the server advises STOP. The result is false if the Unit cannot be read.
+func (c *unitCommand) refusedAsIdle(ctx context.Context, err error) bool {
+	if c.command != v1alpha1.CommandHold || !apierrors.IsConflict(err) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, idleCheckTimeout)
+	defer cancel()
+	unit, err := frontend.GetUnit(ctx, c.Target, c.unit)
+	return err == nil && unit.Status.State == v1alpha1.UnitIdle
 }
 
 // awaitSafeState waits until SafeState has a result. Call it after the command is Done: the server makes the condition Unknown in the

@@ -29,6 +29,9 @@ type unitResult struct {
 	Message  string `json:"message"`
 	// Status is nil if the server has not accepted the command, or has not answered.
 	Status *v1alpha1.UnitCommandStatus `json:"status,omitempty"`
+
+	// inDoubt is true after each failure, except a HOLD that was refused for an Idle Unit.
+	inDoubt bool
 }
 
 // runSeveral sends the command to all selected Units at once, and prints each failure as soon as it is known.
@@ -70,7 +73,11 @@ func (c *unitCommand) report(results []unitResult) error {
 			succeeded = append(succeeded, result.Name)
 		}
 	}
-	return cmp.Or(c.withStopLocally(c.summarize(results)), c.printOutput(terminal.List(results), succeeded...))
+	failure := c.summarize(results)
+	if slices.ContainsFunc(results, func(result unitResult) bool { return result.inDoubt }) {
+		failure = c.withStopLocally(failure)
+	}
+	return cmp.Or(failure, c.printOutput(terminal.List(results), succeeded...))
 }
 
 // runSelected runs a copy of the command for one Unit. It prints the warnings and a failure.
@@ -106,6 +113,7 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 	if failure, ok := errors.AsType[*frontend.Error](err); ok {
 		fmt.Fprint(single.ErrOut, failure.Advice)
 	}
+	result.inDoubt = !single.refusedAsIdle(ctx, err)
 	return result
 }
 

@@ -6,16 +6,16 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-func seconds(n int) *metav1.Duration {
-	return &metav1.Duration{Duration: time.Duration(n) * time.Second}
+func seconds(n int) *scalar.Duration {
+	return &scalar.Duration{Duration: time.Duration(n) * time.Second}
 }
 
 // Req: P-16, P-05
@@ -39,12 +39,12 @@ func TestDefaults(t *testing.T) {
 			name: "complete probe settings are unchanged",
 			obj: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: &physical.ProbeSettings{
 				Period:           seconds(5),
-				Timeout:          &metav1.Duration{Duration: 50 * time.Millisecond},
+				Timeout:          &scalar.Duration{Duration: 50 * time.Millisecond},
 				SuccessThreshold: ptr.To[int32](1),
 			}}},
 			want: &physical.IOModule{Spec: physical.IOModuleSpec{FaultTime: seconds(5), Probe: &physical.ProbeSettings{
 				Period:           seconds(5),
-				Timeout:          &metav1.Duration{Duration: 50 * time.Millisecond},
+				Timeout:          &scalar.Duration{Duration: 50 * time.Millisecond},
 				SuccessThreshold: ptr.To[int32](1),
 			}}},
 		},

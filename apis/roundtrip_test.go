@@ -4,6 +4,7 @@ package apis_test
 import (
 	"math/rand"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/install"
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -53,6 +55,9 @@ func defaulted[T runtime.Object](scheme *runtime.Scheme) func(T, randfill.Contin
 func fuzzers(scheme *runtime.Scheme) fuzzer.FuzzerFuncs {
 	return func(serializer.CodecFactory) []any {
 		return []any{
+			func(to *scalar.Duration, c randfill.Continue) {
+				*to, _ = scalar.ParseDuration(strconv.Itoa(c.Intn(120)) + "s")
+			},
 			// The library does not fill pointers to times.
 			func(to **metav1.Time, c randfill.Continue) {
 				*to = nil

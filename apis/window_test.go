@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
@@ -26,7 +26,7 @@ func TestWindowIsOpenForItsDuration(t *testing.T) {
 	for range 200 {
 		window := v1alpha1.MaintenanceWindow{
 			Start:    []string{"00:00", "06:30", "22:00", "23:59"}[random.IntN(4)],
-			Duration: metav1.Duration{Duration: time.Duration(10+random.IntN(3000)) * time.Minute},
+			Duration: scalar.Duration{Duration: time.Duration(10+random.IntN(3000)) * time.Minute},
 			Days:     [][]v1alpha1.Weekday{nil, {v1alpha1.Sunday}, {v1alpha1.Monday, v1alpha1.Saturday}}[random.IntN(3)],
 			TimeZone: []string{"", "Europe/Berlin", "Pacific/Auckland"}[random.IntN(3)],
 		}
@@ -43,7 +43,7 @@ func TestWindowIsOpenForItsDuration(t *testing.T) {
 }
 
 func TestInvalidWindowIsNeverOpen(t *testing.T) {
-	week := metav1.Duration{Duration: 168 * time.Hour}
+	week := scalar.Duration{Duration: 168 * time.Hour}
 	for _, window := range []v1alpha1.MaintenanceWindow{{Start: "noon", Duration: week},
 		{Start: "12:00", Duration: week, TimeZone: "Mars"}} {
 		blocker := clusterWith(window).UpgradeBlocker(time.Now())

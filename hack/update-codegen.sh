@@ -42,11 +42,11 @@ go-to-protobuf \
 	--output-dir "$tree" \
 	--proto-import "$tree" \
 	--proto-import "$gogo/protobuf" \
-	--packages "$module/apis/physical/v1alpha1,$module/apis/talos/v1alpha1" \
+	--packages "$module/apis/scalar,$module/apis/physical/v1alpha1,$module/apis/talos/v1alpha1" \
 	--apimachinery-packages "${imported%,}"
 
 echo "deepcopy"
-deepcopy-gen --go-header-file "$boilerplate" --output-file zz_generated.deepcopy.go "${versioned[@]}"
+deepcopy-gen --go-header-file "$boilerplate" --output-file zz_generated.deepcopy.go ./apis/scalar "${versioned[@]}"
 echo "defaults"
 defaulter-gen --go-header-file "$boilerplate" --output-file zz_generated.defaults.go "${versioned[@]}"
 echo "validation"
@@ -58,7 +58,7 @@ printf 'go %s\nuse %s\nreplace k8s.io/apimachinery => %s\n' \
 	"$(go list -m -f '{{.GoVersion}}')" "$root" "$tree/apimachinery" >"$tree/go.work"
 GOWORK="$tree/go.work" validation-gen --go-header-file "$boilerplate" --output-file zz_generated.validations.go \
 	--lint-rules=known-tags-only \
-	$(printf -- '--readonly-pkg %s ' "${types[@]}") \
+	$(printf -- '--readonly-pkg %s ' "${types[@]}" "$module/apis/scalar") \
 	k8s.io/apimachinery/pkg/apis/meta/v1/validation "${versioned[@]}"
 
 echo "openapi"
@@ -68,7 +68,7 @@ openapi-gen --go-header-file "$boilerplate" \
 	--output-file zz_generated.openapi.go --output-model-name-file zz_generated.model_name.go \
 	--report-filename generated/openapi/violations.list \
 	$(printf -- '--readonly-pkg %s ' "${types[@]}" k8s.io/apimachinery/pkg/apis/meta/v1) \
-	"${versioned[@]}" \
+	./apis/scalar "${versioned[@]}" \
 	k8s.io/apimachinery/pkg/apis/meta/v1 k8s.io/apimachinery/pkg/runtime k8s.io/apimachinery/pkg/version \
 	k8s.io/apimachinery/pkg/api/resource k8s.io/apimachinery/pkg/util/intstr
 go run ./hack/openapi-schema >generated/openapi/schema.json

@@ -7,6 +7,7 @@ package openapi
 
 import (
 	v1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	resource "k8s.io/apimachinery/pkg/api/resource"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -134,6 +135,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.UntilStep{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref),
 		v1alpha1.ValueRange{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref),
 		v1alpha1.WriteStep{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref),
+		scalar.Duration{}.OpenAPIModelName():                      schema_fieldplane_fieldplane_apis_scalar_Duration(ref),
 		talosv1alpha1.AccessRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_AccessRequest(ref),
 		talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref),
 		talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref),
@@ -1250,7 +1252,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 					"for": {
 						SchemaProps: spec.SchemaProps{
 							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"aboveParameter": {
@@ -1312,7 +1314,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceC
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.TagComparison{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -1482,6 +1484,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref common.Refer
 					"monitorOnly": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Whether the values are only shown, published and alarmed. The tags are then read-only, and no condition or step can use them. A device that only such ControlModules use neither holds the Unit nor blocks a start.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1692,6 +1695,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControllerSpec(ref common.Referenc
 					"simulation": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Marks a Controller without a node. Its heartbeat shows whether it is alive. Not together with nodeName or machineRef.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1879,15 +1883,15 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceHeartbeat(ref common.Referen
 					},
 					"timeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the value may stand still, 1s to 1m. Default 3s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Description: "How long the value may stay unchanged, 1s to 1m. Default 3s.",
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
+			scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -1936,7 +1940,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceOutOfService(ref common.Refe
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service. It outlives runtimes and servers.",
+				Description: "DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service. It survives restarts of the runtime and the server.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -1949,7 +1953,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceOutOfService(ref common.Refe
 					},
 					"owedStop": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the stop that the device has missed. Absent if it is owed none, so that people can work there undisturbed.\n\nPossible enum values:\n - `\"Overdue\"` means that the device answers, but has refused or contradicted the stop for safeWithin.\n - `\"Pending\"` means that the runtime sends the stop when the device answers, in any state of the Unit.",
+							Description: "State of the stop that the device has missed. Absent if it has missed none. The runtime then writes nothing to it.\n\nPossible enum values:\n - `\"Overdue\"` means that the device answers, but has refused or contradicted the stop for safeWithin.\n - `\"Pending\"` means that the runtime sends the stop when the device answers, in any state of the Unit.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Overdue", "Pending"},
@@ -2555,7 +2559,7 @@ func schema_fieldplane_apis_physical_v1alpha1_FailedStop(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "FailedStop is the latch of equipment that did not stop. The watchdogs stay stopped until CLEAR.",
+				Description: "FailedStop records that equipment did not stop. It is a latch: the runtime feeds no watchdog until a user sends CLEAR.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"id": {
@@ -2568,13 +2572,13 @@ func schema_fieldplane_apis_physical_v1alpha1_FailedStop(ref common.ReferenceCal
 					},
 					"detectedAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the server stored it.",
+							Description: "When the server stored the latch.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
 					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Tag that showed it, as CONTROLMODULE/TAG.",
+							Description: "Tag that showed the failure, as CONTROLMODULE/TAG.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3025,14 +3029,14 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					},
 					"heartbeat": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value that the program of the device keeps changing. While it stands still, the device is halted: it holds its Units, and its values prove nothing.",
+							Description: "Value that the program of the device keeps changing. While the value does not change, the device counts as halted: its Units are held, and its values cannot confirm a safe state.",
 							Ref:         ref(v1alpha1.DeviceHeartbeat{}.OpenAPIModelName()),
 						},
 					},
 					"faultTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the device may be away. It has failed when its requests have failed without a break for this long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Description: "How long the device may be unreachable. It has failed when its requests have failed without a break for this long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.",
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -3040,7 +3044,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceHeartbeat{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.S7Connection{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceHeartbeat{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.S7Connection{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -3241,7 +3245,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 					"for": {
 						SchemaProps: spec.SchemaProps{
 							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"aboveParameter": {
@@ -3335,6 +3339,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 					"needsReset": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Only the reset sequence ends the condition, such as the fault of a drive. While it is true, the server advises RESET instead of RESTART or START. It needs armed Running and a reset sequence.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -3344,7 +3349,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.TagComparison{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -3602,7 +3607,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ManualRun(ref common.ReferenceCall
 				Properties: map[string]spec.Schema{
 					"commandID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id of the command that began it.",
+							Description: "Id of the command that began the manual run.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3621,7 +3626,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ManualRun(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Interlocks with allows, and completeWhen, that were true at the beginning and have not cleared since. They hold nothing.",
+							Description: "Conditions that were true when the manual run began, and have not cleared since. They do not hold the Unit. Only completeWhen and interlocks with the field \"allows\" can be tolerated.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3675,7 +3680,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					"connectDelay": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time to wait between connecting and the first request, for devices that are not ready earlier. At most 10s. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"wordOrder": {
@@ -3711,7 +3716,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					"requestDelay": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Pause between a response and the next request, for devices that lose requests without it. At most 1s. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"maxReadRegisters": {
@@ -3787,7 +3792,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ModbusWriteBlock{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.ModbusWriteBlock{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -3860,7 +3865,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 					"requestDelay": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Pause between a response and the next request, for devices that lose requests without it. At most 1s. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"maxReadRegisters": {
@@ -3935,7 +3940,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ModbusWriteBlock{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.ModbusWriteBlock{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -4139,7 +4144,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref common.Referen
 					},
 					"securityPolicy": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it must trust the client certificate: a lasting one for each namespace, or opcua-application.pem of the Secret fieldplane-device-credentials if that exists.\n\nPossible enum values:\n - `\"Aes128_Sha256_RsaOaep\"` is Aes128_Sha256_RsaOaep.\n - `\"Aes256_Sha256_RsaPss\"` is Aes256_Sha256_RsaPss.\n - `\"Basic256Sha256\"` is Basic256Sha256.\n - `\"None\"` neither signs nor encrypts.",
+							Description: "Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it must trust the client certificate: the one that fieldplane keeps for the namespace, or opcua-application.pem of the Secret fieldplane-device-credentials if that exists.\n\nPossible enum values:\n - `\"Aes128_Sha256_RsaOaep\"` is Aes128_Sha256_RsaOaep.\n - `\"Aes256_Sha256_RsaPss\"` is Aes256_Sha256_RsaPss.\n - `\"Basic256Sha256\"` is Basic256Sha256.\n - `\"None\"` neither signs nor encrypts.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Aes128_Sha256_RsaOaep", "Aes256_Sha256_RsaPss", "Basic256Sha256", "None"},
@@ -4178,6 +4183,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref common.Referen
 					"allowInsecureAuth": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Allow a password with security policy None. The password is then sent in clear text.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -4323,7 +4329,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref common.Ref
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Bypass or Unlock for a Unit, OutOfService for an IOModule.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of it ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds none. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Description: "Bypass or Unlock for a Unit, OutOfService for an IOModule.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of the subject ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds no Unit. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4339,20 +4345,20 @@ func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref common.Ref
 					},
 					"duration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long it lasts, from now, 1s to 168h.",
+							Description: "How long the override lasts, from now, 1s to 168h.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why it is needed, at most 1024 characters. All users who can read the object see it.",
+							Description: "Why the override is needed, at most 1024 characters. All users who can read the object see it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"end": {
 						SchemaProps: spec.SchemaProps{
-							Description: "End it now. An Unlock without a subject ends all unlocks of the Unit.",
+							Description: "End the override now. An Unlock without a subject ends all unlocks of the Unit.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -4467,13 +4473,13 @@ func schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref common.Reference
 					"period": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time between two checks, 250ms to 60s. Default 1s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"timeout": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time within which the device must respond, 50ms to 30s. Default 1s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"successThreshold": {
@@ -4487,7 +4493,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref common.Reference
 			},
 		},
 		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
+			scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -4568,7 +4574,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RunCount(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RunCount is what the counter of completeWhen has counted in a run. It outlives runtimes and servers.",
+				Description: "RunCount is what the counter of completeWhen has counted in a run. It survives restarts of the runtime and the server.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"tag": {
@@ -5033,7 +5039,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Step(ref common.ReferenceCallback)
 					"wait": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Waits for this long, at most 1h.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"until": {
@@ -5046,7 +5052,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Step(ref common.ReferenceCallback)
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.UntilStep{}.OpenAPIModelName(), v1alpha1.WriteStep{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.UntilStep{}.OpenAPIModelName(), v1alpha1.WriteStep{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -5098,7 +5104,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					"period": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time between two reads, 100ms to 1h. Default 1s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"scaling": {
@@ -5129,7 +5135,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output. Every other writable tag must name its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. It is never compared. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a level that the Unit owns, such as a valve. It needs a holdValue. If it loses its value in a run, the Unit is held.\n - `\"Setpoint\"` : a level that may stay while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
+							Description: "What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output. Every other writable tag must name its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. The runtime does not verify it. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a lasting value that the Unit controls, such as the position of a valve. It needs a holdValue. If the device loses the value in a run, the Unit is held.\n - `\"Setpoint\"` : a lasting value that may stay while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Command", "Output", "Setpoint", "Watchdog"},
@@ -5206,7 +5212,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"onDifference": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm. Both block a start.",
+							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. An Output that a run has not written must show its hold value. The runtime corrects only hold values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output that differs holds a running Unit, and gets its hold value again. A Setpoint that differs raises an alarm. Both block a start.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
@@ -5215,7 +5221,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					"refreshPeriod": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"description": {
@@ -5228,7 +5234,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					"pulse": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -5236,7 +5242,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.IOModuleReference{}.OpenAPIModelName(), v1alpha1.Scaling{}.OpenAPIModelName(), v1alpha1.TagAlarm{}.OpenAPIModelName(), v1alpha1.ValueRange{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.IOModuleReference{}.OpenAPIModelName(), v1alpha1.Scaling{}.OpenAPIModelName(), v1alpha1.TagAlarm{}.OpenAPIModelName(), v1alpha1.ValueRange{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -5244,7 +5250,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number. Set in for a fault bit or a status word.",
+				Description: "TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number. Set the field \"in\" for a fault bit or a status word.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"low": {
@@ -5263,8 +5269,8 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 					},
 					"delay": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the value must be outside the limits before the alarm begins, and inside before it ends, 0s to 1h. Default 10s, and 0s with in.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Description: "How long the value must be outside the limits before the alarm begins, and inside before it ends, 0s to 1h. Default 10s, and 0s for an alarm with the field \"in\".",
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"priority": {
@@ -5366,7 +5372,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.AlarmLimitSettings{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.AlarmLimitSettings{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -5504,7 +5510,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceC
 					"for": {
 						SchemaProps: spec.SchemaProps{
 							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"aboveParameter": {
@@ -5558,7 +5564,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceC
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.TagComparison{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -5747,7 +5753,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagSource(ref common.ReferenceCall
 					"period": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time between two reads, 100ms to 1h. Default 1s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -5755,7 +5761,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagSource(ref common.ReferenceCall
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.IOModuleReference{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.IOModuleReference{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -5973,7 +5979,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Bypass, Unlock or OutOfService.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of it ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds none. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Description: "Bypass, Unlock or OutOfService.\n\nPossible enum values:\n - `\"Bypass\"` : a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of the subject ends the bypass.\n - `\"OutOfService\"` : Units start nothing at an IOModule, and its failure holds no Unit. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6619,7 +6625,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of cause.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or completeWhen cannot end the run. The object is the interlock, or completeWhen.\n - `\"Manual\"` : a manual run has reached its end. The object is until, or completeWhen.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Output\"` : an Output has lost the value that was written. The object is its tag.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane cannot vouch for the run. The object is runtime, supervision, outputs, holdPlan or store.",
+							Description: "Kind of cause.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or completeWhen cannot end the run. The object is the interlock, or completeWhen.\n - `\"Manual\"` : a manual run has reached its end. The object is until, or completeWhen.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Output\"` : an Output has lost the value that was written. The object is its tag.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane could not supervise the run. The object is runtime, supervision, outputs, holdPlan or store.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6655,7 +6661,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 					},
 					"blindTag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. If its condition trips it too, that is another cause.",
+							Description: "Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. A trip by the condition is a separate cause.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6895,6 +6901,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 					"includeSourceTime": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Adds the device's time stamp to each value that has one, as sourceTime. OPC UA devices have time stamps.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -7043,7 +7050,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					"unknownHoldAfter": {
 						SchemaProps: spec.SchemaProps{
 							Description: "How long a required IOModule may be Unknown while the runtime does not read its device, before the server holds the Unit. Default 60s; 0 means never.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"metrics": {
@@ -7133,7 +7140,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					"safeWithin": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence. After it, the stop has failed. 1s to 10m, default 10s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"description": {
@@ -7185,7 +7192,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.CompleteWhen{}.OpenAPIModelName(), v1alpha1.Interlock{}.OpenAPIModelName(), v1alpha1.Sequences{}.OpenAPIModelName(), v1alpha1.TagCondition{}.OpenAPIModelName(), v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1alpha1.UnitParameter{}.OpenAPIModelName(), v1alpha1.UnitPublish{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.CompleteWhen{}.OpenAPIModelName(), v1alpha1.Interlock{}.OpenAPIModelName(), v1alpha1.Sequences{}.OpenAPIModelName(), v1alpha1.TagCondition{}.OpenAPIModelName(), v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1alpha1.UnitParameter{}.OpenAPIModelName(), v1alpha1.UnitPublish{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -7358,7 +7365,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most 32; those that no override ignores come first. A command reads the permissive again, so it can find more.",
+							Description: "Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most 32; those that no override ignores come first. A command reads the interlocks again, so it can find more.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7426,7 +7433,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Devices that the Unit writes and that are out of service. A device stays listed while it is owed a stop, also in service.",
+							Description: "Devices that the Unit writes and that are out of service. A device that has missed a stop stays listed until it gets that stop, even if it is back in service.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7462,7 +7469,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStop(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnitStop is what the server knows about the stop of a Unit. It outlives runtimes and servers.",
+				Description: "UnitStop is what the server knows about the stop of a Unit. It survives restarts of the runtime and the server.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"state": {
@@ -7606,7 +7613,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref common.ReferenceCallb
 					},
 					"observedAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time, by the runtime's clock, at which all values that the watch has sent were current. A steady value is not sent again, so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.",
+							Description: "Time, by the runtime's clock, at which all values that the watch has sent were current. An unchanged value is not sent again, so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -7669,7 +7676,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 					"for": {
 						SchemaProps: spec.SchemaProps{
 							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"aboveParameter": {
@@ -7721,7 +7728,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 					"timeout": {
 						SchemaProps: spec.SchemaProps{
 							Description: "How long the step may wait before the sequence fails, at most 1h.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -7729,7 +7736,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.TagComparison{}.OpenAPIModelName(), scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -7791,6 +7798,18 @@ func schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref common.ReferenceCall
 					},
 				},
 				Required: []string{"tag"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_fieldplane_apis_scalar_Duration(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Duration is a length of time with a unit, such as 500ms, 60s or 1h30m. The server returns it as it was written.",
+				Type:        scalar.Duration{}.OpenAPISchemaType(),
+				Format:      scalar.Duration{}.OpenAPISchemaFormat(),
 			},
 		},
 	}
@@ -8381,7 +8400,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterLock(ref common.ReferenceCallb
 					},
 					"outage": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the plant loses. It is set from the last check of the Units until the operation ends or fails. Meanwhile the Units that need it cannot start.",
+							Description: "What the operation makes unavailable. It is set from the last check of the Units until the operation ends or fails. Meanwhile the Units that depend on that part cannot start.",
 							Ref:         ref(talosv1alpha1.Outage{}.OpenAPIModelName()),
 						},
 					},
@@ -8491,6 +8510,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCa
 					"pauseBeforeNextMachine": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Stops upgrades before the next machine. A machine that has begun finishes, and all other work goes on. spec.paused stops all work at once. The end of this pause also resumes an upgrade that has failed, and repeats a change that was rolled back.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -9477,7 +9497,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineConfiguration(ref common.Refer
 					},
 					"bootMedium": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos that the default installer in the configuration follows.",
+							Description: "Boot medium from which the server derived the default installer image.",
 							Ref:         ref(talosv1alpha1.BootMedium{}.OpenAPIModelName()),
 						},
 					},
@@ -9760,6 +9780,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineInstall(ref common.ReferenceCa
 					"wipe": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Wipe the disk before installing.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -10306,7 +10327,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref common.ReferenceCa
 							Format:      "",
 						},
 					},
-					"formerVersion": {
+					"previousVersion": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Version before the upgrade.",
 							Type:        []string{"string"},
@@ -10371,7 +10392,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref common.Referenc
 					"duration": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Length of the window, from 10m to 168h.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Ref:         ref(scalar.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"timeZone": {
@@ -10386,7 +10407,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref common.Referenc
 			},
 		},
 		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
+			scalar.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -11204,6 +11225,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 					"paused": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Stops discovery, configuration and all other work on the machines.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -11313,7 +11335,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 					},
 					"unverifiedChange": {
 						SchemaProps: spec.SchemaProps{
-							Description: "A change of the configuration with which its machine has not been healthy yet. No other machine gets a change meanwhile, also after that machine is removed.",
+							Description: "A configuration change after which its machine has not become healthy yet. No other machine gets a change meanwhile, also after that machine is removed.",
 							Ref:         ref(talosv1alpha1.UnverifiedChange{}.OpenAPIModelName()),
 						},
 					},
@@ -11628,6 +11650,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					"acceptSharedHardware": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Accepts that this machine has the same serial number or MAC address as another TalosMachine.",
+							Default:     false,
 							Type:        []string{"boolean"},
 							Format:      "",
 						},

@@ -132,7 +132,7 @@ func (c converter) comment(definition, property string) string {
 func (c converter) definition(name string) object {
 	source := c.definitions[name]
 	schema := c.convert(source)
-	if name == "io.k8s.apimachinery.pkg.apis.meta.v1.Duration" {
+	if name == "com.github.fieldplane.fieldplane.apis.scalar.Duration" {
 		schema["pattern"] = goDuration
 	}
 	properties := object{}

@@ -95,7 +95,7 @@ func sortedFields(definition spec.Schema) []string {
 func typeOf(property spec.Schema) (text, used string) {
 	if reference := property.Ref.String(); reference != "" {
 		name := strings.TrimPrefix(reference, refPrefix)
-		if strings.HasPrefix(name, ourPrefix) {
+		if strings.HasPrefix(name, ourPrefix) && !strings.HasPrefix(name, ourPrefix+"scalar.") {
 			return fmt.Sprintf("[%s](#%s)", shortName(name), strings.ToLower(shortName(name))), name
 		}
 		return shortName(name), ""

@@ -53,7 +53,7 @@ func rules() []rule {
 		{path: "pkg/machinename", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
-		{path: "pkg/device/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
+		{path: "pkg/device/protocol", imports: append([]string{"apis/physical", "apis/scalar"}, foundation...), kubernetes: true},
 		{path: "pkg/validation/physicalrules", imports: types, kubernetes: true},
 		{path: "pkg/validation/talosrules", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
 		{path: "generated", imports: []string{"apis"}, kubernetes: true},

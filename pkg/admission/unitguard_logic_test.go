@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
@@ -97,7 +98,7 @@ func TestSafeWhenIsGuardedExceptInIdle(t *testing.T) {
 	for name, edit := range map[string]func(*physical.Unit){
 		"limit":       func(u *physical.Unit) { u.Spec.SafeWhen[0].Below = ptr.To(99.) },
 		"removed":     func(u *physical.Unit) { u.Spec.SafeWhen = nil },
-		"safeWithin":  func(u *physical.Unit) { u.Spec.SafeWithin = &metav1.Duration{Duration: time.Minute} },
+		"safeWithin":  func(u *physical.Unit) { u.Spec.SafeWithin = &scalar.Duration{Duration: time.Minute} },
 		"other nodes": func(u *physical.Unit) { u.Spec.NodeSelector = map[string]string{"a": "b"} },
 	} {
 		t.Run(name, func(t *testing.T) { assertGuarded(t, notIdle, unit, changed(unit, edit), unit) })

@@ -27,6 +27,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
@@ -220,7 +221,7 @@ func controlModule(name, unit string, modules ...string) *physical.ControlModule
 
 func storedUnit(state physical.UnitState) *physical.Unit {
 	return &physical.Unit{ObjectMeta: objectMeta("mixer"), Status: physical.UnitStatus{State: state}, Spec: physical.UnitSpec{
-		UnknownHoldAfter: &metav1.Duration{Duration: time.Minute},
+		UnknownHoldAfter: &scalar.Duration{Duration: time.Minute},
 	}}
 }
 
@@ -234,7 +235,7 @@ func storedControlModule() *physical.ControlModule {
 				Address:         "holding:1",
 				DataType:        physical.DataTypeUint16,
 				Access:          physical.AccessReadWrite,
-				Period:          &metav1.Duration{Duration: time.Second},
+				Period:          &scalar.Duration{Duration: time.Second},
 				HoldValue:       ptr.To("0"),
 				Scaling:         &physical.Scaling{Factor: ptr.To(0.1)},
 				EngineeringUnit: "1/min",
@@ -262,8 +263,8 @@ func storedIOModule() *physical.IOModule {
 			},
 		},
 		Probe: &physical.ProbeSettings{
-			Period:           &metav1.Duration{Duration: 500 * time.Millisecond},
-			Timeout:          &metav1.Duration{Duration: 500 * time.Millisecond},
+			Period:           &scalar.Duration{Duration: 500 * time.Millisecond},
+			Timeout:          &scalar.Duration{Duration: 500 * time.Millisecond},
 			SuccessThreshold: ptr.To(int32(3)),
 		},
 	}}
@@ -351,7 +352,7 @@ func writes() []write {
 		module("inputs reordered", "", reverse),
 		newTag("that only reads", "tag drive/new: new", func(*physical.Tag) {}),
 		newTag("with a hold value", "tag drive/new: new", func(t *physical.Tag) { t.HoldValue = ptr.To("100") }),
-		newTag("with a pulse", "tag drive/new: new", func(t *physical.Tag) { t.Pulse = &metav1.Duration{Duration: time.Second} }),
+		newTag("with a pulse", "tag drive/new: new", func(t *physical.Tag) { t.Pulse = &scalar.Duration{Duration: time.Second} }),
 		newTag("that users write", "tag drive/new: new", func(t *physical.Tag) { t.Access = physical.AccessWrite }),
 		{"ControlModule: new", nil, changed(c, func(c *physical.ControlModule) {
 			c.Name = "new"

@@ -70,7 +70,6 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 			}
 		}
 		info := genericapiserver.NewDefaultAPIGroupInfo(group.name, scheme, parameters, codecs)
-		info.NegotiatedSerializer = spellingCodecs{info.NegotiatedSerializer}
 		info.VersionedResourcesStorageMap[group.version] = stores.Served
 		if err := server.InstallAPIGroup(&info); err != nil {
 			return nil, fmt.Errorf("install API group %s: %w", group.name, err)

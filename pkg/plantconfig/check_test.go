@@ -8,11 +8,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -40,10 +40,10 @@ func TestCheckTag(t *testing.T) {
 		{Name: "model", Address: "holding:30", DataType: v1alpha1.DataTypeString, Count: ptr.To[int32](4)},
 	}
 	slowLine := *modbus.DeepCopy()
-	slowLine.Modbus.RequestDelay = &metav1.Duration{Duration: 500 * time.Millisecond}
+	slowLine.Modbus.RequestDelay = &scalar.Duration{Duration: 500 * time.Millisecond}
 	serialLine := *modbus.DeepCopy()
 	serialLine.Modbus.Framing = v1alpha1.ModbusFramingRTU
-	refreshed := v1alpha1.Tag{Channel: "heat", Access: v1alpha1.AccessReadWrite, RefreshPeriod: &metav1.Duration{Duration: 2 * time.Second}}
+	refreshed := v1alpha1.Tag{Channel: "heat", Access: v1alpha1.AccessReadWrite, RefreshPeriod: &scalar.Duration{Duration: 2 * time.Second}}
 	opcua := opcuaAt("opc.tcp://h")
 	ethernetip := ethernetipAt("tcp://h", "")
 	s7 := v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolS7, S7: &v1alpha1.S7Connection{Endpoint: "tcp://h"}}

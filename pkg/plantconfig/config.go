@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -47,7 +46,7 @@ type Tag struct {
 	Count     *int32               `json:"count,omitempty"`
 	WordOrder v1alpha1.WordOrder   `json:"wordOrder,omitempty"`
 	Access    v1alpha1.Access      `json:"access,omitempty"`
-	Period    *metav1.Duration     `json:"period,omitempty"`
+	Period    *scalar.Duration     `json:"period,omitempty"`
 	Scaling   *v1alpha1.Scaling    `json:"scaling,omitempty"`
 	Unit      string               `json:"unit,omitempty"`
 	HoldValue *string              `json:"holdValue,omitempty"`
@@ -61,8 +60,8 @@ type Tag struct {
 	Description string `json:"description,omitempty"`
 
 	OnDifference  v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
-	RefreshPeriod *metav1.Duration          `json:"refreshPeriod,omitempty"`
-	Pulse         *metav1.Duration          `json:"pulse,omitempty"`
+	RefreshPeriod *scalar.Duration          `json:"refreshPeriod,omitempty"`
+	Pulse         *scalar.Duration          `json:"pulse,omitempty"`
 }
 
 // Module is an IOModule that the Unit uses.
@@ -72,12 +71,13 @@ type Module struct {
 	MonitorOnly bool
 }
 
-// Of returns the effective configuration. It ignores ControlModules of other Units.
+// Of returns the effective configuration. It ignores ControlModules of other Units. Tags, sources and logic have canonical
+// durations, because they go into the config file and into the digest of the hold plan.
 func Of(objects Objects) Config {
 	var c Config
 	if objects.Unit != nil {
 		c.Unit = &objects.Unit.Spec
-		c.Logic = LogicOf(c.Unit)
+		c.Logic = scalar.Canonical(LogicOf(c.Unit))
 	}
 	members := slices.DeleteFunc(slices.Clone(objects.ControlModules), func(controlModule *v1alpha1.ControlModule) bool {
 		return objects.Unit == nil || controlModule.Spec.UnitRef.Name != objects.Unit.Name
@@ -92,8 +92,8 @@ func Of(objects Objects) Config {
 		if controlModule.Spec.MonitorOnly {
 			c.monitorOnly = append(c.monitorOnly, controlModule.Name)
 		}
-		c.Tags = append(c.Tags, tagsOf(controlModule)...)
-		c.Sources = append(c.Sources, SourcesOf(controlModule)...)
+		c.Tags = append(c.Tags, scalar.Canonical(tagsOf(controlModule))...)
+		c.Sources = append(c.Sources, scalar.Canonical(SourcesOf(controlModule))...)
 	}
 	slices.SortStableFunc(c.Tags, func(a, b Tag) int { return strings.Compare(a.ControlModule, b.ControlModule) })
 	slices.SortStableFunc(c.Sources, func(a, b Source) int { return strings.Compare(a.ControlModule, b.ControlModule) })

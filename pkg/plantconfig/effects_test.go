@@ -28,13 +28,13 @@ func filler(seed int64) *randfill.Filler {
 
 // changeEachField gives one field after the other a new value, calls check, and restores the field.
 func changeEachField(f *randfill.Filler, v reflect.Value, path string, check func(path string)) {
-	_, scalar := v.Interface().(json.Marshaler)
+	_, isScalar := v.Interface().(json.Marshaler)
 	switch {
 	case v.Kind() == reflect.Pointer:
 		changeEachField(f, v.Elem(), path, check)
 	case v.Kind() == reflect.Slice:
 		changeEachField(f, v.Index(0), path, check)
-	case v.Kind() == reflect.Struct && !scalar:
+	case v.Kind() == reflect.Struct && !isScalar:
 		for i := range v.NumField() {
 			changeEachField(f, v.Field(i), path+v.Type().Field(i).Name+".", check)
 		}

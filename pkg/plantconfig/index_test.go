@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -267,7 +268,7 @@ func TestSameDevice(t *testing.T) {
 		"the port":       {func(c *v1alpha1.ModbusConnection) { c.Endpoint += ":502" }, true},
 		"another port":   {func(c *v1alpha1.ModbusConnection) { c.Endpoint += ":503" }, false},
 		"the framing":    {func(c *v1alpha1.ModbusConnection) { c.Framing = v1alpha1.ModbusFramingTCP }, true},
-		"no delay":       {func(c *v1alpha1.ModbusConnection) { c.ConnectDelay = &metav1.Duration{} }, true},
+		"no delay":       {func(c *v1alpha1.ModbusConnection) { c.ConnectDelay = &scalar.Duration{} }, true},
 		"other framing":  {func(c *v1alpha1.ModbusConnection) { c.Framing = v1alpha1.ModbusFramingRTU }, false},
 		"another unit":   {func(c *v1alpha1.ModbusConnection) { c.UnitID = ptr.To(int32(2)) }, false},
 	} {

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -30,7 +30,7 @@ type Logic struct {
 	CompleteWhen *v1alpha1.CompleteWhen   `json:"completeWhen,omitempty"`
 	Sequences    *v1alpha1.Sequences      `json:"sequences,omitempty"`
 	SafeWhen     []v1alpha1.TagCondition  `json:"safeWhen,omitempty"`
-	SafeWithin   *metav1.Duration         `json:"safeWithin,omitempty"`
+	SafeWithin   *scalar.Duration         `json:"safeWithin,omitempty"`
 }
 
 // LogicOf returns the logic of a Unit.

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
@@ -152,7 +153,7 @@ func TestReferencesNameEveryTagOfTheLogic(t *testing.T) {
 // Req: E-01, E-02
 func TestDigestCoversAllLogic(t *testing.T) {
 	assert.Empty(t, newVessel(v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{}}).plan().Digest)
-	assert.NotEmpty(t, newVessel(v1alpha1.UnitSpec{SafeWithin: &metav1.Duration{Duration: time.Second}}).plan().Digest)
+	assert.NotEmpty(t, newVessel(v1alpha1.UnitSpec{SafeWithin: &scalar.Duration{Duration: time.Second}}).plan().Digest)
 	for seed := range int64(3) {
 		f := filler(seed)
 		v := newVessel(v1alpha1.UnitSpec{})

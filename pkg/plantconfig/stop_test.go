@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -55,7 +55,7 @@ func (m machine) refusedFields() []string {
 	add("word", "plc", "holding:4", withRole(v1alpha1.TagRoleCommand))
 	add("button", "plc", "holding:5", func(tag *v1alpha1.Tag) {
 		tag.Role = v1alpha1.TagRoleCommand
-		tag.Pulse = &metav1.Duration{Duration: 4 * time.Second}
+		tag.Pulse = &scalar.Duration{Duration: 4 * time.Second}
 	})
 	add("echo", "same-plc", "holding:1", reads)
 	add("state", "plc", "holding:6", reads)
@@ -156,7 +156,7 @@ func TestPulseMustBeAbleToEnd(t *testing.T) {
 		"string":          {v1alpha1.Tag{Address: "holding:0", DataType: v1alpha1.DataTypeString, Count: new(int32(2))}, true},
 	} {
 		tc.tag.Access = v1alpha1.AccessWrite
-		tc.tag.Pulse = &metav1.Duration{Duration: time.Second}
+		tc.tag.Pulse = &scalar.Duration{Duration: time.Second}
 		assert.Equal(t, tc.refused, len(plc.CheckWritten(&tc.tag, nil)) > 0, name)
 	}
 }

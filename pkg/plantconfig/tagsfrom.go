@@ -6,12 +6,12 @@ import (
 	"strconv"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
@@ -28,7 +28,7 @@ type Source struct {
 	IOModule      string           `json:"ioModule"`
 	Channels      []string         `json:"channels"`
 	Prefix        string           `json:"prefix,omitempty"`
-	Period        *metav1.Duration `json:"period,omitempty"`
+	Period        *scalar.Duration `json:"period,omitempty"`
 }
 
 // SourcesOf returns the entries of tagsFrom.

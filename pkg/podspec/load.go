@@ -3,9 +3,8 @@ package podspec
 import (
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
@@ -48,7 +47,7 @@ func RuntimeLoad(config plantconfig.Config, specs map[string]*v1alpha1.IOModuleS
 func ProbeLoad(specs []*v1alpha1.IOModuleSpec, configBytes int) Load {
 	load := Load{Devices: len(specs), ConfigBytes: configBytes}
 	for _, spec := range specs {
-		var period *metav1.Duration
+		var period *scalar.Duration
 		if spec.Probe != nil {
 			period = spec.Probe.Period
 		}
@@ -59,7 +58,7 @@ func ProbeLoad(specs []*v1alpha1.IOModuleSpec, configBytes int) Load {
 }
 
 // periodOf returns a period, or the default if it is missing or impossible.
-func periodOf(period *metav1.Duration) time.Duration {
+func periodOf(period *scalar.Duration) time.Duration {
 	if period == nil || period.Duration < time.Millisecond {
 		return plantconfig.DefaultPeriod
 	}

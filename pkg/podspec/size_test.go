@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
@@ -28,7 +28,7 @@ func runtimeLoad(protocol v1alpha1.Protocol, devices int, tags int32, period tim
 		name := fmt.Sprint("device", i)
 		specs[name] = &v1alpha1.IOModuleSpec{Protocol: protocol, Channels: []v1alpha1.Channel{{Name: "values", Count: &tags}}}
 		config.Sources = append(config.Sources, plantconfig.Source{
-			ControlModule: name, IOModule: name, Channels: []string{"*"}, Period: &metav1.Duration{Duration: period},
+			ControlModule: name, IOModule: name, Channels: []string{"*"}, Period: &scalar.Duration{Duration: period},
 		})
 	}
 	return RuntimeLoad(config, specs, 100*kib)
@@ -36,7 +36,7 @@ func runtimeLoad(protocol v1alpha1.Protocol, devices int, tags int32, period tim
 
 // Req: F-13
 func TestRefreshesCountAsLoad(t *testing.T) {
-	tag := plantconfig.Tag{IOModule: "io", Access: v1alpha1.AccessWrite, RefreshPeriod: &metav1.Duration{Duration: 2 * time.Second}}
+	tag := plantconfig.Tag{IOModule: "io", Access: v1alpha1.AccessWrite, RefreshPeriod: &scalar.Duration{Duration: 2 * time.Second}}
 	specs := map[string]*v1alpha1.IOModuleSpec{"io": {Protocol: v1alpha1.ProtocolModbus}}
 	load := RuntimeLoad(plantconfig.Config{Tags: []plantconfig.Tag{tag, tag, tag}}, specs, 0)
 	assert.InDelta(t, 3, load.ReadsPerSecond, 0.01)
@@ -46,7 +46,7 @@ func TestRefreshesCountAsLoad(t *testing.T) {
 func TestExamplesGetTheirSizes(t *testing.T) {
 	const modbus = v1alpha1.ProtocolModbus
 	probed := func(devices int, period time.Duration) Load {
-		spec := &v1alpha1.IOModuleSpec{Probe: &v1alpha1.ProbeSettings{Period: &metav1.Duration{Duration: period}}}
+		spec := &v1alpha1.IOModuleSpec{Probe: &v1alpha1.ProbeSettings{Period: &scalar.Duration{Duration: period}}}
 		return ProbeLoad(slices.Repeat([]*v1alpha1.IOModuleSpec{spec}, devices), 200*devices)
 	}
 	for name, tc := range map[string]struct {

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
@@ -156,7 +157,7 @@ func createUnit(ctx context.Context, client physicalclient.PhysicalV1alpha1Inter
 	if _, err := client.Units(site).Create(ctx, &v1alpha1.Unit{
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		// The Unit runs without a runtime. Zero prevents a hold for that reason.
-		Spec: v1alpha1.UnitSpec{NodeSelector: map[string]string{"zone": "nowhere"}, UnknownHoldAfter: &metav1.Duration{}},
+		Spec: v1alpha1.UnitSpec{NodeSelector: map[string]string{"zone": "nowhere"}, UnknownHoldAfter: &scalar.Duration{}},
 	}, metav1.CreateOptions{}); err != nil {
 		return err
 	}

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
@@ -124,7 +124,7 @@ func (p *loadedProgram) startDevice(b *testing.B) *v1alpha1.IOModuleSpec {
 }
 
 func (p *loadedProgram) addTags(module string, spec *v1alpha1.IOModuleSpec) {
-	period := &metav1.Duration{Duration: p.period}
+	period := &scalar.Duration{Duration: p.period}
 	tag := func(name, address string) plantconfig.Tag {
 		return plantconfig.Tag{
 			TagKey:   runtimeapi.TagKey{ControlModule: module, Name: name},

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
@@ -90,7 +91,7 @@ func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) *modbust
 		ObjectMeta: metav1.ObjectMeta{Name: "tank"},
 		Spec: v1alpha1.IOModuleSpec{
 			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: device.Endpoint()},
-			FaultTime: &metav1.Duration{Duration: time.Second}, Probe: &v1alpha1.ProbeSettings{SuccessThreshold: new(int32(1))},
+			FaultTime: &scalar.Duration{Duration: time.Second}, Probe: &v1alpha1.ProbeSettings{SuccessThreshold: new(int32(1))},
 		},
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)
@@ -101,7 +102,7 @@ func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) *modbust
 			Spec: v1alpha1.UnitSpec{
 				NodeSelector: map[string]string{"zone": "nowhere"},
 				// No timer may change the status during the test.
-				UnknownHoldAfter: &metav1.Duration{}, SafeWithin: &metav1.Duration{Duration: 10 * time.Minute},
+				UnknownHoldAfter: &scalar.Duration{}, SafeWithin: &scalar.Duration{Duration: 10 * time.Minute},
 			},
 		}, metav1.CreateOptions{})
 		require.NoError(t, err)

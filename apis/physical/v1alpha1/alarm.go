@@ -5,7 +5,8 @@ import "time"
 // MaxSummary is the maximum length of the summary of an alarm, in characters.
 const MaxSummary = 60
 
-// EffectiveDelay returns the delay, or its default. That is not stored, so it follows an edit that replaces limits by in.
+// EffectiveDelay returns the delay, or its default. The server does not store the default, because it depends on
+// whether the alarm has limits or a list of values, and an edit can change that.
 func (a *TagAlarm) EffectiveDelay() time.Duration {
 	switch {
 	case a.Delay != nil:
@@ -29,8 +30,8 @@ func (p AlarmPriority) Rank() int {
 	}
 }
 
-// Shelvable reports whether users may shelve the alarm. Equipment that is not safe stays on the screen, and so does the only sign of the
-// alarms beyond a budget.
+// Shelvable reports whether users may shelve the alarm. NotSafe must stay on the screen. So must TooManyAlarms,
+// because it is the only sign of the alarms that exceed the namespace's limit.
 func (a *Alarm) Shelvable() bool {
 	return a.Spec.Reason != ReasonNotSafe && a.Spec.Reason != ReasonTooManyAlarms
 }

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // DefaultFaultTime is the default of an IOModule's spec.faultTime.
@@ -14,20 +15,20 @@ const DefaultFaultTime = 5 * time.Second
 // SetDefaults_IOModuleSpec gives every IOModule a fault time and probe settings.
 func SetDefaults_IOModuleSpec(spec *IOModuleSpec) {
 	if spec.FaultTime == nil {
-		spec.FaultTime = &metav1.Duration{Duration: DefaultFaultTime}
+		spec.FaultTime = &scalar.Duration{Duration: DefaultFaultTime}
 	}
 	if spec.Probe == nil {
 		spec.Probe = &ProbeSettings{}
 	}
 }
 
-// SetDefaults_ProbeSettings sets period and timeout to 1 s, 3 failures and 2 successes.
+// SetDefaults_ProbeSettings sets period and timeout to 1 s, and the success threshold to 2.
 func SetDefaults_ProbeSettings(probe *ProbeSettings) {
 	if probe.Period == nil {
-		probe.Period = &metav1.Duration{Duration: time.Second}
+		probe.Period = &scalar.Duration{Duration: time.Second}
 	}
 	if probe.Timeout == nil {
-		probe.Timeout = &metav1.Duration{Duration: time.Second}
+		probe.Timeout = &scalar.Duration{Duration: time.Second}
 	}
 	if probe.SuccessThreshold == nil {
 		probe.SuccessThreshold = ptr.To[int32](2)
@@ -71,7 +72,7 @@ func SetDefaults_ControllerSpec(spec *ControllerSpec) {
 func SetDefaults_Tag(tag *Tag) {
 	tag.Access = cmp.Or(tag.Access, AccessRead)
 	if tag.Period == nil {
-		tag.Period = &metav1.Duration{Duration: time.Second}
+		tag.Period = &scalar.Duration{Duration: time.Second}
 	}
 }
 
@@ -89,7 +90,7 @@ func SetDefaults_TagAlarm(alarm *TagAlarm) {
 // SetDefaults_TagSource reads tags every second.
 func SetDefaults_TagSource(source *TagSource) {
 	if source.Period == nil {
-		source.Period = &metav1.Duration{Duration: time.Second}
+		source.Period = &scalar.Duration{Duration: time.Second}
 	}
 }
 
@@ -116,13 +117,13 @@ func SetDefaults_ScanProtocol(protocol *ScanProtocol) {
 // SetDefaults_UnitSpec holds a Unit after 60 s of Unknown.
 func SetDefaults_UnitSpec(spec *UnitSpec) {
 	if spec.UnknownHoldAfter == nil {
-		spec.UnknownHoldAfter = &metav1.Duration{Duration: time.Minute}
+		spec.UnknownHoldAfter = &scalar.Duration{Duration: time.Minute}
 	}
 }
 
 // SetDefaults_DeviceHeartbeat lets a heartbeat stand still for 3 s.
 func SetDefaults_DeviceHeartbeat(heartbeat *DeviceHeartbeat) {
 	if heartbeat.Timeout == nil {
-		heartbeat.Timeout = &metav1.Duration{Duration: 3 * time.Second}
+		heartbeat.Timeout = &scalar.Duration{Duration: 3 * time.Second}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	encoding_binary "encoding/binary"
 	fmt "fmt"
 
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
+
 	io "io"
 	"sort"
 
@@ -10748,7 +10750,7 @@ func (this *DeviceHeartbeat) String() string {
 		`Address:` + fmt.Sprintf("%v", this.Address) + `,`,
 		`Channel:` + fmt.Sprintf("%v", this.Channel) + `,`,
 		`DataType:` + fmt.Sprintf("%v", this.DataType) + `,`,
-		`Timeout:` + strings.Replace(fmt.Sprintf("%v", this.Timeout), "Duration", "v1.Duration", 1) + `,`,
+		`Timeout:` + strings.Replace(fmt.Sprintf("%v", this.Timeout), "Duration", "scalar.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11081,7 +11083,7 @@ func (this *IOModuleSpec) String() string {
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
 		`Heartbeat:` + strings.Replace(this.Heartbeat.String(), "DeviceHeartbeat", "DeviceHeartbeat", 1) + `,`,
 		`S7:` + strings.Replace(this.S7.String(), "S7Connection", "S7Connection", 1) + `,`,
-		`FaultTime:` + strings.Replace(fmt.Sprintf("%v", this.FaultTime), "Duration", "v1.Duration", 1) + `,`,
+		`FaultTime:` + strings.Replace(fmt.Sprintf("%v", this.FaultTime), "Duration", "scalar.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11214,7 +11216,7 @@ func (this *ModbusConnection) String() string {
 		`Endpoint:` + fmt.Sprintf("%v", this.Endpoint) + `,`,
 		`UnitID:` + valueToStringGenerated(this.UnitID) + `,`,
 		`Framing:` + fmt.Sprintf("%v", this.Framing) + `,`,
-		`ConnectDelay:` + strings.Replace(fmt.Sprintf("%v", this.ConnectDelay), "Duration", "v1.Duration", 1) + `,`,
+		`ConnectDelay:` + strings.Replace(fmt.Sprintf("%v", this.ConnectDelay), "Duration", "scalar.Duration", 1) + `,`,
 		`ModbusSettings:` + strings.Replace(strings.Replace(this.ModbusSettings.String(), "ModbusSettings", "ModbusSettings", 1), `&`, ``, 1) + `,`,
 		`}`,
 	}, "")
@@ -11245,7 +11247,7 @@ func (this *ModbusSettings) String() string {
 		`Addressing:` + fmt.Sprintf("%v", this.Addressing) + `,`,
 		`CloseAfterPoll:` + valueToStringGenerated(this.CloseAfterPoll) + `,`,
 		`MaxConnections:` + valueToStringGenerated(this.MaxConnections) + `,`,
-		`RequestDelay:` + strings.Replace(fmt.Sprintf("%v", this.RequestDelay), "Duration", "v1.Duration", 1) + `,`,
+		`RequestDelay:` + strings.Replace(fmt.Sprintf("%v", this.RequestDelay), "Duration", "scalar.Duration", 1) + `,`,
 		`MaxReadRegisters:` + valueToStringGenerated(this.MaxReadRegisters) + `,`,
 		`MaxReadBits:` + valueToStringGenerated(this.MaxReadBits) + `,`,
 		`MaxReadGap:` + valueToStringGenerated(this.MaxReadGap) + `,`,
@@ -11410,8 +11412,8 @@ func (this *ProbeSettings) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&ProbeSettings{`,
-		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "v1.Duration", 1) + `,`,
-		`Timeout:` + strings.Replace(fmt.Sprintf("%v", this.Timeout), "Duration", "v1.Duration", 1) + `,`,
+		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "scalar.Duration", 1) + `,`,
+		`Timeout:` + strings.Replace(fmt.Sprintf("%v", this.Timeout), "Duration", "scalar.Duration", 1) + `,`,
 		`SuccessThreshold:` + valueToStringGenerated(this.SuccessThreshold) + `,`,
 		`}`,
 	}, "")
@@ -11590,7 +11592,7 @@ func (this *Step) String() string {
 	}
 	s := strings.Join([]string{`&Step{`,
 		`Write:` + strings.Replace(this.Write.String(), "WriteStep", "WriteStep", 1) + `,`,
-		`Wait:` + strings.Replace(fmt.Sprintf("%v", this.Wait), "Duration", "v1.Duration", 1) + `,`,
+		`Wait:` + strings.Replace(fmt.Sprintf("%v", this.Wait), "Duration", "scalar.Duration", 1) + `,`,
 		`Until:` + strings.Replace(this.Until.String(), "UntilStep", "UntilStep", 1) + `,`,
 		`}`,
 	}, "")
@@ -11616,7 +11618,7 @@ func (this *Tag) String() string {
 		`Address:` + fmt.Sprintf("%v", this.Address) + `,`,
 		`DataType:` + fmt.Sprintf("%v", this.DataType) + `,`,
 		`Access:` + fmt.Sprintf("%v", this.Access) + `,`,
-		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "v1.Duration", 1) + `,`,
+		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "scalar.Duration", 1) + `,`,
 		`Scaling:` + strings.Replace(this.Scaling.String(), "Scaling", "Scaling", 1) + `,`,
 		`EngineeringUnit:` + fmt.Sprintf("%v", this.EngineeringUnit) + `,`,
 		`HoldValue:` + valueToStringGenerated(this.HoldValue) + `,`,
@@ -11630,9 +11632,9 @@ func (this *Tag) String() string {
 		`Texts:` + mapStringForTexts + `,`,
 		`Alarm:` + strings.Replace(this.Alarm.String(), "TagAlarm", "TagAlarm", 1) + `,`,
 		`OnDifference:` + fmt.Sprintf("%v", this.OnDifference) + `,`,
-		`RefreshPeriod:` + strings.Replace(fmt.Sprintf("%v", this.RefreshPeriod), "Duration", "v1.Duration", 1) + `,`,
+		`RefreshPeriod:` + strings.Replace(fmt.Sprintf("%v", this.RefreshPeriod), "Duration", "scalar.Duration", 1) + `,`,
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
-		`Pulse:` + strings.Replace(fmt.Sprintf("%v", this.Pulse), "Duration", "v1.Duration", 1) + `,`,
+		`Pulse:` + strings.Replace(fmt.Sprintf("%v", this.Pulse), "Duration", "scalar.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11649,7 +11651,7 @@ func (this *TagAlarm) String() string {
 	s := strings.Join([]string{`&TagAlarm{`,
 		`Low:` + valueToStringGenerated(this.Low) + `,`,
 		`High:` + valueToStringGenerated(this.High) + `,`,
-		`Delay:` + strings.Replace(fmt.Sprintf("%v", this.Delay), "Duration", "v1.Duration", 1) + `,`,
+		`Delay:` + strings.Replace(fmt.Sprintf("%v", this.Delay), "Duration", "scalar.Duration", 1) + `,`,
 		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
 		`Instruction:` + fmt.Sprintf("%v", this.Instruction) + `,`,
 		`When:` + fmt.Sprintf("%v", this.When) + `,`,
@@ -11694,7 +11696,7 @@ func (this *TagCondition) String() string {
 		`In:` + fmt.Sprintf("%v", this.In) + `,`,
 		`Above:` + valueToStringGenerated(this.Above) + `,`,
 		`Below:` + valueToStringGenerated(this.Below) + `,`,
-		`For:` + strings.Replace(fmt.Sprintf("%v", this.For), "Duration", "v1.Duration", 1) + `,`,
+		`For:` + strings.Replace(fmt.Sprintf("%v", this.For), "Duration", "scalar.Duration", 1) + `,`,
 		`AboveParameter:` + fmt.Sprintf("%v", this.AboveParameter) + `,`,
 		`BelowParameter:` + fmt.Sprintf("%v", this.BelowParameter) + `,`,
 		`AboveTag:` + fmt.Sprintf("%v", this.AboveTag) + `,`,
@@ -11749,7 +11751,7 @@ func (this *TagSource) String() string {
 		`IOModuleRef:` + strings.Replace(strings.Replace(this.IOModuleRef.String(), "IOModuleReference", "IOModuleReference", 1), `&`, ``, 1) + `,`,
 		`Channels:` + fmt.Sprintf("%v", this.Channels) + `,`,
 		`Prefix:` + fmt.Sprintf("%v", this.Prefix) + `,`,
-		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "v1.Duration", 1) + `,`,
+		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "scalar.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -12128,7 +12130,7 @@ func (this *UnitSpec) String() string {
 	mapStringForNodeSelector += "}"
 	s := strings.Join([]string{`&UnitSpec{`,
 		`NodeSelector:` + mapStringForNodeSelector + `,`,
-		`UnknownHoldAfter:` + strings.Replace(fmt.Sprintf("%v", this.UnknownHoldAfter), "Duration", "v1.Duration", 1) + `,`,
+		`UnknownHoldAfter:` + strings.Replace(fmt.Sprintf("%v", this.UnknownHoldAfter), "Duration", "scalar.Duration", 1) + `,`,
 		`Metrics:` + strings.Replace(this.Metrics.String(), "UnitMetrics", "UnitMetrics", 1) + `,`,
 		`KeyValues:` + fmt.Sprintf("%v", this.KeyValues) + `,`,
 		`Interlocks:` + repeatedStringForInterlocks + `,`,
@@ -12136,7 +12138,7 @@ func (this *UnitSpec) String() string {
 		`Sequences:` + strings.Replace(this.Sequences.String(), "Sequences", "Sequences", 1) + `,`,
 		`Publish:` + strings.Replace(this.Publish.String(), "UnitPublish", "UnitPublish", 1) + `,`,
 		`SafeWhen:` + repeatedStringForSafeWhen + `,`,
-		`SafeWithin:` + strings.Replace(fmt.Sprintf("%v", this.SafeWithin), "Duration", "v1.Duration", 1) + `,`,
+		`SafeWithin:` + strings.Replace(fmt.Sprintf("%v", this.SafeWithin), "Duration", "scalar.Duration", 1) + `,`,
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
 		`Parameters:` + repeatedStringForParameters + `,`,
 		`HoldPriority:` + fmt.Sprintf("%v", this.HoldPriority) + `,`,
@@ -12269,7 +12271,7 @@ func (this *UntilStep) String() string {
 	}
 	s := strings.Join([]string{`&UntilStep{`,
 		`TagCondition:` + strings.Replace(strings.Replace(this.TagCondition.String(), "TagCondition", "TagCondition", 1), `&`, ``, 1) + `,`,
-		`Timeout:` + strings.Replace(fmt.Sprintf("%v", this.Timeout), "Duration", "v1.Duration", 1) + `,`,
+		`Timeout:` + strings.Replace(fmt.Sprintf("%v", this.Timeout), "Duration", "scalar.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -17416,7 +17418,7 @@ func (m *DeviceHeartbeat) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Timeout == nil {
-				m.Timeout = &v1.Duration{}
+				m.Timeout = &scalar.Duration{}
 			}
 			if err := m.Timeout.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -21213,7 +21215,7 @@ func (m *IOModuleSpec) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.FaultTime == nil {
-				m.FaultTime = &v1.Duration{}
+				m.FaultTime = &scalar.Duration{}
 			}
 			if err := m.FaultTime.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -23119,7 +23121,7 @@ func (m *ModbusConnection) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.ConnectDelay == nil {
-				m.ConnectDelay = &v1.Duration{}
+				m.ConnectDelay = &scalar.Duration{}
 			}
 			if err := m.ConnectDelay.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -23445,7 +23447,7 @@ func (m *ModbusSettings) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.RequestDelay == nil {
-				m.RequestDelay = &v1.Duration{}
+				m.RequestDelay = &scalar.Duration{}
 			}
 			if err := m.RequestDelay.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -25672,7 +25674,7 @@ func (m *ProbeSettings) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Period == nil {
-				m.Period = &v1.Duration{}
+				m.Period = &scalar.Duration{}
 			}
 			if err := m.Period.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -25708,7 +25710,7 @@ func (m *ProbeSettings) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Timeout == nil {
-				m.Timeout = &v1.Duration{}
+				m.Timeout = &scalar.Duration{}
 			}
 			if err := m.Timeout.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -27499,7 +27501,7 @@ func (m *Step) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Wait == nil {
-				m.Wait = &v1.Duration{}
+				m.Wait = &scalar.Duration{}
 			}
 			if err := m.Wait.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -27782,7 +27784,7 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Period == nil {
-				m.Period = &v1.Duration{}
+				m.Period = &scalar.Duration{}
 			}
 			if err := m.Period.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -28330,7 +28332,7 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.RefreshPeriod == nil {
-				m.RefreshPeriod = &v1.Duration{}
+				m.RefreshPeriod = &scalar.Duration{}
 			}
 			if err := m.RefreshPeriod.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -28398,7 +28400,7 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Pulse == nil {
-				m.Pulse = &v1.Duration{}
+				m.Pulse = &scalar.Duration{}
 			}
 			if err := m.Pulse.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -28508,7 +28510,7 @@ func (m *TagAlarm) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Delay == nil {
-				m.Delay = &v1.Duration{}
+				m.Delay = &scalar.Duration{}
 			}
 			if err := m.Delay.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -29178,7 +29180,7 @@ func (m *TagCondition) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.For == nil {
-				m.For = &v1.Duration{}
+				m.For = &scalar.Duration{}
 			}
 			if err := m.For.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -29906,7 +29908,7 @@ func (m *TagSource) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Period == nil {
-				m.Period = &v1.Duration{}
+				m.Period = &scalar.Duration{}
 			}
 			if err := m.Period.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -34506,7 +34508,7 @@ func (m *UnitSpec) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.UnknownHoldAfter == nil {
-				m.UnknownHoldAfter = &v1.Duration{}
+				m.UnknownHoldAfter = &scalar.Duration{}
 			}
 			if err := m.UnknownHoldAfter.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -34786,7 +34788,7 @@ func (m *UnitSpec) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.SafeWithin == nil {
-				m.SafeWithin = &v1.Duration{}
+				m.SafeWithin = &scalar.Duration{}
 			}
 			if err := m.SafeWithin.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -36320,7 +36322,7 @@ func (m *UntilStep) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Timeout == nil {
-				m.Timeout = &v1.Duration{}
+				m.Timeout = &scalar.Duration{}
 			}
 			if err := m.Timeout.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err

@@ -33,5 +33,6 @@ func (c UnitHoldCause) ByDevice() bool { return c.Cause == HoldCauseDevice || c.
 
 // SameAs reports whether a hold lists two causes as one.
 func (c UnitHoldCause) SameAs(other UnitHoldCause) bool {
-	return c.Cause == other.Cause && c.Object == other.Object && c.ByDevice() == other.ByDevice()
+	sameSource := c.Cause == other.Cause && c.Object == other.Object
+	return sameSource && c.ByDevice() == other.ByDevice()
 }

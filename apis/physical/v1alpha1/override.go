@@ -44,7 +44,7 @@ func (u *Unit) SafeWhenTags() []string {
 	return tags
 }
 
-// OwedStops returns the names of the IOModules that are owed a stop.
+// OwedStops returns the names of the IOModules that missed a stop while they were out of service, and must still get it.
 func (s *UnitStatus) OwedStops() []string {
 	var names []string
 	for _, device := range s.OutOfService {
@@ -67,7 +67,9 @@ func (m *IOModule) OutOfServiceAt(now time.Time) *TimedOverride {
 
 func activeOverride(overrides []TimedOverride, kind OverrideType, subject string, now time.Time) *TimedOverride {
 	for i := range overrides {
-		if o := &overrides[i]; o.Type == kind && o.Subject == subject && o.ActiveAt(now) {
+		o := &overrides[i]
+		matches := o.Type == kind && o.Subject == subject
+		if matches && o.ActiveAt(now) {
 			return o
 		}
 	}

@@ -13,7 +13,8 @@ func PublishQueueBytes(size string) int64 {
 	// The field is not a resource.Quantity, whose decoder computes all digits of a value such as 1e-2000000000.
 	number, hasUnit := strings.CutSuffix(size, "Mi")
 	mebibytes, err := strconv.ParseUint(number, 10, 16)
-	if !hasUnit || err != nil || mebibytes > maxPublishQueueMiB {
+	wellFormed := hasUnit && err == nil
+	if !wellFormed || mebibytes > maxPublishQueueMiB {
 		return 0
 	}
 	return int64(mebibytes) << 20

@@ -64,18 +64,19 @@ func (s UnitState) Sequence() SequenceName {
 
 // EndsWithHoldValues reports whether hold values follow the sequence.
 func (n SequenceName) EndsWithHoldValues() bool {
-	return n == SequenceHold || n == SequenceStop || n == SequenceAbort || n == SequenceComplete
+	return n.Stops() || n == SequenceComplete
 }
 
 // Stops reports whether the sequence is hold, stop or abort. These start nothing, so any runtime may repeat them.
 func (n SequenceName) Stops() bool {
-	return n == SequenceHold || n == SequenceStop || n == SequenceAbort
+	return slices.Contains([]SequenceName{SequenceHold, SequenceStop, SequenceAbort}, n)
 }
 
 // Steps returns the steps that run for a sequence before the hold values: a missing hold or complete uses stop. s may be nil.
 func (s *Sequences) Steps(name SequenceName) []Step {
 	steps := s.Declared(name)
-	if len(steps) == 0 && (name == SequenceHold || name == SequenceComplete) {
+	defaultsToStop := name == SequenceHold || name == SequenceComplete
+	if len(steps) == 0 && defaultsToStop {
 		return s.Declared(SequenceStop)
 	}
 	return steps
@@ -144,7 +145,7 @@ func (s *Step) Describe() string {
 	}
 }
 
-// Comparisons returns the condition's own comparison, and those of and.
+// Comparisons returns the condition's own comparison, and those in its field "and".
 func (c *TagCondition) Comparisons() []TagComparison {
 	own := TagComparison{
 		Tag: c.Tag, In: c.In, Above: c.Above, Below: c.Below,
@@ -192,7 +193,8 @@ func (c TagComparison) LimitTag() string { return cmp.Or(c.AboveTag, c.BelowTag)
 
 // IsAbove reports whether the value must be greater than a limit.
 func (c TagComparison) IsAbove() bool {
-	return c.Above != nil || c.AboveParameter != "" || c.AboveTag != ""
+	aboveVariable := c.AboveParameter != "" || c.AboveTag != ""
+	return c.Above != nil || aboveVariable
 }
 
 // Describe returns a text such as "above 90" or "below parameter size".

@@ -67,7 +67,7 @@ type ControllerSpec struct {
 	// Not together with nodeName or machineRef.
 	// +optional
 	// +k8s:optional
-	Simulation bool `json:"simulation,omitempty" protobuf:"varint,3,opt,name=simulation"`
+	Simulation bool `json:"simulation" protobuf:"varint,3,opt,name=simulation"`
 	// Source of a simulation Controller's heartbeat: Managed (default; the server),
 	// External (a simulator patches status.lastAlive) or Suspended (none, for drills).
 	// +optional

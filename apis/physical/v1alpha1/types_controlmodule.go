@@ -2,6 +2,8 @@ package v1alpha1
 
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // +genclient
@@ -69,7 +71,7 @@ type ControlModuleSpec struct {
 	// can use them. A device that only such ControlModules use neither holds the Unit nor blocks a start.
 	// +optional
 	// +k8s:optional
-	MonitorOnly bool `json:"monitorOnly,omitempty" protobuf:"varint,5,opt,name=monitorOnly"`
+	MonitorOnly bool `json:"monitorOnly" protobuf:"varint,5,opt,name=monitorOnly"`
 }
 
 // TagSource makes a read-only tag of each channel that an IOModule or its profile declares and that matches a pattern.
@@ -92,7 +94,7 @@ type TagSource struct {
 	// Time between two reads, 100ms to 1h. Default 1s.
 	// +optional
 	// +k8s:optional
-	Period *metav1.Duration `json:"period,omitempty" protobuf:"bytes,4,opt,name=period"`
+	Period *scalar.Duration `json:"period,omitempty" protobuf:"bytes,4,opt,name=period"`
 }
 
 // UnitReference names a Unit in the same namespace.
@@ -140,7 +142,7 @@ type Tag struct {
 	// Time between two reads, 100ms to 1h. Default 1s.
 	// +optional
 	// +k8s:optional
-	Period *metav1.Duration `json:"period,omitempty" protobuf:"bytes,6,opt,name=period"`
+	Period *scalar.Duration `json:"period,omitempty" protobuf:"bytes,6,opt,name=period"`
 	// Converts the raw value to engineering units.
 	// +optional
 	// +k8s:optional
@@ -213,7 +215,7 @@ type Tag struct {
 	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.
 	// +optional
 	// +k8s:optional
-	RefreshPeriod *metav1.Duration `json:"refreshPeriod,omitempty" protobuf:"bytes,20,opt,name=refreshPeriod"`
+	RefreshPeriod *scalar.Duration `json:"refreshPeriod,omitempty" protobuf:"bytes,20,opt,name=refreshPeriod"`
 	// What the value means, at most 256 characters. Default: the description of its channel.
 	// +optional
 	// +k8s:optional
@@ -222,7 +224,7 @@ type Tag struct {
 	// Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.
 	// +optional
 	// +k8s:optional
-	Pulse *metav1.Duration `json:"pulse,omitempty" protobuf:"bytes,22,opt,name=pulse"`
+	Pulse *scalar.Duration `json:"pulse,omitempty" protobuf:"bytes,22,opt,name=pulse"`
 }
 
 // TagRole is what a writable tag is for the equipment.
@@ -231,12 +233,13 @@ type Tag struct {
 type TagRole string
 
 const (
-	// TagRoleOutput: a level that the Unit owns, such as a valve. It needs a holdValue. If it loses its value in a run, the Unit is held.
+	// TagRoleOutput: a lasting value that the Unit controls, such as the position of a valve. It needs a holdValue.
+	// If the device loses the value in a run, the Unit is held.
 	TagRoleOutput TagRole = "Output"
-	// TagRoleSetpoint: a level that may stay while the Unit holds. Users can also write it in Idle and Held.
+	// TagRoleSetpoint: a lasting value that may stay while the Unit holds. Users can also write it in Idle and Held.
 	TagRoleSetpoint TagRole = "Setpoint"
-	// TagRoleCommand: an event for the device, such as a button or a command word. It is never compared. The Unit needs safeWhen,
-	// and a stop sequence that writes a Command.
+	// TagRoleCommand: an event for the device, such as a button or a command word. The runtime does not verify it.
+	// The Unit needs safeWhen, and a stop sequence that writes a Command.
 	TagRoleCommand TagRole = "Command"
 	// TagRoleWatchdog: the runtime writes a changing value in each period while it supervises the device. Nothing else writes it.
 	// It needs dataType bool or an integer, and no scaling.
@@ -249,7 +252,8 @@ const (
 type DifferencePolicy string
 
 const (
-	// DifferenceRewrite: an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm. Both block a start.
+	// DifferenceRewrite: an Output that differs holds a running Unit, and gets its hold value again.
+	// A Setpoint that differs raises an alarm. Both block a start.
 	DifferenceRewrite DifferencePolicy = "Rewrite"
 	// DifferenceReport: only raise an alarm.
 	DifferenceReport DifferencePolicy = "Report"
@@ -258,7 +262,7 @@ const (
 )
 
 // TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number.
-// Set in for a fault bit or a status word.
+// Set the field "in" for a fault bit or a status word.
 type TagAlarm struct {
 	// Lowest normal value in engineering units.
 	// +optional
@@ -269,10 +273,10 @@ type TagAlarm struct {
 	// +k8s:optional
 	High *float64 `json:"high,omitempty" protobuf:"fixed64,2,opt,name=high"`
 	// How long the value must be outside the limits before the alarm begins, and inside before it ends,
-	// 0s to 1h. Default 10s, and 0s with in.
+	// 0s to 1h. Default 10s, and 0s for an alarm with the field "in".
 	// +optional
 	// +k8s:optional
-	Delay *metav1.Duration `json:"delay,omitempty" protobuf:"bytes,3,opt,name=delay"`
+	Delay *scalar.Duration `json:"delay,omitempty" protobuf:"bytes,3,opt,name=delay"`
 	// How soon the operator must act: High, Medium or Low (default).
 	// +optional
 	// +k8s:optional

@@ -2,6 +2,8 @@ package v1alpha1
 
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // +genclient
@@ -125,16 +127,16 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,13,opt,name=description"`
-	// Value that the program of the device keeps changing. While it stands still, the device is halted: it holds its Units,
-	// and its values prove nothing.
+	// Value that the program of the device keeps changing. While the value does not change, the device counts as halted:
+	// its Units are held, and its values cannot confirm a safe state.
 	// +optional
 	// +k8s:optional
 	Heartbeat *DeviceHeartbeat `json:"heartbeat,omitempty" protobuf:"bytes,14,opt,name=heartbeat"`
-	// How long the device may be away. It has failed when its requests have failed without a break for this
+	// How long the device may be unreachable. It has failed when its requests have failed without a break for this
 	// long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.
 	// +optional
 	// +k8s:optional
-	FaultTime *metav1.Duration `json:"faultTime,omitempty" protobuf:"bytes,16,opt,name=faultTime"`
+	FaultTime *scalar.Duration `json:"faultTime,omitempty" protobuf:"bytes,16,opt,name=faultTime"`
 }
 
 // DeviceHeartbeat is a counter or a toggling bit in a device. Set either address or channel.
@@ -153,10 +155,10 @@ type DeviceHeartbeat struct {
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,3,opt,name=dataType,casttype=DataType"`
-	// How long the value may stand still, 1s to 1m. Default 3s.
+	// How long the value may stay unchanged, 1s to 1m. Default 3s.
 	// +optional
 	// +k8s:optional
-	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,4,opt,name=timeout"`
+	Timeout *scalar.Duration `json:"timeout,omitempty" protobuf:"bytes,4,opt,name=timeout"`
 }
 
 // DeviceProfileReference names a DeviceProfile in the same namespace.
@@ -250,8 +252,8 @@ type ModbusConnection struct {
 	// ready earlier. At most 10s. Default 0s.
 	// +optional
 	// +k8s:optional
-	ConnectDelay *metav1.Duration `json:"connectDelay,omitempty" protobuf:"bytes,4,opt,name=connectDelay"`
-	// Settings of the device's model. Each replaces that of the IOModule's profile.
+	ConnectDelay *scalar.Duration `json:"connectDelay,omitempty" protobuf:"bytes,4,opt,name=connectDelay"`
+	// Settings of the device's model. Each replaces the same setting of the IOModule's profile.
 	ModbusSettings `json:",inline" protobuf:"bytes,5,opt,name=modbusSettings"`
 }
 
@@ -288,7 +290,7 @@ type ModbusSettings struct {
 	// without it. At most 1s. Default 0s.
 	// +optional
 	// +k8s:optional
-	RequestDelay *metav1.Duration `json:"requestDelay,omitempty" protobuf:"bytes,5,opt,name=requestDelay"`
+	RequestDelay *scalar.Duration `json:"requestDelay,omitempty" protobuf:"bytes,5,opt,name=requestDelay"`
 	// Largest number of registers in one read request (1 to 125). Default 125.
 	// +optional
 	// +k8s:optional
@@ -455,7 +457,7 @@ type OPCUAConnection struct {
 	Endpoint string `json:"endpoint" protobuf:"bytes,1,opt,name=endpoint"`
 	// Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or
 	// Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it
-	// must trust the client certificate: a lasting one for each namespace, or
+	// must trust the client certificate: the one that fieldplane keeps for the namespace, or
 	// opcua-application.pem of the Secret fieldplane-device-credentials if that exists.
 	// +optional
 	// +k8s:optional
@@ -485,7 +487,7 @@ type OPCUAConnection struct {
 	// Allow a password with security policy None. The password is then sent in clear text.
 	// +optional
 	// +k8s:optional
-	AllowInsecureAuth bool `json:"allowInsecureAuth,omitempty" protobuf:"varint,7,opt,name=allowInsecureAuth"`
+	AllowInsecureAuth bool `json:"allowInsecureAuth" protobuf:"varint,7,opt,name=allowInsecureAuth"`
 	// SHA-1 or SHA-256 thumbprint (hex) of the only server certificate to trust.
 	// +optional
 	// +k8s:optional
@@ -727,11 +729,11 @@ type ProbeSettings struct {
 	// Time between two checks, 250ms to 60s. Default 1s.
 	// +optional
 	// +k8s:optional
-	Period *metav1.Duration `json:"period,omitempty" protobuf:"bytes,1,opt,name=period"`
+	Period *scalar.Duration `json:"period,omitempty" protobuf:"bytes,1,opt,name=period"`
 	// Time within which the device must respond, 50ms to 30s. Default 1s.
 	// +optional
 	// +k8s:optional
-	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
+	Timeout *scalar.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
 	// Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.
 	// +optional
 	// +k8s:optional

@@ -10,11 +10,12 @@ import (
 type OverrideType string
 
 const (
-	// OverrideBypass: a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen. An edit of it ends the bypass.
+	// OverrideBypass: a Unit ignores a broken sensor. The subject is an interlock, or a tag of safeWhen.
+	// An edit of the subject ends the bypass.
 	OverrideBypass OverrideType = "Bypass"
 	// OverrideUnlock: a user may make guarded edits of a Unit and its parts in every state. The subject is that user.
 	OverrideUnlock OverrideType = "Unlock"
-	// OverrideOutOfService: Units start nothing at an IOModule, and its failure holds none. It has no subject.
+	// OverrideOutOfService: Units start nothing at an IOModule, and its failure holds no Unit. It has no subject.
 	OverrideOutOfService OverrideType = "OutOfService"
 )
 
@@ -75,16 +76,16 @@ type OverrideRequestSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=512
 	Subject string `json:"subject,omitempty" protobuf:"bytes,2,opt,name=subject"`
-	// How long it lasts, from now, 1s to 168h.
+	// How long the override lasts, from now, 1s to 168h.
 	// +optional
 	// +k8s:optional
 	Duration *metav1.Duration `json:"duration,omitempty" protobuf:"bytes,3,opt,name=duration"`
-	// Why it is needed, at most 1024 characters. All users who can read the object see it.
+	// Why the override is needed, at most 1024 characters. All users who can read the object see it.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,4,opt,name=reason"`
-	// End it now. An Unlock without a subject ends all unlocks of the Unit.
+	// End the override now. An Unlock without a subject ends all unlocks of the Unit.
 	// +optional
 	// +k8s:optional
 	End bool `json:"end,omitempty" protobuf:"varint,5,opt,name=end"`

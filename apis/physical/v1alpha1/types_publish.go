@@ -50,7 +50,7 @@ type UnitPublish struct {
 	// Adds the device's time stamp to each value that has one, as sourceTime. OPC UA devices have time stamps.
 	// +optional
 	// +k8s:optional
-	IncludeSourceTime bool `json:"includeSourceTime,omitempty" protobuf:"varint,10,opt,name=includeSourceTime"`
+	IncludeSourceTime bool `json:"includeSourceTime" protobuf:"varint,10,opt,name=includeSourceTime"`
 	// Topic of all values, only for JSON. Set it for a broker that demands its own, such as "v1/devices/me/telemetry".
 	// +optional
 	// +k8s:optional

@@ -1,6 +1,10 @@
 package v1alpha1
 
-import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
+)
 
 // TagCondition compares the value of a tag. Set exactly one of in, above, below, aboveParameter, belowParameter, aboveTag and belowTag.
 type TagCondition struct {
@@ -25,7 +29,7 @@ type TagCondition struct {
 	// How long all comparisons must be true together, at most 24h. Default 0s.
 	// +optional
 	// +k8s:optional
-	For *metav1.Duration `json:"for,omitempty" protobuf:"bytes,6,opt,name=for"`
+	For *scalar.Duration `json:"for,omitempty" protobuf:"bytes,6,opt,name=for"`
 	// The value is greater than this parameter of the run.
 	// +optional
 	// +k8s:optional
@@ -111,7 +115,7 @@ const (
 	CounterBatch CounterKind = "Batch"
 )
 
-// RunCount is what the counter of completeWhen has counted in a run. It outlives runtimes and servers.
+// RunCount is what the counter of completeWhen has counted in a run. It survives restarts of the runtime and the server.
 type RunCount struct {
 	// The counter, as CONTROLMODULE/TAG.
 	// +required
@@ -192,7 +196,7 @@ type Interlock struct {
 	// RESTART or START. It needs armed Running and a reset sequence.
 	// +optional
 	// +k8s:optional
-	NeedsReset bool `json:"needsReset,omitempty" protobuf:"varint,8,opt,name=needsReset"`
+	NeedsReset bool `json:"needsReset" protobuf:"varint,8,opt,name=needsReset"`
 }
 
 // InterlockArming defines when an interlock is checked.
@@ -276,7 +280,7 @@ type Step struct {
 	// Waits for this long, at most 1h.
 	// +optional
 	// +k8s:optional
-	Wait *metav1.Duration `json:"wait,omitempty" protobuf:"bytes,2,opt,name=wait"`
+	Wait *scalar.Duration `json:"wait,omitempty" protobuf:"bytes,2,opt,name=wait"`
 	// Waits until a condition is true. Only good values that were read after the step began count.
 	// +optional
 	// +k8s:optional
@@ -305,7 +309,7 @@ type UntilStep struct {
 	TagCondition `json:",inline" protobuf:"bytes,1,opt,name=tagCondition"`
 	// How long the step may wait before the sequence fails, at most 1h.
 	// +required
-	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
+	Timeout *scalar.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
 }
 
 // SequenceName is the name of a field of spec.sequences.

@@ -74,7 +74,7 @@ type UnitTags struct {
 	// +optional
 	// +k8s:optional
 	RemainingItemCount int64 `json:"remainingItemCount,omitempty" protobuf:"varint,7,opt,name=remainingItemCount"`
-	// Time, by the runtime's clock, at which all values that the watch has sent were current. A steady value is not sent again,
+	// Time, by the runtime's clock, at which all values that the watch has sent were current. An unchanged value is not sent again,
 	// so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.
 	// +optional
 	// +k8s:optional

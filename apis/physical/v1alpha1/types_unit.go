@@ -3,6 +3,8 @@ package v1alpha1
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // +genclient
@@ -51,7 +53,7 @@ type UnitSpec struct {
 	// before the server holds the Unit. Default 60s; 0 means never.
 	// +optional
 	// +k8s:optional
-	UnknownHoldAfter *metav1.Duration `json:"unknownHoldAfter,omitempty" protobuf:"bytes,3,opt,name=unknownHoldAfter"`
+	UnknownHoldAfter *scalar.Duration `json:"unknownHoldAfter,omitempty" protobuf:"bytes,3,opt,name=unknownHoldAfter"`
 	// Publishes the values of tags in the format of Prometheus. By default none.
 	// +optional
 	// +k8s:optional
@@ -98,7 +100,7 @@ type UnitSpec struct {
 	// After it, the stop has failed. 1s to 10m, default 10s.
 	// +optional
 	// +k8s:optional
-	SafeWithin *metav1.Duration `json:"safeWithin,omitempty" protobuf:"bytes,13,opt,name=safeWithin"`
+	SafeWithin *scalar.Duration `json:"safeWithin,omitempty" protobuf:"bytes,13,opt,name=safeWithin"`
 	// What the Unit is, in the words of the operators, at most 256 characters.
 	// +optional
 	// +k8s:optional
@@ -272,7 +274,7 @@ type UnitStatus struct {
 	// +k8s:maxItems=64
 	Interlocks []TrippedInterlock `json:"interlocks,omitempty" protobuf:"bytes,16,rep,name=interlocks"`
 	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states.
-	// At most 32; those that no override ignores come first. A command reads the permissive again, so it can find more.
+	// At most 32; those that no override ignores come first. A command reads the interlocks again, so it can find more.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -304,7 +306,8 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=96
 	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,22,rep,name=timedOverrides"`
-	// Devices that the Unit writes and that are out of service. A device stays listed while it is owed a stop, also in service.
+	// Devices that the Unit writes and that are out of service. A device that has missed a stop stays listed until it
+	// gets that stop, even if it is back in service.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -354,14 +357,15 @@ type UnitRun struct {
 
 // ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.
 type ManualRun struct {
-	// Id of the command that began it.
+	// Id of the command that began the manual run.
 	// +required
 	// +k8s:required
 	CommandID string `json:"commandID" protobuf:"bytes,1,opt,name=commandID"`
 	// When the Unit is held, unless something else holds it first.
 	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
-	// Interlocks with allows, and completeWhen, that were true at the beginning and have not cleared since. They hold nothing.
+	// Conditions that were true when the manual run began, and have not cleared since. They do not hold the Unit.
+	// Only completeWhen and interlocks with the field "allows" can be tolerated.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -369,7 +373,8 @@ type ManualRun struct {
 	Tolerated []string `json:"tolerated,omitempty" protobuf:"bytes,3,rep,name=tolerated"`
 }
 
-// UnitStop is what the server knows about the stop of a Unit. It outlives runtimes and servers.
+// UnitStop is what the server knows about the stop of a Unit.
+// It survives restarts of the runtime and the server.
 type UnitStop struct {
 	// Last result of the stop. Absent while it has none. Only the condition SafeState shows whether the equipment is safe now.
 	// +optional
@@ -389,13 +394,14 @@ type UnitStop struct {
 	ClearUnconfirmed bool `json:"clearUnconfirmed,omitempty" protobuf:"varint,4,opt,name=clearUnconfirmed"`
 }
 
-// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service. It outlives runtimes and servers.
+// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service.
+// It survives restarts of the runtime and the server.
 type DeviceOutOfService struct {
 	// Name of the IOModule.
 	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-	// State of the stop that the device has missed. Absent if it is owed none, so that people can work there undisturbed.
+	// State of the stop that the device has missed. Absent if it has missed none. The runtime then writes nothing to it.
 	// +optional
 	// +k8s:optional
 	OwedStop OwedStopState `json:"owedStop,omitempty" protobuf:"bytes,2,opt,name=owedStop,casttype=OwedStopState"`
@@ -437,16 +443,16 @@ const (
 	ClearNeedsOverride ClearAcceptance = "NeedsOverride"
 )
 
-// FailedStop is the latch of equipment that did not stop. The watchdogs stay stopped until CLEAR.
+// FailedStop records that equipment did not stop. It is a latch: the runtime feeds no watchdog until a user sends CLEAR.
 type FailedStop struct {
 	// Id that the runtime gave the latch.
 	// +required
 	// +k8s:required
 	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
-	// When the server stored it.
+	// When the server stored the latch.
 	// +required
 	DetectedAt metav1.Time `json:"detectedAt" protobuf:"bytes,2,opt,name=detectedAt"`
-	// Tag that showed it, as CONTROLMODULE/TAG.
+	// Tag that showed the failure, as CONTROLMODULE/TAG.
 	// +optional
 	// +k8s:optional
 	Tag string `json:"tag,omitempty" protobuf:"bytes,3,opt,name=tag"`
@@ -519,7 +525,7 @@ const (
 	HoldCauseOutput HoldCause = "Output"
 	// HoldCauseManual: a manual run has reached its end. The object is until, or completeWhen.
 	HoldCauseManual HoldCause = "Manual"
-	// HoldCauseSystem: fieldplane cannot vouch for the run. The object is runtime, supervision, outputs, holdPlan or store.
+	// HoldCauseSystem: fieldplane could not supervise the run. The object is runtime, supervision, outputs, holdPlan or store.
 	HoldCauseSystem HoldCause = "System"
 )
 
@@ -567,7 +573,7 @@ type UnitHoldCause struct {
 	// +optional
 	// +k8s:optional
 	Simultaneous bool `json:"simultaneous,omitempty" protobuf:"varint,6,opt,name=simultaneous"`
-	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. If its condition trips it too, that is another cause.
+	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. A trip by the condition is a separate cause.
 	// +optional
 	// +k8s:optional
 	BlindTag string `json:"blindTag,omitempty" protobuf:"bytes,7,opt,name=blindTag"`

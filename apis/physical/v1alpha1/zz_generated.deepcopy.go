@@ -6,6 +6,7 @@
 package v1alpha1
 
 import (
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	runtime "k8s.io/apimachinery/pkg/runtime"
 )
@@ -714,7 +715,7 @@ func (in *DeviceHeartbeat) DeepCopyInto(out *DeviceHeartbeat) {
 	*out = *in
 	if in.Timeout != nil {
 		in, out := &in.Timeout, &out.Timeout
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	return
@@ -1336,7 +1337,7 @@ func (in *IOModuleSpec) DeepCopyInto(out *IOModuleSpec) {
 	}
 	if in.FaultTime != nil {
 		in, out := &in.FaultTime, &out.FaultTime
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	return
@@ -1551,7 +1552,7 @@ func (in *ModbusConnection) DeepCopyInto(out *ModbusConnection) {
 	}
 	if in.ConnectDelay != nil {
 		in, out := &in.ConnectDelay, &out.ConnectDelay
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	in.ModbusSettings.DeepCopyInto(&out.ModbusSettings)
@@ -1604,7 +1605,7 @@ func (in *ModbusSettings) DeepCopyInto(out *ModbusSettings) {
 	}
 	if in.RequestDelay != nil {
 		in, out := &in.RequestDelay, &out.RequestDelay
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.MaxReadRegisters != nil {
@@ -1863,12 +1864,12 @@ func (in *ProbeSettings) DeepCopyInto(out *ProbeSettings) {
 	*out = *in
 	if in.Period != nil {
 		in, out := &in.Period, &out.Period
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.Timeout != nil {
 		in, out := &in.Timeout, &out.Timeout
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.SuccessThreshold != nil {
@@ -2156,7 +2157,7 @@ func (in *Step) DeepCopyInto(out *Step) {
 	}
 	if in.Wait != nil {
 		in, out := &in.Wait, &out.Wait
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.Until != nil {
@@ -2183,7 +2184,7 @@ func (in *Tag) DeepCopyInto(out *Tag) {
 	out.IOModuleRef = in.IOModuleRef
 	if in.Period != nil {
 		in, out := &in.Period, &out.Period
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.Scaling != nil {
@@ -2225,12 +2226,12 @@ func (in *Tag) DeepCopyInto(out *Tag) {
 	}
 	if in.RefreshPeriod != nil {
 		in, out := &in.RefreshPeriod, &out.RefreshPeriod
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.Pulse != nil {
 		in, out := &in.Pulse, &out.Pulse
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	return
@@ -2261,7 +2262,7 @@ func (in *TagAlarm) DeepCopyInto(out *TagAlarm) {
 	}
 	if in.Delay != nil {
 		in, out := &in.Delay, &out.Delay
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.Deadband != nil {
@@ -2353,7 +2354,7 @@ func (in *TagCondition) DeepCopyInto(out *TagCondition) {
 	}
 	if in.For != nil {
 		in, out := &in.For, &out.For
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.And != nil {
@@ -2450,7 +2451,7 @@ func (in *TagSource) DeepCopyInto(out *TagSource) {
 	}
 	if in.Period != nil {
 		in, out := &in.Period, &out.Period
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	return
@@ -2977,7 +2978,7 @@ func (in *UnitSpec) DeepCopyInto(out *UnitSpec) {
 	}
 	if in.UnknownHoldAfter != nil {
 		in, out := &in.UnknownHoldAfter, &out.UnknownHoldAfter
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.Metrics != nil {
@@ -3021,7 +3022,7 @@ func (in *UnitSpec) DeepCopyInto(out *UnitSpec) {
 	}
 	if in.SafeWithin != nil {
 		in, out := &in.SafeWithin, &out.SafeWithin
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	if in.Parameters != nil {
@@ -3220,7 +3221,7 @@ func (in *UntilStep) DeepCopyInto(out *UntilStep) {
 	in.TagCondition.DeepCopyInto(&out.TagCondition)
 	if in.Timeout != nil {
 		in, out := &in.Timeout, &out.Timeout
-		*out = new(v1.Duration)
+		*out = new(scalar.Duration)
 		**out = **in
 	}
 	return

@@ -9,6 +9,7 @@ import (
 	context "context"
 	fmt "fmt"
 
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 	equality "k8s.io/apimachinery/pkg/api/equality"
 	operation "k8s.io/apimachinery/pkg/api/operation"
 	safe "k8s.io/apimachinery/pkg/api/safe"
@@ -3577,7 +3578,7 @@ func Validate_DeviceHeartbeat(
 	{ // field DeviceHeartbeat.Timeout
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -3596,7 +3597,7 @@ func Validate_DeviceHeartbeat(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *DeviceHeartbeat) *v1.Duration {
+			func(oldObj *DeviceHeartbeat) *scalar.Duration {
 				return oldObj.Timeout
 			})
 		errs = append(errs, fn(fldPath.Child("timeout"), obj.Timeout, oldVal, oldObj != nil)...)
@@ -5753,7 +5754,7 @@ func Validate_IOModuleSpec(
 	{ // field IOModuleSpec.FaultTime
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -5772,7 +5773,7 @@ func Validate_IOModuleSpec(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *IOModuleSpec) *v1.Duration {
+			func(oldObj *IOModuleSpec) *scalar.Duration {
 				return oldObj.FaultTime
 			})
 		errs = append(errs, fn(fldPath.Child("faultTime"), obj.FaultTime, oldVal, oldObj != nil)...)
@@ -7216,7 +7217,7 @@ func Validate_ModbusConnection(
 	{ // field ModbusConnection.ConnectDelay
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -7235,7 +7236,7 @@ func Validate_ModbusConnection(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *v1.Duration {
+			func(oldObj *ModbusConnection) *scalar.Duration {
 				return oldObj.ConnectDelay
 			})
 		errs = append(errs, fn(fldPath.Child("connectDelay"), obj.ConnectDelay, oldVal, oldObj != nil)...)
@@ -7488,7 +7489,7 @@ func Validate_ModbusSettings(
 	{ // field ModbusSettings.RequestDelay
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -7507,7 +7508,7 @@ func Validate_ModbusSettings(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusSettings) *v1.Duration {
+			func(oldObj *ModbusSettings) *scalar.Duration {
 				return oldObj.RequestDelay
 			})
 		errs = append(errs, fn(fldPath.Child("requestDelay"), obj.RequestDelay, oldVal, oldObj != nil)...)
@@ -8835,7 +8836,7 @@ func Validate_ProbeSettings(
 	{ // field ProbeSettings.Period
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -8854,7 +8855,7 @@ func Validate_ProbeSettings(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ProbeSettings) *v1.Duration {
+			func(oldObj *ProbeSettings) *scalar.Duration {
 				return oldObj.Period
 			})
 		errs = append(errs, fn(fldPath.Child("period"), obj.Period, oldVal, oldObj != nil)...)
@@ -8863,7 +8864,7 @@ func Validate_ProbeSettings(
 	{ // field ProbeSettings.Timeout
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -8882,7 +8883,7 @@ func Validate_ProbeSettings(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ProbeSettings) *v1.Duration {
+			func(oldObj *ProbeSettings) *scalar.Duration {
 				return oldObj.Timeout
 			})
 		errs = append(errs, fn(fldPath.Child("timeout"), obj.Timeout, oldVal, oldObj != nil)...)
@@ -10421,7 +10422,7 @@ func Validate_Step(
 	{ // field Step.Wait
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -10440,7 +10441,7 @@ func Validate_Step(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *Step) *v1.Duration {
+			func(oldObj *Step) *scalar.Duration {
 				return oldObj.Wait
 			})
 		errs = append(errs, fn(fldPath.Child("wait"), obj.Wait, oldVal, oldObj != nil)...)
@@ -10648,7 +10649,7 @@ func Validate_Tag(
 	{ // field Tag.Period
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -10667,7 +10668,7 @@ func Validate_Tag(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *Tag) *v1.Duration {
+			func(oldObj *Tag) *scalar.Duration {
 				return oldObj.Period
 			})
 		errs = append(errs, fn(fldPath.Child("period"), obj.Period, oldVal, oldObj != nil)...)
@@ -11074,7 +11075,7 @@ func Validate_Tag(
 	{ // field Tag.RefreshPeriod
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -11093,7 +11094,7 @@ func Validate_Tag(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *Tag) *v1.Duration {
+			func(oldObj *Tag) *scalar.Duration {
 				return oldObj.RefreshPeriod
 			})
 		errs = append(errs, fn(fldPath.Child("refreshPeriod"), obj.RefreshPeriod, oldVal, oldObj != nil)...)
@@ -11133,7 +11134,7 @@ func Validate_Tag(
 	{ // field Tag.Pulse
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -11152,7 +11153,7 @@ func Validate_Tag(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *Tag) *v1.Duration {
+			func(oldObj *Tag) *scalar.Duration {
 				return oldObj.Pulse
 			})
 		errs = append(errs, fn(fldPath.Child("pulse"), obj.Pulse, oldVal, oldObj != nil)...)
@@ -11226,7 +11227,7 @@ func Validate_TagAlarm(
 	{ // field TagAlarm.Delay
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -11245,7 +11246,7 @@ func Validate_TagAlarm(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *TagAlarm) *v1.Duration {
+			func(oldObj *TagAlarm) *scalar.Duration {
 				return oldObj.Delay
 			})
 		errs = append(errs, fn(fldPath.Child("delay"), obj.Delay, oldVal, oldObj != nil)...)
@@ -11899,7 +11900,7 @@ func Validate_TagCondition(
 	{ // field TagCondition.For
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -11918,7 +11919,7 @@ func Validate_TagCondition(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *TagCondition) *v1.Duration {
+			func(oldObj *TagCondition) *scalar.Duration {
 				return oldObj.For
 			})
 		errs = append(errs, fn(fldPath.Child("for"), obj.For, oldVal, oldObj != nil)...)
@@ -12355,7 +12356,7 @@ func Validate_TagSource(
 	{ // field TagSource.Period
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -12374,7 +12375,7 @@ func Validate_TagSource(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *TagSource) *v1.Duration {
+			func(oldObj *TagSource) *scalar.Duration {
 				return oldObj.Period
 			})
 		errs = append(errs, fn(fldPath.Child("period"), obj.Period, oldVal, oldObj != nil)...)
@@ -15453,7 +15454,7 @@ func Validate_UnitSpec(
 	{ // field UnitSpec.UnknownHoldAfter
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -15472,7 +15473,7 @@ func Validate_UnitSpec(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitSpec) *v1.Duration {
+			func(oldObj *UnitSpec) *scalar.Duration {
 				return oldObj.UnknownHoldAfter
 			})
 		errs = append(errs, fn(fldPath.Child("unknownHoldAfter"), obj.UnknownHoldAfter, oldVal, oldObj != nil)...)
@@ -15715,7 +15716,7 @@ func Validate_UnitSpec(
 	{ // field UnitSpec.SafeWithin
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
+			obj, oldObj *scalar.Duration,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -15734,7 +15735,7 @@ func Validate_UnitSpec(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitSpec) *v1.Duration {
+			func(oldObj *UnitSpec) *scalar.Duration {
 				return oldObj.SafeWithin
 			})
 		errs = append(errs, fn(fldPath.Child("safeWithin"), obj.SafeWithin, oldVal, oldObj != nil)...)

@@ -2849,9 +2849,9 @@ func (m *MachineUpgrade) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Image)))
 	i--
 	dAtA[i] = 0x1a
-	i -= len(m.FormerVersion)
-	copy(dAtA[i:], m.FormerVersion)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.FormerVersion)))
+	i -= len(m.PreviousVersion)
+	copy(dAtA[i:], m.PreviousVersion)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.PreviousVersion)))
 	i--
 	dAtA[i] = 0x12
 	i -= len(m.TalosVersion)
@@ -5816,7 +5816,7 @@ func (m *MachineUpgrade) Size() (n int) {
 	_ = l
 	l = len(m.TalosVersion)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.FormerVersion)
+	l = len(m.PreviousVersion)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Image)
 	n += 1 + l + sovGenerated(uint64(l))
@@ -7207,7 +7207,7 @@ func (this *MachineUpgrade) String() string {
 	}
 	s := strings.Join([]string{`&MachineUpgrade{`,
 		`TalosVersion:` + fmt.Sprintf("%v", this.TalosVersion) + `,`,
-		`FormerVersion:` + fmt.Sprintf("%v", this.FormerVersion) + `,`,
+		`PreviousVersion:` + fmt.Sprintf("%v", this.PreviousVersion) + `,`,
 		`Image:` + fmt.Sprintf("%v", this.Image) + `,`,
 		`Schematic:` + fmt.Sprintf("%v", this.Schematic) + `,`,
 		`}`,
@@ -7221,7 +7221,7 @@ func (this *MaintenanceWindow) String() string {
 	s := strings.Join([]string{`&MaintenanceWindow{`,
 		`Days:` + fmt.Sprintf("%v", this.Days) + `,`,
 		`Start:` + fmt.Sprintf("%v", this.Start) + `,`,
-		`Duration:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.Duration), "Duration", "v1.Duration", 1), `&`, ``, 1) + `,`,
+		`Duration:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.Duration), "Duration", "scalar.Duration", 1), `&`, ``, 1) + `,`,
 		`TimeZone:` + fmt.Sprintf("%v", this.TimeZone) + `,`,
 		`}`,
 	}, "")
@@ -16543,7 +16543,7 @@ func (m *MachineUpgrade) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 2:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field FormerVersion", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field PreviousVersion", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -16571,7 +16571,7 @@ func (m *MachineUpgrade) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.FormerVersion = string(dAtA[iNdEx:postIndex])
+			m.PreviousVersion = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {

@@ -8,12 +8,12 @@ const MaintenanceLabel = "fieldplane.dev/maintenance"
 
 // Underway reports whether an operation has begun and has not failed. Only one machine of a cluster has such an operation.
 func (o *MachineOperation) Underway() bool {
-	return o != nil && o.Step != StepWaiting && o.Step != StepFailed
+	return o != nil && !o.In(StepWaiting, StepFailed)
 }
 
 // Removes reports whether the operation takes the machine out of its cluster.
 func (o *MachineOperation) Removes() bool {
-	return o != nil && (o.Type == OperationReset || o.Type == OperationReplace)
+	return o.Is(OperationReset) || o.Is(OperationReplace)
 }
 
 // Requested reports whether a user has requested the operation. The server plans all others by itself.
@@ -21,7 +21,7 @@ func (o *MachineOperation) Requested() bool {
 	return o.Removes() || o.Is(OperationReboot)
 }
 
-// Is reports whether there is an operation, and it has a type.
+// Is reports whether there is an operation, and it has the given type.
 func (o *MachineOperation) Is(kind OperationType) bool { return o != nil && o.Type == kind }
 
 // In reports whether there is an operation, and it is in one of the steps.
@@ -37,7 +37,7 @@ func (o *MachineOperation) ConfigHash() string {
 	return o.Change.ConfigHash
 }
 
-// Outage returns what the operation of a cluster takes from the plant now, or nil.
+// Outage returns what the operation of a cluster makes unavailable now, or nil.
 func (c *TalosCluster) Outage() *Outage {
 	if c == nil || c.Status.Lock == nil {
 		return nil

@@ -146,8 +146,8 @@ type ClusterLock struct {
 	// When the operation got the lock.
 	// +required
 	AcquiredAt metav1.Time `json:"acquiredAt" protobuf:"bytes,3,opt,name=acquiredAt"`
-	// What the plant loses. It is set from the last check of the Units until the operation
-	// ends or fails. Meanwhile the Units that need it cannot start.
+	// What the operation makes unavailable. It is set from the last check of the Units until the operation
+	// ends or fails. Meanwhile the Units that depend on that part cannot start.
 	// +optional
 	// +k8s:optional
 	Outage *Outage `json:"outage,omitempty" protobuf:"bytes,4,opt,name=outage"`
@@ -174,7 +174,7 @@ type MachineUpgrade struct {
 	// Version before the upgrade.
 	// +optional
 	// +k8s:optional
-	FormerVersion string `json:"formerVersion,omitempty" protobuf:"bytes,2,opt,name=formerVersion"`
+	PreviousVersion string `json:"previousVersion,omitempty" protobuf:"bytes,2,opt,name=previousVersion"`
 	// Installer image.
 	// +optional
 	// +k8s:optional

@@ -86,7 +86,7 @@ type TalosClusterSpec struct {
 	// Stops discovery, configuration and all other work on the machines.
 	// +optional
 	// +k8s:optional
-	Paused bool `json:"paused,omitempty" protobuf:"varint,8,opt,name=paused"`
+	Paused bool `json:"paused" protobuf:"varint,8,opt,name=paused"`
 	// Talos version of the machines, and the times at which upgrades may run.
 	// +optional
 	Upgrade ClusterUpgrade `json:"upgrade,omitempty" protobuf:"bytes,9,opt,name=upgrade"`
@@ -202,7 +202,7 @@ type TalosClusterStatus struct {
 	// +optional
 	// +k8s:optional
 	Lock *ClusterLock `json:"lock,omitempty" protobuf:"bytes,9,opt,name=lock"`
-	// A change of the configuration with which its machine has not been healthy yet. No other
+	// A configuration change after which its machine has not become healthy yet. No other
 	// machine gets a change meanwhile, also after that machine is removed.
 	// +optional
 	// +k8s:optional

@@ -133,7 +133,7 @@ type TalosMachineSpec struct {
 	// Accepts that this machine has the same serial number or MAC address as another TalosMachine.
 	// +optional
 	// +k8s:optional
-	AcceptSharedHardware bool `json:"acceptSharedHardware,omitempty" protobuf:"varint,15,opt,name=acceptSharedHardware"`
+	AcceptSharedHardware bool `json:"acceptSharedHardware" protobuf:"varint,15,opt,name=acceptSharedHardware"`
 	// Accepts that the server overwrites a configuration that it did not send. It is the
 	// value of status.drift, and is valid only until that value changes.
 	// +optional
@@ -255,7 +255,7 @@ type MachineInstall struct {
 	// Wipe the disk before installing.
 	// +optional
 	// +k8s:optional
-	Wipe bool `json:"wipe,omitempty" protobuf:"varint,3,opt,name=wipe"`
+	Wipe bool `json:"wipe" protobuf:"varint,3,opt,name=wipe"`
 }
 
 // DiskType is the type of a disk.
@@ -735,7 +735,7 @@ type MachineConfiguration struct {
 	// +optional
 	// +k8s:optional
 	Fingerprint string `json:"fingerprint,omitempty" protobuf:"bytes,6,opt,name=fingerprint"`
-	// Talos that the default installer in the configuration follows.
+	// Boot medium from which the server derived the default installer image.
 	// +optional
 	// +k8s:optional
 	BootMedium *BootMedium `json:"bootMedium,omitempty" protobuf:"bytes,8,opt,name=bootMedium"`

@@ -2,6 +2,8 @@ package v1alpha1
 
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // ClusterUpgrade defines the Talos version of a cluster, and when the server may upgrade Talos and Kubernetes.
@@ -18,7 +20,7 @@ type ClusterUpgrade struct {
 	// also resumes an upgrade that has failed, and repeats a change that was rolled back.
 	// +optional
 	// +k8s:optional
-	PauseBeforeNextMachine bool `json:"pauseBeforeNextMachine,omitempty" protobuf:"varint,2,opt,name=pauseBeforeNextMachine"`
+	PauseBeforeNextMachine bool `json:"pauseBeforeNextMachine" protobuf:"varint,2,opt,name=pauseBeforeNextMachine"`
 	// Times at which a machine may begin, at most 16. Default: at any time.
 	// +optional
 	// +k8s:optional
@@ -58,7 +60,7 @@ type MaintenanceWindow struct {
 	Start string `json:"start" protobuf:"bytes,2,opt,name=start"`
 	// Length of the window, from 10m to 168h.
 	// +required
-	Duration metav1.Duration `json:"duration" protobuf:"bytes,3,opt,name=duration"`
+	Duration scalar.Duration `json:"duration" protobuf:"bytes,3,opt,name=duration"`
 	// IANA name of the time zone, for example Europe/Berlin. Default: UTC.
 	// +optional
 	// +k8s:optional

@@ -14,5 +14,6 @@ func (c *TalosCluster) UpgradeUnfinished() bool {
 }
 
 func (p *UpgradeProgress) reached(version string) bool {
-	return p != nil && p.Phase == UpgradeComplete && p.Version == version
+	complete := p != nil && p.Phase == UpgradeComplete
+	return complete && p.Version == version
 }

@@ -23,7 +23,8 @@ func (c *TalosCluster) UpgradeBlocker(now time.Time) *Blocker {
 	var next time.Time
 	for _, window := range policy.Windows {
 		opens := window.opening(now)
-		if !opens.IsZero() && (next.IsZero() || opens.Before(next)) {
+		earliest := next.IsZero() || opens.Before(next)
+		if !opens.IsZero() && earliest {
 			next = opens
 		}
 	}
@@ -52,7 +53,8 @@ func (w MaintenanceWindow) opening(now time.Time) time.Time {
 		opens := time.Date(year, month, day, start.Hour(), start.Minute(), 0, 0, zone)
 		// At noon no clock changes, so the weekday is that of the date.
 		weekday := Weekday(time.Date(year, month, day, 12, 0, 0, 0, zone).Weekday().String())
-		if (len(w.Days) == 0 || slices.Contains(w.Days, weekday)) && now.Before(opens.Add(w.Duration.Duration)) {
+		opensThatDay := len(w.Days) == 0 || slices.Contains(w.Days, weekday)
+		if opensThatDay && now.Before(opens.Add(w.Duration.Duration)) {
 			return opens
 		}
 	}

@@ -6101,7 +6101,7 @@ func Validate_MachineUpgrade(
 		errs = append(errs, fn(fldPath.Child("talosVersion"), &obj.TalosVersion, oldVal, oldObj != nil)...)
 	}
 
-	{ // field MachineUpgrade.FormerVersion
+	{ // field MachineUpgrade.PreviousVersion
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -6124,9 +6124,9 @@ func Validate_MachineUpgrade(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *MachineUpgrade) *string {
-				return &oldObj.FormerVersion
+				return &oldObj.PreviousVersion
 			})
-		errs = append(errs, fn(fldPath.Child("formerVersion"), &obj.FormerVersion, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("previousVersion"), &obj.PreviousVersion, oldVal, oldObj != nil)...)
 	}
 
 	{ // field MachineUpgrade.Image

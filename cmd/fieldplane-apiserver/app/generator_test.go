@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // maxGenerated leaves room for the sample of a kind in a body of 3 MiB.
@@ -42,7 +44,7 @@ func (g generator) part(of reflect.Type) string {
 		return `{"f:metadata":{"f:labels":{` + g.repeat(`"f:a§":{}`) + "}}}"
 	case of == reflect.TypeFor[metav1.Time](), of == reflect.TypeFor[metav1.MicroTime]():
 		return `"9999-01-01T00:00:00.000000Z"`
-	case of == reflect.TypeFor[metav1.Duration]():
+	case of == reflect.TypeFor[metav1.Duration](), of == reflect.TypeFor[scalar.Duration]():
 		return strconv.Quote(strings.Repeat("1s", g.count(2)))
 	case of.Kind() == reflect.String, reflect.PointerTo(of).Implements(reflect.TypeFor[json.Unmarshaler]()):
 		return g.text()

@@ -305,7 +305,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: for
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: in
       type:
         list:
@@ -346,6 +346,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: monitorOnly
       type:
         scalar: boolean
+      default: false
     - name: tags
       type:
         list:
@@ -424,6 +425,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: simulation
       type:
         scalar: boolean
+      default: false
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ControllerStatus
   map:
     fields:
@@ -484,7 +486,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: timeout
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceIdentity
   map:
     fields:
@@ -777,7 +779,7 @@ var schemaYAML = typed.YAMLObject(`types:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.EtherNetIPConnection
     - name: faultTime
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: heartbeat
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceHeartbeat
@@ -897,7 +899,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: for
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: in
       type:
         list:
@@ -917,6 +919,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: needsReset
       type:
         scalar: boolean
+      default: false
     - name: tag
       type:
         scalar: string
@@ -961,7 +964,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: numeric
     - name: connectDelay
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: endpoint
       type:
         scalar: string
@@ -989,7 +992,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: numeric
     - name: requestDelay
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: unitID
       type:
         scalar: numeric
@@ -1047,7 +1050,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: numeric
     - name: requestDelay
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: wordOrder
       type:
         scalar: string
@@ -1080,6 +1083,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: allowInsecureAuth
       type:
         scalar: boolean
+      default: false
     - name: credentialsKey
       type:
         scalar: string
@@ -1151,13 +1155,13 @@ var schemaYAML = typed.YAMLObject(`types:
     fields:
     - name: period
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: successThreshold
       type:
         scalar: numeric
     - name: timeout
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.RunCount
   map:
     fields:
@@ -1326,7 +1330,7 @@ var schemaYAML = typed.YAMLObject(`types:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UntilStep
     - name: wait
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: write
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.WriteStep
@@ -1379,16 +1383,16 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: period
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: pulse
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: range
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
     - name: refreshPeriod
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: role
       type:
         scalar: string
@@ -1414,7 +1418,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: numeric
     - name: delay
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: high
       type:
         scalar: numeric
@@ -1514,7 +1518,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: for
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: in
       type:
         list:
@@ -1540,7 +1544,7 @@ var schemaYAML = typed.YAMLObject(`types:
       default: {}
     - name: period
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: prefix
       type:
         scalar: string
@@ -1812,6 +1816,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: includeSourceTime
       type:
         scalar: boolean
+      default: false
     - name: primaryHost
       type:
         scalar: string
@@ -1921,13 +1926,13 @@ var schemaYAML = typed.YAMLObject(`types:
           elementRelationship: atomic
     - name: safeWithin
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: sequences
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Sequences
     - name: unknownHoldAfter
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitStatus
   map:
     fields:
@@ -2073,7 +2078,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: for
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: in
       type:
         list:
@@ -2086,7 +2091,7 @@ var schemaYAML = typed.YAMLObject(`types:
       default: ""
     - name: timeout
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
   map:
     fields:
@@ -2109,6 +2114,8 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: valueParameter
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.scalar.Duration
+  scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupStatus
   map:
     fields:
@@ -2265,6 +2272,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: pauseBeforeNextMachine
       type:
         scalar: boolean
+      default: false
     - name: talosVersion
       type:
         scalar: string
@@ -2669,6 +2677,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: wipe
       type:
         scalar: boolean
+      default: false
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineLink
   map:
     fields:
@@ -2861,10 +2870,10 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade
   map:
     fields:
-    - name: formerVersion
+    - name: image
       type:
         scalar: string
-    - name: image
+    - name: previousVersion
       type:
         scalar: string
     - name: schematic
@@ -2884,7 +2893,7 @@ var schemaYAML = typed.YAMLObject(`types:
           elementRelationship: atomic
     - name: duration
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+        namedType: com.github.fieldplane.fieldplane.apis.scalar.Duration
     - name: start
       type:
         scalar: string
@@ -3027,6 +3036,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: paused
       type:
         scalar: boolean
+      default: false
     - name: secretsRef
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretReference
@@ -3123,6 +3133,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: acceptSharedHardware
       type:
         scalar: boolean
+      default: false
     - name: acceptedDrift
       type:
         scalar: string

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 func Tag(controlModule, name, value string, quality v1alpha1.TagQuality, edits ...func(*v1alpha1.TagValue)) v1alpha1.TagValue {
@@ -192,9 +193,9 @@ func WithLogic(u *v1alpha1.Unit) {
 		{Write: &v1alpha1.WriteStep{Tag: "pump-3/speed", Value: "0"}},
 		{Until: &v1alpha1.UntilStep{
 			TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)},
-			Timeout:      &metav1.Duration{Duration: 58 * time.Second},
+			Timeout:      &scalar.Duration{Duration: 58 * time.Second},
 		}},
-		{Wait: &metav1.Duration{Duration: 2 * time.Second}},
+		{Wait: &scalar.Duration{Duration: 2 * time.Second}},
 	}
 	u.Spec.Sequences = &v1alpha1.Sequences{
 		Start: steps, Hold: steps, Restart: steps, Stop: steps, Abort: steps, Complete: steps, ResetSteps: steps,
@@ -209,7 +210,7 @@ func WithLogic(u *v1alpha1.Unit) {
 // WithSafeWhen gives a Unit a safe state that its equipment reaches within five minutes.
 func WithSafeWhen(u *v1alpha1.Unit) {
 	u.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"2", "17"}}, {Tag: "pump-3/flow", Below: ptr.To(1.0)}}
-	u.Spec.SafeWithin = &metav1.Duration{Duration: 5 * time.Minute}
+	u.Spec.SafeWithin = &scalar.Duration{Duration: 5 * time.Minute}
 }
 
 // NotReached sets the condition with which a Unit reports that the safeWhen of WithSafeWhen is false.

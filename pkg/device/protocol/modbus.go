@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
@@ -80,7 +80,7 @@ func modbusSettings(spec *v1alpha1.IOModuleSpec) Settings {
 		Endpoint:          connection.Endpoint,
 		MaxConnections:    connection.MaxConnections,
 		UnitID:            ptr.Deref(connection.UnitID, 1),
-		ConnectDelay:      ptr.Deref(connection.ConnectDelay, metav1.Duration{}).Duration,
+		ConnectDelay:      ptr.Deref(connection.ConnectDelay, scalar.Duration{}).Duration,
 		RequestDelay:      requestDelay(spec),
 		UnnumberedReplies: connection.Framing == v1alpha1.ModbusFramingRTU,
 		Layout: Layout{
@@ -131,7 +131,7 @@ func modbusAccess(spec *v1alpha1.IOModuleSpec, hostPort string) any {
 		Endpoint:     cmp.Or(hostPort, connection.Endpoint),
 		UnitID:       ptr.To(modbusSettings(spec).UnitID),
 		Framing:      cmp.Or(connection.Framing, v1alpha1.ModbusFramingTCP),
-		ConnectDelay: cmp.Or(connection.ConnectDelay, &metav1.Duration{}),
+		ConnectDelay: cmp.Or(scalar.Canonical(connection.ConnectDelay), &scalar.Duration{}),
 	}
 }
 

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
@@ -31,7 +31,7 @@ func validateModbusQuirks(spec *v1alpha1.IOModuleSpec, path *field.Path) field.E
 }
 
 func requestDelay(spec *v1alpha1.IOModuleSpec) time.Duration {
-	return ptr.Deref(spec.Modbus.RequestDelay, metav1.Duration{}).Duration
+	return ptr.Deref(spec.Modbus.RequestDelay, scalar.Duration{}).Duration
 }
 
 func modbusBlocks(spec *v1alpha1.IOModuleSpec) quirk.Blocks {

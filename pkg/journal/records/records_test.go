@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/randfill"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
@@ -288,7 +289,7 @@ func TestRecordsOfEdits(t *testing.T) {
 	}, `Edit Updated spec.tags[level].scaling:→{} spec.tags[level].holdValue:→"" spec.tags[level].noValue:→[0, -1] `+
 		"spec.tags[level].alarm.high:99→"+byEve)
 	l.step("eve", func(m module) {
-		m.Spec.TagsFrom = []physical.TagSource{{Period: &metav1.Duration{Duration: time.Second}}}
+		m.Spec.TagsFrom = []physical.TagSource{{Period: &scalar.Duration{Duration: time.Second}}}
 	},
 		"Edit Updated spec.tagsFrom[0].period:→1s"+byEve)
 	l.step("eve", func(m module) { m.Labels = map[string]string{"line": "1", "new": ""} },

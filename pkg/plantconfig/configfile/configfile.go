@@ -5,10 +5,10 @@ package configfile
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // Probe is the config file of a probe.
@@ -33,9 +33,9 @@ func ProfilesOf(modules []*v1alpha1.IOModule, get func(namespace, name string) *
 		if profile == nil {
 			continue
 		}
-		spec := profile.Spec
+		spec := scalar.Canonical(profile.Spec)
 		spec.Devices = nil // Only scans need them.
-		spec.Channels = withoutDescriptions(spec.Channels)
+		removeDescriptions(spec.Channels)
 		var err error
 		if profiles[name], err = json.Marshal(spec); err != nil {
 			return nil, fmt.Errorf("encode DeviceProfile %s/%s: %w", profile.Namespace, name, err)
@@ -54,23 +54,19 @@ type Module struct {
 	Baseline *v1alpha1.DeviceBaseline `json:"baseline,omitempty"`
 }
 
-// ModuleOf returns the entry of an IOModule, without a baseline. It has no descriptions, so an edit of one reconnects no device.
+// ModuleOf returns the entry of an IOModule, without a baseline. The entry has no descriptions and no spellings of durations,
+// so an edit of these reconnects no device.
 func ModuleOf(module *v1alpha1.IOModule) Module {
-	spec := module.Spec
+	spec := scalar.Canonical(module.Spec)
 	spec.Description = ""
-	spec.Channels = withoutDescriptions(spec.Channels)
+	removeDescriptions(spec.Channels)
 	return Module{Name: module.Name, UID: string(module.UID), Generation: module.Generation, Spec: &spec}
 }
 
-func withoutDescriptions(channels []v1alpha1.Channel) []v1alpha1.Channel {
-	if !slices.ContainsFunc(channels, func(c v1alpha1.Channel) bool { return c.Description != "" }) {
-		return channels
-	}
-	channels = slices.Clone(channels)
+func removeDescriptions(channels []v1alpha1.Channel) {
 	for i := range channels {
 		channels[i].Description = ""
 	}
-	return channels
 }
 
 // Runtime is the config file of a Unit's runtime.

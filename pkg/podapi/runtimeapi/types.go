@@ -106,7 +106,7 @@ type ReportedState struct {
 	// Modules are the devices from the view of the runtime, sorted by name.
 	Modules []ModuleConnection `json:"modules,omitempty"`
 	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
-	SteppedDown bool `json:"stoodDown,omitempty"`
+	SteppedDown bool `json:"steppedDown,omitempty"`
 	// Alarms are the first alarms of the AlarmList. AlarmCount counts all. The runtime sends at most MaxAlarms here, and
 	// all at AlarmsPath. They change at most once a second, and when the Unit leaves Running.
 	Alarms     []Alarm `json:"alarms,omitempty"`
@@ -523,7 +523,7 @@ type WriteResult struct {
 	Reason    string `json:"reason,omitempty"`
 	Message   string `json:"message,omitempty"`
 	// Previous is the value that the runtime last read or wrote before, in engineering units. It is empty if there is none.
-	Previous string `json:"former,omitempty"`
+	Previous string `json:"previous,omitempty"`
 }
 
 // WriteResponse is the response to a WriteRequest.

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // Req: A-08
@@ -29,7 +30,7 @@ func TestTableOfIOModules(t *testing.T) {
 				ObjectMeta: metav1.ObjectMeta{Name: "plc1", CreationTimestamp: ago(time.Hour)},
 				Spec: physical.IOModuleSpec{
 					Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.10"},
-					FaultTime: &metav1.Duration{Duration: 4 * time.Second},
+					FaultTime: &scalar.Duration{Duration: 4 * time.Second},
 				},
 				Status: physical.IOModuleStatus{
 					State: physical.ModuleFault, Reason: "Timeout", Message: "no answer within 1s", Health: physical.HealthFailure,

@@ -19,12 +19,19 @@ type source struct {
 	TalosVersion  string                        `json:"talosVersion,omitempty"`
 	Versions      v1alpha1.KubernetesComponents `json:"versions"`
 	Role          v1alpha1.MachineRole          `json:"role"`
-	Install       *v1alpha1.MachineInstall      `json:"install,omitempty"`
+	Install       *installSource                `json:"install,omitempty"`
 	Network       *v1alpha1.MachineNetwork      `json:"network,omitempty"`
 	NodeLabels    map[string]string             `json:"nodeLabels,omitempty"`
 	NodeTaints    []v1alpha1.NodeTaint          `json:"nodeTaints,omitempty"`
 	DiskRoles     []v1alpha1.DiskRole           `json:"diskRoles,omitempty"`
 	ConfigPatches [][]byte                      `json:"configPatches,omitempty"`
+}
+
+// installSource is a MachineInstall whose encoding omits false.
+type installSource struct {
+	Disk         string                 `json:"disk,omitempty"`
+	DiskSelector *v1alpha1.DiskSelector `json:"diskSelector,omitempty"`
+	Wipe         bool                   `json:"wipe,omitempty"`
 }
 
 // SourceHash identifies the values from which Render computes a configuration. It does not depend on the version of fieldplane. It is
@@ -43,7 +50,7 @@ func SourceHash(in Input) string {
 		TalosVersion: cluster.Upgrade.TalosVersion,
 		Versions:     VersionsOf(in.Cluster),
 		Role:         machine.Role,
-		Install:      machine.Install,
+		Install:      (*installSource)(machine.Install),
 		Network:      machine.Network,
 		NodeLabels:   machine.NodeLabels,
 		NodeTaints:   machine.NodeTaints,

@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
@@ -136,7 +137,7 @@ func hashOf(in render.Input) string {
 	machine := in.Machine
 	values := []any{machine.UID, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
 	if in.Cluster != nil {
-		values = append(values, in.Cluster.UID, in.Cluster.Spec, render.SourceHash(in))
+		values = append(values, in.Cluster.UID, scalar.Canonical(in.Cluster.Spec), render.SourceHash(in))
 		for _, patch := range render.PatchesOf(in.Cluster, machine) {
 			if ref := patch.SecretRef; ref != nil {
 				values = append(values, in.Secrets[*ref].Version)

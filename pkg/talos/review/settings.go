@@ -43,6 +43,11 @@ func flatten(path string, value any) []v1alpha1.ReviewedSetting {
 		for i, item := range value {
 			settings = append(settings, flatten(fmt.Sprintf("%s[%d]", path, i), item)...)
 		}
+	case bool:
+		// False is the default of every flag, so the approver need not read it.
+		if value {
+			settings = append(settings, v1alpha1.ReviewedSetting{Path: path, Value: "true"})
+		}
 	default:
 		settings = append(settings, v1alpha1.ReviewedSetting{Path: path, Value: fmt.Sprint(value)})
 	}

@@ -14,11 +14,11 @@ import (
 	"slices"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	kjson "sigs.k8s.io/json"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
@@ -205,7 +205,7 @@ func (c *Config) addSources(raw []json.RawMessage, channels map[string]plantconf
 	}
 	shared := map[origin]*settings{}
 	for entry := range plantconfig.TagsOf(sources, explicit, func(module string) plantconfig.Channels { return channels[module] }) {
-		from := origin{keys[entry.IOModule], entry.Channel, ptr.Deref(entry.Period, metav1.Duration{}).Duration}
+		from := origin{keys[entry.IOModule], entry.Channel, ptr.Deref(entry.Period, scalar.Duration{}).Duration}
 		old := previous.Tag(entry.TagKey)
 		if shared[from] == nil {
 			shared[from] = settingsOf(entry, channels, old)

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // round is the work to stop the equipment for one goal. It begins at the end of the goal's sequence, or with a repeated command.
@@ -277,7 +277,7 @@ func (r *round) endRepetition(steps []v1alpha1.Step, now time.Time) {
 		if step.Write != nil {
 			break
 		}
-		r.since = r.since.Add(cmp.Or(step.Wait, ptr.Deref(step.Until, v1alpha1.UntilStep{}).Timeout, &metav1.Duration{}).Duration)
+		r.since = r.since.Add(cmp.Or(step.Wait, ptr.Deref(step.Until, v1alpha1.UntilStep{}).Timeout, &scalar.Duration{}).Duration)
 	}
 }
 

@@ -8,12 +8,12 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 
@@ -120,13 +120,13 @@ func wrongScalar(value any, fieldType reflect.Type) string {
 	zero := reflect.Zero(fieldType)
 	wantsNumber := zero.CanInt() || zero.CanUint() || zero.CanFloat()
 	wantsList := fieldType.Kind() == reflect.Slice && fieldType.Elem().Kind() != reflect.Uint8 // Bytes are written as text.
-	wantsDuration := fieldType == reflect.TypeFor[metav1.Duration]()
+	wantsDuration := fieldType == reflect.TypeFor[scalar.Duration]() || fieldType == reflect.TypeFor[metav1.Duration]()
 	switch {
 	case wantsDuration && isNumber:
 		return fmt.Sprintf("must be a duration with a unit, such as 5s, not %s", value)
 	case wantsDuration && isText:
-		if _, err := time.ParseDuration(text); err != nil {
-			return fmt.Sprintf("must be a duration with a unit, such as 500ms, 5s or 2h, not %.64q", text)
+		if _, err := scalar.ParseDuration(text); err != nil {
+			return err.Error()
 		}
 	case !isScalar || decodesItself(fieldType):
 	case fieldType == reflect.TypeFor[physical.CounterKind]() && !isText:

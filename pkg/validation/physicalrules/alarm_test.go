@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // Req: U-01
@@ -76,7 +77,7 @@ func TestAlarms(t *testing.T) {
 		},
 		{
 			"long delay",
-			physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: todo, Delay: &metav1.Duration{Duration: 2 * time.Hour}}},
+			physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: todo, Delay: &scalar.Duration{Duration: 2 * time.Hour}}},
 			"alarm.delay",
 		},
 		{"a limit of a text", state(physical.DataTypeString, high), "alarm.high"},

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -80,7 +81,11 @@ func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field
 	if spec.ManualFor != nil && !spec.Manual {
 		return append(errs, field.Forbidden(path.Child("manualFor"), "must be absent for an automatic run: set manual, or remove it"))
 	}
-	return append(errs, validateDuration(path.Child("manualFor"), spec.ManualFor, minManualFor, maxManualFor)...)
+	if spec.ManualFor == nil {
+		return errs
+	}
+	manualFor := &scalar.Duration{Duration: spec.ManualFor.Duration}
+	return append(errs, validateDuration(path.Child("manualFor"), manualFor, minManualFor, maxManualFor)...)
 }
 
 // isBatchID reports whether a text is a valid id of a batch.

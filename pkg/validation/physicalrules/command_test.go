@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -78,12 +79,12 @@ func TestOnlyStartAndRestartHaveRunSettings(t *testing.T) {
 	}{
 		{spec{Command: physical.CommandClear}, ""},
 		{spec{Command: physical.CommandClear, Override: true, Reason: "r"}, ""},
-		{spec{Command: physical.CommandReset, ManualFor: lasting(time.Minute)}, "spec.manualFor: Forbidden"},
-		{spec{Command: start, ManualFor: lasting(time.Minute)}, "spec.manualFor: Forbidden"},
-		{spec{Command: start, Manual: true, ManualFor: lasting(time.Second)}, ""},
-		{spec{Command: start, Manual: true, ManualFor: lasting(8 * time.Hour)}, ""},
-		{spec{Command: start, Manual: true, ManualFor: lasting(time.Second - 1)}, "spec.manualFor: Invalid"},
-		{spec{Command: start, Manual: true, ManualFor: lasting(8*time.Hour + 1)}, "spec.manualFor: Invalid"},
+		{spec{Command: physical.CommandReset, ManualFor: manualFor(time.Minute)}, "spec.manualFor: Forbidden"},
+		{spec{Command: start, ManualFor: manualFor(time.Minute)}, "spec.manualFor: Forbidden"},
+		{spec{Command: start, Manual: true, ManualFor: manualFor(time.Second)}, ""},
+		{spec{Command: start, Manual: true, ManualFor: manualFor(8 * time.Hour)}, ""},
+		{spec{Command: start, Manual: true, ManualFor: manualFor(time.Second - 1)}, "spec.manualFor: Invalid"},
+		{spec{Command: start, Manual: true, ManualFor: manualFor(8*time.Hour + 1)}, "spec.manualFor: Invalid"},
 		{spec{Command: start, Parameters: slices.Repeat(size, 2)}, "spec.parameters[1].name: Duplicate"},
 		{spec{Command: start, Parameters: slices.Repeat(size, 17)}, "spec.parameters: Too many"},
 		{spec{Command: start, Parameters: []physical.ParameterValue{{Name: "\x1b[2J"}}}, "spec.parameters[0].name: Invalid"},
@@ -92,3 +93,5 @@ func TestOnlyStartAndRestartHaveRunSettings(t *testing.T) {
 		assertOnlyError(t, tc.want, ValidateUnitCommand(&physical.UnitCommand{Spec: tc.spec}))
 	}
 }
+
+func manualFor(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }

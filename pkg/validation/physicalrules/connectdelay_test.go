@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // Req: F-04
@@ -17,7 +18,7 @@ func TestConnectDelayExcludesCloseAfterPoll(t *testing.T) {
 		Protocol: physical.ProtocolModbus,
 		Modbus: &physical.ModbusConnection{
 			Endpoint:       "tcp://192.0.2.1",
-			ConnectDelay:   &metav1.Duration{Duration: time.Second},
+			ConnectDelay:   &scalar.Duration{Duration: time.Second},
 			ModbusSettings: physical.ModbusSettings{CloseAfterPoll: new(true)},
 		},
 	}}

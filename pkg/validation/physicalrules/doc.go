@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // validateName requires a DNS subdomain, because references to the object do too.
@@ -28,11 +30,11 @@ func validateName(meta *metav1.ObjectMeta) field.ErrorList {
 }
 
 // validateDuration checks the limits of an optional duration.
-func validateDuration(path *field.Path, d *metav1.Duration, minimum, maximum time.Duration) field.ErrorList {
+func validateDuration(path *field.Path, d *scalar.Duration, minimum, maximum time.Duration) field.ErrorList {
 	if d == nil || (d.Duration >= minimum && d.Duration <= maximum) {
 		return nil
 	}
-	return field.ErrorList{field.Invalid(path, d.Duration.String(), "must be between "+short(minimum)+" and "+short(maximum))}
+	return field.ErrorList{field.Invalid(path, d.Text(), "must be between "+short(minimum)+" and "+short(maximum))}
 }
 
 // short formats a limit without zeros: 1h, not 1h0m0s.

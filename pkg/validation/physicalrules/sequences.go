@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
@@ -84,7 +84,7 @@ func (s scope) validateCompleteWhen(when *physical.CompleteWhen, path *field.Pat
 
 func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	errs := validateDuration(path.Child("safeWithin"), spec.SafeWithin, minSafeWithin, maxSafeWithin)
-	within := ptr.Deref(spec.SafeWithin, metav1.Duration{Duration: physical.DefaultSafeWithin}).Duration
+	within := ptr.Deref(spec.SafeWithin, scalar.Duration{Duration: physical.DefaultSafeWithin}).Duration
 	for i := range spec.SafeWhen {
 		condition := &spec.SafeWhen[i]
 		at := path.Child("safeWhen").Index(i)

@@ -12,9 +12,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
-func lasting(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
+func lasting(d time.Duration) *scalar.Duration { return &scalar.Duration{Duration: d} }
 
 // assertOnlyError checks that there is one error that begins with want, or none if want is empty.
 func assertOnlyError(t *testing.T, want string, errs field.ErrorList) {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -31,7 +32,7 @@ func check(t *testing.T, errs field.ErrorList, wantField string) {
 	golden.Record(t, errs[0].Error())
 }
 
-func duration(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
+func duration(d time.Duration) *scalar.Duration { return &scalar.Duration{Duration: d} }
 
 func modbusModule(endpoint string) *physical.IOModule {
 	return &physical.IOModule{
@@ -418,57 +419,57 @@ func TestScaling(t *testing.T) {
 func TestDurations(t *testing.T) {
 	type bounds struct {
 		field     string
-		validate  func(*metav1.Duration) field.ErrorList
+		validate  func(*scalar.Duration) field.ErrorList
 		good, bad []time.Duration
 	}
-	probe := func(set func(*physical.ProbeSettings, *metav1.Duration)) func(*metav1.Duration) field.ErrorList {
-		return func(d *metav1.Duration) field.ErrorList {
+	probe := func(set func(*physical.ProbeSettings, *scalar.Duration)) func(*scalar.Duration) field.ErrorList {
+		return func(d *scalar.Duration) field.ErrorList {
 			module := modbusModule("tcp://192.0.2.1")
 			module.Spec.Probe = &physical.ProbeSettings{}
 			set(module.Spec.Probe, d)
 			return ValidateIOModule(module)
 		}
 	}
-	unit := func(set func(*physical.UnitSpec, *metav1.Duration)) func(*metav1.Duration) field.ErrorList {
-		return func(d *metav1.Duration) field.ErrorList {
+	unit := func(set func(*physical.UnitSpec, *scalar.Duration)) func(*scalar.Duration) field.ErrorList {
+		return func(d *scalar.Duration) field.ErrorList {
 			u := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}}
 			set(&u.Spec, d)
 			return ValidateUnit(u)
 		}
 	}
 	for _, b := range []bounds{
-		{"spec.probe.period", probe(func(p *physical.ProbeSettings, d *metav1.Duration) { p.Period = d }),
+		{"spec.probe.period", probe(func(p *physical.ProbeSettings, d *scalar.Duration) { p.Period = d }),
 			[]time.Duration{250 * time.Millisecond, time.Second, time.Minute},
 			[]time.Duration{0, 249 * time.Millisecond, time.Minute + 1, -time.Second}},
-		{"spec.probe.timeout", probe(func(p *physical.ProbeSettings, d *metav1.Duration) { p.Timeout = d }),
+		{"spec.probe.timeout", probe(func(p *physical.ProbeSettings, d *scalar.Duration) { p.Timeout = d }),
 			[]time.Duration{50 * time.Millisecond, 30 * time.Second}, []time.Duration{0, 49 * time.Millisecond, 30*time.Second + 1}},
-		{"spec.faultTime", func(d *metav1.Duration) field.ErrorList {
+		{"spec.faultTime", func(d *scalar.Duration) field.ErrorList {
 			module := modbusModule("tcp://192.0.2.1")
 			module.Spec.FaultTime = d
 			return ValidateIOModule(module)
 		}, []time.Duration{250 * time.Millisecond, 10 * time.Minute}, []time.Duration{0, 10*time.Minute + 1}},
-		{"spec.modbus.connectDelay", func(d *metav1.Duration) field.ErrorList {
+		{"spec.modbus.connectDelay", func(d *scalar.Duration) field.ErrorList {
 			return ValidateIOModule(&physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.IOModuleSpec{
 				Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1", ConnectDelay: d},
 			}})
 		}, []time.Duration{0, 10 * time.Second}, []time.Duration{-1, 10*time.Second + 1}},
-		{"spec.tags[0].period", func(d *metav1.Duration) field.ErrorList {
+		{"spec.tags[0].period", func(d *scalar.Duration) field.ErrorList {
 			return ValidateControlModule(&physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"},
 				Spec:       physical.ControlModuleSpec{Tags: []physical.Tag{{Name: "t", Address: "a", Period: d}}},
 			})
 		}, []time.Duration{100 * time.Millisecond, time.Hour}, []time.Duration{0, 99 * time.Millisecond, time.Hour + 1}},
-		{"spec.unknownHoldAfter", unit(func(u *physical.UnitSpec, d *metav1.Duration) { u.UnknownHoldAfter = d }),
+		{"spec.unknownHoldAfter", unit(func(u *physical.UnitSpec, d *scalar.Duration) { u.UnknownHoldAfter = d }),
 			[]time.Duration{0, time.Second, 24 * time.Hour}, []time.Duration{-1, time.Millisecond, 25 * time.Hour}},
-		{"spec.heartbeat.timeout", func(d *metav1.Duration) field.ErrorList {
+		{"spec.heartbeat.timeout", func(d *scalar.Duration) field.ErrorList {
 			module := modbusModule("tcp://192.0.2.1")
 			module.Spec.Heartbeat = &physical.DeviceHeartbeat{Address: "input:0", Timeout: d}
 			return ValidateIOModule(module)
 		}, []time.Duration{time.Second, time.Minute}, []time.Duration{0, time.Second - 1, time.Minute + 1}},
-		{"spec.tags[0].pulse", func(d *metav1.Duration) field.ErrorList {
+		{"spec.tags[0].pulse", func(d *scalar.Duration) field.ErrorList {
 			return validateTags([]physical.Tag{{Address: "a", Access: physical.AccessWrite, Role: physical.TagRoleCommand, Pulse: d}})
 		}, []time.Duration{10 * time.Millisecond, 5 * time.Second}, []time.Duration{0, 9 * time.Millisecond, 5*time.Second + 1}},
-		{"spec.tags[0].refreshPeriod", func(d *metav1.Duration) field.ErrorList {
+		{"spec.tags[0].refreshPeriod", func(d *scalar.Duration) field.ErrorList {
 			return validateTags([]physical.Tag{{Address: "a", Access: physical.AccessWrite, HoldValue: new("0"), RefreshPeriod: d}})
 		}, []time.Duration{time.Second, time.Hour}, []time.Duration{time.Second - 1, time.Hour + 1}},
 	} {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
@@ -45,7 +45,7 @@ func TestMaintenanceWindows(t *testing.T) {
 	} {
 		c := cluster()
 		c.Spec.Upgrade.Windows = []talos.MaintenanceWindow{
-			{Start: tc.start, Duration: metav1.Duration{Duration: tc.length}, TimeZone: tc.zone, Days: tc.days},
+			{Start: tc.start, Duration: scalar.Duration{Duration: tc.length}, TimeZone: tc.zone, Days: tc.days},
 		}
 		if tc.field != "" {
 			tc.field = "spec.upgrade.windows[0]." + tc.field

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
@@ -28,7 +29,7 @@ func calmLine(t *testing.T) (*site, *physical.Unit) {
 		SafeWhen:    []physical.TagCondition{stopped},
 		Sequences: &physical.Sequences{Hold: []physical.Step{
 			{Write: &physical.WriteStep{Tag: "feed/P101_RUN", Value: "false"}},
-			{Until: &physical.UntilStep{TagCondition: stopped, Timeout: &metav1.Duration{Duration: time.Minute}}},
+			{Until: &physical.UntilStep{TagCondition: stopped, Timeout: &scalar.Duration{Duration: time.Minute}}},
 		}},
 	}
 	feed := s.equipPart("mixing", "feed", "pump",

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
 
@@ -22,11 +23,11 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	overfill.Above = ptr.To(90.0)
 	dryRun := physical.Interlock{Name: "dry-run", TagCondition: condition("flow"), Armed: physical.ArmedRunning}
 	dryRun.Below = ptr.To(1.0)
-	flows := physical.UntilStep{TagCondition: condition("flow"), Timeout: &metav1.Duration{Duration: time.Minute}}
+	flows := physical.UntilStep{TagCondition: condition("flow"), Timeout: &scalar.Duration{Duration: time.Minute}}
 	flows.Above = ptr.To(5.0)
 	steps := []physical.Step{
 		{Write: &physical.WriteStep{Tag: name + "/pump", Value: "60"}}, {Until: &flows},
-		{Wait: &metav1.Duration{Duration: 2 * time.Second}},
+		{Wait: &scalar.Duration{Duration: 2 * time.Second}},
 	}
 	batch := unit(name, state, 12*time.Second)
 	batch.Spec = physical.UnitSpec{

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
@@ -45,7 +45,7 @@ func absentNeighbours(s *site) {
 	editor := env.Editor(s, s.namespace).PhysicalV1alpha1()
 	s.run()
 	env.Unlock(s, s.namespace, unitName, "")
-	long := &metav1.Duration{Duration: 30 * time.Second}
+	long := &scalar.Duration{Duration: 30 * time.Second}
 	for id := range int32(4) {
 		name := fmt.Sprint("absent-", id)
 		spec := s.device.Spec()

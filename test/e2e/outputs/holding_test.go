@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
@@ -117,7 +118,7 @@ func declaredOrder(s *site) {
 // A hold value that the device limits is written four times, and then only reported. After safeWithin, the stop has failed.
 func clampedHoldValue(s *site) {
 	const tries = 4
-	s.unit.SafeWithin = &metav1.Duration{Duration: 25 * time.Second}
+	s.unit.SafeWithin = &scalar.Duration{Duration: 25 * time.Second}
 	s.run()
 	s.device.OnWrite(pump, devices.ClampWrites)
 	held := time.Now()
@@ -173,7 +174,7 @@ func setpointLost(s *site) {
 	s.makeSetpoints(pump, discharge)
 	s.tags[discharge].OnDifference = v1alpha1.DifferenceAccept
 	// On a busy machine, the power cycle must still be shorter than the fault time.
-	s.module.FaultTime = &metav1.Duration{Duration: 10 * time.Second}
+	s.module.FaultTime = &scalar.Duration{Duration: 10 * time.Second}
 	s.run()
 	cycled := time.Now()
 	require.NoError(s, s.device.Restart(1500*time.Millisecond, map[int]float64{pump: 100, discharge: 100}))

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
@@ -83,7 +84,7 @@ func newSite(t *testing.T, device *devices.Device) *site {
 }
 
 // allowSlowStop keeps the stop from failing while an output lacks its hold value.
-func (s *site) allowSlowStop() { s.unit.SafeWithin = &metav1.Duration{Duration: 10 * time.Minute} }
+func (s *site) allowSlowStop() { s.unit.SafeWithin = &scalar.Duration{Duration: 10 * time.Minute} }
 
 // makeSetpoints turns outputs into Setpoints.
 func (s *site) makeSetpoints(points ...int) {

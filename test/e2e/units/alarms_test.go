@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
@@ -70,7 +71,7 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 		level.EngineeringUnit = "%"
 		level.Description = "Level of the tank"
 		level.Alarm = &v1alpha1.TagAlarm{
-			High: ptr.To(80.), Delay: &metav1.Duration{}, Priority: v1alpha1.AlarmHigh, Instruction: "Close valve V7.",
+			High: ptr.To(80.), Delay: &scalar.Duration{}, Priority: v1alpha1.AlarmHigh, Instruction: "Close valve V7.",
 		}
 		tags = append(tags, level)
 	}
@@ -148,7 +149,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	tag := readOnlyTag("temperature", "tank", temperature)
 	tag.EngineeringUnit = "°C"
 	tag.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(300.), Delay: &metav1.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh,
+		High: ptr.To(300.), Delay: &scalar.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh,
 		Instruction: "Close valve V7.",
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/temperature"}}, tag)
@@ -214,7 +215,7 @@ func TestPulledCableRaisesThreeAlarms(t *testing.T) {
 	var spec v1alpha1.UnitSpec
 	for i := range count {
 		level := readOnlyTag(fmt.Sprint("level", i), "plc", temperature)
-		level.Alarm = &v1alpha1.TagAlarm{High: new(1000.), Delay: &metav1.Duration{}, Instruction: "Close valve V7."}
+		level.Alarm = &v1alpha1.TagAlarm{High: new(1000.), Delay: &scalar.Duration{}, Instruction: "Close valve V7."}
 		tags = append(tags, level)
 		if i < 6 {
 			condition := v1alpha1.TagCondition{Tag: "mixing/" + level.Name, Above: new(2000.)}

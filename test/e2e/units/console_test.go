@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/browser"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
@@ -47,7 +48,7 @@ func TestOperatorRunsUnitOnConsole(t *testing.T) {
 	setpoint := outputTag("speed", "pump", speed, "5")
 	setpoint.Range = &v1alpha1.ValueRange{Low: ptr.To(0.0), High: ptr.To(1500.0)}
 	setpoint.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(1000.0), Delay: &metav1.Duration{}, Priority: v1alpha1.AlarmMedium, Instruction: "Reduce the speed.",
+		High: ptr.To(1000.0), Delay: &scalar.Duration{}, Priority: v1alpha1.AlarmMedium, Instruction: "Reduce the speed.",
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/speed"}}, readOnlyTag("temperature", "pump", temperature),
 		setpoint)
@@ -150,7 +151,7 @@ func alarmingTag(name string, register int, priority v1alpha1.AlarmPriority) v1a
 	tag := readOnlyTag(name, "pump", fmt.Sprintf("holding:%d", register))
 	tag.Alarm = &v1alpha1.TagAlarm{
 		High:        ptr.To(2000.0),
-		Delay:       &metav1.Duration{},
+		Delay:       &scalar.Duration{},
 		Priority:    priority,
 		Instruction: "Open the cooling valve.",
 	}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
@@ -114,7 +115,7 @@ func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
-	s.addUnit(t, "mixing", v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{}}, outputTag("speed", "pump", speed, "0"))
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{UnknownHoldAfter: &scalar.Duration{}}, outputTag("speed", "pump", speed, "0"))
 	admin := env.Admin(t).PhysicalV1alpha1()
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)

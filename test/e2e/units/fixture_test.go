@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
@@ -135,7 +136,7 @@ func (s site) addModule(t *testing.T, name string, d device, unit int32, more ..
 			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: d.Endpoint(), UnitID: ptr.To(unit)},
 			Channels: []v1alpha1.Channel{{Name: "temperature", Address: temperature, DataType: v1alpha1.DataTypeUint16}},
 			// Many tests wait for a fault.
-			FaultTime: &metav1.Duration{Duration: 2 * time.Second},
+			FaultTime: &scalar.Duration{Duration: 2 * time.Second},
 		},
 	}
 	s.registers.Store(name, func() *modbustest.Unit { return d.Unit(uint8(unit)) })
@@ -148,9 +149,9 @@ func (s site) addModule(t *testing.T, name string, d device, unit int32, more ..
 
 // fastProbe sets the shortest probe period and fault time, so that a device can fail and recover often.
 func fastProbe(spec *v1alpha1.IOModuleSpec) {
-	spec.FaultTime = &metav1.Duration{Duration: 250 * time.Millisecond}
+	spec.FaultTime = &scalar.Duration{Duration: 250 * time.Millisecond}
 	spec.Probe = &v1alpha1.ProbeSettings{
-		Period: &metav1.Duration{Duration: 250 * time.Millisecond}, Timeout: &metav1.Duration{Duration: 250 * time.Millisecond},
+		Period: &scalar.Duration{Duration: 250 * time.Millisecond}, Timeout: &scalar.Duration{Duration: 250 * time.Millisecond},
 		SuccessThreshold: ptr.To[int32](1),
 	}
 }
@@ -224,7 +225,7 @@ func (s site) putAtRest(t *testing.T, tag v1alpha1.Tag) {
 func readOnlyTag(name, module, address string) v1alpha1.Tag {
 	return v1alpha1.Tag{
 		Name: name, IOModuleRef: v1alpha1.IOModuleReference{Name: module}, Address: address, DataType: v1alpha1.DataTypeUint16,
-		Period: &metav1.Duration{Duration: 500 * time.Millisecond},
+		Period: &scalar.Duration{Duration: 500 * time.Millisecond},
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
@@ -58,7 +59,7 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1, func(spec *v1alpha1.IOModuleSpec) { spec.ProbePlacement = &v1alpha1.ProbePlacement{NodeSelector: pool} })
-	spec := v1alpha1.UnitSpec{NodeSelector: pool, UnknownHoldAfter: &metav1.Duration{Duration: 10 * time.Second}}
+	spec := v1alpha1.UnitSpec{NodeSelector: pool, UnknownHoldAfter: &scalar.Duration{Duration: 10 * time.Second}}
 	s.addUnit(t, "well", spec, outputTag("speed", "pump", speed, "5"))
 	s.addUnit(t, "stuck", spec, outputTag("valve", "pump", valve, "7"))
 	// A Unit that holds gets its standby runtime before the server sees the lost node.

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
@@ -68,7 +69,7 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	d.Unit(1).SetHolding(0, 50)
 	s.addModule(t, "tank", d, 1)
 	level := readOnlyTag("level", "tank", temperature)
-	level.Alarm = &v1alpha1.TagAlarm{High: new(60.), Delay: &metav1.Duration{Duration: time.Second}, Instruction: "Close valve V7."}
+	level.Alarm = &v1alpha1.TagAlarm{High: new(60.), Delay: &scalar.Duration{Duration: time.Second}, Instruction: "Close valve V7."}
 	size := tagWithRole("size", "tank", valve, v1alpha1.TagRoleSetpoint)
 	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: new(90.)}}
 	spec := v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{overfill}}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
@@ -128,7 +128,7 @@ func TestNextShiftReadsRunAndAcknowledgesAlarm(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
 	level := readOnlyTag("level", "pump", temperature)
-	level.Alarm = &v1alpha1.TagAlarm{High: new(300.), Delay: &metav1.Duration{Duration: time.Second}, Instruction: "Close valve V7."}
+	level.Alarm = &v1alpha1.TagAlarm{High: new(300.), Delay: &scalar.Duration{Duration: time.Second}, Instruction: "Close valve V7."}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, level)
 	s.ready(t, "mixing")
 	// awaitOutput repeats a command until it has printed a text, and returns all that it has printed.

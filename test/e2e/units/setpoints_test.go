@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/test/demo/plant"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
@@ -34,7 +35,7 @@ func TestHoldValuesAreReadBack(t *testing.T) {
 	limited := outputTag("speed", "pump", speed, "5")
 	limited.Range = &v1alpha1.ValueRange{Low: ptr.To(0.), High: ptr.To(3000.)}
 	// The stop must not fail during this test.
-	spec := v1alpha1.UnitSpec{SafeWithin: &metav1.Duration{Duration: 5 * time.Minute}}
+	spec := v1alpha1.UnitSpec{SafeWithin: &scalar.Duration{Duration: 5 * time.Minute}}
 	s.addUnit(t, "mixing", spec, limited, outputTag("valve", "pump", valve, "0"))
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
@@ -27,7 +28,7 @@ func TestReplacedRuntimeStartsNothing(t *testing.T) {
 	s.addModule(t, "pump", d, 1)
 	steps := []v1alpha1.Step{
 		{Write: &v1alpha1.WriteStep{Tag: "mixing/valve", Value: "50"}},
-		{Wait: &metav1.Duration{Duration: pause}},
+		{Wait: &scalar.Duration{Duration: pause}},
 		{Write: &v1alpha1.WriteStep{Tag: "mixing/speed", Value: "1200"}},
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{Start: steps, Restart: steps}},
@@ -62,7 +63,7 @@ func TestFailedStopOutlivesRuntimeUntilClear(t *testing.T) {
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
-	s.addUnit(t, "mixing", v1alpha1.UnitSpec{SafeWithin: &metav1.Duration{Duration: 2 * time.Second}},
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{SafeWithin: &scalar.Duration{Duration: 2 * time.Second}},
 		outputTag("speed", "pump", speed, "5"), tagWithRole("alive", "pump", valve, v1alpha1.TagRoleWatchdog))
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)

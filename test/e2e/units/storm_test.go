@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
@@ -39,7 +40,7 @@ func TestRuntimeSupervisesDeviceWithoutProbe(t *testing.T) {
 	probe := s.waitForModule(t, contactLimit, "pump", v1alpha1.ModuleOnline).Status.ProbePodName
 	env.MustKubectl(t, "", "taint", "node", own, "test.fieldplane.dev/full=:NoSchedule")
 	const holdAfter = 5 * time.Second
-	spec := v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{Duration: holdAfter}}
+	spec := v1alpha1.UnitSpec{UnknownHoldAfter: &scalar.Duration{Duration: holdAfter}}
 	s.addUnit(t, "mixing", spec, outputTag("speed", "pump", speed, "5"))
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
@@ -373,7 +374,7 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1, func(spec *v1alpha1.IOModuleSpec) {
-		spec.Probe = &v1alpha1.ProbeSettings{Timeout: &metav1.Duration{Duration: 500 * time.Millisecond}}
+		spec.Probe = &v1alpha1.ProbeSettings{Timeout: &scalar.Duration{Duration: 500 * time.Millisecond}}
 	})
 	tag := outputTag("speed", "pump", speed, "5")
 	tag.Scaling = &v1alpha1.Scaling{Factor: ptr.To(1.0)}

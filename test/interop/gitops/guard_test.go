@@ -39,7 +39,7 @@ func TestCommitWaitsForTheRunningUnit(t *testing.T) {
 		// The guard must not take another spelling for a change.
 		s.manifests = s.manifests.with("Unit/pump-1", "spec.unknownHoldAfter", "1m").
 			with("Unit/pump-1", "spec.nodeSelector", map[string]any{}).
-			with("ControlModule/pump-1", "spec.tagsFrom", []any{}).with("IOModule/pump-1", "spec.channels", []any{})
+			with("ControlModule/pump-1", "spec.tagsFrom", []any{}).with("IOModule/pump-1", "spec.channels", []any{}).writtenFor(name)
 		tool := start(t, kubeconfigOfAccount(t, name), name)
 		expectRefusal := func(c commit, force bool) {
 			t.Helper()

@@ -5,6 +5,7 @@ package gitops
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -171,4 +172,30 @@ func (c commit) labelled() commit {
 		object.SetLabels(map[string]string{"release": "2"})
 	}
 	return changed
+}
+
+// writtenFor follows the advice of docs/howto/gitops.md: for Argo CD without its server-side diff, specs have no empty values.
+func (c commit) writtenFor(tool string) commit {
+	changed := c.clone()
+	if tool == argoName {
+		for _, object := range changed {
+			removeEmpty(object.Object["spec"])
+		}
+	}
+	return changed
+}
+
+// removeEmpty removes the empty lists, maps and texts inside a value, and reports whether the value itself is empty.
+func removeEmpty(value any) bool {
+	switch value := value.(type) {
+	case map[string]any:
+		maps.DeleteFunc(value, func(_ string, member any) bool { return removeEmpty(member) })
+		return len(value) == 0
+	case []any:
+		for _, item := range value {
+			removeEmpty(item)
+		}
+		return len(value) == 0
+	}
+	return value == ""
 }

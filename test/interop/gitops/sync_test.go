@@ -75,10 +75,10 @@ func TestSecondSyncChangesNothing(t *testing.T) {
 			}
 		}
 	}
-	forEachTool(t, func(t *testing.T, _ string, start starter) {
+	forEachTool(t, func(t *testing.T, name string, start starter) {
 		namespace := env.Namespace(t)
 		tool := start(t, account(t, namespace, "fieldplane-device-scanner", "fieldplane-approver"), namespace)
-		manifests := allKinds(t, namespace)
+		manifests := allKinds(t, namespace).writtenFor(name)
 		require.NoError(t, tool.sync(manifests, false))
 		expectInSync(t, tool, manifests)
 		before := declared(t, admin, manifests)
@@ -121,7 +121,7 @@ func TestSyncKeepsTheEditsOfThePlugin(t *testing.T) {
 		cluster := allKinds(t, namespace).find("TalosCluster/plant")
 		unstructured.RemoveNestedField(cluster.Object, "spec", "configPatches")
 		unstructured.RemoveNestedField(cluster.Object, "spec", "upgrade")
-		manifests = append(manifests, cluster)
+		manifests = append(manifests, cluster).writtenFor(name)
 		tool := start(t, account(t, namespace), namespace)
 		require.NoError(t, tool.sync(manifests, false))
 
@@ -147,7 +147,8 @@ func TestSyncKeepsTheEditsOfThePlugin(t *testing.T) {
 		}
 		assert.True(t, has("IOModule/drive", "spec", "allowedIdentities"), "device accept")
 		assert.True(t, has("IOModule/press", "spec", "opcua", "trustedThumbprint"), "device trust")
-		assert.True(t, has("TalosCluster/plant", "spec", "upgrade", "pauseBeforeNextMachine"), "cluster pause")
+		paused, _, _ := unstructured.NestedBool(stored(t, admin, cluster).Object, "spec", "upgrade", "pauseBeforeNextMachine")
+		assert.True(t, paused, "cluster pause")
 		assert.Equal(t, name != fluxName, has("IOModule/drive", "spec", "description"), "kubectl patch")
 	})
 }

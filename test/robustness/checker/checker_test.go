@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -143,7 +144,7 @@ func refreshed(access v1alpha1.Access) *script {
 	s := newScript()
 	s.Devices[0].FallsBack = []int{0}
 	s.tags.Spec.Tags[0].Access = access
-	s.tags.Spec.Tags[0].RefreshPeriod = &metav1.Duration{Duration: 3 * time.Second}
+	s.tags.Spec.Tags[0].RefreshPeriod = &scalar.Duration{Duration: 3 * time.Second}
 	write := history.Write{Tag: v1alpha1.TagWrite{Tag: "m/a", Value: "40"}}
 	s.Writes = []history.Request[history.Write]{{Span: span(10, 10), Event: write}}
 	return s

@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -60,7 +61,7 @@ func (s *script) userWrites(second float64, tag string, point int) *script {
 	return s.write(second, point, 40)
 }
 
-func seconds(n time.Duration) *metav1.Duration { return &metav1.Duration{Duration: n * time.Second} }
+func seconds(n time.Duration) *scalar.Duration { return &scalar.Duration{Duration: n * time.Second} }
 
 func aboveZero() v1alpha1.TagCondition {
 	return v1alpha1.TagCondition{Tag: "m/sensor", Above: new(0.0)}

@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 )
 
@@ -77,7 +76,7 @@ func (m *modbusUnit) declareQuirks(connection *v1alpha1.ModbusConnection) {
 		connection.Framing = v1alpha1.ModbusFramingRTU
 	}
 	if quirks.Pause > 0 {
-		connection.RequestDelay = &metav1.Duration{Duration: quirks.Pause}
+		connection.RequestDelay = &scalar.Duration{Duration: quirks.Pause}
 	}
 	if quirks.MaxRead > 0 {
 		connection.MaxReadRegisters = new(int32(quirks.MaxRead))

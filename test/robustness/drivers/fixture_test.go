@@ -16,10 +16,10 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
@@ -90,7 +90,7 @@ func (s site) start(points int, scattered bool) (*devices.Device, []driver.Chann
 }
 
 func withTimeout(spec v1alpha1.IOModuleSpec, timeout time.Duration) v1alpha1.IOModuleSpec {
-	spec.Probe = &v1alpha1.ProbeSettings{Timeout: &metav1.Duration{Duration: timeout}}
+	spec.Probe = &v1alpha1.ProbeSettings{Timeout: &scalar.Duration{Duration: timeout}}
 	return spec
 }
 

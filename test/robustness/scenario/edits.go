@@ -8,9 +8,8 @@ import (
 	"reflect"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -99,7 +98,7 @@ func (e editor) crowd(object history.Object) bool {
 	if module, ok := object.(*v1alpha1.IOModule); !ok || module.Spec.Modbus == nil {
 		return false
 	}
-	timeout := &metav1.Duration{Duration: pick(e.r, time.Second, 30*time.Second)}
+	timeout := &scalar.Duration{Duration: pick(e.r, time.Second, 30*time.Second)}
 	var edits []history.Edit
 	for id := range 1 + e.r.Int32N(4) {
 		absent := e.renamed(object).(*v1alpha1.IOModule)

@@ -8,9 +8,8 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -33,7 +32,7 @@ type Logic struct {
 	CompleteWhen *v1alpha1.CompleteWhen
 	Sequences    map[v1alpha1.SequenceName][]v1alpha1.Step
 	SafeWhen     []v1alpha1.TagCondition
-	SafeWithin   *metav1.Duration
+	SafeWithin   *scalar.Duration
 	Parameters   []v1alpha1.UnitParameter
 	// Asked has the values of each START. They differ from the defaults.
 	Asked []v1alpha1.ParameterValue
@@ -158,7 +157,7 @@ func stepValue(unit int, name v1alpha1.SequenceName, index int) int {
 	return history.FirstStepValue + 100*unit + 10*slices.Index(v1alpha1.SequenceNames(), name) + index + 1
 }
 
-func duration(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
+func duration(d time.Duration) *scalar.Duration { return &scalar.Duration{Duration: d} }
 
 // spec returns the specification of the Unit.
 func (l Logic) spec() v1alpha1.UnitSpec {

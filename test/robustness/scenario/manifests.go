@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -89,7 +90,7 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			Name:         tag.Name,
 			IOModuleRef:  v1alpha1.IOModuleReference{Name: moduleName(index)},
 			Access:       tag.Access,
-			Period:       &metav1.Duration{Duration: tag.Period},
+			Period:       &scalar.Duration{Duration: tag.Period},
 			OnDifference: tag.OnDifference,
 			Role:         tag.Role,
 			Alarm:        tag.Alarm.DeepCopy(),

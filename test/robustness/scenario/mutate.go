@@ -15,6 +15,7 @@ import (
 	"k8s.io/kube-openapi/pkg/util"
 	"k8s.io/kube-openapi/pkg/validation/spec"
 
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/generated/openapi"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -98,7 +99,7 @@ func (m *mutator) pickField(value reflect.Value) int {
 // fill sets a random value. In a struct, it sets the required fields and one more.
 func (m *mutator) fill(value reflect.Value, field string) {
 	switch target := value.Addr().Interface().(type) {
-	case *metav1.Duration:
+	case *scalar.Duration:
 		target.Duration = pick(m.r, 0, 50*time.Millisecond, 100*time.Millisecond, time.Second, 3*time.Second, 30*time.Second, time.Hour)
 		return
 	case *metav1.Time:

@@ -4,7 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // DeviceHeartbeatApplyConfiguration represents a declarative configuration of the DeviceHeartbeat type for use
@@ -18,8 +18,8 @@ type DeviceHeartbeatApplyConfiguration struct {
 	Channel *string `json:"channel,omitempty"`
 	// Type of the raw value. Only its changes count, so one Modbus register or an S7 address needs none.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
-	// How long the value may stand still, 1s to 1m. Default 3s.
-	Timeout *v1.Duration `json:"timeout,omitempty"`
+	// How long the value may stay unchanged, 1s to 1m. Default 3s.
+	Timeout *scalar.Duration `json:"timeout,omitempty"`
 }
 
 // DeviceHeartbeatApplyConfiguration constructs a declarative configuration of the DeviceHeartbeat type for use with
@@ -55,7 +55,7 @@ func (b *DeviceHeartbeatApplyConfiguration) WithDataType(value physicalv1alpha1.
 // WithTimeout sets the Timeout field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Timeout field is set to the value of the last call.
-func (b *DeviceHeartbeatApplyConfiguration) WithTimeout(value v1.Duration) *DeviceHeartbeatApplyConfiguration {
+func (b *DeviceHeartbeatApplyConfiguration) WithTimeout(value scalar.Duration) *DeviceHeartbeatApplyConfiguration {
 	b.Timeout = &value
 	return b
 }

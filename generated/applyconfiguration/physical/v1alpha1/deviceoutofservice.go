@@ -9,11 +9,12 @@ import (
 // DeviceOutOfServiceApplyConfiguration represents a declarative configuration of the DeviceOutOfService type for use
 // with apply.
 //
-// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service. It outlives runtimes and servers.
+// DeviceOutOfService shows whether a Unit still has to stop a device that was taken out of service.
+// It survives restarts of the runtime and the server.
 type DeviceOutOfServiceApplyConfiguration struct {
 	// Name of the IOModule.
 	Name *string `json:"name,omitempty"`
-	// State of the stop that the device has missed. Absent if it is owed none, so that people can work there undisturbed.
+	// State of the stop that the device has missed. Absent if it has missed none. The runtime then writes nothing to it.
 	OwedStop *physicalv1alpha1.OwedStopState `json:"owedStop,omitempty"`
 }
 

@@ -9,13 +9,13 @@ import (
 // FailedStopApplyConfiguration represents a declarative configuration of the FailedStop type for use
 // with apply.
 //
-// FailedStop is the latch of equipment that did not stop. The watchdogs stay stopped until CLEAR.
+// FailedStop records that equipment did not stop. It is a latch: the runtime feeds no watchdog until a user sends CLEAR.
 type FailedStopApplyConfiguration struct {
 	// Id that the runtime gave the latch.
 	ID *string `json:"id,omitempty"`
-	// When the server stored it.
+	// When the server stored the latch.
 	DetectedAt *v1.Time `json:"detectedAt,omitempty"`
-	// Tag that showed it, as CONTROLMODULE/TAG.
+	// Tag that showed the failure, as CONTROLMODULE/TAG.
 	Tag *string `json:"tag,omitempty"`
 	// What the tag showed, in a sentence.
 	Message *string `json:"message,omitempty"`

@@ -4,7 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // InterlockApplyConfiguration represents a declarative configuration of the Interlock type for use
@@ -82,7 +82,7 @@ func (b *InterlockApplyConfiguration) WithBelow(value float64) *InterlockApplyCo
 // WithFor sets the For field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the For field is set to the value of the last call.
-func (b *InterlockApplyConfiguration) WithFor(value v1.Duration) *InterlockApplyConfiguration {
+func (b *InterlockApplyConfiguration) WithFor(value scalar.Duration) *InterlockApplyConfiguration {
 	b.TagConditionApplyConfiguration.For = &value
 	return b
 }

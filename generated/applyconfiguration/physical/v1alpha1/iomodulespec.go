@@ -4,7 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // IOModuleSpecApplyConfiguration represents a declarative configuration of the IOModuleSpec type for use
@@ -48,12 +48,12 @@ type IOModuleSpecApplyConfiguration struct {
 	AllowedIdentities []DeviceIdentityApplyConfiguration `json:"allowedIdentities,omitempty"`
 	// What and where the device is, at most 256 characters.
 	Description *string `json:"description,omitempty"`
-	// Value that the program of the device keeps changing. While it stands still, the device is halted: it holds its Units,
-	// and its values prove nothing.
+	// Value that the program of the device keeps changing. While the value does not change, the device counts as halted:
+	// its Units are held, and its values cannot confirm a safe state.
 	Heartbeat *DeviceHeartbeatApplyConfiguration `json:"heartbeat,omitempty"`
-	// How long the device may be away. It has failed when its requests have failed without a break for this
+	// How long the device may be unreachable. It has failed when its requests have failed without a break for this
 	// long, and one more attempt has failed too. A shorter gap holds no Unit. 250ms to 10m, default 5s.
-	FaultTime *v1.Duration `json:"faultTime,omitempty"`
+	FaultTime *scalar.Duration `json:"faultTime,omitempty"`
 }
 
 // IOModuleSpecApplyConfiguration constructs a declarative configuration of the IOModuleSpec type for use with
@@ -187,7 +187,7 @@ func (b *IOModuleSpecApplyConfiguration) WithHeartbeat(value *DeviceHeartbeatApp
 // WithFaultTime sets the FaultTime field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the FaultTime field is set to the value of the last call.
-func (b *IOModuleSpecApplyConfiguration) WithFaultTime(value v1.Duration) *IOModuleSpecApplyConfiguration {
+func (b *IOModuleSpecApplyConfiguration) WithFaultTime(value scalar.Duration) *IOModuleSpecApplyConfiguration {
 	b.FaultTime = &value
 	return b
 }

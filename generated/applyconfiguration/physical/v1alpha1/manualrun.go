@@ -11,11 +11,12 @@ import (
 //
 // ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.
 type ManualRunApplyConfiguration struct {
-	// Id of the command that began it.
+	// Id of the command that began the manual run.
 	CommandID *string `json:"commandID,omitempty"`
 	// When the Unit is held, unless something else holds it first.
 	Until *v1.Time `json:"until,omitempty"`
-	// Interlocks with allows, and completeWhen, that were true at the beginning and have not cleared since. They hold nothing.
+	// Conditions that were true when the manual run began, and have not cleared since. They do not hold the Unit.
+	// Only completeWhen and interlocks with the field "allows" can be tolerated.
 	Tolerated []string `json:"tolerated,omitempty"`
 }
 

@@ -4,7 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // ModbusConnectionApplyConfiguration represents a declarative configuration of the ModbusConnection type for use
@@ -22,8 +22,8 @@ type ModbusConnectionApplyConfiguration struct {
 	Framing *physicalv1alpha1.ModbusFraming `json:"framing,omitempty"`
 	// Time to wait between connecting and the first request, for devices that are not
 	// ready earlier. At most 10s. Default 0s.
-	ConnectDelay *v1.Duration `json:"connectDelay,omitempty"`
-	// Settings of the device's model. Each replaces that of the IOModule's profile.
+	ConnectDelay *scalar.Duration `json:"connectDelay,omitempty"`
+	// Settings of the device's model. Each replaces the same setting of the IOModule's profile.
 	ModbusSettingsApplyConfiguration `json:""`
 }
 
@@ -60,7 +60,7 @@ func (b *ModbusConnectionApplyConfiguration) WithFraming(value physicalv1alpha1.
 // WithConnectDelay sets the ConnectDelay field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the ConnectDelay field is set to the value of the last call.
-func (b *ModbusConnectionApplyConfiguration) WithConnectDelay(value v1.Duration) *ModbusConnectionApplyConfiguration {
+func (b *ModbusConnectionApplyConfiguration) WithConnectDelay(value scalar.Duration) *ModbusConnectionApplyConfiguration {
 	b.ConnectDelay = &value
 	return b
 }
@@ -100,7 +100,7 @@ func (b *ModbusConnectionApplyConfiguration) WithMaxConnections(value int32) *Mo
 // WithRequestDelay sets the RequestDelay field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RequestDelay field is set to the value of the last call.
-func (b *ModbusConnectionApplyConfiguration) WithRequestDelay(value v1.Duration) *ModbusConnectionApplyConfiguration {
+func (b *ModbusConnectionApplyConfiguration) WithRequestDelay(value scalar.Duration) *ModbusConnectionApplyConfiguration {
 	b.ModbusSettingsApplyConfiguration.RequestDelay = &value
 	return b
 }

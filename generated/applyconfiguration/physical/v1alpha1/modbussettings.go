@@ -4,7 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // ModbusSettingsApplyConfiguration represents a declarative configuration of the ModbusSettings type for use
@@ -31,7 +31,7 @@ type ModbusSettingsApplyConfiguration struct {
 	MaxConnections *int32 `json:"maxConnections,omitempty"`
 	// Pause between a response and the next request, for devices that lose requests
 	// without it. At most 1s. Default 0s.
-	RequestDelay *v1.Duration `json:"requestDelay,omitempty"`
+	RequestDelay *scalar.Duration `json:"requestDelay,omitempty"`
 	// Largest number of registers in one read request (1 to 125). Default 125.
 	MaxReadRegisters *int32 `json:"maxReadRegisters,omitempty"`
 	// Largest number of coils or discrete inputs in one read request (1 to 2000). Default 2000.
@@ -98,7 +98,7 @@ func (b *ModbusSettingsApplyConfiguration) WithMaxConnections(value int32) *Modb
 // WithRequestDelay sets the RequestDelay field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RequestDelay field is set to the value of the last call.
-func (b *ModbusSettingsApplyConfiguration) WithRequestDelay(value v1.Duration) *ModbusSettingsApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithRequestDelay(value scalar.Duration) *ModbusSettingsApplyConfiguration {
 	b.RequestDelay = &value
 	return b
 }

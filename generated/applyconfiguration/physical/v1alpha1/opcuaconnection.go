@@ -16,7 +16,7 @@ type OPCUAConnectionApplyConfiguration struct {
 	Endpoint *string `json:"endpoint,omitempty"`
 	// Security policy: None, Basic256Sha256 (default), Aes128_Sha256_RsaOaep or
 	// Aes256_Sha256_RsaPss. The server must offer this policy. Except with None, it
-	// must trust the client certificate: a lasting one for each namespace, or
+	// must trust the client certificate: the one that fieldplane keeps for the namespace, or
 	// opcua-application.pem of the Secret fieldplane-device-credentials if that exists.
 	SecurityPolicy *physicalv1alpha1.OPCUASecurityPolicy `json:"securityPolicy,omitempty"`
 	// Message security mode: None, Sign or SignAndEncrypt. Default SignAndEncrypt, or

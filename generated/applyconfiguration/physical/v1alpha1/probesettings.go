@@ -3,7 +3,7 @@
 package v1alpha1
 
 import (
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // ProbeSettingsApplyConfiguration represents a declarative configuration of the ProbeSettings type for use
@@ -12,9 +12,9 @@ import (
 // ProbeSettings define how often the probe checks the device, and how many results change the state.
 type ProbeSettingsApplyConfiguration struct {
 	// Time between two checks, 250ms to 60s. Default 1s.
-	Period *v1.Duration `json:"period,omitempty"`
+	Period *scalar.Duration `json:"period,omitempty"`
 	// Time within which the device must respond, 50ms to 30s. Default 1s.
-	Timeout *v1.Duration `json:"timeout,omitempty"`
+	Timeout *scalar.Duration `json:"timeout,omitempty"`
 	// Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.
 	SuccessThreshold *int32 `json:"successThreshold,omitempty"`
 }
@@ -28,7 +28,7 @@ func ProbeSettings() *ProbeSettingsApplyConfiguration {
 // WithPeriod sets the Period field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Period field is set to the value of the last call.
-func (b *ProbeSettingsApplyConfiguration) WithPeriod(value v1.Duration) *ProbeSettingsApplyConfiguration {
+func (b *ProbeSettingsApplyConfiguration) WithPeriod(value scalar.Duration) *ProbeSettingsApplyConfiguration {
 	b.Period = &value
 	return b
 }
@@ -36,7 +36,7 @@ func (b *ProbeSettingsApplyConfiguration) WithPeriod(value v1.Duration) *ProbeSe
 // WithTimeout sets the Timeout field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Timeout field is set to the value of the last call.
-func (b *ProbeSettingsApplyConfiguration) WithTimeout(value v1.Duration) *ProbeSettingsApplyConfiguration {
+func (b *ProbeSettingsApplyConfiguration) WithTimeout(value scalar.Duration) *ProbeSettingsApplyConfiguration {
 	b.Timeout = &value
 	return b
 }

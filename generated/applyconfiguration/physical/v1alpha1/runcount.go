@@ -9,7 +9,7 @@ import (
 // RunCountApplyConfiguration represents a declarative configuration of the RunCount type for use
 // with apply.
 //
-// RunCount is what the counter of completeWhen has counted in a run. It outlives runtimes and servers.
+// RunCount is what the counter of completeWhen has counted in a run. It survives restarts of the runtime and the server.
 type RunCountApplyConfiguration struct {
 	// The counter, as CONTROLMODULE/TAG.
 	Tag *string `json:"tag,omitempty"`

@@ -3,7 +3,7 @@
 package v1alpha1
 
 import (
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // StepApplyConfiguration represents a declarative configuration of the Step type for use
@@ -14,7 +14,7 @@ type StepApplyConfiguration struct {
 	// Writes a value once. For a Command with a pulse, the step lasts until the pulse has ended.
 	Write *WriteStepApplyConfiguration `json:"write,omitempty"`
 	// Waits for this long, at most 1h.
-	Wait *v1.Duration `json:"wait,omitempty"`
+	Wait *scalar.Duration `json:"wait,omitempty"`
 	// Waits until a condition is true. Only good values that were read after the step began count.
 	Until *UntilStepApplyConfiguration `json:"until,omitempty"`
 }
@@ -36,7 +36,7 @@ func (b *StepApplyConfiguration) WithWrite(value *WriteStepApplyConfiguration) *
 // WithWait sets the Wait field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Wait field is set to the value of the last call.
-func (b *StepApplyConfiguration) WithWait(value v1.Duration) *StepApplyConfiguration {
+func (b *StepApplyConfiguration) WithWait(value scalar.Duration) *StepApplyConfiguration {
 	b.Wait = &value
 	return b
 }

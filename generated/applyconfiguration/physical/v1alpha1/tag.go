@@ -4,7 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // TagApplyConfiguration represents a declarative configuration of the Tag type for use
@@ -24,7 +24,7 @@ type TagApplyConfiguration struct {
 	// Read (default), Write or ReadWrite.
 	Access *physicalv1alpha1.Access `json:"access,omitempty"`
 	// Time between two reads, 100ms to 1h. Default 1s.
-	Period *v1.Duration `json:"period,omitempty"`
+	Period *scalar.Duration `json:"period,omitempty"`
 	// Converts the raw value to engineering units.
 	Scaling *ScalingApplyConfiguration `json:"scaling,omitempty"`
 	// Engineering unit, for example "bar".
@@ -61,11 +61,11 @@ type TagApplyConfiguration struct {
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	// Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without
 	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.
-	RefreshPeriod *v1.Duration `json:"refreshPeriod,omitempty"`
+	RefreshPeriod *scalar.Duration `json:"refreshPeriod,omitempty"`
 	// What the value means, at most 256 characters. Default: the description of its channel.
 	Description *string `json:"description,omitempty"`
 	// Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.
-	Pulse *v1.Duration `json:"pulse,omitempty"`
+	Pulse *scalar.Duration `json:"pulse,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -117,7 +117,7 @@ func (b *TagApplyConfiguration) WithAccess(value physicalv1alpha1.Access) *TagAp
 // WithPeriod sets the Period field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Period field is set to the value of the last call.
-func (b *TagApplyConfiguration) WithPeriod(value v1.Duration) *TagApplyConfiguration {
+func (b *TagApplyConfiguration) WithPeriod(value scalar.Duration) *TagApplyConfiguration {
 	b.Period = &value
 	return b
 }
@@ -237,7 +237,7 @@ func (b *TagApplyConfiguration) WithOnDifference(value physicalv1alpha1.Differen
 // WithRefreshPeriod sets the RefreshPeriod field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RefreshPeriod field is set to the value of the last call.
-func (b *TagApplyConfiguration) WithRefreshPeriod(value v1.Duration) *TagApplyConfiguration {
+func (b *TagApplyConfiguration) WithRefreshPeriod(value scalar.Duration) *TagApplyConfiguration {
 	b.RefreshPeriod = &value
 	return b
 }
@@ -253,7 +253,7 @@ func (b *TagApplyConfiguration) WithDescription(value string) *TagApplyConfigura
 // WithPulse sets the Pulse field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Pulse field is set to the value of the last call.
-func (b *TagApplyConfiguration) WithPulse(value v1.Duration) *TagApplyConfiguration {
+func (b *TagApplyConfiguration) WithPulse(value scalar.Duration) *TagApplyConfiguration {
 	b.Pulse = &value
 	return b
 }

@@ -4,22 +4,22 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // TagAlarmApplyConfiguration represents a declarative configuration of the TagAlarm type for use
 // with apply.
 //
 // TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number.
-// Set in for a fault bit or a status word.
+// Set the field "in" for a fault bit or a status word.
 type TagAlarmApplyConfiguration struct {
 	// Lowest normal value in engineering units.
 	Low *float64 `json:"low,omitempty"`
 	// Highest normal value in engineering units.
 	High *float64 `json:"high,omitempty"`
 	// How long the value must be outside the limits before the alarm begins, and inside before it ends,
-	// 0s to 1h. Default 10s, and 0s with in.
-	Delay *v1.Duration `json:"delay,omitempty"`
+	// 0s to 1h. Default 10s, and 0s for an alarm with the field "in".
+	Delay *scalar.Duration `json:"delay,omitempty"`
 	// How soon the operator must act: High, Medium or Low (default).
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
 	// What the operator does. For example: close valve V7, then check the level sensor.
@@ -68,7 +68,7 @@ func (b *TagAlarmApplyConfiguration) WithHigh(value float64) *TagAlarmApplyConfi
 // WithDelay sets the Delay field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Delay field is set to the value of the last call.
-func (b *TagAlarmApplyConfiguration) WithDelay(value v1.Duration) *TagAlarmApplyConfiguration {
+func (b *TagAlarmApplyConfiguration) WithDelay(value scalar.Duration) *TagAlarmApplyConfiguration {
 	b.Delay = &value
 	return b
 }

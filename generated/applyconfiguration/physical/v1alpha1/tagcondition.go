@@ -3,7 +3,7 @@
 package v1alpha1
 
 import (
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // TagConditionApplyConfiguration represents a declarative configuration of the TagCondition type for use
@@ -20,7 +20,7 @@ type TagConditionApplyConfiguration struct {
 	// The value is less than this, in engineering units.
 	Below *float64 `json:"below,omitempty"`
 	// How long all comparisons must be true together, at most 24h. Default 0s.
-	For *v1.Duration `json:"for,omitempty"`
+	For *scalar.Duration `json:"for,omitempty"`
 	// The value is greater than this parameter of the run.
 	AboveParameter *string `json:"aboveParameter,omitempty"`
 	// The value is less than this parameter of the run.
@@ -76,7 +76,7 @@ func (b *TagConditionApplyConfiguration) WithBelow(value float64) *TagConditionA
 // WithFor sets the For field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the For field is set to the value of the last call.
-func (b *TagConditionApplyConfiguration) WithFor(value v1.Duration) *TagConditionApplyConfiguration {
+func (b *TagConditionApplyConfiguration) WithFor(value scalar.Duration) *TagConditionApplyConfiguration {
 	b.For = &value
 	return b
 }

@@ -3,7 +3,7 @@
 package v1alpha1
 
 import (
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // TagSourceApplyConfiguration represents a declarative configuration of the TagSource type for use
@@ -18,7 +18,7 @@ type TagSourceApplyConfiguration struct {
 	// Text before the channel's name in the name of the tag, for example "meter-7/".
 	Prefix *string `json:"prefix,omitempty"`
 	// Time between two reads, 100ms to 1h. Default 1s.
-	Period *v1.Duration `json:"period,omitempty"`
+	Period *scalar.Duration `json:"period,omitempty"`
 }
 
 // TagSourceApplyConfiguration constructs a declarative configuration of the TagSource type for use with
@@ -56,7 +56,7 @@ func (b *TagSourceApplyConfiguration) WithPrefix(value string) *TagSourceApplyCo
 // WithPeriod sets the Period field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Period field is set to the value of the last call.
-func (b *TagSourceApplyConfiguration) WithPeriod(value v1.Duration) *TagSourceApplyConfiguration {
+func (b *TagSourceApplyConfiguration) WithPeriod(value scalar.Duration) *TagSourceApplyConfiguration {
 	b.Period = &value
 	return b
 }

@@ -22,7 +22,7 @@ type UnitHoldCauseApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// Whether this cause may have come before the first one. The readings do not show their order.
 	Simultaneous *bool `json:"simultaneous,omitempty"`
-	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. If its condition trips it too, that is another cause.
+	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. A trip by the condition is a separate cause.
 	BlindTag *string `json:"blindTag,omitempty"`
 }
 

@@ -4,7 +4,7 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // UnitSpecApplyConfiguration represents a declarative configuration of the UnitSpec type for use
@@ -16,7 +16,7 @@ type UnitSpecApplyConfiguration struct {
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	// How long a required IOModule may be Unknown while the runtime does not read its device,
 	// before the server holds the Unit. Default 60s; 0 means never.
-	UnknownHoldAfter *v1.Duration `json:"unknownHoldAfter,omitempty"`
+	UnknownHoldAfter *scalar.Duration `json:"unknownHoldAfter,omitempty"`
 	// Publishes the values of tags in the format of Prometheus. By default none.
 	Metrics *UnitMetricsApplyConfiguration `json:"metrics,omitempty"`
 	// Tags that describe the Unit best, as CONTROLMODULE/TAG, at most 4. The console shows their values for
@@ -35,7 +35,7 @@ type UnitSpecApplyConfiguration struct {
 	SafeWhen []TagConditionApplyConfiguration `json:"safeWhen,omitempty"`
 	// Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence.
 	// After it, the stop has failed. 1s to 10m, default 10s.
-	SafeWithin *v1.Duration `json:"safeWithin,omitempty"`
+	SafeWithin *scalar.Duration `json:"safeWithin,omitempty"`
 	// What the Unit is, in the words of the operators, at most 256 characters.
 	Description *string `json:"description,omitempty"`
 	// Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.
@@ -69,7 +69,7 @@ func (b *UnitSpecApplyConfiguration) WithNodeSelector(entries map[string]string)
 // WithUnknownHoldAfter sets the UnknownHoldAfter field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the UnknownHoldAfter field is set to the value of the last call.
-func (b *UnitSpecApplyConfiguration) WithUnknownHoldAfter(value v1.Duration) *UnitSpecApplyConfiguration {
+func (b *UnitSpecApplyConfiguration) WithUnknownHoldAfter(value scalar.Duration) *UnitSpecApplyConfiguration {
 	b.UnknownHoldAfter = &value
 	return b
 }
@@ -145,7 +145,7 @@ func (b *UnitSpecApplyConfiguration) WithSafeWhen(values ...*TagConditionApplyCo
 // WithSafeWithin sets the SafeWithin field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the SafeWithin field is set to the value of the last call.
-func (b *UnitSpecApplyConfiguration) WithSafeWithin(value v1.Duration) *UnitSpecApplyConfiguration {
+func (b *UnitSpecApplyConfiguration) WithSafeWithin(value scalar.Duration) *UnitSpecApplyConfiguration {
 	b.SafeWithin = &value
 	return b
 }

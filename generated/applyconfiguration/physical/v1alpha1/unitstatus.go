@@ -46,7 +46,7 @@ type UnitStatusApplyConfiguration struct {
 	// Interlocks that are tripped now, including bypassed ones.
 	Interlocks []TrippedInterlockApplyConfiguration `json:"interlocks,omitempty"`
 	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states.
-	// At most 32; those that no override ignores come first. A command reads the permissive again, so it can find more.
+	// At most 32; those that no override ignores come first. A command reads the interlocks again, so it can find more.
 	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
 	// Number of blockers, including those that blockers does not list.
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
@@ -60,7 +60,8 @@ type UnitStatusApplyConfiguration struct {
 	FailedStop *FailedStopApplyConfiguration `json:"failedStop,omitempty"`
 	// Bypasses, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
 	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
-	// Devices that the Unit writes and that are out of service. A device stays listed while it is owed a stop, also in service.
+	// Devices that the Unit writes and that are out of service. A device that has missed a stop stays listed until it
+	// gets that stop, even if it is back in service.
 	OutOfService []DeviceOutOfServiceApplyConfiguration `json:"outOfService,omitempty"`
 	// Result of the stop while the Unit holds, and whether the server accepts CLEAR.
 	Stop *UnitStopApplyConfiguration `json:"stop,omitempty"`

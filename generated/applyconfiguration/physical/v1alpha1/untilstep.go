@@ -3,7 +3,7 @@
 package v1alpha1
 
 import (
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 )
 
 // UntilStepApplyConfiguration represents a declarative configuration of the UntilStep type for use
@@ -14,7 +14,7 @@ type UntilStepApplyConfiguration struct {
 	// What the step waits for.
 	TagConditionApplyConfiguration `json:""`
 	// How long the step may wait before the sequence fails, at most 1h.
-	Timeout *v1.Duration `json:"timeout,omitempty"`
+	Timeout *scalar.Duration `json:"timeout,omitempty"`
 }
 
 // UntilStepApplyConfiguration constructs a declarative configuration of the UntilStep type for use with
@@ -60,7 +60,7 @@ func (b *UntilStepApplyConfiguration) WithBelow(value float64) *UntilStepApplyCo
 // WithFor sets the For field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the For field is set to the value of the last call.
-func (b *UntilStepApplyConfiguration) WithFor(value v1.Duration) *UntilStepApplyConfiguration {
+func (b *UntilStepApplyConfiguration) WithFor(value scalar.Duration) *UntilStepApplyConfiguration {
 	b.TagConditionApplyConfiguration.For = &value
 	return b
 }
@@ -113,7 +113,7 @@ func (b *UntilStepApplyConfiguration) WithAnd(values ...*TagComparisonApplyConfi
 // WithTimeout sets the Timeout field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Timeout field is set to the value of the last call.
-func (b *UntilStepApplyConfiguration) WithTimeout(value v1.Duration) *UntilStepApplyConfiguration {
+func (b *UntilStepApplyConfiguration) WithTimeout(value scalar.Duration) *UntilStepApplyConfiguration {
 	b.Timeout = &value
 	return b
 }

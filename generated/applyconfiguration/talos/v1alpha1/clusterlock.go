@@ -17,8 +17,8 @@ type ClusterLockApplyConfiguration struct {
 	OperationID *string `json:"operationID,omitempty"`
 	// When the operation got the lock.
 	AcquiredAt *v1.Time `json:"acquiredAt,omitempty"`
-	// What the plant loses. It is set from the last check of the Units until the operation
-	// ends or fails. Meanwhile the Units that need it cannot start.
+	// What the operation makes unavailable. It is set from the last check of the Units until the operation
+	// ends or fails. Meanwhile the Units that depend on that part cannot start.
 	Outage *OutageApplyConfiguration `json:"outage,omitempty"`
 }
 

@@ -26,7 +26,7 @@ type MachineConfigurationApplyConfiguration struct {
 	// Fingerprint of the machine's maintenance-mode certificate at the transfer. The
 	// machine has a new certificate after each start.
 	Fingerprint *string `json:"fingerprint,omitempty"`
-	// Talos that the default installer in the configuration follows.
+	// Boot medium from which the server derived the default installer image.
 	BootMedium *BootMediumApplyConfiguration `json:"bootMedium,omitempty"`
 }
 

@@ -10,7 +10,7 @@ type MachineUpgradeApplyConfiguration struct {
 	// Target version.
 	TalosVersion *string `json:"talosVersion,omitempty"`
 	// Version before the upgrade.
-	FormerVersion *string `json:"formerVersion,omitempty"`
+	PreviousVersion *string `json:"previousVersion,omitempty"`
 	// Installer image.
 	Image *string `json:"image,omitempty"`
 	// Schematic that the machine ran before the upgrade, and must run after it.
@@ -31,11 +31,11 @@ func (b *MachineUpgradeApplyConfiguration) WithTalosVersion(value string) *Machi
 	return b
 }
 
-// WithFormerVersion sets the FormerVersion field in the declarative configuration to the given value
+// WithPreviousVersion sets the PreviousVersion field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the FormerVersion field is set to the value of the last call.
-func (b *MachineUpgradeApplyConfiguration) WithFormerVersion(value string) *MachineUpgradeApplyConfiguration {
-	b.FormerVersion = &value
+// If called multiple times, the PreviousVersion field is set to the value of the last call.
+func (b *MachineUpgradeApplyConfiguration) WithPreviousVersion(value string) *MachineUpgradeApplyConfiguration {
+	b.PreviousVersion = &value
 	return b
 }
 

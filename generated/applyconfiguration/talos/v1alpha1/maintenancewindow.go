@@ -3,8 +3,8 @@
 package v1alpha1
 
 import (
+	scalar "github.com/fieldplane/fieldplane/apis/scalar"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // MaintenanceWindowApplyConfiguration represents a declarative configuration of the MaintenanceWindow type for use
@@ -17,7 +17,7 @@ type MaintenanceWindowApplyConfiguration struct {
 	// Time of day at which the window opens, as HH:MM.
 	Start *string `json:"start,omitempty"`
 	// Length of the window, from 10m to 168h.
-	Duration *v1.Duration `json:"duration,omitempty"`
+	Duration *scalar.Duration `json:"duration,omitempty"`
 	// IANA name of the time zone, for example Europe/Berlin. Default: UTC.
 	TimeZone *string `json:"timeZone,omitempty"`
 }
@@ -49,7 +49,7 @@ func (b *MaintenanceWindowApplyConfiguration) WithStart(value string) *Maintenan
 // WithDuration sets the Duration field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Duration field is set to the value of the last call.
-func (b *MaintenanceWindowApplyConfiguration) WithDuration(value v1.Duration) *MaintenanceWindowApplyConfiguration {
+func (b *MaintenanceWindowApplyConfiguration) WithDuration(value scalar.Duration) *MaintenanceWindowApplyConfiguration {
 	b.Duration = &value
 	return b
 }

@@ -30,7 +30,7 @@ type TalosClusterStatusApplyConfiguration struct {
 	Backup *BackupStatusApplyConfiguration `json:"backup,omitempty"`
 	// The operation that is underway. Absent if there is none.
 	Lock *ClusterLockApplyConfiguration `json:"lock,omitempty"`
-	// A change of the configuration with which its machine has not been healthy yet. No other
+	// A configuration change after which its machine has not become healthy yet. No other
 	// machine gets a change meanwhile, also after that machine is removed.
 	UnverifiedChange *UnverifiedChangeApplyConfiguration `json:"unverifiedChange,omitempty"`
 	// How often users have ended spec.upgrade.pauseBeforeNextMachine. Each time, the server

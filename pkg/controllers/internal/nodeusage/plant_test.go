@@ -22,6 +22,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
@@ -180,7 +181,7 @@ func state(state v1alpha1.UnitState) change { return func(s *site) { s.unit.Stat
 func connections(n int32) change { return func(s *site) { s.module.Spec.Modbus.MaxConnections = &n } }
 
 func holdAfter(d time.Duration) change {
-	return func(s *site) { s.unit.Spec.UnknownHoldAfter = &metav1.Duration{Duration: d} }
+	return func(s *site) { s.unit.Spec.UnknownHoldAfter = &scalar.Duration{Duration: d} }
 }
 
 func unknownFor(d time.Duration) change {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -35,7 +36,7 @@ func at(after time.Duration) *metav1.Time {
 func unitIn(state isa88.State) *v1alpha1.Unit {
 	unit := &v1alpha1.Unit{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "reactor", UID: "uid-of-reactor", ResourceVersion: "7", Generation: 1},
-		Spec:       v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{Duration: time.Minute}},
+		Spec:       v1alpha1.UnitSpec{UnknownHoldAfter: &scalar.Duration{Duration: time.Minute}},
 		Status: v1alpha1.UnitStatus{
 			State: v1alpha1.UnitState(state), LastTransitionTime: at(-5 * time.Second),
 		},

@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -46,7 +47,7 @@ func adviceEvents() []phrase[eventFunc] {
 			empty := v1alpha1.TagCondition{Tag: "tank/level", Below: new(1.)}
 			s.unit.Spec.Sequences = &v1alpha1.Sequences{ResetSteps: []v1alpha1.Step{
 				{Write: &v1alpha1.WriteStep{Tag: "tank/drain", Value: "true"}},
-				{Until: &v1alpha1.UntilStep{TagCondition: empty, Timeout: &metav1.Duration{Duration: time.Minute}}},
+				{Until: &v1alpha1.UntilStep{TagCondition: empty, Timeout: &scalar.Duration{Duration: time.Minute}}},
 				{Write: &v1alpha1.WriteStep{Tag: "tank/drain", Value: "false"}},
 			}}
 		}},

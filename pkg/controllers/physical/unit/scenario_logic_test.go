@@ -6,9 +6,8 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -36,7 +35,7 @@ func logicEvents() []phrase[eventFunc] {
 		}},
 		{"has completeWhen", func(s *scene, _ []string) { s.unit.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: level} }},
 		{"has sequences", func(s *scene, _ []string) {
-			steps := []v1alpha1.Step{{Wait: &metav1.Duration{Duration: time.Minute}}}
+			steps := []v1alpha1.Step{{Wait: &scalar.Duration{Duration: time.Minute}}}
 			s.unit.Spec.Sequences = &v1alpha1.Sequences{
 				Start: steps, Hold: steps, Restart: steps, Stop: steps, Abort: steps, Complete: steps, ResetSteps: steps,
 			}

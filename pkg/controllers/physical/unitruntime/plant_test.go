@@ -23,6 +23,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
@@ -371,7 +372,7 @@ func controlModule(name, unit string, modules ...string) *v1alpha1.ControlModule
 			Address:     "holding:1",
 			DataType:    v1alpha1.DataTypeUint16,
 			Access:      v1alpha1.AccessRead,
-			Period:      &metav1.Duration{Duration: time.Second},
+			Period:      &scalar.Duration{Duration: time.Second},
 		})
 	}
 	return c

@@ -19,6 +19,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
@@ -326,7 +327,7 @@ func TestLargeConfigIsCompressed(t *testing.T) {
 				Address:     fmt.Sprint("holding:", i),
 				DataType:    v1alpha1.DataTypeUint16,
 				Access:      v1alpha1.AccessRead,
-				Period:      &metav1.Duration{Duration: time.Second},
+				Period:      &scalar.Duration{Duration: time.Second},
 			})
 		}
 		p.put(module)

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
@@ -322,7 +323,7 @@ func TestPauseAndWindowStopBeforeNextMachine(t *testing.T) {
 		opens := time.Now().UTC().Add(5 * time.Minute).Truncate(time.Minute)
 		f.edit(func(c *v1alpha1.TalosCluster) {
 			c.Spec.Upgrade = v1alpha1.ClusterUpgrade{Windows: []v1alpha1.MaintenanceWindow{
-				{Start: opens.Format(v1alpha1.WindowStartLayout), Duration: metav1.Duration{Duration: time.Hour}},
+				{Start: opens.Format(v1alpha1.WindowStartLayout), Duration: scalar.Duration{Duration: time.Hour}},
 			}}
 		})
 		assert.Contains(t, f.reach("APIServers", v1alpha1.UpgradeWaiting).Message, "the next maintenance window opens")

@@ -219,7 +219,7 @@ func (o Options) pullNewImages(ctx context.Context, s *observedState, m *member)
 func (o Options) install(ctx context.Context, s *observedState, m *member) result {
 	upgrade := m.operation().Upgrade
 	r := s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
-		if installsAtReboot(upgrade.FormerVersion) {
+		if installsAtReboot(upgrade.PreviousVersion) {
 			return session.PullImage(ctx, machine.Image{Name: upgrade.Image, System: true})
 		}
 		return session.Install(ctx, upgrade.Image)
@@ -252,7 +252,7 @@ func (o Options) reboot(ctx context.Context, s *observedState, m *member) result
 	op := m.operation()
 	return s.answerOfMachine(o.inSameBoot(ctx, s, m, func(session machine.Client) error {
 		switch {
-		case op.Upgrade != nil && installsAtReboot(op.Upgrade.FormerVersion):
+		case op.Upgrade != nil && installsAtReboot(op.Upgrade.PreviousVersion):
 			return session.Upgrade(ctx, op.Upgrade.Image, s.losesQuorum(m, op.Type))
 		case op.Upgrade != nil:
 			return session.PowerCycle(ctx)

@@ -66,7 +66,7 @@ func (d *decision) beginUpgrade(m *member) {
 	if image != op.Upgrade.Image {
 		op.BootID = ""
 	}
-	op.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: target, Image: image, FormerVersion: m.version(), Schematic: m.reported.Schematic}
+	op.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: target, Image: image, PreviousVersion: m.version(), Schematic: m.reported.Schematic}
 	d.step(m, v1alpha1.StepInstalling, installing(op))
 }
 
@@ -118,10 +118,10 @@ func (d *decision) wrongTalos(m *member) string {
 			running, upgrade.Schematic, upgrade.Image)
 	case running == upgrade.TalosVersion:
 		return ""
-	case running == upgrade.FormerVersion:
+	case running == upgrade.PreviousVersion:
 		return fmt.Sprintf("the machine has started its previous Talos %s, not %s. %s", running, upgrade.TalosVersion, advice)
 	default:
 		return fmt.Sprintf("the machine has started Talos %s (it ran %s before), not %s. %s",
-			running, upgrade.FormerVersion, upgrade.TalosVersion, advice)
+			running, upgrade.PreviousVersion, upgrade.TalosVersion, advice)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	kubefake "k8s.io/client-go/kubernetes/fake"
 
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
@@ -201,8 +202,8 @@ func TestMachinesRebootOnlyInTheWindow(t *testing.T) {
 		s.start()
 		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) {
 			spec.Upgrade = v1alpha1.ClusterUpgrade{TalosVersion: newTalos, Windows: []v1alpha1.MaintenanceWindow{
-				{Start: "00:10", Duration: metav1.Duration{Duration: 10 * time.Minute}},
-				{Start: "00:30", Duration: metav1.Duration{Duration: 10 * time.Minute}},
+				{Start: "00:10", Duration: scalar.Duration{Duration: 10 * time.Minute}},
+				{Start: "00:30", Duration: scalar.Duration{Duration: 10 * time.Minute}},
 			}}
 		})
 		s.pass(9 * time.Minute)

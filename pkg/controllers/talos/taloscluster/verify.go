@@ -241,7 +241,7 @@ func (d *decision) complete(m *member) {
 	switch {
 	case op.Upgrade != nil:
 		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted,
-			fmt.Sprintf("The machine was upgraded from Talos %s to %s", op.Upgrade.FormerVersion, m.version()))
+			fmt.Sprintf("The machine was upgraded from Talos %s to %s", op.Upgrade.PreviousVersion, m.version()))
 	case op.Type == v1alpha1.OperationReboot:
 		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted, "The machine has rebooted. "+op.RequestedBy+" requested that")
 	}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -117,7 +118,7 @@ func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope
 			compared[reference.Tag] = compared[reference.Tag] || reference.Condition != nil
 		}
 		for tag := range config.AllTags(specs) {
-			period := ptr.Deref(tag.Period, metav1.Duration{Duration: plantconfig.DefaultPeriod}).Duration
+			period := ptr.Deref(tag.Period, scalar.Duration{Duration: plantconfig.DefaultPeriod}).Duration
 			onLine := specs[tag.IOModule] != nil
 			holdsIfLate := compared[tag.TagKey] || tag.Role == physical.TagRoleWatchdog
 			urgent := onLine && holdsIfLate

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -68,7 +69,7 @@ func alone(p *pair) {
 }
 
 func withSequences(p *pair) {
-	p.unit.Spec.Sequences = &v1alpha1.Sequences{Hold: []v1alpha1.Step{{Wait: &metav1.Duration{Duration: time.Second}}}}
+	p.unit.Spec.Sequences = &v1alpha1.Sequences{Hold: []v1alpha1.Step{{Wait: &scalar.Duration{Duration: time.Second}}}}
 }
 
 func leased(p *pair)      { p.a.LeaseLeft = time.Second }

@@ -84,7 +84,8 @@ func nameOf(folder string, at time.Time) string {
 func timeOf(name string) (time.Time, bool) {
 	folder, base, _ := strings.Cut(name, "/")
 	at, err := time.Parse(timeFormat, strings.TrimSuffix(base, snapshotSuffix))
-	return at, err == nil && folderPattern.MatchString(folder) && name == nameOf(folder, at)
+	validParts := err == nil && folderPattern.MatchString(folder)
+	return at, validParts && name == nameOf(folder, at)
 }
 
 // Target is a place for backups. Names have the form FOLDER/FILE. Errors of the volume or the S3 server have the type *TargetError.
@@ -145,7 +146,8 @@ func Prune(ctx context.Context, target Target, folder string, now time.Time, kee
 	}
 	var oldestStaying time.Time
 	for _, backup := range slices.Backward(backupsIn(files)) {
-		if keep > 0 && !backup.Kept && !backup.Time.After(now) {
+		counts := !backup.Kept && !backup.Time.After(now)
+		if keep > 0 && counts {
 			oldestStaying = backup.Time
 			keep--
 		}
@@ -154,7 +156,9 @@ func Prune(ctx context.Context, target Target, folder string, now time.Time, kee
 	for name := range files {
 		snapshot := strings.TrimSuffix(name, checksumSuffix)
 		_, kept := files[snapshot+keepSuffix]
-		if at, isBackup := timeOf(snapshot); isBackup && !kept && at.Before(oldestStaying) {
+		at, isBackup := timeOf(snapshot)
+		expired := isBackup && at.Before(oldestStaying)
+		if expired && !kept {
 			if err := target.remove(ctx, name); err != nil {
 				return err
 			}

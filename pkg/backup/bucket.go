@@ -37,8 +37,12 @@ type bucket struct {
 func newBucket(data map[string][]byte) (Target, error) {
 	errTarget := fmt.Errorf("key %q must be %q or https://HOST[:PORT]/BUCKET[/PREFIX]", KeyTarget, TargetVolume)
 	address, err := url.Parse(value(data, KeyTarget))
-	isHTTP := err == nil && (address.Scheme == "https" || address.Scheme == "http")
-	if !isHTTP || address.User != nil || address.RawQuery != "" {
+	if err != nil {
+		return nil, errTarget
+	}
+	isHTTP := address.Scheme == "https" || address.Scheme == "http"
+	hasExtraParts := address.User != nil || address.RawQuery != ""
+	if !isHTTP || hasExtraParts {
 		return nil, errTarget
 	}
 	name, prefix, _ := strings.Cut(strings.Trim(address.Path, "/"), "/")

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// After a loss of data, new backups of the nearly empty store must not displace the good ones. So each folder notes the origin of its
+// newest backup. If the next backup does not continue that history, all earlier backups are protected from deletion.
+
 // Origin identifies the history that a snapshot belongs to. A loss or a restore changes the ID, or lowers the position. No clock is
 // involved.
 type Origin struct {
@@ -18,7 +21,7 @@ type Origin struct {
 type Source = func(ctx context.Context, w io.Writer) (Origin, error)
 
 // noteOrigin stores the origin of a new backup. Unless it continues the previous origin, it first marks all backups as kept. The origin is
-// the name of a file, because the server may have no right to read files.
+// the name of a file, because the server may have no permission to read files.
 func noteOrigin(ctx context.Context, target Target, folder string, origin Origin) error {
 	files, err := target.list(ctx, folder)
 	if err != nil {
@@ -31,7 +34,8 @@ func noteOrigin(ctx context.Context, target Target, folder string, origin Origin
 		var known Origin
 		if count, _ := fmt.Sscanf(name, format, &known.Position, &known.ID); count > 0 {
 			previous = append(previous, name)
-			lost = lost || known.ID != origin.ID || known.Position > origin.Position
+			otherHistory := known.ID != origin.ID || known.Position > origin.Position
+			lost = lost || otherHistory
 		}
 	}
 	if lost || len(previous) == 0 {

@@ -85,7 +85,7 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 	}
 
 	checksum := hex.EncodeToString(hash.Sum(nil))
-	// The backup must not appear before the older ones are safe from it.
+	// The checksum file makes the backup count. So protect older backups first, if this one follows a loss of data.
 	err := noteOrigin(ctx, settings.Target, folder, origin)
 	if err == nil {
 		err = settings.Target.put(ctx, name+checksumSuffix, strings.NewReader(checksum+"  "+path.Base(name)+"\n"))

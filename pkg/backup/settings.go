@@ -71,7 +71,8 @@ func Open(settings, volume string) (Target, error) {
 	data := map[string][]byte{}
 	for _, key := range []string{KeyTarget, KeyAccessKeyID, KeySecretAccessKey, KeyRegion, KeyCA} {
 		content, err := os.ReadFile(filepath.Join(settings, key))
-		if err != nil && (key == KeyTarget || !errors.Is(err, fs.ErrNotExist)) {
+		omitted := key != KeyTarget && errors.Is(err, fs.ErrNotExist)
+		if err != nil && !omitted {
 			return nil, fmt.Errorf("--settings must be a directory with a file for each key of the Secret: %w", err)
 		}
 		data[key] = content

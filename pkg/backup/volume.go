@@ -109,12 +109,13 @@ func (v Volume) list(ctx context.Context, folder string) (map[string]int64, erro
 func (v Volume) addFiles(files map[string]int64, folder string) error {
 	return fs.WalkDir(os.DirFS(string(v)), ".", func(name string, entry fs.DirEntry, err error) error {
 		otherFolder := folder != "" && name != folder
+		unwanted := !folderPattern.MatchString(name) || otherFolder
 		switch {
 		case err != nil:
 			return err
 		case name == ".":
 			return nil
-		case entry.IsDir() && (!folderPattern.MatchString(name) || otherFolder):
+		case entry.IsDir() && unwanted:
 			return fs.SkipDir
 		case !entry.Type().IsRegular() || !strings.Contains(name, "/"):
 			return nil

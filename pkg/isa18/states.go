@@ -15,10 +15,11 @@ import (
 func Normal(alarm *v1alpha1.Alarm) bool { return normal(alarm.Status) }
 
 func normal(s v1alpha1.AlarmStatus) bool {
-	return s.State == "" || (s.State == v1alpha1.AlarmAcknowledged && s.ReturnedAt != nil)
+	settled := s.State == v1alpha1.AlarmAcknowledged && s.ReturnedAt != nil
+	return s.State == "" || settled
 }
 
-// Begin returns the status of a new occurrence. A shelf stays.
+// Begin returns the status of a new occurrence. A shelved alarm stays shelved.
 func Begin(s v1alpha1.AlarmStatus, id string, at time.Time) v1alpha1.AlarmStatus {
 	next := v1alpha1.AlarmStatus{State: v1alpha1.AlarmUnacknowledged, OccurrenceID: id, Count: 1, RaisedAt: stored(at)}
 	if !normal(s) {

@@ -103,7 +103,9 @@ func Next(s State, c Command) (State, bool) {
 
 // AllowsManual reports whether a command can begin a manual run in a state. It leads directly to Running, without a sequence.
 func AllowsManual(s State, c Command) bool {
-	return (c == Start && !Active(s)) || (c == Restart && s == Held)
+	startsAtRest := c == Start && !Active(s)
+	restarts := c == Restart && s == Held
+	return startsAtRest || restarts
 }
 
 // Completed returns the next state when the work of a state is done, and false if the state does not end without a command.
@@ -135,7 +137,7 @@ func Active(s State) bool {
 
 // Holdable reports whether a fault always holds a unit in this state: it runs, or is about to. Completing and Resetting are not holdable,
 // because a unit with a failed device must be able to come to rest.
-func Holdable(s State) bool { return s == Starting || s == Restarting || s == Running }
+func Holdable(s State) bool { return slices.Contains([]State{Starting, Restarting, Running}, s) }
 
 // AcceptsSetpoints reports whether users may write Setpoints in a state in which they may write nothing else.
 func AcceptsSetpoints(s State) bool { return s == Idle || s == Held }

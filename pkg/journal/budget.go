@@ -9,6 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
+// Each sender has a budget, so that a program that runs wild cannot push history out of the journal. The budget is a token bucket of
+// bytes, kept as a point in time. Beyond its budget, a sender loses no events, but its repeats share one record: see repeats.go.
+
 const (
 	// A sender can fill the space of a namespace once in fillTime. It can use one of burstParts parts of that space at once.
 	fillTime   = 7 * 24 * time.Hour
@@ -22,11 +25,12 @@ type sender struct{ namespace, user string }
 
 // account has what a sender has used. Each use moves a time ahead, and the account is balanced when that time has come.
 type account struct {
-	// The budget is used up while spaceUntil is more than credit ahead.
+	// spaceUntil is when the budget is full again. The budget is used up while that is more than credit in the future.
 	spaceUntil  time.Time
 	credit      time.Duration
 	queuedBytes int
-	// singlesUntil limits the single records of each series, and counting has the waiting records that count further ones.
+	// singlesUntil is a second token bucket for each series of similar records. It limits how many are stored one by one.
+	// counting has the queued record of each series to which further repeats are added.
 	singlesUntil map[series]time.Time
 	counting     map[series]*waitingEntry
 }
@@ -44,6 +48,7 @@ func (j *Journal) BusyNamespaces() []string {
 	return sets.List(busy)
 }
 
+// overdrawn returns how long the budget stays used up. It is negative while the budget has room.
 func (a *account) overdrawn() time.Duration {
 	return time.Until(a.spaceUntil.Add(-a.credit))
 }
@@ -74,6 +79,7 @@ func (a *account) charge(bytes int, space int64) {
 func (q *queue) forgetBalanced() {
 	maps.DeleteFunc(q.accounts, func(_ sender, a *account) bool {
 		maps.DeleteFunc(a.singlesUntil, func(_ series, until time.Time) bool { return time.Until(until) <= 0 })
-		return a.queuedBytes == 0 && len(a.singlesUntil) == 0 && time.Until(a.spaceUntil) <= 0
+		idle := a.queuedBytes == 0 && len(a.singlesUntil) == 0
+		return idle && time.Until(a.spaceUntil) <= 0
 	})
 }

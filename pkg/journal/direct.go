@@ -9,7 +9,8 @@ import (
 )
 
 // Store is like Record, but returns when the database has the records. They do not use the queue: after an error, the caller keeps them,
-// and may repeat them with the same UIDs. They must have one namespace. Beyond the budget of its equipment, Store equals Record.
+// and may repeat them with the same UIDs. They must have one namespace.
+// Records without a user are charged to the namespace's equipment. If that budget is used up, Store queues the records as Record does.
 func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord) error {
 	if len(records) == 0 {
 		return nil
@@ -36,13 +37,14 @@ func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord)
 		j.Record(records...)
 		return nil
 	}
+	// Pause before the next caller gets its turn, so that the queue can use the database too.
 	defer wait(ctx, writePause, nil)
 	err := j.append(ctx, entries)
 	if err == nil {
 		j.chargeEquipment(namespace, bytes)
 	}
 	if _, rejected := errors.AsType[*RejectedError](err); rejected {
-		// The queue stores the others, and a gap.
+		// The queue stores the acceptable records, and a record of the type Gap for the rejected one.
 		j.Record(records...)
 		return nil
 	}

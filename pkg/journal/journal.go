@@ -188,7 +188,7 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	j.health = health
 }
 
-// noteHead remembers a head that the database has had.
+// noteHead remembers the highest record number seen. A database that later has a lower one has lost records.
 func (j *Journal) noteHead(head int64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -13,6 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
+// A server that crashes loses its queued records. To make that visible, each server keeps a mark outside the database, with the time
+// until which its records are complete. Another server that finds an abandoned mark records a gap from that time on.
+
 const (
 	markInterval = 5 * time.Second
 	// restInterval replaces markInterval while the only process records nothing, because each renewal wears the disk.
@@ -105,7 +108,8 @@ func (j *Journal) observe(marks []Mark) (ended []string) {
 			seen.unchanged = previous.unchanged + 1
 		}
 		running[mark.ID] = seen
-		if mark.State == MarkRunning && !j.options.Exclusive && seen.unchanged < missedRenewals {
+		mayBeAlive := !j.options.Exclusive && seen.unchanged < missedRenewals
+		if mark.State == MarkRunning && mayBeAlive {
 			continue
 		}
 		if mark.State != MarkStopped {
@@ -181,5 +185,6 @@ func (m Mark) canStay(next Mark, lastRecords time.Time) bool {
 	// A gap has the times of the wall clock, which can step back.
 	lag := next.CompleteUntil.Round(0).Sub(m.CompleteUntil)
 	recent := lag >= 0 && lag < restInterval
-	return recent && m.State == next.State && m.CompleteUntil.After(lastRecords)
+	nothingNew := m.State == next.State && m.CompleteUntil.After(lastRecords)
+	return recent && nothingNew
 }

@@ -29,7 +29,7 @@ type Query struct {
 	Namespace string
 	// NamespaceUID is looked up by the Journal if it is empty.
 	NamespaceUID types.UID
-	// Conditions leave out a gap only if it belongs to another Unit than that of the unit or the run that they select.
+	// Conditions must all match. A record of the type Gap always matches, unless they select the name or a run of another Unit.
 	Conditions []Condition
 	// Since and Before limit occurredAt, unless they are zero. A gap matches if it overlaps that time.
 	Since, Before time.Time
@@ -115,7 +115,8 @@ func (q *Query) require(r fields.Requirement) error {
 		if r.Field == v1alpha1.RecordSinceField && limit.After(q.Since) {
 			q.Since = limit
 		}
-		if r.Field == v1alpha1.RecordBeforeField && (q.Before.IsZero() || limit.Before(q.Before)) {
+		narrows := q.Before.IsZero() || limit.Before(q.Before)
+		if r.Field == v1alpha1.RecordBeforeField && narrows {
 			q.Before = limit
 		}
 	default:
@@ -155,9 +156,11 @@ func End(record *v1alpha1.JournalRecord) time.Time {
 // Matches reports whether the namespace, the times and the conditions of the query select an entry. Only the database knows the
 // Unit of a run, so a run matches the gaps of all Units here.
 func (q Query) Matches(entry Entry) bool {
-	owned := entry.Namespace == q.Namespace && entry.NamespaceUID == q.NamespaceUID && q.NamespaceUID != ""
+	sameUID := entry.NamespaceUID == q.NamespaceUID && q.NamespaceUID != ""
+	owned := entry.Namespace == q.Namespace && sameUID
+	namespaced := q.Namespace != "" && entry.Namespace != ""
 	switch {
-	case q.Namespace != "" && entry.Namespace != "" && !owned:
+	case namespaced && !owned:
 		return false
 	case !q.Since.IsZero() && End(entry.JournalRecord).UnixMicro() < q.Since.UnixMicro():
 		return false
@@ -165,7 +168,8 @@ func (q Query) Matches(entry Entry) bool {
 		return false
 	}
 	for _, condition := range q.Conditions {
-		if entry.Type == v1alpha1.RecordGap && (entry.Unit == "" || condition.Field != v1alpha1.RecordUnitField) {
+		comparesUnits := entry.Unit != "" && condition.Field == v1alpha1.RecordUnitField
+		if entry.Type == v1alpha1.RecordGap && !comparesUnits {
 			continue
 		}
 		if value, _ := FieldValue(entry.JournalRecord, condition.Field); (value == condition.Value) == condition.Not {

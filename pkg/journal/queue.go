@@ -47,7 +47,7 @@ type waitingEntry struct {
 	Entry
 	sender sender
 	bytes  int
-	// A record that counts the others of its series waits until it is due.
+	// series and due are set if repeats are added to this record. It then stays in the queue until it is due.
 	series     series
 	added, due time.Time
 }
@@ -190,13 +190,15 @@ func (q *queue) next(hurry bool) []Entry {
 	// Later records of a namespace wait with the first one, so that they keep their order.
 	unknown := map[string]bool{}
 	q.waiting = slices.DeleteFunc(q.waiting, func(entry *waitingEntry) bool {
-		if len(q.batch) == batchRecords || bytes >= batchBytes || unknown[entry.Namespace] {
+		batchFull := len(q.batch) == batchRecords || bytes >= batchBytes
+		if batchFull || unknown[entry.Namespace] {
 			return false
 		}
 		if !hurry && time.Now().Before(entry.due) {
 			return false
 		}
-		if !q.resolve(&entry.Entry) && !hurry && time.Since(entry.added) < namespaceWait {
+		canWait := !hurry && time.Since(entry.added) < namespaceWait
+		if !q.resolve(&entry.Entry) && canWait {
 			unknown[entry.Namespace] = true
 			return false
 		}

@@ -15,7 +15,7 @@ import (
 const readTimeout = 20 * time.Second
 
 // ErrNewNamespace ends a follower whose namespace was deleted and created again. Its cursor must not pass records that it does not get,
-// and its user may have no rights in the new namespace.
+// and its user may have no permissions in the new namespace.
 var ErrNewNamespace = errors.New("the namespace was created again")
 
 // List returns one page, or ErrExpired. Other errors mean that the database is not available.
@@ -71,7 +71,7 @@ func (j *Journal) Head(ctx context.Context) (int64, error) {
 func (j *Journal) Follow(ctx context.Context, query Query, deliver func(entries []Entry, cursor int64) error) error {
 	query.NewestFirst = false
 	query.Through = 0
-	// No tail has this generation, so the database checks the cursor first.
+	// The tail is the cache of the newest records. It never has this generation, so the first round reads the database.
 	generation := -1
 	for {
 		query = j.resolve(query)
@@ -81,9 +81,11 @@ func (j *Journal) Follow(ctx context.Context, query Query, deliver func(entries 
 		}
 		var err error
 		entries := recent.matching(query)
+		// Only the database knows whether the gap of a Unit concerns a selected run.
 		gapOfUnit := slices.ContainsFunc(entries, func(e Entry) bool { return e.Type == v1alpha1.RecordGap && e.Unit != "" })
+		tailLacksRecords := recent.generation != generation || query.After < recent.after
 		switch {
-		case recent.generation != generation || query.After < recent.after || gapOfUnit:
+		case tailLacksRecords || gapOfUnit:
 			generation = recent.generation
 			query.After, err = j.catchUp(ctx, query, deliver)
 		case query.After < recent.head:

@@ -11,6 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
+// This file limits the rate of similar records, which form a series. It applies to failed requests, and to senders that have used up
+// their budget. The first records of a series are stored one by one. Later ones are merged into a record with a count.
+
 const (
 	// A series begins with singleRecords records. Then one record counts all repeats of each countTime.
 	singleRecords = 20
@@ -72,7 +75,11 @@ func (a *account) limitRate(entry *waitingEntry, key series) {
 // record.
 func failed(r *v1alpha1.JournalRecord) bool {
 	notDone := r.Type == v1alpha1.RecordCommand && r.Outcome != records.OutcomeDone
-	return r.Actor != "" && (notDone || r.Outcome == records.OutcomeRefused || r.Type == v1alpha1.RecordGap)
+	if r.Actor == "" {
+		return false
+	}
+	unsuccessful := notDone || r.Outcome == records.OutcomeRefused
+	return unsuccessful || r.Type == v1alpha1.RecordGap
 }
 
 // countInto makes a record stand for another one too. It keeps what both have in common, and the last value of a tag.

@@ -29,11 +29,17 @@ const (
 	verifyTimeout  = 20 * time.Minute
 )
 
+// Arguments of appendNext: whether it also takes records that still wait for repeats or for their namespace.
+const (
+	onlyDueRecords = false
+	allRecords     = true
+)
+
 // keepWriting alternates between appending and trimming, so that neither waits long for the other.
 func (j *Journal) keepWriting(ctx context.Context) {
 	began := time.Now()
 	for {
-		count, appendErr := j.appendNext(ctx, false)
+		count, appendErr := j.appendNext(ctx, onlyDueRecords)
 		usage, trimErr := j.trim(ctx, time.Since(began) >= ageDelay)
 		if ctx.Err() != nil {
 			return
@@ -69,7 +75,8 @@ func (j *Journal) appendNext(ctx context.Context, hurry bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	// The order matters: a mark that no longer covers the batch must have its head.
+	// Confirm only after append has noted the new head. Otherwise the Mark of this process could show the batch as stored, but lack
+	// the number that reveals its loss.
 	j.queue.confirm()
 	return len(entries), nil
 }
@@ -97,7 +104,7 @@ func (j *Journal) batchOf(entries []Entry) Batch {
 	return Batch{Entries: entries, Now: j.options.Now(), KnownHead: j.knownHead, Began: j.began}
 }
 
-// keepVerifying finds damage that no query meets.
+// keepVerifying checks the whole database from time to time, to find damage in parts that no query reads.
 func (j *Journal) keepVerifying(ctx context.Context) {
 	failures := 0
 	for pause := time.Duration(0); wait(ctx, pause, j.lost); {
@@ -145,7 +152,7 @@ func (j *Journal) flush() error {
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	for j.queue.length() > 0 {
-		_, err := j.appendNext(ctx, true)
+		_, err := j.appendNext(ctx, allRecords)
 		if err == nil {
 			continue
 		}

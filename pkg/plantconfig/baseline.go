@@ -11,6 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
+// The baseline of an IOModule is what its device reported first: its identity and, for OPC UA, its table of namespace URIs. Later reports
+// are compared with the baseline, to detect an exchanged device or a changed table.
+
 // maxNamespaceBytes limits the namespaces in a baseline, which is part of a status and of config files.
 const maxNamespaceBytes = 8 << 10
 

@@ -17,10 +17,10 @@ type Channels struct {
 	module     *v1alpha1.IOModuleSpec
 	byLocation map[string]*v1alpha1.Channel
 	byName     map[string]*v1alpha1.Channel
-	// memory and registers are nil if the protocol has none.
+	// memory is set for protocols that address raw memory (Modbus and S7), and registers only for Modbus.
 	memory    *protocol.Memory
 	registers protocol.Registers
-	// changesOnly is true if the meaning of values does not matter.
+	// changesOnly is true for a heartbeat: only its changes count, so it needs no data type and no word order.
 	changesOnly bool
 }
 
@@ -45,10 +45,10 @@ func unindexedChannels(module *v1alpha1.IOModuleSpec) Channels {
 	if module == nil {
 		return c
 	}
-	row := protocol.Of(module)
-	c.memory = row.Memory
-	if row.Registers != nil {
-		c.registers = row.Registers(module)
+	support := protocol.Of(module)
+	c.memory = support.Memory
+	if support.Registers != nil {
+		c.registers = support.Registers(module)
 	}
 	return c
 }
@@ -92,7 +92,8 @@ func (c Channels) arrayAt(tag *Tag) (channel *v1alpha1.Channel, part string) {
 		return nil, ""
 	}
 	partOfElement := strings.Contains(part, ".")
-	if tag.DataType != "" && tag.DataType != array.DataType && !partOfElement {
+	otherType := tag.DataType != "" && tag.DataType != array.DataType
+	if otherType && !partOfElement {
 		return nil, ""
 	}
 	return array, part

@@ -17,6 +17,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// This file checks a tag against the channels and the protocol of its IOModule. Admission refuses only the errors of CheckAdmitted. Check
+// finds all errors, for the ControlModule's status.
+
 // Check returns why a tag does not work on its IOModule. The result is for the ControlModule's status, because a ControlModule may be
 // stored before its IOModules.
 func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
@@ -33,31 +36,8 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 		problem.Field = path.Child(problem.Field).String()
 		return field.ErrorList{problem}
 	}
-	declared := r.Declared
-	writesReadOnly := declared != nil && declared.Access == v1alpha1.AccessRead && t.writes()
-	readsWriteOnly := declared != nil && declared.Access == v1alpha1.AccessWrite && t.reads()
-	switch {
-	case declared == nil && c.module.Protocol == v1alpha1.ProtocolSimulation:
-		return field.ErrorList{
-			field.Invalid(path.Child("address"), tag.Address,
-				"must be the address of a channel that the IOModule declares: a simulation has no others"),
-		}
-	case declared != nil && (writesReadOnly || readsWriteOnly):
-		return field.ErrorList{
-			field.Invalid(path.Child("access"), r.Access,
-				fmt.Sprintf("must be %s, because the IOModule declares channel %s so", declared.Access, declared.Name)),
-		}
-	case ptr.Deref(r.Count, 1) > 1 && !c.isSizedText(r.DataType):
-		return arrayError(&t, *r.Count, path)
-	case t.Role == v1alpha1.TagRoleWatchdog && r.DataType != v1alpha1.DataTypeBool && !driver.DataType(r.DataType).Integer():
-		return field.ErrorList{field.Invalid(path.Child("dataType"), r.DataType, "must be bool or an integer type for a watchdog")}
-	case t.Role == v1alpha1.TagRoleWatchdog && c.fieldLimits(&r) != nil:
-		return field.ErrorList{
-			field.Forbidden(path.Child("role"), "must not be Watchdog for a bit field. Use a bit, a byte or a register"),
-		}
-	case t.RefreshPeriod != nil && t.RefreshPeriod.Duration < minRefreshPeriod(c.module):
-		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
-			"must be at least %s: raise it, or lower the IOModule's probe.timeout or delays", minRefreshPeriod(c.module)))}
+	if errs := c.checkUse(&t, &r, path); len(errs) > 0 {
+		return errs
 	}
 	if errs := physicalrules.ValidateChannel(&r.Channel, c.module, path); len(errs) > 0 {
 		return errs
@@ -85,6 +65,43 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	return c.CheckWritten(tag, path)
 }
 
+// checkUse checks that the channel and the device allow the access, the role and the refresh period of a tag.
+func (c Channels) checkUse(t *Tag, r *Resolved, path *field.Path) field.ErrorList {
+	declared := r.Declared
+	canCount := r.DataType == v1alpha1.DataTypeBool || driver.DataType(r.DataType).Integer()
+	switch {
+	case declared == nil && c.module.Protocol == v1alpha1.ProtocolSimulation:
+		return field.ErrorList{
+			field.Invalid(path.Child("address"), t.Address,
+				"must be the address of a channel that the IOModule declares: a simulation has no others"),
+		}
+	case declared != nil && t.exceeds(declared.Access):
+		return field.ErrorList{
+			field.Invalid(path.Child("access"), r.Access,
+				fmt.Sprintf("must be %s, because the IOModule declares channel %s so", declared.Access, declared.Name)),
+		}
+	case ptr.Deref(r.Count, 1) > 1 && !c.isSizedText(r.DataType):
+		return arrayError(t, *r.Count, path)
+	case t.Role == v1alpha1.TagRoleWatchdog && !canCount:
+		return field.ErrorList{field.Invalid(path.Child("dataType"), r.DataType, "must be bool or an integer type for a watchdog")}
+	case t.Role == v1alpha1.TagRoleWatchdog && c.fieldLimits(r) != nil:
+		return field.ErrorList{
+			field.Forbidden(path.Child("role"), "must not be Watchdog for a bit field. Use a bit, a byte or a register"),
+		}
+	case t.RefreshPeriod != nil && t.RefreshPeriod.Duration < minRefreshPeriod(c.module):
+		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
+			"must be at least %s: raise it, or lower the IOModule's probe.timeout or delays", minRefreshPeriod(c.module)))}
+	}
+	return nil
+}
+
+// exceeds reports whether the tag needs more access than its channel allows.
+func (t *Tag) exceeds(allowed v1alpha1.Access) bool {
+	writesReadOnly := allowed == v1alpha1.AccessRead && t.writes()
+	readsWriteOnly := allowed == v1alpha1.AccessWrite && t.reads()
+	return writesReadOnly || readsWriteOnly
+}
+
 // minRefreshPeriod returns the time of one refresh that loses a request. A refresh identifies the device, reads and writes.
 func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
 	const requests = 3
@@ -103,6 +120,7 @@ func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 	r, problem := c.Resolve(&t)
 	member, _ := t.reference()
 	untyped := problem != nil && problem.Field == "dataType"
+	invalidReference := problem != nil && problem.Field == member
 	switch {
 	case untyped && c.module.ProfileRef == nil:
 		return field.ErrorList{field.Required(path.Child("dataType"), problem.Detail)}
@@ -111,7 +129,7 @@ func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 		return slices.DeleteFunc(physicalrules.ValidateChannel(&r.Channel, c.module, path), otherField)
 	case c.registers != nil:
 		return nil
-	case problem != nil && problem.Field == member && r.Declared != nil:
+	case invalidReference && r.Declared != nil:
 		return field.ErrorList{field.Invalid(path.Child(member), problem.BadValue, problem.Detail)}
 	case problem != nil:
 		return nil
@@ -163,7 +181,7 @@ func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 	if tag.HoldValue != nil {
 		errs = append(errs, c.checkValue(&r, *tag.HoldValue, path.Child("holdValue"))...)
 	}
-	if tag.Pulse != nil && (r.DataType == v1alpha1.DataTypeString || len(c.checkValue(&r, "0", path)) > 0) {
+	if tag.Pulse != nil && !c.acceptsZero(&r) {
 		errs = append(errs, field.Forbidden(path.Child("pulse"), "ends with 0 or false, which must fit the tag's dataType and range"))
 	}
 	if c.WritesHeartbeat(tag) {
@@ -182,6 +200,7 @@ func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 			continue
 		}
 		text := strconv.FormatFloat(*end.value, 'g', -1, 64)
+		// The first limit is the tag's own range.
 		for _, limit := range r.Limits[1:] {
 			if limit.In(ScalingOf(r.Scaling)).Excludes(text) {
 				errs = append(errs, field.Invalid(path.Child("range", end.name), text,
@@ -202,6 +221,11 @@ func (c Channels) CheckValue(tag *v1alpha1.Tag, text string, path *field.Path) f
 	return c.checkValue(&r, text, path)
 }
 
+// acceptsZero reports whether 0 or false can be written to a tag.
+func (c Channels) acceptsZero(r *Resolved) bool {
+	return r.DataType != v1alpha1.DataTypeString && len(c.checkValue(r, "0", nil)) == 0
+}
+
 // isSizedText reports whether a data type is a text whose count is its size.
 func (c Channels) isSizedText(dataType v1alpha1.DataType) bool {
 	return c.memory != nil && dataType == v1alpha1.DataTypeString
@@ -211,12 +235,12 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 	scaling := ScalingOf(r.Scaling)
 	dataType := driver.DataType(r.DataType)
 	_, err := scaling.Raw(text, dataType)
-	_, notNumber := strconv.ParseFloat(text, 64)
+	_, parseErr := strconv.ParseFloat(text, 64)
 	rule := ""
 	if err != nil {
 		rule = err.Error()
 	}
-	untypedText := dataType == "" && notNumber != nil
+	untypedText := dataType == "" && parseErr != nil
 	if err != nil || untypedText {
 		for _, number := range slices.Sorted(maps.Keys(r.Texts)) {
 			if strings.EqualFold(r.Texts[number], text) {
@@ -224,7 +248,9 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 			}
 		}
 	}
-	if rule == "" && notNumber == nil && dataType != driver.Bool && dataType != driver.String {
+	numericType := dataType != driver.Bool && dataType != driver.String
+	isNumber := parseErr == nil && numericType
+	if rule == "" && isNumber {
 		for _, limit := range r.Limits {
 			if limit.In(scaling).Excludes(text) {
 				rule = fmt.Sprintf("must be in the range of %s: %s", limit.Owner, limit.Range)
@@ -232,7 +258,8 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 			}
 		}
 	}
-	if rule == "" && c.isSizedText(r.DataType) && r.Count != nil {
+	hasMaxLength := c.isSizedText(r.DataType) && r.Count != nil
+	if rule == "" && hasMaxLength {
 		rule = c.memory.CheckText(text, int(*r.Count))
 	}
 	if rule == "" {

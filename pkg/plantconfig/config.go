@@ -175,7 +175,8 @@ func (t *Tag) reads() bool { return t.Access != v1alpha1.AccessWrite }
 
 // writes reports whether the runtime may write the tag, for a user or at HOLD.
 func (t *Tag) writes() bool {
-	return t.Access == v1alpha1.AccessWrite || t.Access == v1alpha1.AccessReadWrite || t.HoldValue != nil
+	writable := t.Access == v1alpha1.AccessWrite || t.Access == v1alpha1.AccessReadWrite
+	return writable || t.HoldValue != nil
 }
 
 func (t *Tag) role() v1alpha1.TagRole { return v1alpha1.RoleOf(t.Role, t.HoldValue) }

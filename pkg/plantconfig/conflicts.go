@@ -16,6 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// This file finds tags that write the same output of a device, such as one coil or one bit of a register. The Index has a table of all
+// written outputs. An edit is tried on a copy of the affected part of that table.
+
 // Writer is a tag that writes an output.
 type Writer struct {
 	runtimeapi.TagKey
@@ -163,6 +166,7 @@ func (t outputTable) set(key types.NamespacedName, outputs []*output) {
 		setList(t.writers, previous.location, at)
 	}
 	delete(t.written, key)
+	// Count the tags of each output, and keep only the first maxConflicts.
 	tags := map[output]int{}
 	for _, written := range outputs {
 		untagged := *written
@@ -204,8 +208,8 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 				if others > maxWriters {
 					break
 				}
-				in := group{other.controlModule, output.watchdog || other.watchdog}
-				if counts[in] >= maxConflicts {
+				pairGroup := group{other.controlModule, output.watchdog || other.watchdog}
+				if counts[pairGroup] >= maxConflicts {
 					continue
 				}
 				older := other
@@ -217,7 +221,7 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 				pair := [2]Writer{newer.writer(), older.writer()}
 				if !counted[pair] {
 					counted[pair] = true
-					counts[in]++
+					counts[pairGroup]++
 				}
 				if seen[pair] {
 					continue
@@ -226,7 +230,7 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 				tag := &newer.controlModule.Spec.Tags[newer.tag]
 				conflicts = append(conflicts, Conflict{
 					Newer: pair[0], Older: pair[1], Address: cmp.Or(tag.Address, tag.Channel), IOModule: tag.IOModuleRef.Name,
-					Neighbours: output.rewrittenBy != "" || other.rewrittenBy != "", Watchdog: in.watchdog,
+					Neighbours: output.rewrittenBy != "" || other.rewrittenBy != "", Watchdog: pairGroup.watchdog,
 				})
 			}
 		}

@@ -47,7 +47,9 @@ func (c Config) DescribeAlarms(controlModules []*v1alpha1.ControlModule, specOf 
 		describe := Descriptions(controlModule, specOf)
 		for i := range controlModule.Spec.Tags {
 			// The description of a status word does not fit one of its bits.
-			if tag := &controlModule.Spec.Tags[i]; tag.Alarm != nil && (tag.Description != "" || !strings.Contains(tag.Channel, ".")) {
+			tag := &controlModule.Spec.Tags[i]
+			descriptionFits := tag.Description != "" || !strings.Contains(tag.Channel, ".")
+			if tag.Alarm != nil && descriptionFits {
 				byKey[runtimeapi.TagKey{ControlModule: controlModule.Name, Name: tag.Name}] = describe(tag.Name)
 			}
 		}

@@ -9,6 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
+// This file finds out whether an edit changes where or how tags write. Each write gets a text key, made of its device, address and
+// encoding. A key that exists only before or only after the edit is a changed write.
+
 // with returns a lookup in which some IOModules are replaced.
 func (stored moduleLookup) with(edited map[string]*v1alpha1.IOModule) moduleLookup {
 	return func(name string) *v1alpha1.IOModule {
@@ -40,10 +43,11 @@ func (r resolver) channelsOf(name string) Channels {
 	return r.channels[name]
 }
 
-// destinations have the names of tags by a text that identifies where they write.
+// destinations maps the key of each write to the name of its tag.
 type destinations struct {
 	holdValues, watchdogs map[string]string
-	// The texts of these two also identify how a tag writes. atRest has the tags that need no step for that, and inSteps the others.
+	// The keys of these two maps include the value and the encoding. atRest has the tags that the runtime writes by itself while the
+	// Unit is at rest. inSteps has the other writable tags.
 	atRest, inSteps map[string]string
 	// unresolved are the tags with a hold value that have no address on their IOModule. The runtime keeps their previous outputs.
 	unresolved []string
@@ -90,7 +94,7 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 	return d
 }
 
-// writeOf returns a text that changes if a tag writes another value, or to another place, or becomes valid.
+// writeOf returns a text that changes if a tag writes another value, or to another address, or becomes valid.
 func (r resolver) writeOf(tag *Tag, declared *v1alpha1.Tag) string {
 	write := []any{tag.TagKey, tag.role(), tag.HoldValue, tag.Pulse != nil, tag.RefreshPeriod != nil}
 	if channels := r.channelsOf(tag.IOModule); channels.module != nil {

@@ -56,7 +56,8 @@ func canonical(hostPort string) string {
 		address = address.WithZone("")
 		host = address.String()
 	}
-	if strings.HasSuffix("."+host, ".localhost") || address.IsUnspecified() || address == netip.IPv6Loopback() {
+	reachesOwnHost := address.IsUnspecified() || address == netip.IPv6Loopback()
+	if strings.HasSuffix("."+host, ".localhost") || reachesOwnHost {
 		host = "127.0.0.1"
 	}
 	return net.JoinHostPort(host, port)

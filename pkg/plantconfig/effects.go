@@ -19,6 +19,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// This file computes what an edit of an object would do to each Unit. Admission uses the result to refuse a guarded edit: one that needs
+// an unlock. A Unit is at rest in Idle, Stopped, Aborted and Complete. A line is a host and port that IOModules share.
+
 // While a Unit is not at rest, only descriptions are harmless: each other field can hide a value, mislead an operator or hold the Unit.
 // These lists also name the fields that are harmless for other Units, and at rest. A change of any other field is guarded.
 var (
@@ -61,7 +64,8 @@ type Effects struct {
 	rewritten, rewrittenInSteps []string
 }
 
-// Rewrites returns the tags for which the runtime would write another value, or to another place, without a command. In Idle it has none.
+// Rewrites returns the tags for which the runtime would write another value, or to another address, without a command.
+// A Unit that sends no stop has no such tags.
 func (e *Effects) Rewrites(unit *v1alpha1.Unit) []string {
 	if SendsNoStop(unit) {
 		return nil
@@ -258,7 +262,9 @@ func sequencesOf(spec *v1alpha1.UnitSpec) v1alpha1.Sequences {
 
 // writtenAtRest reports whether the runtime can write a tag in Stopped without a command. A new runtime ends each pulse.
 func writtenAtRest(tag v1alpha1.Tag) bool {
-	return tag.HoldValue != nil || tag.Role == v1alpha1.TagRoleWatchdog || tag.Pulse != nil || tag.RefreshPeriod != nil
+	periodic := tag.Role == v1alpha1.TagRoleWatchdog || tag.RefreshPeriod != nil
+	hasRestValue := tag.HoldValue != nil || tag.Pulse != nil
+	return periodic || hasRestValue
 }
 
 // inUnitOf returns a version of a ControlModule if it exists and belongs to the same Unit. Otherwise it returns an empty one.

@@ -90,25 +90,27 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 	return plan
 }
 
-// Missing returns the tags of p whose outputs the next plan does not write. The next plan still declares the unresolved ones, but is
-// incomplete. The removed ones were deleted, have no hold value any longer, or write somewhere else. A tag is also unresolved if the next
-// plan's logic needs it and lacks it, unless p lacks it too.
+// Missing returns the tags of p whose outputs the next plan does not write.
+//
+//   - removed has the tags that were deleted, have lost their hold value, or now write to another address.
+//   - unresolved has the tags that the next plan declares, but whose address is unknown. It also has the tags that the logic of the
+//     next plan needs and cannot find, unless they were already missing in p.
 func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
-	type place struct {
+	type deviceOutput struct {
 		device string
 		driver.Output
 	}
-	written := map[place]bool{}
+	written := map[deviceOutput]bool{}
 	incomplete := map[runtimeapi.TagKey]bool{}
 	for _, write := range next.writes {
 		incomplete[write.tag] = len(write.outputs) == 0
 		for _, output := range write.outputs {
-			written[place{write.device, output}] = true
+			written[deviceOutput{write.device, output}] = true
 		}
 	}
 	for _, write := range p.writes {
 		switch {
-		case !slices.ContainsFunc(write.outputs, func(o driver.Output) bool { return !written[place{write.device, o}] }):
+		case !slices.ContainsFunc(write.outputs, func(o driver.Output) bool { return !written[deviceOutput{write.device, o}] }):
 		case incomplete[write.tag]:
 			unresolved = append(unresolved, write.tag.Path())
 		default:
@@ -116,7 +118,9 @@ func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
 		}
 	}
 	for _, tag := range slices.SortedFunc(maps.Keys(next.resolved), runtimeapi.TagKey.Compare) {
-		if resolved, used := p.resolved[tag]; !next.resolved[tag] && (resolved || !used) {
+		resolved, used := p.resolved[tag]
+		alreadyMissing := used && !resolved
+		if !next.resolved[tag] && !alreadyMissing {
 			unresolved = append(unresolved, tag.Path())
 		}
 	}

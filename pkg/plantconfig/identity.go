@@ -35,8 +35,12 @@ func (all Identities) Allow(device v1alpha1.DeviceIdentity) bool {
 }
 
 func identitiesMatch(a, b v1alpha1.DeviceIdentity) bool {
-	matches := func(a, b string) bool { return a == "" || b == "" || a == b }
-	return matches(a.Vendor, b.Vendor) && matches(a.Product, b.Product) && matches(a.Serial, b.Serial)
+	matches := func(a, b string) bool {
+		unknown := a == "" || b == ""
+		return unknown || a == b
+	}
+	sameModel := matches(a.Vendor, b.Vendor) && matches(a.Product, b.Product)
+	return sameModel && matches(a.Serial, b.Serial)
 }
 
 // String names the first identity for messages, and counts the others.

@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// Index knows which Unit needs which IOModule, which IOModules share a line, and which tags write an output. Do not change the objects that
-// it returns. Their status may be old.
+// Index knows which Unit needs which IOModule, which IOModules share a line (a host and port), and which tags write an output.
+// Do not change the objects that it returns. Their status may be old.
 type Index struct {
 	// outputsMu protects outputs. A change holds it from beginning to end, so its holder sees outputs that match the references.
 	outputsMu sync.Mutex
@@ -116,7 +116,8 @@ func sameSpec(before, after metav1.Object) bool {
 		return false
 	}
 	resync := before.GetResourceVersion() == after.GetResourceVersion()
-	return !resync && before.GetUID() == after.GetUID() && before.GetGeneration() == after.GetGeneration()
+	sameGeneration := before.GetUID() == after.GetUID() && before.GetGeneration() == after.GetGeneration()
+	return !resync && sameGeneration
 }
 
 // updateControlModule replaces a ControlModule; nil removes it.
@@ -134,7 +135,8 @@ func (x *Index) updateControlModule(change *Change, key types.NamespacedName, co
 		}
 	}
 	change.Units = keysIn(key.Namespace, units)
-	sameModules := removed != nil && added != nil && slices.Equal(removed.modules, added.modules)
+	replaced := removed != nil && added != nil
+	sameModules := replaced && slices.Equal(removed.modules, added.modules)
 	change.ModulesChanged = !sameModules || len(change.Units) > 1
 	if change.ModulesChanged {
 		change.Sharers = keysIn(key.Namespace, x.sharersOf(key.Namespace, modules))
@@ -154,7 +156,7 @@ func (x *Index) updateModules(change *Change, modules map[string]*v1alpha1.IOMod
 	for name, module := range modules {
 		var onLine lineMember
 		var at line
-		change.Err = errors.Join(change.Err, panics.Try(func() { at, onLine = placeOnLine(x.withProfile(module)) }))
+		change.Err = errors.Join(change.Err, panics.Try(func() { at, onLine = lineMembership(x.withProfile(module)) }))
 		x.setModule(types.NamespacedName{Namespace: namespace, Name: name}, storedModule{module, at.hostPort}, onLine)
 	}
 	change.Sharers = keysIn(namespace, slices.Concat(previousSharers, x.sharersOf(namespace, names)))

@@ -12,6 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// This file compares the limits of conditions and alarms with the values that their tag can have. An interlock whose limit the tag can
+// never pass protects nothing.
+
 // checkLimit refuses a limit that the tag can never pass, also if only one value of a parameter is such a limit. In safeWhen it also
 // refuses one that every value passes.
 func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field.ErrorList {
@@ -76,7 +79,7 @@ func (l Logic) CheckRange(r Reference, tag *Resolved) *field.Error {
 	return nil
 }
 
-// LimitsOf returns the field that has the limit of a comparison, and the limit or the samples of its parameter.
+// LimitsOf returns the field that has the limit of a comparison, and the limit or the range and default of its parameter.
 func (l Logic) LimitsOf(comparison v1alpha1.TagComparison) (member string, limits []float64) {
 	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
 		return SideOf(comparison), []float64{*fixed}
@@ -117,12 +120,15 @@ func (c Channels) checkSecondLimits(alarm *v1alpha1.TagAlarm, resolved *Resolved
 		return nil
 	}
 	low, high, known := c.ReadableRange(resolved)
+	if !known {
+		return nil
+	}
 	rule := fmt.Sprintf("is never passed: the tag has values from %.15g to %.15g. Correct the limit, or the dataType or scaling", low, high)
 	var errs field.ErrorList
-	if known && alarm.LowLow != nil && *alarm.LowLow <= low {
+	if alarm.LowLow != nil && *alarm.LowLow <= low {
 		errs = append(errs, field.Invalid(path.Child("lowLow"), *alarm.LowLow, rule))
 	}
-	if known && alarm.HighHigh != nil && *alarm.HighHigh >= high {
+	if alarm.HighHigh != nil && *alarm.HighHigh >= high {
 		errs = append(errs, field.Invalid(path.Child("highHigh"), *alarm.HighHigh, rule))
 	}
 	return errs

@@ -42,10 +42,16 @@ func PublishesTo(unit *v1alpha1.Unit, module *v1alpha1.IOModule) bool {
 
 // SameClientID reports whether two Units set the same client ID for the same broker. The first one may be nil.
 func SameClientID(a, b *v1alpha1.Unit) bool {
-	if a == nil || a.Spec.Publish == nil || b.Spec.Publish == nil {
-		return false
+	id := clientIDOf(a)
+	sameID := id != "" && id == clientIDOf(b)
+	return sameID && brokerOf(a) == brokerOf(b)
+}
+
+func clientIDOf(unit *v1alpha1.Unit) string {
+	if unit == nil || unit.Spec.Publish == nil {
+		return ""
 	}
-	return a.Spec.Publish.ClientID != "" && a.Spec.Publish.ClientID == b.Spec.Publish.ClientID && brokerOf(a) == brokerOf(b)
+	return unit.Spec.Publish.ClientID
 }
 
 // ModuleAtBroker returns the name of an IOModule that has the host and port of a Unit's broker, or "".
@@ -69,8 +75,8 @@ type lineMember struct {
 	unitID int32
 }
 
-// placeOnLine returns the line of an IOModule with its profile, and what it means for that line. The IOModule may be nil.
-func placeOnLine(module *v1alpha1.IOModule) (line, lineMember) {
+// lineMembership returns the line of an IOModule with its profile, and its entry in that line. The IOModule may be nil.
+func lineMembership(module *v1alpha1.IOModule) (line, lineMember) {
 	if module == nil {
 		return line{}, lineMember{}
 	}

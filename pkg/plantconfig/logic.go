@@ -55,8 +55,8 @@ type Reference struct {
 	// Path is the field that has the name of the tag.
 	Path *field.Path
 	Tag  runtimeapi.TagKey
-	// Condition or Write is the use. A key value and an entry of allows have neither. Condition.Tag is always this tag: an entry of
-	// and has only its own comparison, and a tag that is a limit has none.
+	// Condition is set if the tag is compared, and Write if a step writes it. Entries of keyValues and allows have neither.
+	// Condition.Tag is always this tag: each entry of the field "and", and each tag that serves as a limit, has its own Reference.
 	Condition *v1alpha1.TagCondition
 	Write     *v1alpha1.WriteStep
 	// Sequence is set for a step.
@@ -137,12 +137,17 @@ func SideOf(c v1alpha1.TagComparison) string {
 // Empty reports whether the Unit declares no logic.
 func (l Logic) Empty() bool {
 	hasSteps := func(name v1alpha1.SequenceName) bool { return len(l.Sequences.Steps(name)) > 0 }
-	return !l.HasConditions() && l.SafeWithin == nil && len(l.Parameters) == 0 && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
+	hasSettings := l.SafeWithin != nil || len(l.Parameters) > 0
+	if hasSettings || l.HasConditions() {
+		return false
+	}
+	return !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
 }
 
 // HasConditions reports whether the Unit has interlocks, completeWhen or safeWhen.
 func (l Logic) HasConditions() bool {
-	return len(l.Interlocks) > 0 || l.CompleteWhen != nil || len(l.SafeWhen) > 0
+	endsRuns := len(l.Interlocks) > 0 || l.CompleteWhen != nil
+	return endsRuns || len(l.SafeWhen) > 0
 }
 
 // TimeToStop returns safeWithin or its default.
@@ -165,7 +170,8 @@ func StoppedFromIdle(unit *v1alpha1.Unit) bool {
 
 // StepsIn returns the steps that a Unit executes in a state. STOP and ABORT execute none until the Unit has been started.
 func StepsIn(unit *v1alpha1.Unit, state isa88.State) []v1alpha1.Step {
-	if isa88.Holds(state) && (unit.Status.State == v1alpha1.UnitIdle || StoppedFromIdle(unit)) {
+	neverStarted := unit.Status.State == v1alpha1.UnitIdle || StoppedFromIdle(unit)
+	if isa88.Holds(state) && neverStarted {
 		return nil
 	}
 	return unit.Spec.Sequences.Steps(v1alpha1.UnitState(state).Sequence())
@@ -366,7 +372,8 @@ func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList 
 	if !tag.reads() {
 		return invalid("is write-only: set its access to ReadWrite, or use another tag")
 	}
-	if r.inSafeWhen && (tag.Role == v1alpha1.TagRoleWatchdog || tag.Role == v1alpha1.TagRoleSetpoint) {
+	writtenDuringHold := tag.Role == v1alpha1.TagRoleWatchdog || tag.Role == v1alpha1.TagRoleSetpoint
+	if r.inSafeWhen && writtenDuringHold {
 		return invalid("is a %s, which is also written during a hold: use a tag that shows the state of the equipment", tag.Role)
 	}
 	resolved, problem := c.Resolve(tag)
@@ -377,14 +384,17 @@ func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList 
 	lists := func(value string) bool {
 		return slices.ContainsFunc(r.Condition.In, func(text string) bool { return SameValue(text, value) })
 	}
+	lacksRange := c.module != nil && !resolved.bounded()
+	listsBothValues := lists("0") && lists("1")
+	alwaysTrue := resolved.DataType == v1alpha1.DataTypeBool && listsBothValues
 	switch {
 	case r.isLimit && !hasOrder:
 		return invalid("has dataType %s, but a limit must be a number: use another tag", resolved.DataType)
-	case r.isLimit && c.module != nil && !resolved.bounded():
+	case r.isLimit && lacksRange:
 		return invalid("is a limit, so it needs a range with low and high. Otherwise a wrong value in the device would hide the condition")
 	case len(r.Condition.In) == 0 && !hasOrder:
 		return invalid("has dataType %s, but above and below need a number: use in", resolved.DataType)
-	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && lists("0") && lists("1"):
+	case r.inSafeWhen && alwaysTrue:
 		return field.ErrorList{field.Invalid(r.Parent.Child("in"), r.Condition.In, "is always true: list only the value that is safe")}
 	}
 	return append(c.checkLimit(r, &resolved, logic), c.checkIn(r.Condition.In, resolved, r.Parent)...)
@@ -412,7 +422,8 @@ func checkReachable(r *Resolved, text string, path *field.Path) field.ErrorList 
 	scaling := ScalingOf(r.Scaling)
 	dataType := driver.DataType(r.DataType)
 	raw, err := scaling.Raw(text, dataType)
-	if err != nil || !scaling.On() || !dataType.Integer() {
+	scaledInteger := scaling.On() && dataType.Integer()
+	if err != nil || !scaledInteger {
 		return nil
 	}
 	whole, err := strconv.ParseInt(fmt.Sprint(raw), 10, 64)
@@ -428,7 +439,10 @@ func checkReachable(r *Resolved, text string, path *field.Path) field.ErrorList 
 func SameValue(a, b string) bool {
 	x, aIsNumber := numberOf(a)
 	y, bIsNumber := numberOf(b)
-	return a == b || (aIsNumber && bIsNumber && x == y)
+	if !aIsNumber || !bIsNumber {
+		return a == b
+	}
+	return a == b || x == y
 }
 
 // numberOf parses a number, or a bool as 0 or 1.

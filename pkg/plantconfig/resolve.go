@@ -92,7 +92,8 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 		r.Limits = append(r.Limits, c.fieldLimits(&r)...)
 	}
 	r.Limits = append(limitsOf(tag.Range, "the tag", ScalingOf(r.Scaling)), r.Limits...)
-	if r.ScaleFrom == "" || c.module == nil || problem != nil {
+	needsExponent := r.ScaleFrom != "" && c.module != nil
+	if !needsExponent || problem != nil {
 		return r, problem
 	}
 	scaleFrom := field.NewPath("scaleFrom")
@@ -108,7 +109,7 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	return r, nil
 }
 
-// checkEncoding returns an error if a default would decide what the value means, or where a part of its channel is.
+// checkEncoding returns an error if the tag, or the channel that it is a part of, lacks a data type or word order that it needs.
 func (c Channels) checkEncoding(r *Resolved, part string) *field.Error {
 	if c.changesOnly {
 		return nil
@@ -151,7 +152,9 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 	}
 	isText := r.DataType == v1alpha1.DataTypeString
 	sameKind := isText == (from.DataType == v1alpha1.DataTypeString)
-	if len(r.NoValue) == 0 && sameKind && r.DataType != v1alpha1.DataTypeBool && tag.Role != v1alpha1.TagRoleWatchdog {
+	usesRawValue := r.DataType == v1alpha1.DataTypeBool || tag.Role == v1alpha1.TagRoleWatchdog
+	noValueApplies := sameKind && !usesRawValue
+	if len(r.NoValue) == 0 && noValueApplies {
 		r.NoValue = from.NoValue
 	}
 	if isText {
@@ -160,7 +163,7 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 	if r.Texts == nil {
 		r.Texts = from.Texts
 	}
-	if r.DataType == v1alpha1.DataTypeBool || tag.Role == v1alpha1.TagRoleWatchdog {
+	if usesRawValue {
 		return // A bool has no scaling, and a watchdog uses raw values.
 	}
 	if r.Scaling == nil {
@@ -191,10 +194,11 @@ func (c Channels) addressOf(channel *v1alpha1.Channel, order v1alpha1.WordOrder,
 	// An element after the end of an array would be part of another channel.
 	text, _, _ := strings.Cut(strings.TrimPrefix(part, "["), "]")
 	n, err := strconv.ParseUint(text, 10, 32)
-	element := strings.HasPrefix(part, "[")
+	isElement := strings.HasPrefix(part, "[") && err == nil
 	count := ptr.Deref(channel.Count, 1)
 	countKnown := channel.Count != nil || c.memory != nil
-	if element && err == nil && int64(n) >= int64(count) && countKnown {
+	pastEnd := int64(n) >= int64(count) && countKnown
+	if isElement && pastEnd {
 		return "", fmt.Sprintf("must be an element of channel %s: its count is %d, and the first element is [0]", channel.Name, count)
 	}
 	whole := protocol.DriverChannel(channel)

@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// This file has the rules for the run of a Unit that the API and the controllers share: which commands are allowed, which parameters the
+// run has, and which written values its status keeps.
+
 // Limits of the finished writes in status.writes. The status and the desired state must always have room for a hold.
 const (
 	maxKeptWrites     = 256
@@ -79,7 +82,8 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	for i, parameter := range RunParameters(unit, command) {
 		names = append(names, parameter.Name)
 		rule := rangeRule(unit.Spec.Parameters[i], parameter.Value)
-		if rule == "" && command.Command == v1alpha1.CommandRestart && parameter != before[i] {
+		changedAtRestart := command.Command == v1alpha1.CommandRestart && parameter != before[i]
+		if rule == "" && changedAtRestart {
 			rule = restartRule(unit, parameter.Name)
 		}
 		if rule != "" {
@@ -132,7 +136,10 @@ func DescribeParameter(declared v1alpha1.UnitParameter, value float64) string {
 
 // DescribeRange returns the range of a parameter, such as "10 to 80 l", or "".
 func DescribeRange(declared v1alpha1.UnitParameter) string {
-	if declared.Range == nil || declared.Range.Low == nil || declared.Range.High == nil {
+	if declared.Range == nil {
+		return ""
+	}
+	if declared.Range.Low == nil || declared.Range.High == nil {
 		return ""
 	}
 	return v1alpha1.FormatNumber(*declared.Range.Low) + " to " + DescribeParameter(declared, *declared.Range.High)
@@ -141,7 +148,10 @@ func DescribeRange(declared v1alpha1.UnitParameter) string {
 // rangeRule returns the rule that a value of a parameter breaks, or "".
 func rangeRule(declared v1alpha1.UnitParameter, value float64) string {
 	limits := DescribeRange(declared)
-	if limits == "" || (value >= *declared.Range.Low && value <= *declared.Range.High) {
+	if limits == "" {
+		return ""
+	}
+	if value >= *declared.Range.Low && value <= *declared.Range.High {
 		return ""
 	}
 	return "must be from " + limits

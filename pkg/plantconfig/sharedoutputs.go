@@ -23,8 +23,11 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 			if !o.conflictsWith(other) {
 				return false
 			}
+			if byAge(other, o) < 0 {
+				return true
+			}
 			owner := other.writer().Unit
-			return byAge(other, o) < 0 || (owner != unit.Name && inUse(owner))
+			return owner != unit.Name && inUse(owner)
 		})
 	})
 }

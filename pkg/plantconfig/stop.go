@@ -15,12 +15,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// A Unit stops its equipment with hold values and with the sequences hold, stop and abort. The conditions in spec.safeWhen confirm the
+// stop. This file reads the result from the status of a Unit, and checks that the declared stop can work.
+
 // NotSafe reports whether the stop of a Unit has failed, or its runtime misses a hold value or safeWhen. Such a Unit is guarded like an
 // active one. An outdated plan and outputs that belong to another Unit do not count: they show nothing about the Unit's equipment.
 func NotSafe(unit *v1alpha1.Unit) bool {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
-	missed := safe != nil && safe.Status == metav1.ConditionFalse &&
-		safe.Reason != v1alpha1.ReasonHoldPlanOutdated && safe.Reason != v1alpha1.ReasonHoldValuesSkipped
+	notAboutEquipment := []string{v1alpha1.ReasonHoldPlanOutdated, v1alpha1.ReasonHoldValuesSkipped}
+	isFalse := safe != nil && safe.Status == metav1.ConditionFalse
+	missed := isFalse && !slices.Contains(notAboutEquipment, safe.Reason)
 	return missed || unit.Status.FailedStop.Latched()
 }
 
@@ -84,7 +88,10 @@ func (c Config) checkStop(
 	}
 	errs = append(errs, checkReset(references, tags)...)
 	showsEquipment := func(r Reference) bool {
-		return r.inSafeWhen && (tags[r.Tag] == nil || !c.readsBack(tags[r.Tag], channelsOf, specOf))
+		if !r.inSafeWhen {
+			return false
+		}
+		return tags[r.Tag] == nil || !c.readsBack(tags[r.Tag], channelsOf, specOf)
 	}
 	switch safeWhen := field.NewPath("spec", "safeWhen"); {
 	case len(c.Logic.SafeWhen) == 0 && command != nil:
@@ -159,22 +166,25 @@ func checkReset(references []Reference, tags map[runtimeapi.TagKey]*Tag) field.E
 	return errs
 }
 
-// readsBack reports whether the Unit writes a tag, or another one at the same place in the same device.
+// readsBack reports whether the Unit writes a tag, or another one at the same address in the same device.
 func (c Config) readsBack(read *Tag, channelsOf func(module string) Channels, specOf SpecLookup) bool {
-	placeOf := func(tag *Tag) (device string, outputs []driver.Output) {
+	outputsOf := func(tag *Tag) (device string, outputs []driver.Output) {
 		if channels := channelsOf(tag.IOModule); channels.module != nil {
 			module := &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *specOf(tag.IOModule)}
 			return deviceOf(module), outputsAt(tag, channels)
 		}
 		return "", nil
 	}
-	device, outputs := placeOf(read)
+	device, outputs := outputsOf(read)
 	writesThere := func(tag Tag) bool {
 		if !tag.writes() {
 			return false
 		}
-		writtenDevice, written := placeOf(&tag)
+		writtenDevice, written := outputsOf(&tag)
 		return writtenDevice == device && overlap(outputs, written)
 	}
-	return read.writes() || (len(outputs) > 0 && slices.ContainsFunc(c.Tags, writesThere))
+	if read.writes() {
+		return true
+	}
+	return len(outputs) > 0 && slices.ContainsFunc(c.Tags, writesThere)
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// Two signals supervise a device. Its program keeps changing a heartbeat, which shows the runtime that the program runs. The runtime
+// keeps changing a watchdog, which shows the device that the runtime runs.
+
 // heartbeat returns a tag that reads the heartbeat of the IOModule, or nil if it has none.
 func (c Channels) heartbeat() *v1alpha1.Tag {
 	if c.module == nil || c.module.Heartbeat == nil {
@@ -41,7 +44,7 @@ func (c Channels) CheckHeartbeat(path *field.Path) field.ErrorList {
 	return c.ForHeartbeat().Check(heartbeat, path)
 }
 
-// WritesHeartbeat reports whether a tag writes the heartbeat of the IOModule. It would then move although the program has stopped.
+// WritesHeartbeat reports whether a tag writes the heartbeat of the IOModule. That would hide a stopped program.
 func (c Channels) WritesHeartbeat(tag *v1alpha1.Tag) bool {
 	heartbeat := c.heartbeat()
 	if heartbeat == nil || !writes(tag) {

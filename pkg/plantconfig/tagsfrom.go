@@ -70,8 +70,11 @@ func (c Channels) TagsFrom(source Source) iter.Seq[Tag] {
 // tagFrom returns one of the tags of TagsFrom, or false.
 func (c Channels) tagFrom(source Source, key runtimeapi.TagKey) (Tag, bool) {
 	name, hasPrefix := strings.CutPrefix(key.Name, source.Prefix)
+	if key.ControlModule != source.ControlModule || !hasPrefix {
+		return Tag{}, false
+	}
 	channel, _ := c.named(name)
-	if key.ControlModule != source.ControlModule || !hasPrefix || channel == nil || !source.matches(channel) {
+	if channel == nil || !source.matches(channel) {
 		return Tag{}, false
 	}
 	for element := range c.elements(channel) {

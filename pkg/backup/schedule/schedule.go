@@ -27,7 +27,11 @@ func Parse(text string) (Schedule, error) {
 	}
 	parsed, err := cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow).Parse(text)
 	times, ok := parsed.(*cron.SpecSchedule)
-	if err != nil || !ok || slices.Contains([]uint64{times.Minute, times.Hour, times.Dom, times.Month, times.Dow}, 0) {
+	if err != nil || !ok {
+		return Schedule{}, errFormat
+	}
+	// Each field is a set of bits. The parser accepts a field that selects nothing.
+	if slices.Contains([]uint64{times.Minute, times.Hour, times.Dom, times.Month, times.Dow}, 0) {
 		return Schedule{}, errFormat
 	}
 	times.Location = time.UTC

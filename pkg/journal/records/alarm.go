@@ -9,7 +9,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// alarm returns the records of an Alarm. The server deletes an active one only if it has become a consequence.
+// alarm returns the records of an Alarm. The server deletes an active one only if it is suppressed by the Alarm of its cause.
 func (c Change) alarm() []*record {
 	old, alarm := versions[physical.Alarm](c)
 	var found []*record
@@ -37,7 +37,8 @@ func (c Change) alarm() []*record {
 		}
 		add(physical.ActionBegan, alarm).OccurredAt = c.timeOf(alarm.Status.RaisedAt)
 	}
-	if !alarm.Active() && (began || old.Active()) {
+	wasActive := began || old.Active()
+	if !alarm.Active() && wasActive {
 		add(physical.ActionEnded, alarm).OccurredAt = c.timeOf(alarm.Status.ReturnedAt)
 	}
 

@@ -10,7 +10,7 @@ import (
 func (c Change) device() []*record {
 	old, module := versions[physical.IOModule](c)
 	found := c.overrides(old.Status.TimedOverrides, module.Status.TimedOverrides)
-	if from, to := old.Status.State, module.Status.State; from != to && from != "" && to != "" {
+	if from, to := old.Status.State, module.Status.State; isTransition(from, to) {
 		message := cmp.Or(module.Status.Reason, module.Status.Message)
 		if module.Status.Reason != "" && module.Status.Message != "" {
 			message += ": " + module.Status.Message

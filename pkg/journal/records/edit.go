@@ -14,12 +14,13 @@ const reasonAnnotation = "kubernetes.io/change-cause"
 
 // edit returns the record of a creation, a deletion, or a change of the spec or the labels.
 func (c Change) edit() []*record {
+	deleted := c.New == nil || c.New.GetDeletionTimestamp() != nil
 	switch {
 	case c.Old == nil:
 		created := c.editRecord(physical.ActionCreated, changesOf("spec.", nil, specOf(c.New)))
 		keepChanges(created, maxListed)
 		return []*record{created}
-	case c.Old.GetDeletionTimestamp() == nil && (c.New == nil || c.New.GetDeletionTimestamp() != nil):
+	case c.Old.GetDeletionTimestamp() == nil && deleted:
 		return []*record{c.editRecord(physical.ActionDeleted, nil)}
 	case c.New == nil:
 		// A device or a ControlModule is in effect until its last finalizer has gone.
@@ -40,9 +41,12 @@ func (c Change) edit() []*record {
 	return []*record{c.editRecord(physical.ActionUpdated, changes)}
 }
 
-// specChanged spares the writes of a status, such as holds, a comparison of the specs.
+// specChanged compares only the generations, so that a write of the status, such as a hold, stays fast.
 func (c Change) specChanged() bool {
-	return c.New != nil && (c.Old == nil || c.Old.GetGeneration() != c.New.GetGeneration())
+	if c.New == nil {
+		return false
+	}
+	return c.Old == nil || c.Old.GetGeneration() != c.New.GetGeneration()
 }
 
 func specOf(object any) any {

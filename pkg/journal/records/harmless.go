@@ -12,7 +12,7 @@ const hidden = "(hidden)"
 func shown(member, text string) string {
 	owner, field, _ := strings.Cut(member, ".")
 	switch {
-	case text == "", slices.Contains(strings.Fields(harmlessFields(owner)), field):
+	case text == "", slices.Contains(strings.Fields(harmlessFields[owner]), field):
 		return text
 	case isAddress(member) && !strings.ContainsAny(text, "@?#"):
 		return text
@@ -30,104 +30,67 @@ func isAddress(member string) bool {
 	return false
 }
 
-// harmlessFields returns the texts of a struct that contain no secret. The name and the key of a Secret are harmless.
-func harmlessFields(owner string) string {
-	switch owner {
-	case "UnitReference", "IOModuleReference", "ControllerReference", "DeviceProfileReference", "MachineReference", "ClusterReference",
-		"SecretReference":
-		return "name"
-
-	case "UnitSpec":
-		return "nodeSelector keyValues description holdPriority area"
-	case "UnitMetrics", "Deadband":
-		return "tags"
-	case "UnitPublish":
-		return "format tags credentialsKey primaryHost queueSize protocolVersion topic clientID"
-	case "Interlock":
-		return "name armed allows manual instruction"
-	case "CompleteWhen":
-		return "counter"
-	case "UnitParameter":
-		return "name engineeringUnit description"
-	case "MachineRejection":
-		return "reason"
-	case "TagCondition", "TagComparison":
-		return "tag in aboveParameter belowParameter aboveTag belowTag"
-	case "WriteStep":
-		return "tag value valueParameter"
-
-	case "ControlModuleSpec":
-		return "description"
-	case "Tag", "Channel":
-		return "name address dataType access engineeringUnit holdValue role channel wordOrder noValue scaleFrom texts onDifference " +
-			"description"
-	case "TagSource":
-		return "channels prefix"
-	case "TagAlarm", "AlarmLimitSettings":
-		return "limit priority summary instruction when in"
-
-	case "IOModuleSpec", "DeviceProfileSpec":
-		return "protocol description"
-	case "DeviceHeartbeat":
-		return "channel address dataType"
-	case "ProbePlacement":
-		return "nodeSelector"
-	case "ModbusConnection":
-		return "framing"
-	case "ModbusSettings":
-		return "wordOrder addressing bitWrite"
-	case "ModbusWriteBlock", "ModbusConstant":
-		return "address"
-	case "OPCUAConnection":
-		return "securityPolicy securityMode identity userName credentialsKey trustedThumbprint trustedCertificateKey subscriptions"
-	case "EtherNetIPConnection":
-		return "path"
-	case "S7Connection":
-		return "localTSAP remoteTSAP"
-	case "DeviceIdentity":
-		return "vendor product serial revision"
-	case "ControllerSpec":
-		return "nodeName heartbeat"
-	case "DeviceScanSpec", "TalosDiscovery":
-		return "addresses cidrs nodeSelector"
-	case "ScanProtocol":
-		return "protocol unitIDs"
-
-	case "TalosClusterSpec":
-		return "versionContract kubernetesVersion installImage"
-	case "ConfigPatch":
-		return "role"
-	case "SecretKeyReference":
-		return "name key"
-	case "LabelSelector", "LabelSelectorRequirement":
-		return "matchLabels key operator values"
-	case "ClusterUpgrade":
-		return "talosVersion"
-	case "MaintenanceWindow":
-		return "days start timeZone"
-	case "ClusterBackup":
-		return "schedule"
-
-	case "TalosMachineSpec":
-		return "role nodeLabels acceptedDrift"
-	case "MachineIdentity":
-		return "uuid serial macAddresses"
-	case "NodeTaint":
-		return "key value effect"
-	case "MachineInstall":
-		return "disk"
-	case "DiskSelector":
-		return "capacity model serial wwid busPath type"
-	case "DiskRole":
-		return "role minSize maxSize"
-	case "MachineNetwork":
-		return "hostname nameservers timeServers"
-	case "MachineLinkConfig":
-		return "permanentMAC addresses gateway"
-	case "MachineTrust":
-		return "mode fingerprint"
-	case "Consent":
-		return "namespaces"
-	}
-	return ""
+// harmlessFields lists the text fields of each struct that contain no secret. The name and the key of a Secret are harmless.
+var harmlessFields = map[string]string{
+	"UnitReference":          "name",
+	"IOModuleReference":      "name",
+	"ControllerReference":    "name",
+	"DeviceProfileReference": "name",
+	"MachineReference":       "name",
+	"ClusterReference":       "name",
+	"SecretReference":        "name",
+	"UnitSpec":               "nodeSelector keyValues description holdPriority area",
+	"UnitMetrics":            "tags",
+	"Deadband":               "tags",
+	"UnitPublish":            "format tags credentialsKey primaryHost queueSize protocolVersion topic clientID",
+	"Interlock":              "name armed allows manual instruction",
+	"CompleteWhen":           "counter",
+	"UnitParameter":          "name engineeringUnit description",
+	"MachineRejection":       "reason",
+	"TagCondition":           "tag in aboveParameter belowParameter aboveTag belowTag",
+	"TagComparison":          "tag in aboveParameter belowParameter aboveTag belowTag",
+	"WriteStep":              "tag value valueParameter",
+	"ControlModuleSpec":      "description",
+	"Tag": "name address dataType access engineeringUnit holdValue role channel wordOrder " +
+		"noValue scaleFrom texts onDifference description",
+	"Channel": "name address dataType access engineeringUnit holdValue role channel wordOrder " +
+		"noValue scaleFrom texts onDifference description",
+	"TagSource":          "channels prefix",
+	"TagAlarm":           "limit priority summary instruction when in",
+	"AlarmLimitSettings": "limit priority summary instruction when in",
+	"IOModuleSpec":       "protocol description",
+	"DeviceProfileSpec":  "protocol description",
+	"DeviceHeartbeat":    "channel address dataType",
+	"ProbePlacement":     "nodeSelector",
+	"ModbusConnection":   "framing",
+	"ModbusSettings":     "wordOrder addressing bitWrite",
+	"ModbusWriteBlock":   "address",
+	"ModbusConstant":     "address",
+	"OPCUAConnection": "securityPolicy securityMode identity userName credentialsKey " +
+		"trustedThumbprint trustedCertificateKey subscriptions",
+	"EtherNetIPConnection":     "path",
+	"S7Connection":             "localTSAP remoteTSAP",
+	"DeviceIdentity":           "vendor product serial revision",
+	"ControllerSpec":           "nodeName heartbeat",
+	"DeviceScanSpec":           "addresses cidrs nodeSelector",
+	"TalosDiscovery":           "addresses cidrs nodeSelector",
+	"ScanProtocol":             "protocol unitIDs",
+	"TalosClusterSpec":         "versionContract kubernetesVersion installImage",
+	"ConfigPatch":              "role",
+	"SecretKeyReference":       "name key",
+	"LabelSelector":            "matchLabels key operator values",
+	"LabelSelectorRequirement": "matchLabels key operator values",
+	"ClusterUpgrade":           "talosVersion",
+	"MaintenanceWindow":        "days start timeZone",
+	"ClusterBackup":            "schedule",
+	"TalosMachineSpec":         "role nodeLabels acceptedDrift",
+	"MachineIdentity":          "uuid serial macAddresses",
+	"NodeTaint":                "key value effect",
+	"MachineInstall":           "disk",
+	"DiskSelector":             "capacity model serial wwid busPath type",
+	"DiskRole":                 "role minSize maxSize",
+	"MachineNetwork":           "hostname nameservers timeServers",
+	"MachineLinkConfig":        "permanentMAC addresses gateway",
+	"MachineTrust":             "mode fingerprint",
+	"Consent":                  "namespaces",
 }

@@ -13,7 +13,9 @@ func (c Change) overrides(old, updated []physical.TimedOverride) []*record {
 	var found []*record
 	for _, o := range old {
 		next := indexOfOverride(updated, o)
-		if next >= 0 && (o.ActiveAt(c.Time) || sameOverride(o, updated[next])) {
+		unchanged := next >= 0 && sameOverride(o, updated[next])
+		stillActive := next >= 0 && o.ActiveAt(c.Time)
+		if unchanged || stillActive {
 			continue
 		}
 		r := overrideRecord(physical.ActionEnded, o)
@@ -54,5 +56,6 @@ func indexOfOverride(overrides []physical.TimedOverride, a physical.TimedOverrid
 }
 
 func sameOverride(a, b physical.TimedOverride) bool {
-	return a.Actor == b.Actor && a.Reason == b.Reason && a.Until.Equal(&b.Until)
+	sameRequest := a.Actor == b.Actor && a.Reason == b.Reason
+	return sameRequest && a.Until.Equal(&b.Until)
 }

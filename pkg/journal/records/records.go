@@ -258,3 +258,9 @@ func changeOf[T ~string](field string, from, to T) []physical.RecordChange {
 func until(end metav1.Time) *metav1.MicroTime {
 	return &metav1.MicroTime{Time: end.Time}
 }
+
+// isTransition reports whether a state has changed. The first state of an object and its deletion do not count.
+func isTransition[T ~string](from, to T) bool {
+	bothSet := from != "" && to != ""
+	return bothSet && from != to
+}

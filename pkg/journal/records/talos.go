@@ -19,7 +19,7 @@ func (c Change) machine() []*record {
 	}
 	old, machine := versions[talos.TalosMachine](c)
 	found := c.approval(old, machine)
-	if from, to := old.Status.Phase, machine.Status.Phase; from != to && from != "" && to != "" {
+	if from, to := old.Status.Phase, machine.Status.Phase; isTransition(from, to) {
 		found = append(found, &record{Type: physical.RecordMachine, Action: string(to), Changes: changeOf("status.phase", from, to)})
 	}
 	if trial := machine.Status.Trial; isRolledBack(trial) && !isRolledBack(old.Status.Trial) {
@@ -71,7 +71,8 @@ func (c Change) operation(old, updated *talos.MachineOperation) []*record {
 		found = append(found, r)
 		return r
 	}
-	if old != nil && (updated == nil || updated.ID != old.ID) {
+	continues := func() bool { return updated != nil && updated.ID == old.ID }
+	if old != nil && !continues() {
 		add(physical.ActionEnded, old, changeOf(stepField, old.Step, ""))
 		old = nil
 	}

@@ -31,11 +31,12 @@ func (c Change) unit() []*record {
 	found = append(found, runParameters(old.Status.Run, &unit.Status, &command)...)
 	found = append(found, failedStop(old.Status.FailedStop, unit.Status.FailedStop)...)
 	found = append(found, c.holdCauses(&old.Status, &unit.Status)...)
-	if from, to := old.Status.State, unit.Status.State; from != to && from != "" && to != "" {
+	if from, to := old.Status.State, unit.Status.State; isTransition(from, to) {
 		state := &record{
 			Type: physical.RecordState, Action: string(to), Changes: changeOf("status.state", from, to), CorrelationID: command.ID,
 		}
-		if hold := unit.Status.Hold; hold != nil && (to == physical.UnitHolding || to == physical.UnitHeld) {
+		holds := to == physical.UnitHolding || to == physical.UnitHeld
+		if hold := unit.Status.Hold; hold != nil && holds {
 			state.CorrelationID = hold.Episode
 		}
 		found = append(found, state)
@@ -51,7 +52,8 @@ func (c Change) unit() []*record {
 // and the last values of its Setpoints. An automatic run without such values has none.
 func runParameters(old *physical.UnitRun, status *physical.UnitStatus, command *physical.UnitCommandRecord) []*record {
 	run := status.Run
-	if run == nil || (command.Command != physical.CommandStart && command.Command != physical.CommandRestart) {
+	starts := command.Command == physical.CommandStart || command.Command == physical.CommandRestart
+	if run == nil || !starts {
 		return nil
 	}
 	r := &record{
@@ -91,7 +93,8 @@ func parameterChanges(parameters []physical.ParameterValue) []physical.RecordCha
 
 // failedStop returns the record of the end of a failed stop. The runtime records its beginning.
 func failedStop(old, stop *physical.FailedStop) []*record {
-	if stop != nil || old == nil || old.Latched() {
+	removed := old != nil && stop == nil
+	if !removed || old.Latched() {
 		return nil
 	}
 	return []*record{{Type: physical.RecordHold, Action: physical.ActionEnded, Subject: old.Tag, CorrelationID: old.ID}}
@@ -150,8 +153,11 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 	}
 	var known []physical.UnitHoldCause
 	// After a restore, a hold continues with a new episode.
-	if old.Hold != nil && (old.Hold.Episode == status.Hold.Episode || old.State == status.State) {
-		known = old.Hold.Causes
+	if old.Hold != nil {
+		sameHold := old.Hold.Episode == status.Hold.Episode || old.State == status.State
+		if sameHold {
+			known = old.Hold.Causes
+		}
 	}
 	var found []*record
 	for i, cause := range status.Hold.Causes {

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// A scope is the row that ties records to the name and UID of their namespace. After a restore, scopes are marked as adoptable. The first
+// namespace that uses the name then claims the scope, and so gets its records.
+
 // Adopt gives the records of each namespace from before a restore to the next namespace that uses the name. In a rebuilt host cluster
 // all namespaces have new UIDs. A second call with the same time does nothing.
 func (s *Store) Adopt(ctx context.Context, restoredAt time.Time) error {
@@ -14,7 +17,7 @@ func (s *Store) Adopt(ctx context.Context, restoredAt time.Time) error {
 			return nil
 		}
 		state.adopted = restoredAt.UnixMicro()
-		// The journal may be an old copy too.
+		// Begin a new era, which keeps the existing backups: the journal may have been replaced by an old copy too.
 		state.era = nextHead(state.era, restoredAt)
 		return offerScopes(ctx, tx, state.adopted, state.head)
 	})
@@ -30,6 +33,7 @@ func offerScopes(ctx context.Context, tx *sql.Tx, created, head int64) error {
 	return err
 }
 
+// claimScopes gives a namespace the adoptable scopes that have its name.
 func claimScopes(ctx context.Context, tx *sql.Tx, owner namespace) error {
 	if owner.uid == "" {
 		return nil

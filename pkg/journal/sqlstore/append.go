@@ -15,6 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
+// This file numbers and inserts records. The head is the highest record number so far. A scope has the records of one namespace. A span
+// is a block of consecutive numbers with its range of times. A gap is a record that marks missing records.
+
 // Append implements journal.Store.
 func (s *Store) Append(ctx context.Context, batch journal.Batch) (head int64, err error) {
 	err = s.write(ctx, func(tx *sql.Tx, state *state) error {
@@ -114,12 +117,12 @@ func lastAppend(appended int64) time.Time {
 
 // jump moves the head beyond all numbers that may be used, and appends a gap unless it is nil.
 func (in *inserter) jump(ctx context.Context, known int64, gap *v1alpha1.JournalRecord) error {
-	former := in.state.head
-	in.state.head = nextHead(max(known, former), in.now)
+	previous := in.state.head
+	in.state.head = nextHead(max(known, previous), in.now)
 	in.state.era = in.state.head
 	in.state.appended = in.now.UnixMicro()
 	_, err := in.tx.ExecContext(ctx, `INSERT INTO journal_jumps VALUES ($1, $2)
-		ON CONFLICT (former_head) DO UPDATE SET next_head = excluded.next_head`, former, in.state.head)
+		ON CONFLICT (former_head) DO UPDATE SET next_head = excluded.next_head`, previous, in.state.head)
 	if err != nil || gap == nil {
 		return err
 	}

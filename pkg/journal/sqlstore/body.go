@@ -16,6 +16,7 @@ func encode(entry journal.Entry) ([]byte, error) {
 	record := *entry.JournalRecord
 	record.ObjectMeta = metav1.ObjectMeta{
 		Name: record.Name, Namespace: record.Namespace, UID: record.UID,
+		// ObjectMeta has no field for the UID of the namespace, so an owner reference carries it.
 		OwnerReferences: []metav1.OwnerReference{{UID: entry.NamespaceUID}},
 	}
 	body, err := record.Marshal()
@@ -25,8 +26,9 @@ func encode(entry journal.Entry) ([]byte, error) {
 
 // decode returns the record in a body, or false if the body is damaged.
 func decode(body []byte) (journal.Entry, bool) {
-	end := len(body) - 8
-	if end < 0 || crc32.ChecksumIEEE(body[:end+4]) != binary.BigEndian.Uint32(body[end+4:]) {
+	const lengthBytes = 4
+	end := len(body) - lengthBytes - crc32.Size
+	if end < 0 || crc32.ChecksumIEEE(body[:end+lengthBytes]) != binary.BigEndian.Uint32(body[end+lengthBytes:]) {
 		return journal.Entry{}, false
 	}
 	record := &v1alpha1.JournalRecord{}

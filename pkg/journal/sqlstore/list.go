@@ -15,6 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
+// This file reads a page of records. The head is the highest record number so far. A scope has the records of one namespace. A span is a
+// block of consecutive numbers with its range of times. A gap is a record that marks missing records.
+
 // maxPageBytes ends a page of large records early.
 const maxPageBytes = 2 << 20
 
@@ -103,6 +106,7 @@ func (s *Store) visibleScopes(ctx context.Context, db querier, query journal.Que
 	return readScopes(ctx, db, visible, query.Namespace, string(query.NamespaceUID))
 }
 
+// checkLost returns ErrExpired if a cursor of the query points into records that the database has lost.
 func checkLost(ctx context.Context, db querier, query journal.Query, head int64) error {
 	for _, cursor := range []int64{query.After, query.Through} {
 		if cursor == 0 {
@@ -115,13 +119,15 @@ func checkLost(ctx context.Context, db querier, query journal.Query, head int64)
 		if err != nil {
 			return err
 		}
-		if skipped || cursor > head || cursor < 0 {
+		outOfRange := cursor > head || cursor < 0
+		if skipped || outOfRange {
 			return fmt.Errorf("%w: the journal has no position %d, for example because it was restored", journal.ErrExpired, cursor)
 		}
 	}
 	return nil
 }
 
+// checkTrimmed returns ErrExpired if retention has deleted records that the reader has not got yet.
 func checkTrimmed(ctx context.Context, db querier, query journal.Query, visible []scope) error {
 	if query.After == 0 || query.NewestFirst {
 		return nil
@@ -181,7 +187,7 @@ func (s *search) rangesOfTime(ctx context.Context, db querier) ([]numberRange, e
 		return []numberRange{s.numbers}, nil
 	}
 	since, before := timeLimits(s.query)
-	// With the plus, the index of times is used, and not the key.
+	// The unary plus keeps the query planner from using the primary key, so it uses the index of times.
 	spans, err := selectAll(ctx, db, func(span *int64) []any { return []any{span} },
 		`SELECT span FROM journal_spans WHERE latest >= $1 AND earliest < $2 AND +span BETWEEN $3 AND $4`,
 		since, before, s.numbers.first/spanNumbers, s.numbers.last/spanNumbers)
@@ -287,10 +293,11 @@ func (f filter) and(term string, args ...any) filter {
 
 // andOfGap returns the filter with a condition as it applies to gaps: it can leave out only those of a Unit.
 func (f filter) andOfGap(c journal.Condition) filter {
+	requiresValue := !c.Not && c.Value != ""
 	switch {
 	case c.Field == v1alpha1.RecordUnitField:
 		return f.and("COALESCE((unit = ?) <> ?, TRUE)", c.Value, c.Not)
-	case c.Field == v1alpha1.RecordRunField && !c.Not && c.Value != "":
+	case c.Field == v1alpha1.RecordRunField && requiresValue:
 		return f.and(`(unit IS NULL OR run = ? OR unit = (
 			SELECT unit FROM journal_records other WHERE other.scope + 0 = journal_records.scope + 0 AND other.run = ? LIMIT 1))`,
 			c.Value, c.Value)
@@ -337,7 +344,7 @@ func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 			filters = append(filters, records.and(inScope, scope.ID))
 			ids = append(ids, strconv.FormatInt(scope.ID, 10))
 		}
-		// With the plus, the index of gaps is used, and not that of scopes.
+		// The unary plus keeps the query planner from using the index of scopes, so it uses the index of gaps.
 		gaps = gaps.and("+scope IN (" + strings.Join(ids, ", ") + ")")
 	}
 	if onlyGaps {

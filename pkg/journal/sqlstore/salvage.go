@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
+// A damaged SQLite file is renamed, and the journal continues in a new file. The readable records of the damaged file are then copied
+// into the new one.
+
 const (
 	// maxDamagedFiles bounds the space that a bad disk can take. The server never deletes these files.
 	maxDamagedFiles = 10
@@ -45,7 +48,8 @@ func (s *Store) salvage(ctx context.Context, e *sqliteEngine, now time.Time) err
 		name := e.file + damagedSuffix(number)
 		_, markErr := os.Stat(name + unreadSuffix)
 		info, err := os.Stat(name)
-		if markErr != nil || err != nil || info.Size() > max(e.spareBytes(), MinBytes) {
+		unread := markErr == nil && err == nil
+		if !unread || info.Size() > max(e.spareBytes(), MinBytes) {
 			continue
 		}
 		// SQLite never writes to an immutable file. With a writable schema, it also reads a file whose end is missing.

@@ -33,6 +33,7 @@ const (
 	logAge = 5 * time.Second
 )
 
+// sqliteEngine implements engine for a SQLite file. It keeps the file and its write-ahead log within the size limit.
 type sqliteEngine struct {
 	file       string
 	maxBytes   int64
@@ -99,7 +100,8 @@ func (e *sqliteEngine) createFile() error {
 
 func (e *sqliteEngine) replaced() bool {
 	current, err := os.Stat(e.file)
-	return errors.Is(err, fs.ErrNotExist) || (err == nil && !os.SameFile(current, e.opened))
+	otherFile := err == nil && !os.SameFile(current, e.opened)
+	return errors.Is(err, fs.ErrNotExist) || otherFile
 }
 
 func (e *sqliteEngine) classify(err error) failure {
@@ -153,7 +155,9 @@ func (e *sqliteEngine) boundLog(ctx context.Context, db *sql.DB) error {
 		return nil
 	}
 	full := log.Size() > maxLogBytes
-	if last := e.emptied.Load(); !full && last != nil && time.Since(*last) < logAge {
+	last := e.emptied.Load()
+	recentlyEmptied := last != nil && time.Since(*last) < logAge
+	if !full && recentlyEmptied {
 		return nil
 	}
 	defer func() { e.emptied.Store(new(time.Now())) }()

@@ -15,6 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
+// This file deletes old records, by age and by size. The head is the highest record number so far. A scope has the records of one
+// namespace. A span is a block of consecutive numbers with its range of times. A gap is a record that marks missing records.
+
 const (
 	// One transaction deletes at most this much. That is twice a batch of the journal, so trimming keeps up with appending.
 	trimRecords = 256
@@ -107,7 +110,10 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 	var count int
 	var bytes int64
 	times := timeRange{earliest: math.MaxInt64, latest: math.MinInt64}
-	for count < min(len(rows), trimRecords) && bytes < trimBytes && (step.bySize || rows[count].recorded < cutoff) {
+	for count < min(len(rows), trimRecords) && bytes < trimBytes {
+		if !step.bySize && rows[count].recorded >= cutoff {
+			break
+		}
 		bytes += rows[count].bytes + rowOverhead
 		times = times.with(timeRange{rows[count].occurred, rows[count].ended})
 		count++
@@ -142,7 +148,7 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 	case step.bySize:
 		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted early, because the journal is full.")
 	case rows[0].recorded < cutoff-clockJump.Microseconds():
-		// The backups must not follow.
+		// The clock may be wrong. A new era keeps the existing backups, which still have these records.
 		in.state.era = in.state.head
 		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted after a jump of the clock, or a change of the age limit.")
 	}

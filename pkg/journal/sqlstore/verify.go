@@ -20,7 +20,7 @@ var errDamaged = errors.New("the database of the journal is damaged")
 func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err error) {
 	s.verifying.Lock()
 	defer s.verifying.Unlock()
-	// The sum of a scope shows whether rows were deleted behind the server's back.
+	// Each namespace has a stored sum of its bytes. If the rows have another sum, another program has deleted some.
 	sum := fmt.Sprintf(`(SELECT COALESCE(SUM(LENGTH(body) + %d), 0) FROM journal_records WHERE scope = journal_scopes.id)`, rowOverhead)
 	var changed []scope
 	err = s.use(ctx, func(c *connections) (err error) {
@@ -52,8 +52,10 @@ func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err
 func (e *sqliteEngine) verify(ctx context.Context, db *sql.DB) error {
 	err := readEverything(ctx, db)
 	_, ofSQLite := errors.AsType[*sqlite.Error](err)
-	otherCause := errors.Is(err, errNewerFormat) || (ofSQLite && e.classify(err) == otherFailure)
-	if err == nil || ctx.Err() != nil || otherCause {
+	unrelatedToDamage := ofSQLite && e.classify(err) == otherFailure
+	otherCause := errors.Is(err, errNewerFormat) || unrelatedToDamage
+	failed := err != nil && ctx.Err() == nil
+	if !failed || otherCause {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errDamaged, err)
@@ -103,7 +105,8 @@ func compareColumns(ctx context.Context, db *sql.DB) error {
 			return err
 		}
 		entry, intact := decode(r.body)
-		if !intact || journal.Number(entry.JournalRecord) != r.number || !reflect.DeepEqual(columns, columnsOf(entry.JournalRecord)) {
+		hasItsNumber := intact && journal.Number(entry.JournalRecord) == r.number
+		if !hasItsNumber || !reflect.DeepEqual(columns, columnsOf(entry.JournalRecord)) {
 			return fmt.Errorf("record %d is changed", r.number)
 		}
 	}

@@ -73,12 +73,12 @@ func removeDescriptions(channels []v1alpha1.Channel) {
 type Runtime struct {
 	Unit     *Unit    `json:"unit"`
 	Profiles Profiles `json:"profiles,omitempty"`
-	// Modules has a RuntimeModule in each entry, Tags an effective.Tag, and TagsFrom an plantconfig.Source. Entries are decoded separately,
-	// like those of a Probe.
+	// Modules has a RuntimeModule in each entry, Tags a plantconfig.Tag, and TagsFrom a plantconfig.Source. Entries are decoded
+	// separately, like those of a Probe.
 	Modules  []json.RawMessage `json:"modules"`
 	Tags     []json.RawMessage `json:"tags"`
 	TagsFrom []json.RawMessage `json:"tagsFrom,omitempty"`
-	// Logic is an plantconfig.Logic, or empty.
+	// Logic is a plantconfig.Logic, or empty.
 	Logic json.RawMessage `json:"logic,omitempty"`
 }
 

@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// This file warns about conditions and steps that are valid, but probably wrong: they do not fit the unit or range of their tag, or they
+// contradict each other.
+
 const fixOfTag = "the tag's range or scaling"
 
 // valuesOf returns the values that the data type and the ranges of a tag allow. A device can report others, so they only justify warnings.
@@ -31,7 +34,8 @@ func valuesOf(channels plantconfig.Channels, r *plantconfig.Resolved) driver.Ran
 
 // use compares a condition or a step with its tag.
 func (c *check) use(
-	use plantconfig.Reference, config plantconfig.Config, tags map[runtimeapi.TagKey]*plantconfig.Tag, channelsOf func(string) plantconfig.Channels,
+	use plantconfig.Reference, config plantconfig.Config, tags map[runtimeapi.TagKey]*plantconfig.Tag,
+	channelsOf func(string) plantconfig.Channels,
 ) {
 	tag := tags[use.Tag]
 	r, problem := channelsOf(tag.IOModule).Resolve(tag)
@@ -39,7 +43,8 @@ func (c *check) use(
 		return
 	}
 	sameUnit := func(member, name, unit string) {
-		if unit != "" && r.EngineeringUnit != "" && !strings.EqualFold(unit, r.EngineeringUnit) {
+		bothHaveUnits := unit != "" && r.EngineeringUnit != ""
+		if bothHaveUnits && !strings.EqualFold(unit, r.EngineeringUnit) {
 			c.warn(use.Parent.Child(member), name, "is in %q, but tag %s is in %q, and nothing converts it: use one engineeringUnit",
 				unit, tag.Path(), r.EngineeringUnit)
 		}
@@ -95,7 +100,8 @@ func (c *check) listed(path *field.Path, in []string, r *plantconfig.Resolved, v
 // hasText warns about a number that is not among the texts of a tag. A single text only marks a special value.
 func (c *check) hasText(path *field.Path, value string, r *plantconfig.Resolved) {
 	number, err := strconv.ParseInt(value, 10, 64)
-	if err == nil && len(r.Texts) > 1 && r.Texts[strconv.FormatInt(number, 10)] == "" {
+	enumerated := err == nil && len(r.Texts) > 1
+	if enumerated && r.Texts[strconv.FormatInt(number, 10)] == "" {
 		c.warn(path, value, "is not among the texts of the tag: correct it, or add a text for it")
 	}
 }
@@ -141,7 +147,7 @@ func (c *check) contradictions(logic plantconfig.Logic) {
 				c.satisfiable(spec.Child("sequences", string(name)).Index(i).Child("until"), last)
 			}
 		}
-		// A state of in may be a step on the way to the safe state.
+		// Compare only limits. A step may wait for a listed value, such as Stopping, that only precedes the safe state.
 		if name == v1alpha1.SequenceStop && excludes(last, safe, noGap) {
 			c.warn(spec.Child("safeWhen"), field.OmitValueType{}, "is false when the last until of stop is true: correct above or below")
 		}
@@ -151,7 +157,8 @@ func (c *check) contradictions(logic plantconfig.Logic) {
 // satisfiable warns if two comparisons cannot be true together.
 func (c *check) satisfiable(path *field.Path, all []v1alpha1.TagComparison) {
 	disjoint := func(a, b v1alpha1.TagComparison) bool {
-		return len(a.In) > 0 && len(b.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
+		bothListValues := len(a.In) > 0 && len(b.In) > 0
+		return bothListValues && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
 	}
 	if excludes(all, all, noGap) || excludes(all, all, disjoint) {
 		c.warn(path, field.OmitValueType{}, "is never true: two comparisons of one tag exclude each other. Correct a limit or a tag")
@@ -162,23 +169,32 @@ func (c *check) satisfiable(path *field.Path, all []v1alpha1.TagComparison) {
 func excludes(some, others []v1alpha1.TagComparison, conflict func(a, b v1alpha1.TagComparison) bool) bool {
 	return slices.ContainsFunc(some, func(a v1alpha1.TagComparison) bool {
 		return slices.ContainsFunc(others, func(b v1alpha1.TagComparison) bool {
-			return a.Tag == b.Tag && (conflict(a, b) || conflict(b, a))
+			if a.Tag != b.Tag {
+				return false
+			}
+			return conflict(a, b) || conflict(b, a)
 		})
 	})
 }
 
+// noGap reports whether no value is both above the limit of a and below the limit of b.
 func noGap(a, b v1alpha1.TagComparison) bool {
-	return a.Above != nil && b.Below != nil && *a.Above >= *b.Below
+	return atLeast(a.Above, b.Below)
+}
+
+// atLeast reports whether both limits are set, and a is at least b.
+func atLeast(a, b *float64) bool {
+	bothSet := a != nil && b != nil
+	return bothSet && *a >= *b
 }
 
 // implies reports whether all consequences are true if all facts are.
 func implies(facts, consequences []v1alpha1.TagComparison) bool {
 	for _, b := range consequences {
 		follows := func(a v1alpha1.TagComparison) bool {
-			higher := a.Above != nil && b.Above != nil && *a.Above >= *b.Above
-			lower := a.Below != nil && b.Below != nil && *a.Below <= *b.Below
+			stricterLimit := atLeast(a.Above, b.Above) || atLeast(b.Below, a.Below)
 			subset := len(a.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return !lists(b, text) })
-			narrower := higher || lower || subset
+			narrower := stricterLimit || subset
 			return a.Tag == b.Tag && narrower
 		}
 		if !slices.ContainsFunc(facts, follows) {

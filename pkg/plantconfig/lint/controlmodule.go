@@ -67,17 +67,18 @@ func (c *check) canCheck(module string) bool {
 func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.IOModule) {
 	channels := plantconfig.ChannelsOf(&module.Spec)
 	var (
-		addressed  []v1alpha1.Channel
-		paths      []*field.Path
-		supervised bool
+		addressed []v1alpha1.Channel
+		paths     []*field.Path
 	)
+	// Only an edited ControlModule gets the warnings about supervision, and only once. Otherwise its IOModule gets them.
+	supervisionPending := c.edited == metav1.Object(m)
 	readers := map[[4]any]string{}
 	for _, i := range indexes {
 		tag := &m.Spec.Tags[i]
 		path := tagPath(i)
-		// In a complete set, the IOModule has these warnings.
-		if !supervised && c.edited == metav1.Object(m) && (tag.Role == v1alpha1.TagRoleCommand || tag.Role == v1alpha1.TagRoleWatchdog) {
-			supervised = true
+		needsSupervision := tag.Role == v1alpha1.TagRoleCommand || tag.Role == v1alpha1.TagRoleWatchdog
+		if supervisionPending && needsSupervision {
+			supervisionPending = false
 			c.supervision(path.Child("role"), module, m)
 		}
 		if errs := channels.Check(tag, path); len(errs) > 0 {
@@ -90,7 +91,7 @@ func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.
 			addressed = append(addressed, r.Channel)
 			paths = append(paths, path)
 		}
-		// A second tag is needed for a second alarm.
+		// Warn about two tags that read the same value, unless one exists for its alarm: a tag can have only one alarm.
 		if r.Access == v1alpha1.AccessRead && tag.Alarm == nil {
 			value := [4]any{r.Address, r.DataType, r.WordOrder, plantconfig.ScalingOf(r.Scaling)}
 			if first := readers[value]; first != "" {

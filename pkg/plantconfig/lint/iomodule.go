@@ -72,14 +72,17 @@ func (c *check) ioModule(module *v1alpha1.IOModule) {
 	c.addresses(&device, module.Spec.Channels, path.Child("channels").Index)
 	c.supervision(path, merged, nil)
 
-	// Another probe is a reason for a second IOModule.
+	// Warn about two IOModules for one device, unless their probes differ: that can be intended.
 	probe := func(m *v1alpha1.IOModule) []any {
 		return []any{m.Spec.ControllerRef, m.Spec.ProbePlacement, m.Spec.Probe}
 	}
 	isSame := func(other *v1alpha1.IOModule) bool { return plantconfig.SameDevice(&module.Spec, &other.Spec) }
 	endpoint := protocol.SettingsOf(&module.Spec).Endpoint
 	for _, other := range withRecent(c, c.Index.WithSameUnitID(module), isSame) {
-		if endpoint != "" && other.Name != module.Name && isSame(other) && equality.Semantic.DeepEqual(probe(module), probe(other)) {
+		if endpoint == "" || other.Name == module.Name {
+			continue
+		}
+		if isSame(other) && equality.Semantic.DeepEqual(probe(module), probe(other)) {
 			c.warn(path.Child(string(module.Spec.Protocol), "endpoint"), endpoint,
 				"is the same device as IOModule %s: correct the endpoint, unit id or path, or use only one IOModule", other.Name)
 			break

@@ -120,7 +120,8 @@ func resolve[T interface {
 	if found := get[T](c, name); found != missing {
 		return found
 	}
-	if c.timeIsUp() || (comesLater && c.object != c.edited) {
+	mayBeMissing := comesLater && c.object != c.edited
+	if c.timeIsUp() || mayBeMissing {
 		return missing
 	}
 	var names []string

@@ -31,7 +31,8 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 		}
 		named.Insert(name)
 		m := resolve[*v1alpha1.ControlModule](c, r.Path, name, false)
-		complete = complete && m != nil && m.Spec.UnitRef.Name == unit.Name
+		isMember := m != nil && m.Spec.UnitRef.Name == unit.Name
+		complete = complete && isMember
 		if m != nil && m.Spec.UnitRef.Name != unit.Name {
 			c.fail(field.Invalid(r.Path, name, "belongs to Unit "+m.Spec.UnitRef.Name+": correct the name, or its spec.unitRef"))
 		}
@@ -64,7 +65,7 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 // maxBlindTime is the longest fault time without a warning at a device that an interlock or a counter needs.
 const maxBlindTime = 30 * time.Second
 
-// faultTimes warns once about each device whose fault time lets the Unit run blind for long.
+// faultTimes warns once about each device whose fault time lets the Unit run for long without current values.
 func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
 	guards := plantconfig.Logic{Interlocks: unit.Spec.Interlocks}
 	if end := unit.Spec.CompleteWhen; end != nil && end.Counter != "" {
@@ -87,19 +88,21 @@ func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plan
 
 // startsSomething warns if start writes Outputs, but only their hold values. Then a hold value may switch the equipment on.
 func (c *check) startsSomething(references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
-	var idle *plantconfig.Reference
+	var ineffective *plantconfig.Reference
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
 		case r.Sequence != v1alpha1.SequenceStart || r.Write == nil:
-		case tag != nil && tag.Role == v1alpha1.TagRoleSetpoint:
-		case tag != nil && tag.HoldValue != nil && plantconfig.SameValue(r.Write.Value, *tag.HoldValue):
-			idle = &r
+		case tag == nil:
+			return
+		case tag.Role == v1alpha1.TagRoleSetpoint:
+		case tag.HoldValue != nil && plantconfig.SameValue(r.Write.Value, *tag.HoldValue):
+			ineffective = &r
 		default:
 			return
 		}
 	}
-	if idle != nil {
-		c.warn(idle.Parent.Child("value"), idle.Write.Value, "is the holdValue of the tag, so start switches nothing on: correct one")
+	if ineffective != nil {
+		c.warn(ineffective.Parent.Child("value"), ineffective.Write.Value, "is the holdValue of the tag, so start switches nothing on: correct one")
 	}
 }
 
@@ -109,16 +112,16 @@ func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModu
 		path *field.Path
 		text string
 	}
-	var open []pattern
+	var unmatched []pattern
 	for i, text := range ptr.Deref(unit.Spec.Metrics, v1alpha1.UnitMetrics{}).Tags {
-		open = append(open, pattern{field.NewPath("spec", "metrics", "tags").Index(i), text})
+		unmatched = append(unmatched, pattern{field.NewPath("spec", "metrics", "tags").Index(i), text})
 	}
 	publish := ptr.Deref(unit.Spec.Publish, v1alpha1.UnitPublish{})
 	for i, text := range publish.Tags {
-		open = append(open, pattern{field.NewPath("spec", "publish", "tags").Index(i), text})
+		unmatched = append(unmatched, pattern{field.NewPath("spec", "publish", "tags").Index(i), text})
 	}
 	for i, entry := range publish.Deadbands {
-		open = append(open, pattern{field.NewPath("spec", "publish", "deadbands").Index(i).Child("tags"), entry.Tags})
+		unmatched = append(unmatched, pattern{field.NewPath("spec", "publish", "deadbands").Index(i).Child("tags"), entry.Tags})
 	}
 	var names []string
 	for _, m := range members {
@@ -127,7 +130,7 @@ func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModu
 			prefix, _, _ := strings.Cut(p.text, "*")
 			return strings.HasPrefix(m.Name, prefix) || strings.HasPrefix(prefix, m.Name+"/")
 		}
-		if !slices.ContainsFunc(open, canMatch) {
+		if !slices.ContainsFunc(unmatched, canMatch) {
 			continue
 		}
 		specs := map[string]*v1alpha1.IOModuleSpec{}
@@ -138,15 +141,15 @@ func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModu
 			}
 		}
 		for tag := range plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{m}}).AllTags(specs) {
-			if len(open) == 0 || c.timeIsUp() {
+			if len(unmatched) == 0 || c.timeIsUp() {
 				return
 			}
 			name := tag.Path()
 			names = append(names, name)
-			open = slices.DeleteFunc(open, func(p pattern) bool { return wildcard.Patterns{p.text}.Match(name) })
+			unmatched = slices.DeleteFunc(unmatched, func(p pattern) bool { return wildcard.Patterns{p.text}.Match(name) })
 		}
 	}
-	for _, p := range open {
+	for _, p := range unmatched {
 		c.warn(p.path, p.text, "matches no tag of the Unit%s", cmp.Or(typo.Hint(p.text, names), ": correct it, or add its ControlModule"))
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// Index is an plantconfig.Index with subscribers.
+// Index is a plantconfig.Index with subscribers.
 type Index struct {
 	*plantconfig.Index
 	registrations []cache.ResourceEventHandlerRegistration

@@ -14,7 +14,7 @@ import (
 // indexes, such as "channels.texts".
 func Describe(before, after any, ignored ...string) []string {
 	var found []string
-	walker{ignored: ignored, changed: func(at place, a, b reflect.Value) {
+	walker{ignored: ignored, changed: func(at position, a, b reflect.Value) {
 		found = append(found, fmt.Sprintf("%s %s → %s", at.path, display(a), display(b)))
 	}}.walk(before, after)
 	return found
@@ -23,7 +23,7 @@ func Describe(before, after any, ignored ...string) []string {
 // Fields returns each changed field once, except for the ignored ones.
 func Fields(before, after any, ignored ...string) []string {
 	var found []string
-	walker{ignored: ignored, changed: func(at place, _, _ reflect.Value) {
+	walker{ignored: ignored, changed: func(at position, _, _ reflect.Value) {
 		if !slices.Contains(found, at.field) {
 			found = append(found, at.field)
 		}
@@ -50,7 +50,7 @@ type Change struct {
 // before is nil for a new value.
 func Changes(before, after any) []Change {
 	var found []Change
-	walker{toLeaves: true, changed: func(at place, a, b reflect.Value) {
+	walker{toLeaves: true, changed: func(at position, a, b reflect.Value) {
 		change := Change{Path: at.path, Member: at.member, From: text(a), To: text(b), Textual: isTextual(present(a, b).Type())}
 		if change.From != change.To {
 			found = append(found, change)
@@ -73,7 +73,7 @@ func isTextual(t reflect.Type) bool {
 // text returns a value in full, or "" for an absent one.
 func text(value reflect.Value) string {
 	switch {
-	case !value.IsValid(), value.Kind() == reflect.Pointer && value.IsNil(), value.Kind() == reflect.Slice && value.Len() == 0:
+	case isAbsent(value):
 		return ""
 	case value.Kind() == reflect.String:
 		return value.String()
@@ -106,4 +106,14 @@ func display(value reflect.Value) string {
 		return fmt.Sprintf("list of %d", value.Len())
 	}
 	return fmt.Sprintf("%.*s…", maxLength, text)
+}
+
+func isAbsent(value reflect.Value) bool {
+	switch value.Kind() {
+	case reflect.Pointer:
+		return value.IsNil()
+	case reflect.Slice:
+		return value.Len() == 0
+	}
+	return !value.IsValid()
 }

@@ -17,22 +17,22 @@ type walker struct {
 	ignored []string
 	// toLeaves also enters maps, lists of different lengths, and structs that only one side has.
 	toLeaves bool
-	changed  func(at place, a, b reflect.Value)
+	changed  func(at position, a, b reflect.Value)
 }
 
-// place names a value. path is field with the keys and positions of items.
-type place struct{ field, path, member string }
+// position names a value in three ways, such as the field "tags.period", the path "tags[level].period" and the member "Tag.period".
+type position struct{ field, path, member string }
 
-func (p place) item(key string) place {
+func (p position) item(key string) position {
 	p.path += "[" + key + "]"
 	return p
 }
 
-func (p place) child(owner reflect.Type, name string) place {
+func (p position) child(owner reflect.Type, name string) position {
 	if name == "" { // An inlined struct has no name.
 		return p
 	}
-	return place{
+	return position{
 		field:  strings.TrimPrefix(p.field+"."+name, "."),
 		path:   strings.TrimPrefix(p.path+"."+name, "."),
 		member: owner.Name() + "." + name,
@@ -40,11 +40,11 @@ func (p place) child(owner reflect.Type, name string) place {
 }
 
 func (w walker) walk(before, after any) {
-	w.compare(place{}, reflect.ValueOf(before), reflect.ValueOf(after), "")
+	w.compare(position{}, reflect.ValueOf(before), reflect.ValueOf(after), "")
 }
 
 // compare walks two values. key is the merge key of a list.
-func (w walker) compare(at place, a, b reflect.Value, key string) {
+func (w walker) compare(at position, a, b reflect.Value, key string) {
 	if slices.Contains(w.ignored, at.field) || equal(a, b) {
 		return
 	}
@@ -59,7 +59,7 @@ func (w walker) compare(at place, a, b reflect.Value, key string) {
 		}
 	case w.toLeaves:
 		w.compareToLeaves(at, a, b, key)
-	case kind == reflect.Pointer && !a.IsNil() && !b.IsNil():
+	case kind == reflect.Pointer && bothSet(a, b):
 		w.compare(at, a.Elem(), b.Elem(), "")
 	case kind == reflect.Slice && a.Len() == b.Len():
 		for i := range a.Len() {
@@ -70,7 +70,7 @@ func (w walker) compare(at place, a, b reflect.Value, key string) {
 	}
 }
 
-func (w walker) compareToLeaves(at place, a, b reflect.Value, key string) {
+func (w walker) compareToLeaves(at position, a, b reflect.Value, key string) {
 	t := present(a, b).Type()
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer && hasFields(t.Elem()):
@@ -96,7 +96,7 @@ func (w walker) compareToLeaves(at place, a, b reflect.Value, key string) {
 	}
 }
 
-func (w walker) compareItems(at place, previous, updated map[string]reflect.Value) {
+func (w walker) compareItems(at position, previous, updated map[string]reflect.Value) {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(previous)), maps.Keys(updated))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
@@ -105,17 +105,17 @@ func (w walker) compareItems(at place, previous, updated map[string]reflect.Valu
 }
 
 // compareOrder reports two orders of the same keys, from their first difference on.
-func (w walker) compareOrder(at place, a, b []string) {
+func (w walker) compareOrder(at position, a, b []string) {
 	for i := range a {
 		if a[i] != b[i] {
-			w.changed(place{path: at.path + " (order)", member: OrderMember}, reflect.ValueOf(a[i:]), reflect.ValueOf(b[i:]))
+			w.changed(position{path: at.path + " (order)", member: OrderMember}, reflect.ValueOf(a[i:]), reflect.ValueOf(b[i:]))
 			return
 		}
 	}
 }
 
 // compareItem walks two values whose presence counts, also if they are empty.
-func (w walker) compareItem(at place, a, b reflect.Value) {
+func (w walker) compareItem(at position, a, b reflect.Value) {
 	if a.IsValid() != b.IsValid() && equal(a, b) {
 		w.changed(at, pointerTo(a), pointerTo(b))
 		return
@@ -131,6 +131,8 @@ func equal(a, b reflect.Value) bool {
 	zero := reflect.Zero(present(a, b).Type())
 	return equality.Semantic.DeepEqual(present(a, zero).Interface(), present(b, zero).Interface())
 }
+
+func bothSet(a, b reflect.Value) bool { return !a.IsNil() && !b.IsNil() }
 
 func isZero(value reflect.Value) bool { return !value.IsValid() || value.IsZero() }
 

@@ -19,7 +19,8 @@ func UnitIDs(text string) ([]uint8, error) {
 		}
 		first, firstErr := strconv.ParseUint(low, 10, 8)
 		last, lastErr := strconv.ParseUint(high, 10, 8)
-		if firstErr != nil || lastErr != nil || first > last {
+		malformed := firstErr != nil || lastErr != nil
+		if malformed || first > last {
 			return nil, fmt.Errorf(`%q must be a unit id from 0 to 255, or a range such as 1-32`, shorten(part))
 		}
 		for id := first; id <= last; id++ {

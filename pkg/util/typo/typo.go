@@ -14,13 +14,14 @@ var numbering = regexp.MustCompile(`\d+|-[a-z]\b`)
 
 // Similarity returns the length of the common prefix and suffix of two names. It ignores case.
 func Similarity(a, b string) int {
+	const lowerCaseBit = 0x20 // In ASCII, the two cases of a letter differ only in this bit.
 	prefix := 0
 	suffix := 0
 	shortest := min(len(a), len(b))
-	for prefix < shortest && a[prefix]|0x20 == b[prefix]|0x20 {
+	for prefix < shortest && a[prefix]|lowerCaseBit == b[prefix]|lowerCaseBit {
 		prefix++
 	}
-	for suffix < shortest-prefix && a[len(a)-1-suffix]|0x20 == b[len(b)-1-suffix]|0x20 {
+	for suffix < shortest-prefix && a[len(a)-1-suffix]|lowerCaseBit == b[len(b)-1-suffix]|lowerCaseBit {
 		suffix++
 	}
 	return prefix + suffix
@@ -33,8 +34,12 @@ func Nearest(name string, candidates []string) string {
 	for _, candidate := range candidates {
 		common := Similarity(name, candidate)
 		distance := max(len(name), len(candidate)) - common
-		closer := distance < bestDistance || (distance == bestDistance && candidate < best)
-		if closer && common >= distance && numbering.ReplaceAllString(name, "#") != numbering.ReplaceAllString(candidate, "#") {
+		winsTie := distance == bestDistance && candidate < best
+		closer := distance < bestDistance || winsTie
+		if !closer || common < distance {
+			continue
+		}
+		if numbering.ReplaceAllString(name, "#") != numbering.ReplaceAllString(candidate, "#") {
 			best = candidate
 			bestDistance = distance
 		}

@@ -92,5 +92,6 @@ func followsFrom(err *field.Error, path string) bool {
 	parent := path[:strings.LastIndex(path, ".")+1]
 	isAboutPresence := err.Type == field.ErrorTypeRequired || err.Type == field.ErrorTypeForbidden
 	isNeighbour := isAboutPresence && strings.HasPrefix(err.Field, parent)
-	return isNeighbour || within(path, err.Field) || within(err.Field, path)
+	nested := within(path, err.Field) || within(err.Field, path)
+	return isNeighbour || nested
 }

@@ -53,6 +53,7 @@ func (c *fieldChecker) check(value any, fieldType reflect.Type, path *field.Path
 	}
 	items, isList := value.([]any)
 	members, isObject := value.(map[string]any)
+	hasFields := fieldType.Kind() == reflect.Struct && !decodesItself(fieldType)
 	switch {
 	case isList && fieldType.Kind() == reflect.Slice:
 		for i, item := range items {
@@ -62,7 +63,7 @@ func (c *fieldChecker) check(value any, fieldType reflect.Type, path *field.Path
 		for _, key := range slices.Sorted(maps.Keys(members)) {
 			members[key] = c.check(members[key], fieldType.Elem(), path.Key(key))
 		}
-	case isObject && fieldType.Kind() == reflect.Struct && !decodesItself(fieldType):
+	case isObject && hasFields:
 		c.checkMembers(members, fieldType, path)
 	default:
 		problem := wrongScalar(value, fieldType)
@@ -96,7 +97,7 @@ func (c *fieldChecker) checkMembers(members map[string]any, objectType reflect.T
 			fix = ": inside { }, put quotes around a text that has a comma"
 		}
 		c.add(path.Child(name), "unknown field"+cmp.Or(typo.Hint(name, names), fix))
-		// Other fields may refer to the value. They are not wrong.
+		// Give the value to the field that the user has probably meant. Otherwise fields that refer to it would get errors too.
 		meant := typo.Nearest(name, names)
 		eachField(objectType, func(known string, fieldType reflect.Type) {
 			if known == meant && members[meant] == nil {
@@ -113,22 +114,19 @@ func decodesItself(fieldType reflect.Type) bool {
 // wrongScalar returns an error message if a text, number or boolean does not fit the type of its field, else "".
 // A number cannot be accepted as text, because YAML reads the address 40010.10 as 40010.1, which is another bit.
 func wrongScalar(value any, fieldType reflect.Type) string {
-	text, isText := value.(string)
+	if fieldType == reflect.TypeFor[scalar.Duration]() || fieldType == reflect.TypeFor[metav1.Duration]() {
+		return wrongDuration(value)
+	}
+	if !isScalar(value) || decodesItself(fieldType) {
+		return ""
+	}
+	_, isText := value.(string)
 	_, isBool := value.(bool)
-	_, isNumber := value.(json.Number)
-	isScalar := isText || isBool || isNumber
 	zero := reflect.Zero(fieldType)
-	wantsNumber := zero.CanInt() || zero.CanUint() || zero.CanFloat()
+	wantsInteger := zero.CanInt() || zero.CanUint()
+	wantsNumber := wantsInteger || zero.CanFloat()
 	wantsList := fieldType.Kind() == reflect.Slice && fieldType.Elem().Kind() != reflect.Uint8 // Bytes are written as text.
-	wantsDuration := fieldType == reflect.TypeFor[scalar.Duration]() || fieldType == reflect.TypeFor[metav1.Duration]()
 	switch {
-	case wantsDuration && isNumber:
-		return fmt.Sprintf("must be a duration with a unit, such as 5s, not %s", value)
-	case wantsDuration && isText:
-		if _, err := scalar.ParseDuration(text); err != nil {
-			return err.Error()
-		}
-	case !isScalar || decodesItself(fieldType):
 	case fieldType == reflect.TypeFor[physical.CounterKind]() && !isText:
 		return fmt.Sprintf("must be Total for a running total, or Batch for a counter that is cleared for each run, not %v", value)
 	case fieldType.Kind() == reflect.String && !isText:
@@ -145,6 +143,27 @@ func wrongScalar(value any, fieldType reflect.Type) string {
 		return "must be a list, not a single value: put [ and ] around it"
 	case fieldType.Kind() == reflect.Struct:
 		return "must be an object, not a single value. Its fields are " + strings.Join(fieldNames(fieldType), ", ")
+	}
+	return ""
+}
+
+func isScalar(value any) bool {
+	switch value.(type) {
+	case string, bool, json.Number:
+		return true
+	}
+	return false
+}
+
+// wrongDuration returns an error message for a scalar that is not a duration, else "".
+func wrongDuration(value any) string {
+	switch value := value.(type) {
+	case json.Number, bool:
+		return fmt.Sprintf("must be a duration with a unit, such as 5s, not %v", value)
+	case string:
+		if _, err := scalar.ParseDuration(value); err != nil {
+			return err.Error()
+		}
 	}
 	return ""
 }

@@ -55,8 +55,8 @@ func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
 // CheckRules checks a new object of one of these kinds against the rules that markers on the types cannot express.
 func CheckRules(obj Object) field.ErrorList { return kindOf(obj).check(obj) }
 
-// WithoutRepeats removes the errors that the generated validation has found again, but without a rule. It also removes those that only
-// follow from an unsupported value.
+// WithoutRepeats removes an error without an explanation if another error explains the same problem. The generated validation
+// causes such repeats. It also removes the errors that only follow from an unsupported value.
 func WithoutRepeats(errs field.ErrorList) field.ErrorList {
 	explained := map[string]bool{}
 	for _, err := range errs {
@@ -66,6 +66,7 @@ func WithoutRepeats(errs field.ErrorList) field.ErrorList {
 	}
 	return slices.DeleteFunc(errs, func(err *field.Error) bool {
 		follows := err.Type == field.ErrorTypeInvalid && explained[string(field.ErrorTypeNotSupported)+err.Field]
-		return follows || (err.Detail == "" && explained[string(err.Type)+err.Field])
+		repeated := err.Detail == "" && explained[string(err.Type)+err.Field]
+		return follows || repeated
 	})
 }

@@ -11,7 +11,7 @@ import (
 
 const (
 	// maxStoredBytes is the largest object that etcd stores: 1.5 MiB, less some overhead.
-	maxStoredBytes = 3<<19 - 32<<10
+	maxStoredBytes = (1536 - 32) << 10
 	// defaultMaxStatusBytes is reserved for the status.
 	defaultMaxStatusBytes = 256 << 10
 	// defaultMaxBytes is enough for a small spec with labels and annotations.
@@ -31,7 +31,9 @@ func CheckLimits(obj, old Object) field.ErrorList {
 	if len(errs) > 0 {
 		return errs
 	}
-	if entries := largestMap(obj); entries > maxMapEntries && (old == nil || entries > largestMap(old)) {
+	entries := largestMap(obj)
+	grows := func() bool { return old == nil || entries > largestMap(old) }
+	if entries > maxMapEntries && grows() {
 		errs = append(errs, field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
 			"the labels, the annotations or a map in the spec have %d entries, and the limit is %d: remove some", entries, maxMapEntries)))
 	}
@@ -104,7 +106,8 @@ func CheckSize(obj, old Object) field.ErrorList {
 	size, managed := sizeWithoutStatus(obj)
 	tooLarge := size-managed > maxBytes
 	noRoom := size > maxStoredBytes-room
-	if old != nil && (tooLarge || noRoom) {
+	overLimit := tooLarge || noRoom
+	if old != nil && overLimit {
 		// Each edit may add managedFields, even the removal of a finalizer. Therefore tooLarge does not count them.
 		before, managedBefore := sizeWithoutStatus(old)
 		tooLarge = tooLarge && size-managed > before-managedBefore

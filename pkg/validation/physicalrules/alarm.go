@@ -1,6 +1,7 @@
 package physicalrules
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -31,7 +32,7 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 	switch {
 	case len(alarm.In) > 0:
 		errs = append(errs, forbid(path, "must be absent with in: use either limits or in", limitFields(alarm)...)...)
-	case alarm.Low == nil && alarm.High == nil && alarm.LowLow == nil && alarm.HighHigh == nil:
+	case !hasLimit(alarm):
 		errs = append(errs, field.Required(path.Child("high"), `set high, low or both. For a fault bit, set in: ["true"]`))
 	}
 	for i, value := range alarm.In {
@@ -47,6 +48,10 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 	return append(errs, validateRange(&physical.ValueRange{Low: alarm.Low, High: alarm.High}, "", path)...)
 }
 
+func hasLimit(alarm *physical.TagAlarm) bool {
+	return cmp.Or(alarm.LowLow, alarm.Low, alarm.High, alarm.HighHigh) != nil
+}
+
 func limitFields(alarm *physical.TagAlarm) []choice {
 	return []choice{
 		{"lowLow", alarm.LowLow != nil}, {"low", alarm.Low != nil}, {"high", alarm.High != nil}, {"highHigh", alarm.HighHigh != nil},
@@ -59,8 +64,9 @@ func ValidateAlarmType(alarm *physical.TagAlarm, dataType physical.DataType, pat
 	lists := func(texts ...string) bool {
 		return slices.ContainsFunc(alarm.In, func(text string) bool { return slices.Contains(texts, strings.ToLower(text)) })
 	}
+	listsBothValues := lists("true", "1") && lists("false", "0")
 	switch {
-	case dataType == physical.DataTypeBool && lists("true", "1") && lists("false", "0"):
+	case dataType == physical.DataTypeBool && listsBothValues:
 		return field.ErrorList{field.Invalid(path.Child("in"), alarm.In, "is always true: list only the value that is a fault")}
 	case dataType == physical.DataTypeBool:
 		return forbid(path, `must be absent for a bool: write in: ["true"], or in: ["false"]`, limitFields(alarm)...)
@@ -136,12 +142,14 @@ func validateDeadband(tag *physical.Tag, path *field.Path) field.ErrorList {
 	if alarm.Deadband == nil {
 		return nil
 	}
+	hasBothLimits := alarm.Low != nil && alarm.High != nil
+	coversNormalRange := hasBothLimits && *alarm.Deadband >= *alarm.High-*alarm.Low
 	switch deadband := *alarm.Deadband; {
 	case math.IsNaN(deadband) || math.IsInf(deadband, 0):
 		return field.ErrorList{field.Invalid(path, fmt.Sprint(deadband), "must be a finite number")}
 	case deadband < 0:
 		return field.ErrorList{field.Invalid(path, deadband, "must not be negative")}
-	case deadband > 0 && alarm.Low != nil && alarm.High != nil && deadband >= *alarm.High-*alarm.Low:
+	case deadband > 0 && coversNormalRange:
 		return field.ErrorList{field.Invalid(path, deadband, "must be less than high minus low: otherwise the alarm cannot end")}
 	}
 	return nil

@@ -17,22 +17,23 @@ func ValidateChannel(channel *physical.Channel, spec *physical.IOModuleSpec, pat
 	errs = append(errs, validateNoValue(channel.NoValue, channel.DataType, path.Child("noValue"))...)
 	errs = append(errs, validateTexts(channel.Texts, channel.DataType, path.Child("texts"))...)
 	errs = append(errs, validateDescription(channel.Description, path)...)
-	if channel.ScaleFrom != "" && (channel.DataType == physical.DataTypeBool || channel.DataType == physical.DataTypeString) {
+	notNumeric := channel.DataType == physical.DataTypeBool || channel.DataType == physical.DataTypeString
+	if channel.ScaleFrom != "" && notNumeric {
 		errs = append(errs, field.Forbidden(path.Child("scaleFrom"), "must be absent: a "+string(channel.DataType)+" has no scale"))
 	}
 
-	row := protocol.Of(spec)
-	if channel.WordOrder != "" && row.Registers == nil {
+	support := protocol.Of(spec)
+	if channel.WordOrder != "" && support.Registers == nil {
 		errs = append(errs,
 			field.Invalid(path.Child("wordOrder"), channel.WordOrder, "must be absent: only Modbus devices have a word order"))
 	}
-	if driver.DataType(channel.DataType).BCD() && row.Memory == nil {
+	if driver.DataType(channel.DataType).BCD() && support.Memory == nil {
 		errs = append(errs, field.Invalid(path.Child("dataType"), channel.DataType, "must be another type: this protocol has no BCD"))
 	}
 	if channel.Address == "" {
 		return errs
 	}
-	return append(errs, row.ValidateAddress(spec, protocol.DriverChannel(channel), path)...)
+	return append(errs, support.ValidateAddress(spec, protocol.DriverChannel(channel), path)...)
 }
 
 // validateDeclaredChannel checks a channel of an IOModule or of a DeviceProfile.
@@ -54,7 +55,7 @@ func validateScaling(scaling *physical.Scaling, dataType physical.DataType, path
 	}
 	var errs field.ErrorList
 	// The error contains the number as text, because JSON has no NaN.
-	if factor := scaling.Factor; factor != nil && (*factor == 0 || !driver.Finite(*factor)) {
+	if factor := scaling.Factor; factor != nil && !isReversible(*factor) {
 		errs = append(errs, field.Invalid(path.Child("factor"), number(*factor), "must be a finite number other than 0"))
 	}
 	if offset := scaling.Offset; offset != nil && !driver.Finite(*offset) {
@@ -65,7 +66,7 @@ func validateScaling(scaling *physical.Scaling, dataType physical.DataType, path
 
 // validateChannelNames checks that each name is unique, and that each scaleFrom names a channel that can contain a power of ten. If the
 // IOModule has a profile, the channel may be there.
-func validateChannelNames(channels []physical.Channel, profiled bool, path *field.Path) field.ErrorList {
+func validateChannelNames(channels []physical.Channel, hasProfile bool, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	byName := make(map[string]*physical.Channel, len(channels))
 	for i := range channels {
@@ -82,8 +83,8 @@ func validateChannelNames(channels []physical.Channel, profiled bool, path *fiel
 			continue
 		}
 		from := byName[name]
-		unknown := from == nil && !profiled
-		unfit := from != nil && (from.ScaleFrom != "" || !driver.DataType(from.DataType).Integer())
+		unknown := from == nil && !hasProfile
+		unfit := from != nil && !canBeExponent(from)
 		if unknown || unfit {
 			errs = append(errs, field.Invalid(at.Child("scaleFrom"), name,
 				"must be the name of another channel, with an integer dataType and without scaleFrom"))
@@ -97,3 +98,9 @@ func validateChannelNames(channels []physical.Channel, profiled bool, path *fiel
 }
 
 func number(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }
+
+func isReversible(factor float64) bool { return factor != 0 && driver.Finite(factor) }
+
+func canBeExponent(channel *physical.Channel) bool {
+	return channel.ScaleFrom == "" && driver.DataType(channel.DataType).Integer()
+}

@@ -91,7 +91,8 @@ func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field
 // isBatchID reports whether a text is a valid id of a batch.
 func isBatchID(id string) bool {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
-	return id != "" && len(id) <= maxBatchID && strings.Trim(id, allowed) == ""
+	validLength := id != "" && len(id) <= maxBatchID
+	return validLength && strings.Trim(id, allowed) == ""
 }
 
 // validateText checks a text that is shown on terminals.

@@ -26,7 +26,7 @@ func ValidateControlModule(module *physical.ControlModule) field.ErrorList {
 
 // ValidateControlModuleUpdate checks a changed ControlModule.
 func ValidateControlModuleUpdate(module, _ *physical.ControlModule) field.ErrorList {
-	// The advice for a writable tag would mislead here.
+	// Return early: the other checks would advise a role for a tag that must not be writable at all.
 	if errs := validateMonitorOnly(&module.Spec); len(errs) > 0 {
 		return errs
 	}
@@ -151,7 +151,8 @@ func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
 // validateWatchdog checks a watchdog tag. If it has no dataType, it has that of its channel.
 func validateWatchdog(tag *physical.Tag, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	if tag.DataType != "" && tag.DataType != physical.DataTypeBool && !driver.DataType(tag.DataType).Integer() {
+	canCount := tag.DataType == physical.DataTypeBool || driver.DataType(tag.DataType).Integer()
+	if tag.DataType != "" && !canCount {
 		errs = append(errs, field.Invalid(path.Child("dataType"), tag.DataType, "must be bool or an integer type for a watchdog"))
 	}
 	if tag.Scaling != nil {

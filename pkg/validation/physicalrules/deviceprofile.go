@@ -21,11 +21,13 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 		rule := "must be " + strings.Join(names[:last], ", ") + " or " + names[last] + ": a simulation declares its own channels"
 		errs = append(errs, field.Invalid(path.Child("protocol"), spec.Protocol, rule))
 	}
-	for _, row := range protocol.All() {
-		if row.Name != spec.Protocol && row.Network != nil && row.Network.Profile != nil &&
-			row.Network.Profile.HasSettings(spec) {
+	for _, candidate := range protocol.All() {
+		if candidate.Network == nil || candidate.Network.Profile == nil {
+			continue
+		}
+		if candidate.Name != spec.Protocol && candidate.Network.Profile.HasSettings(spec) {
 			errs = append(errs,
-				field.Forbidden(path.Child(string(row.Name)), `must be absent: spec.protocol is "`+string(spec.Protocol)+`"`))
+				field.Forbidden(path.Child(string(candidate.Name)), `must be absent: spec.protocol is "`+string(spec.Protocol)+`"`))
 		}
 	}
 	module := protocol.SpecFor(&physical.FoundDevice{Protocol: spec.Protocol})

@@ -31,7 +31,10 @@ func validateName(meta *metav1.ObjectMeta) field.ErrorList {
 
 // validateDuration checks the limits of an optional duration.
 func validateDuration(path *field.Path, d *scalar.Duration, minimum, maximum time.Duration) field.ErrorList {
-	if d == nil || (d.Duration >= minimum && d.Duration <= maximum) {
+	if d == nil {
+		return nil
+	}
+	if d.Duration >= minimum && d.Duration <= maximum {
 		return nil
 	}
 	return field.ErrorList{field.Invalid(path, d.Text(), "must be between "+short(minimum)+" and "+short(maximum))}

@@ -55,9 +55,9 @@ func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.E
 	errs = append(errs, validateDescription(spec.Description, path)...)
 	errs = append(errs, validateAllowedIdentities(spec, path.Child("allowedIdentities"))...)
 
-	for _, row := range protocol.All() {
-		if row.Network != nil && row.HasSettings(spec) {
-			errs = append(errs, row.Network.Validate(spec, path.Child(string(row.Name)))...)
+	for _, known := range protocol.All() {
+		if known.Network != nil && known.HasSettings(spec) {
+			errs = append(errs, known.Network.Validate(spec, path.Child(string(known.Name)))...)
 		}
 	}
 	if placement := spec.ProbePlacement; placement != nil {
@@ -93,14 +93,15 @@ func validateHeartbeat(spec *physical.IOModuleSpec, path *field.Path) field.Erro
 // validateProtocolMembers checks that only the field of the IOModule's protocol is set.
 func validateProtocolMembers(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	for _, row := range protocol.All() {
-		child := path.Child(string(row.Name))
+	for _, known := range protocol.All() {
+		child := path.Child(string(known.Name))
+		needsSettings := spec.Protocol == known.Name && known.Network != nil
 		switch {
-		case spec.Protocol == row.Name && !row.HasSettings(spec) && row.Network != nil:
+		case needsSettings && !known.HasSettings(spec):
 			errs = append(errs, field.Required(child, `spec.protocol is "`+string(spec.Protocol)+`": set its connection settings here`))
-		case spec.Protocol != row.Name && row.HasSettings(spec):
+		case spec.Protocol != known.Name && known.HasSettings(spec):
 			errs = append(errs, field.Forbidden(child,
-				`spec.protocol is "`+string(spec.Protocol)+`": remove this field, or set spec.protocol to "`+string(row.Name)+`"`))
+				`spec.protocol is "`+string(spec.Protocol)+`": remove this field, or set spec.protocol to "`+string(known.Name)+`"`))
 		}
 	}
 	return errs

@@ -26,7 +26,7 @@ func validateParameters(parameters []physical.UnitParameter, path *field.Path) f
 		switch limits := parameter.Range; {
 		case len(invalid) > 0:
 			errs = append(errs, invalid...)
-		case limits == nil || limits.Low == nil || limits.High == nil:
+		case limits == nil || isOpenEnded(limits):
 			errs = append(errs, field.Required(at.Child("range"), "set low and high: the values that users may choose"))
 		case parameter.Default == nil:
 			errs = append(errs, field.Required(at.Child("default"), "set the value of a run whose START sets none"))
@@ -40,7 +40,7 @@ func validateParameters(parameters []physical.UnitParameter, path *field.Path) f
 // scope defines which parameters a condition or a step can use.
 type scope struct {
 	parameters []physical.UnitParameter
-	// stops is true for safeWhen, hold, stop and abort. They use none.
+	// stops is true for safeWhen, hold, stop and abort. They must not use parameters.
 	stops bool
 }
 
@@ -80,3 +80,5 @@ func validateParameterValues(values []physical.ParameterValue, path *field.Path)
 	}
 	return errs
 }
+
+func isOpenEnded(limits *physical.ValueRange) bool { return limits.Low == nil || limits.High == nil }

@@ -1,6 +1,7 @@
 package physicalrules
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 
@@ -53,6 +54,7 @@ func validatePublish(publish *physical.UnitPublish, path *field.Path) field.Erro
 // validateBrokerNames checks the topic and the client ID. They must not be those of another Unit's defaults.
 func validateBrokerNames(publish *physical.UnitPublish, path *field.Path) field.ErrorList {
 	const defaultPrefix = "fieldplane/"
+	reservedPrefixes := []string{"$", defaultPrefix, "spBv1.0/"}
 	var errs field.ErrorList
 	at := path.Child("topic")
 	switch topic := publish.Topic; {
@@ -60,7 +62,7 @@ func validateBrokerNames(publish *physical.UnitPublish, path *field.Path) field.
 		errs = append(errs, field.Forbidden(at, "Sparkplug defines its own topics: remove it, or set format to JSON"))
 	case !isPrintable(topic) || strings.ContainsAny(topic, "+#"):
 		errs = append(errs, field.Invalid(at, Cut(topic), "must be printable characters without the wildcards + and #"))
-	case strings.HasPrefix(topic, "$") || strings.HasPrefix(topic, defaultPrefix) || strings.HasPrefix(topic, "spBv1.0/"):
+	case slices.ContainsFunc(reservedPrefixes, func(prefix string) bool { return strings.HasPrefix(topic, prefix) }):
 		errs = append(errs, field.Invalid(at, Cut(topic), "must not begin with $, fieldplane/ or spBv1.0/: these topics are reserved"))
 	}
 	if id := publish.ClientID; !isPrintable(id) || strings.HasPrefix(id, defaultPrefix) {

@@ -102,7 +102,8 @@ func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorLis
 }
 
 func lacksRestart(sequences *physical.Sequences) bool {
-	return sequences != nil && len(sequences.Start) > 0 && len(sequences.Restart) == 0
+	hasStart := sequences != nil && len(sequences.Start) > 0
+	return hasStart && len(sequences.Restart) == 0
 }
 
 // MissingRestart returns the error of a Unit that has a start sequence and no restart sequence.
@@ -215,7 +216,7 @@ func validateFinite(path *field.Path, value *float64) field.ErrorList {
 	return field.ErrorList{field.Invalid(path, number(*value), "must be a finite number")}
 }
 
-// choice is an optional field.
+// choice is the name of an optional field, and whether the user has set it.
 type choice struct {
 	name string
 	set  bool

@@ -52,17 +52,26 @@ func validateTexts(texts map[string]string, dataType physical.DataType, path *fi
 		text := texts[key]
 		at := path.Key(Cut(key))
 		n, err := strconv.ParseInt(key, 10, 64)
+		isBit := n == 0 || n == 1
 		switch {
 		case err != nil || strconv.FormatInt(n, 10) != key:
 			errs = append(errs, field.Invalid(at, Cut(key), `must be a whole number, such as "3"`))
-		case dataType == physical.DataTypeBool && n != 0 && n != 1:
+		case dataType == physical.DataTypeBool && !isBit:
 			errs = append(errs, field.Invalid(at, key, `must be "0" or "1" for dataType bool`))
 		}
-		if text == "" || strings.TrimSpace(text) != text || utf8.RuneCountInString(text) > maxText || !utf8.ValidString(text) ||
-			strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		if !isDisplayText(text) {
 			errs = append(errs,
 				field.Invalid(at, Cut(text), "must be 1 to 64 printable characters, without spaces at the beginning or end"))
 		}
 	}
 	return errs
+}
+
+// isDisplayText reports whether clients can show a text beside a number.
+func isDisplayText(text string) bool {
+	if text == "" || utf8.RuneCountInString(text) > maxText {
+		return false
+	}
+	printable := utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
+	return printable && strings.TrimSpace(text) == text
 }

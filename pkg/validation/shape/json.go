@@ -11,7 +11,7 @@ import (
 func ReadJSON(body []byte) (any, error) { return readJSON(body, &budget{}) }
 
 func readJSON(body []byte, used *budget) (any, error) {
-	// Tokens, because a decoded map would hide the first value of a repeated key.
+	// Read token by token, because a decoded map would hide the first value of a repeated key.
 	reader := jsonReader{budget: used, decoder: json.NewDecoder(bytes.NewReader(body))}
 	reader.decoder.UseNumber()
 	return reader.value("", 0)
@@ -66,7 +66,7 @@ func (r *jsonReader) list(name string, depth int) (any, error) {
 			return nil, err
 		}
 		items = append(items, item)
-		// Server-side apply names an item by one of its texts.
+		// Server-side apply puts the key of an item into the paths of all its values. Any text of the item may be that key.
 		if err := errors.Join(checkItems(name, len(items)), r.addPath(longestText(item), r.values-before)); err != nil {
 			return nil, err
 		}
@@ -103,7 +103,8 @@ func CheckJSONPatch(body []byte) error {
 		if operation["op"] == "move" || operation["op"] == "copy" {
 			isMetadata := len(path) == 1 && path[0] == "metadata"
 			isList := inList && len(path) == 2
-			if len(path) == 0 || isMetadata || isList {
+			containsLists := len(path) == 0 || isMetadata
+			if containsLists || isList {
 				return errMovesMetadata
 			}
 			addedLevels += max(0, len(path)-len(segments(operation["from"])))

@@ -69,6 +69,7 @@ func validateLink(link *talos.MachineLinkConfig, path *field.Path) field.ErrorLi
 		return append(errs, field.Invalid(gateway, link.Gateway, "must be absent without addresses, because DHCP provides the gateway"))
 	}
 	addr := netip.MustParseAddr(link.Gateway)
+	// An invalid address already has an error, and may be of the family of the gateway.
 	sameFamily := len(prefixes) < len(link.Addresses)
 	for _, prefix := range prefixes {
 		if prefix.Addr() == addr {

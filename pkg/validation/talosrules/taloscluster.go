@@ -36,7 +36,8 @@ func ValidateTalosClusterUpdate(cluster, old *talos.TalosCluster) field.ErrorLis
 	errs := validateClusterSpec(&cluster.Spec, path)
 	contract, err := version.ParseMajorMinor(cluster.Spec.VersionContract)
 	previous, previousErr := version.ParseMajorMinor(old.Spec.VersionContract)
-	if err == nil && previousErr == nil && contract.LessThan(previous) {
+	bothValid := err == nil && previousErr == nil
+	if bothValid && contract.LessThan(previous) {
 		errs = append(errs, field.Forbidden(path.Child("versionContract"), fmt.Sprintf(
 			"must not be lower than %s: machines cannot return to an older format of the configuration", old.Spec.VersionContract)))
 	}
@@ -105,7 +106,7 @@ func validateControlPlaneEndpoint(path *field.Path, endpoint string) field.Error
 		return refuse("it has no host")
 	case u.User != nil:
 		return refuse("it must not contain a user or password")
-	case u.Path != "" || u.RawQuery != "" || u.ForceQuery || u.Fragment != "" || strings.HasSuffix(endpoint, "#"):
+	case u.Path != "" || strings.ContainsAny(endpoint, "?#"):
 		return refuse("nothing may follow the port")
 	case strings.HasSuffix(u.Host, ":"):
 		return refuse("the port is empty")

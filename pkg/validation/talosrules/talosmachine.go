@@ -168,7 +168,8 @@ func validateNodeLabels(spec *talos.TalosMachineSpec, path *field.Path) field.Er
 			errs = append(errs, field.Invalid(path.Key(key), value, "must be absent: the server sets this label when it drains the Node"))
 		}
 		domain, _, _ := strings.Cut(key, "/")
-		if spec.Role == talos.RoleWorker && (domain == "node-role.kubernetes.io" || domain == "node-restriction.kubernetes.io") {
+		restricted := domain == "node-role.kubernetes.io" || domain == "node-restriction.kubernetes.io"
+		if spec.Role == talos.RoleWorker && restricted {
 			errs = append(errs, field.Invalid(path.Key(key), value,
 				"must be absent: a worker may not set this label itself. Set it with kubectl when the Node exists"))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/siderolabs/gen/xslices"
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -159,12 +160,16 @@ func (a adoptCommand) checkOnServer(ctx context.Context, plan adoption.Plan) err
 }
 
 func (a adoptCommand) printManifests(plan adoption.Plan) error {
-	objects := []any{plan.Cluster}
+	objects := []runtime.Object{plan.Cluster}
 	for _, machine := range plan.Machines {
 		objects = append(objects, machine)
 	}
+	manifests, err := frontend.Manifests(objects...)
+	if err != nil {
+		return err
+	}
 	fmt.Fprintln(a.ErrOut, "The Secrets are not printed. The command creates them when it runs without --dry-run.")
-	return a.output.Print(a.Out, terminal.List(objects))
+	return a.output.Print(a.Out, terminal.List(manifests))
 }
 
 // show prints the plan. It has only public values.

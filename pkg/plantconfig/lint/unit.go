@@ -102,7 +102,8 @@ func (c *check) startsSomething(references []plantconfig.Reference, tags map[run
 		}
 	}
 	if ineffective != nil {
-		c.warn(ineffective.Parent.Child("value"), ineffective.Write.Value, "is the holdValue of the tag, so start switches nothing on: correct one")
+		c.warn(ineffective.Parent.Child("value"), ineffective.Write.Value,
+			"is the holdValue of the tag, so start switches nothing on: correct one")
 	}
 }
 

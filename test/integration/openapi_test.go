@@ -153,8 +153,11 @@ func TestOwnTypesFollowAPIRules(t *testing.T) {
 		}
 	}
 	// The field reset cannot have the Go name Reset, which is a method of each protobuf message.
+	// A Duration is one string in JSON, so its fields have no names there.
 	assert.Equal(t, []string{
 		"API rule violation: names_match,github.com/fieldplane/fieldplane/apis/physical/v1alpha1,Sequences,ResetSteps",
+		"API rule violation: names_match,github.com/fieldplane/fieldplane/apis/scalar,Duration,Duration",
+		"API rule violation: names_match,github.com/fieldplane/fieldplane/apis/scalar,Duration,Spelling",
 	}, ours)
 	// Kubernetes' own types have some violations, so an empty list means that the check did not run.
 	assert.NotZero(t, lines, "the list is empty")

@@ -29,7 +29,7 @@ type Dependencies struct {
 	Namespaces Namespaces
 	// ClusterSecrets reads the Secrets of TalosClusters.
 	ClusterSecrets *bundle.Store
-	// Budget is a plugin itself. The watch caches charge it, so it exists before the others.
+	// Budget is a plugin itself. The caller creates it, because informers and the alarm controller use it too.
 	Budget *NamespaceBudget
 	// PendingRestore returns the ID of a restore of the store that is not processed yet, or "".
 	PendingRestore func(context.Context) (string, error)

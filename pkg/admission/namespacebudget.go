@@ -8,9 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/client-go/tools/cache"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
@@ -19,106 +21,148 @@ import (
 const (
 	namespaceBudgetName = "NamespaceBudget"
 
-	// An object takes objectOverhead bytes in caches and indexes, and DecodedFactor times its stored size.
-	objectOverhead = 4 << 10
-	DecodedFactor  = 6
+	// A namespace may store one byte for each memoryPerStoredByte bytes of the server's memory limit: 64 MiB in the shipped pod.
+	// Decoded objects in caches and indexes are about ten times larger, so a full namespace takes less than half of the memory.
+	memoryPerStoredByte = 28
+	// minObjectBytes is the size at which smaller objects count, because each object also needs entries in caches and indexes.
+	minObjectBytes = 1 << 10
 
-	// A namespace may add historyRate bytes a second to the history, and those of historyCredit at once: 128 MiB.
-	historyRate   = 2 << 20
-	historyCredit = 64 * time.Second
-	// maxHistoryDebt is the longest time that edits wait after writes that always pass.
-	maxHistoryDebt = 30 * time.Second
+	// A namespace may write writeBurstBytes at once, and then writeBytesPerSecond. etcd and the watch cache keep the replaced versions.
+	writeBurstBytes     = 32 << 20
+	writeBytesPerSecond = 256 << 10
 )
 
-// NamespaceBudget keeps the users of one namespace from filling the memory or the store, which all namespaces share (I-15).
-//
-// A namespace may take as much memory as it leaves free. So a single one gets half, and there is always room for a smaller one.
-// The history has the replaced versions of objects. It expires, so its budget is a rate.
+// Memory describes the memory of the server in bytes.
+type Memory struct {
+	Limit int64
+	InUse func() int64
+}
+
+// exhausted reports whether the server needs the rest of its memory for requests and holds.
+func (m Memory) exhausted() bool { return m.InUse() > m.Limit/4*3 }
+
+// NamespaceBudget limits the bytes that each namespace stores and writes, so that a client that runs wild cannot end the server.
+// Add it as an event handler to the informers of the objects that count as stored.
 type NamespaceBudget struct {
 	*admission.Handler
-	server ServerIdentity
-	free   func() int64
-	now    func() time.Time
+	server         ServerIdentity
+	memory         Memory
+	maxStoredBytes int64
+	now            func() time.Time
 
-	mu       sync.Mutex
-	accounts map[string]account
+	mu sync.Mutex
+	// storedBytes and writeLimits have namespaces as keys. One token of a limiter is one byte.
+	storedBytes map[string]int64
+	writeLimits map[string]*rate.Limiter
 }
 
-type account struct {
-	memory int64
-	// historyUntil is the time at which the namespace has its whole credit again.
-	historyUntil time.Time
-}
-
-// NewNamespaceBudget returns the plugin NamespaceBudget. free returns the bytes of memory that are left for objects.
-func NewNamespaceBudget(server ServerIdentity, free func() int64, now func() time.Time) *NamespaceBudget {
+// NewNamespaceBudget returns the plugin NamespaceBudget.
+func NewNamespaceBudget(server ServerIdentity, memory Memory, now func() time.Time) *NamespaceBudget {
 	return &NamespaceBudget{
-		Handler: admission.NewHandler(admission.Create, admission.Update),
-		server:  server, free: free, now: now, accounts: map[string]account{},
+		Handler:        admission.NewHandler(admission.Create, admission.Update),
+		server:         server,
+		memory:         memory,
+		maxStoredBytes: memory.Limit / memoryPerStoredByte,
+		now:            now,
+		storedBytes:    map[string]int64{},
+		writeLimits:    map[string]*rate.Limiter{},
 	}
 }
-
-// MemoryOf estimates the memory of a stored object in bytes. It returns 0 for nil.
-func MemoryOf(object any) int64 {
-	if stored, ok := object.(interface{ Size() int }); ok {
-		return objectOverhead + DecodedFactor*int64(stored.Size())
-	}
-	return 0
-}
-
-// Charge adds bytes to the memory and to the history of a namespace. Negative bytes release memory.
-func (b *NamespaceBudget) Charge(namespace string, memory, history int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := b.now()
-	used := b.accounts[namespace]
-	used.memory += memory
-	spent := max(used.historyUntil.Sub(now), 0) + historyTime(history)
-	used.historyUntil = now.Add(min(spent, historyCredit+maxHistoryDebt))
-	b.accounts[namespace] = used
-	if used.memory == 0 {
-		maps.DeleteFunc(b.accounts, func(_ string, a account) bool { return a.memory == 0 && !a.historyUntil.After(now) })
-	}
-}
-
-func historyTime(bytes int64) time.Duration { return time.Duration(bytes) * time.Second / historyRate }
 
 // Validate implements admission.ValidationInterface. The server's writes, deletions, writes of tags, and actions such as
 // commands always pass.
 func (b *NamespaceBudget) Validate(_ context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
-	isAction := a.GetOperation() == admission.Create && a.GetSubresource() != ""
-	if isAction || a.GetSubresource() == "tags" || b.server.Is(a.GetUserInfo()) {
+	operatesPlant := isAction(a) || a.GetSubresource() == "tags"
+	if operatesPlant || b.server.Is(a.GetUserInfo()) {
 		return nil
 	}
+	// The budgets do not bound the sum of all namespaces. Nor do they bound the watch cache, which limits only the number of versions.
+	if b.memory.exhausted() {
+		return insufficientStorage("the memory of the server is full: give it more memory, or delete objects and restart it")
+	}
+
+	namespace := a.GetNamespace()
+	size := sizeOf(a.GetObject())
+	growth := size - sizeOf(a.GetOldObject())
 	b.mu.Lock()
-	used := b.accounts[a.GetNamespace()]
-	b.mu.Unlock()
-	memory := MemoryOf(a.GetObject())
-	growth := memory - MemoryOf(a.GetOldObject())
-	if free := b.free(); growth > 0 && used.memory+growth > free {
-		return &apierrors.StatusError{ErrStatus: metav1.Status{
-			Status: metav1.StatusFailure, Code: http.StatusInsufficientStorage, Reason: "InsufficientStorage",
-			Message: fmt.Sprintf("the memory budget of namespace %s is full (%d of %d MiB): delete objects, or give the server more memory",
-				a.GetNamespace(), used.memory>>20, free>>20),
-		}}
+	defer b.mu.Unlock()
+	if growth > 0 && b.storedBytes[namespace]+growth > b.maxStoredBytes {
+		return insufficientStorage(fmt.Sprintf(
+			"the storage budget of namespace %s is full (%d MiB): delete objects, or give the server more memory",
+			namespace, b.maxStoredBytes>>20))
 	}
-	// Small objects need less credit, so a flood of large ones does not starve them.
-	if wait := max(used.historyUntil.Sub(b.now()), 0) + historyTime(memory) - historyCredit; wait > 0 {
-		return apierrors.NewTooManyRequests(fmt.Sprintf(
-			"the write budget of namespace %s is used up (%d MiB a second): write less often, or make the objects smaller",
-			a.GetNamespace(), historyRate>>20), int(wait/time.Second)+1)
+	if a.IsDryRun() || b.writeLimitOf(namespace).AllowN(b.now(), int(size)) {
+		return nil
 	}
-	return nil
+	retryAfterSeconds := int(size/writeBytesPerSecond) + 1
+	return apierrors.NewTooManyRequests(fmt.Sprintf(
+		"the write budget of namespace %s is used up (%d KiB a second): write less often, or make the objects smaller",
+		namespace, writeBytesPerSecond>>10), retryAfterSeconds)
+}
+
+// writeLimitOf returns the limiter of a namespace. The caller holds the lock.
+func (b *NamespaceBudget) writeLimitOf(namespace string) *rate.Limiter {
+	if b.writeLimits[namespace] == nil {
+		// Forget idle and deleted namespaces: a limiter with all its tokens equals a new one.
+		maps.DeleteFunc(b.writeLimits, func(_ string, limit *rate.Limiter) bool { return limit.TokensAt(b.now()) >= writeBurstBytes })
+		b.writeLimits[namespace] = rate.NewLimiter(writeBytesPerSecond, writeBurstBytes)
+	}
+	return b.writeLimits[namespace]
+}
+
+func insufficientStorage(message string) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{
+		Status: metav1.StatusFailure, Code: http.StatusInsufficientStorage, Reason: "InsufficientStorage", Message: message,
+	}}
+}
+
+// sizeOf returns the bytes with which an object counts: its size as protobuf. It returns 0 for nil.
+func sizeOf(object any) int64 {
+	if message, ok := object.(interface{ Size() int }); ok {
+		return max(int64(message.Size()), minObjectBytes)
+	}
+	return 0
+}
+
+// OnAdd implements cache.ResourceEventHandler.
+func (b *NamespaceBudget) OnAdd(object any, _ bool) { b.addStored(object, sizeOf(object)) }
+
+// OnUpdate implements cache.ResourceEventHandler.
+func (b *NamespaceBudget) OnUpdate(before, after any) {
+	b.addStored(after, sizeOf(after)-sizeOf(before))
+}
+
+// OnDelete implements cache.ResourceEventHandler.
+func (b *NamespaceBudget) OnDelete(object any) {
+	if tombstone, ok := object.(cache.DeletedFinalStateUnknown); ok {
+		object = tombstone.Obj
+	}
+	b.addStored(object, -sizeOf(object))
+}
+
+// addStored adds bytes to the namespace of an object.
+func (b *NamespaceBudget) addStored(object any, bytes int64) {
+	if bytes == 0 {
+		return
+	}
+	namespace := object.(metav1.Object).GetNamespace()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.storedBytes[namespace] += bytes
+	if b.storedBytes[namespace] <= 0 {
+		delete(b.storedBytes, namespace)
+	}
 }
 
 // Problems returns an alarm for each budget that is more than 90 % used. An alarm at the limit itself would chatter.
+// While the memory of the server is exhausted, each namespace gets an alarm.
 func (b *NamespaceBudget) Problems() []isa18.Problem {
-	free := b.free()
+	exhausted := b.memory.exhausted()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var problems []isa18.Problem
-	for namespace, used := range b.accounts {
-		if used.memory > free/10*9 {
+	for namespace, stored := range b.storedBytes {
+		if exhausted || stored > b.maxStoredBytes/10*9 {
 			problems = append(problems, isa18.Problem{
 				Namespace: namespace, Reason: isa18.ReasonMemoryFull, Priority: physical.AlarmMedium,
 				Summary:     "The namespace is running out of memory",
@@ -126,7 +170,9 @@ func (b *NamespaceBudget) Problems() []isa18.Problem {
 				Details:     "At the limit, the server refuses new and larger objects. Commands and holds still work.",
 			})
 		}
-		if used.historyUntil.Sub(b.now()) > historyCredit/10*9 {
+	}
+	for namespace, limit := range b.writeLimits {
+		if limit.TokensAt(b.now()) < writeBurstBytes/10 {
 			problems = append(problems, isa18.Problem{
 				Namespace: namespace, Reason: isa18.ReasonTooManyWrites, Priority: physical.AlarmLow,
 				Summary:     "Objects of the namespace change too often",

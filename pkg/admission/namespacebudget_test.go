@@ -1,35 +1,35 @@
 package admission
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/client-go/tools/cache"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
-// budgetedServer has 1 GiB for objects, and a clock that tests set.
+// budgetedServer has the memory limit of the shipped pod. Tests set its clock and the memory in use.
 type budgetedServer struct {
 	*NamespaceBudget
-	left  int64
+	inUse int64
 	clock time.Time
 }
 
 func newBudgetedServer() *budgetedServer {
-	s := &budgetedServer{left: 1 << 30, clock: time.Unix(1, 0)}
-	s.NamespaceBudget = NewNamespaceBudget(NewServerIdentity("server"), func() int64 { return s.left }, func() time.Time { return s.clock })
+	s := &budgetedServer{clock: time.Unix(1, 0)}
+	memory := Memory{Limit: 1792 << 20, InUse: func() int64 { return s.inUse }}
+	s.NamespaceBudget = NewNamespaceBudget(NewServerIdentity("server"), memory, func() time.Time { return s.clock })
 	return s
 }
 
@@ -43,14 +43,15 @@ func (s *budgetedServer) admit(t *testing.T, name, namespace, subresource string
 		physical.Resource("units").WithVersion(""), subresource, operation, nil, false, &user.DefaultInfo{Name: name}), nil)
 }
 
-// fill creates objects until the budget refuses one.
-func (s *budgetedServer) fill(t *testing.T, namespace string, object runtime.Object) error {
+// fill slowly creates objects until the budget refuses one.
+func (s *budgetedServer) fill(t *testing.T, namespace string, object *physical.Unit) error {
+	object.Namespace = namespace
 	for {
 		if err := s.admit(t, "alice", namespace, "", object, nil); err != nil {
 			return err
 		}
-		s.Charge(namespace, MemoryOf(object), 0)
-		s.left -= MemoryOf(object)
+		s.OnAdd(object, false)
+		s.clock = s.clock.Add(time.Second)
 	}
 }
 
@@ -72,8 +73,8 @@ func TestFullBudgetRefusesOnlyGrowthInItsNamespace(t *testing.T) {
 	small := unitOfSize(100)
 	large := unitOfSize(1000)
 	err := s.fill(t, "full", small)
-	assert.ErrorContains(t, err, "the memory budget of namespace full")
-	assert.InDelta(t, 1<<29, s.left, float64(MemoryOf(small)), "one namespace gets half")
+	assert.ErrorContains(t, err, "the storage budget of namespace full")
+	assert.EqualValues(t, 64<<20, s.storedBytes["full"])
 	assert.Equal(t, []string{"full " + isa18.ReasonMemoryFull}, s.alarms())
 
 	for _, tc := range []struct {
@@ -97,20 +98,38 @@ func TestFullBudgetRefusesOnlyGrowthInItsNamespace(t *testing.T) {
 		assert.Equal(t, tc.refused, apierrors.ReasonForError(err) == "InsufficientStorage", tc.name)
 	}
 
-	s.Charge("full", s.left-1<<30, 0)
-	assert.NoError(t, s.admit(t, "alice", "full", "", large, nil), "after the deletion")
-	assert.Empty(t, s.accounts)
+	s.OnDelete(small)
+	assert.NoError(t, s.admit(t, "alice", "full", "", small, nil), "after a deletion")
 }
 
 // Req: I-15
-func TestFullNamespacesLeaveRoomForAnother(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+func TestStoredBytesFollowInformerEvents(t *testing.T) {
 	s := newBudgetedServer()
-	for i := range 6 {
-		require.Error(t, s.fill(t, fmt.Sprint("greedy-", i), unitOfSize(random.IntN(500<<10))))
-		assert.NoError(t, s.admit(t, "alice", "modest", "", unitOfSize(100<<10), nil))
-	}
-	assert.Len(t, s.alarms(), 6)
+	config := &corev1.ConfigMap{BinaryData: map[string][]byte{"config": make([]byte, 50_000)}}
+	s.OnAdd(config, true)
+	s.OnAdd(unitOfSize(10), false)
+	s.OnUpdate(unitOfSize(10), unitOfSize(100_000))
+	assert.InDelta(t, 150_000, s.storedBytes[""], 500)
+	s.OnDelete(config)
+	s.OnDelete(cache.DeletedFinalStateUnknown{Obj: unitOfSize(100_000)})
+	assert.Empty(t, s.storedBytes)
+}
+
+// Req: I-08, I-15. Many namespaces, or slow edits whose versions stay in the watch cache, cannot end the server.
+func TestExhaustedMemoryRefusesOnlyEditsOfUsers(t *testing.T) {
+	s := newBudgetedServer()
+	unit := unitOfSize(1000)
+	unit.Namespace = "site"
+	s.OnAdd(unit, false)
+	s.inUse = 1400 << 20
+	assert.EqualValues(t, "InsufficientStorage", apierrors.ReasonForError(s.admit(t, "alice", "site", "", unit, unit)))
+	assert.Equal(t, []string{"site " + isa18.ReasonMemoryFull}, s.alarms())
+	assert.NoError(t, s.admit(t, "alice", "site", "command", &physical.UnitCommand{}, nil))
+	assert.NoError(t, s.admit(t, "server", "site", "status", unit, unit))
+
+	s.inUse = 1300 << 20
+	assert.NoError(t, s.admit(t, "alice", "site", "", unit, unit))
+	assert.Empty(t, s.alarms())
 }
 
 // Req: I-15
@@ -130,29 +149,20 @@ func TestFloodOfEditsAddsLimitedHistory(t *testing.T) {
 				last = err
 				continue
 			}
-			s.Charge("busy", 0, int64(size))
 			written += size
 		}
-		assert.InEpsilon(t, (128+1200)<<20, written, 0.01, "128 MiB at once, then 2 MiB a second")
+		assert.InEpsilon(t, (32+150)<<20, written, 0.01, "32 MiB at once, then 256 KiB a second")
 		assert.True(t, apierrors.IsTooManyRequests(last), "have %v", last)
 		assert.Equal(t, []string{"busy " + isa18.ReasonTooManyWrites}, s.alarms())
-		assert.NoError(t, s.admit(t, "bob", "busy", "", unitOfSize(1000), unitOfSize(1000)), "a small object")
+		assert.NoError(t, s.admit(t, "server", "busy", "status", large, large), "the server")
 		assert.NoError(t, s.admit(t, "alice", "other", "", large, large), "another namespace")
+		s.clock = s.clock.Add(period)
+		assert.NoError(t, s.admit(t, "bob", "busy", "", unitOfSize(1000), unitOfSize(1000)), "a small object")
+
+		seconds, _ := apierrors.SuggestsClientDelay(last)
+		s.clock = s.clock.Add(time.Duration(seconds) * time.Second)
+		assert.NoError(t, s.admit(t, "alice", "busy", "", large, large), "after the suggested delay")
+		s.clock = s.clock.Add(time.Minute)
+		assert.Empty(t, s.alarms())
 	}
-}
-
-// Req: I-15
-func TestEditsWaitAfterWritesThatAlwaysPass(t *testing.T) {
-	s := newBudgetedServer()
-	unit := unitOfSize(1000)
-	s.Charge("busy", 0, 1<<30)
-	assert.NoError(t, s.admit(t, "server", "busy", "status", unit, unit))
-	assert.NoError(t, s.admit(t, "alice", "busy", "command", &physical.UnitCommand{}, nil))
-	seconds, _ := apierrors.SuggestsClientDelay(s.admit(t, "alice", "busy", "", unit, unit))
-	require.Equal(t, 31, seconds)
-
-	s.clock = s.clock.Add(31 * time.Second)
-	assert.NoError(t, s.admit(t, "alice", "busy", "", unit, unit))
-	s.clock = s.clock.Add(historyCredit)
-	assert.Empty(t, s.alarms())
 }

@@ -27,3 +27,8 @@ func Plugins(d Dependencies) []Plugin {
 		{warningsName, NewWarnings(d)},
 	}
 }
+
+// isAction reports whether a request is a POST to a subresource, such as units/command. Its body is not an object of the stored kind.
+func isAction(a admission.Attributes) bool {
+	return a.GetOperation() == admission.Create && a.GetSubresource() != ""
+}

@@ -26,7 +26,6 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
@@ -46,9 +45,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
-
-// LoopbackUser is the user name of the server's requests to itself.
-const LoopbackUser = "system:apiserver"
 
 // connectionsTimeout is how long a stop waits for connections to close after requests and watches have ended. An HTTP/2 connection
 // that begins during the stop never closes, and one without a request counts as busy for 5 s. All others close within one
@@ -77,6 +73,8 @@ type Settings struct {
 	DialMachine machine.Factory
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
 	LoopbackMachines bool
+	// Memory is the memory of this process. The budgets of namespaces depend on it.
+	Memory fieldplaneadmission.Memory
 	// Journal gets the records of what happens, and serves them. The log gets them too.
 	Journal *journal.Journal
 	// Order lets holds and faults go before other writes of the same object.
@@ -108,7 +106,6 @@ type Server struct {
 	bundles *bundle.Store
 	// authorities is nil if client certificates are not used.
 	authorities *authorities
-	caches      *watchCaches
 	budget      *fieldplaneadmission.NamespaceBudget
 	inspector   inspector
 	journal     *journal.Journal
@@ -165,7 +162,6 @@ func New(settings Settings) (*Server, error) {
 		handler = physicalregistry.WithTagPatterns(handler)
 		handler = endRevokedWatches(handler, chain.LongRunningFunc, chain.Authorization.Authorizer.Authorize)
 		handler = checkRequests(handler, scheme, bodies, codecs, chain.MaxRequestBodyBytes)
-		handler = limitLargeBodies(handler, codecs, chain.MaxRequestBodyBytes)
 		return genericapiserver.DefaultBuildHandlerChain(settings.Installation.guard(handler, codecs), chain)
 	}
 
@@ -186,9 +182,8 @@ func New(settings Settings) (*Server, error) {
 		return nil, err
 	}
 	bodies.add(stores)
-	if direct, ok := server.Client.(*directClient); ok {
-		direct.stores = stores[physical.GroupName]
-		direct.admission = config.AdmissionControl.(admission.ValidationInterface)
+	if err := server.followStore(settings.Installation); err != nil {
+		return nil, err
 	}
 	generic.AddPostStartHookOrDie("start-fieldplane-informers", func(hook genericapiserver.PostStartHookContext) error {
 		server.Informers.Start(hook.Done())
@@ -256,12 +251,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		return fmt.Errorf("storage: %w", err)
 	}
 	identity := fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
-	server.budget = fieldplaneadmission.NewNamespaceBudget(identity, freeMemory, settings.Clock.Now)
-	server.caches = newWatchCaches(config.RESTOptionsGetter, etcd, func(namespace string, memory, history int64) {
-		server.budget.Charge(namespace, memory, history)
-		settings.Installation.objectsChanged.Store(true)
-	})
-	config.RESTOptionsGetter = server.caches
+	server.budget = fieldplaneadmission.NewNamespaceBudget(identity, settings.Memory, settings.Clock.Now)
 
 	reviewConfig := rest.CopyConfig(settings.Host)
 	reviewConfig.QPS = -1
@@ -302,7 +292,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if !authorized {
 		return errors.New("the server would run without its authorizer")
 	}
-	if err := server.connectLoopback(config.LoopbackClientConfig, config.AuditBackend != nil); err != nil {
+	if err := server.connectLoopback(config.LoopbackClientConfig); err != nil {
 		return err
 	}
 	config.AdmissionControl = withOwnPlugins(fieldplaneadmission.Dependencies{
@@ -324,34 +314,4 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		config.SecureServing.ClientCA = server.authorities
 	}
 	return nil
-}
-
-func (s *Server) connectLoopback(loopback *rest.Config, audited bool) error {
-	config := rest.CopyConfig(loopback)
-	config.ContentType = runtime.ContentTypeProtobuf
-	// API Priority and Fairness limits the requests, so the client need not.
-	config.QPS = -1
-	// Compression only costs time on a local connection.
-	config.DisableCompression = true
-	s.Loopback = rest.CopyConfig(config)
-	config.WrapTransport = func(connection http.RoundTripper) http.RoundTripper {
-		return &inProcess{connection: connection, handler: func() http.Handler {
-			if s.Generic == nil {
-				return nil
-			}
-			return s.Generic.Handler
-		}}
-	}
-	client, err := versioned.NewForConfig(config)
-	if err != nil {
-		return fmt.Errorf("client for fieldplane kinds: %w", err)
-	}
-	s.Client = client
-	// Only requests over HTTP reach the audit log.
-	if !audited {
-		s.Client = &directClient{Interface: client}
-	}
-	s.Informers = informers.NewSharedInformerFactoryWithOptions(s.Client, 0, informers.WithTransform(s.caches.forInformer))
-	s.index, err = sharedindex.New(s.Informers)
-	return err
 }

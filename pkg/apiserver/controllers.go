@@ -79,8 +79,9 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 
 	deps := s.controllerDependencies(settings, recorder)
 	deps.RequestInformers()
+	// These ConfigMaps contain copies of profiles, so they can be much larger than the objects that users have stored.
 	for _, factory := range []kubeinformers.SharedInformerFactory{deps.ProbeInformers, deps.RuntimeInformers} {
-		if _, err := factory.Core().V1().ConfigMaps().Informer().AddEventHandler(chargeConfigs(s.budget.Charge)); err != nil {
+		if _, err := factory.Core().V1().ConfigMaps().Informer().AddEventHandler(s.budget); err != nil {
 			return err
 		}
 	}

@@ -19,9 +19,8 @@ func newOwnPlugins(t *testing.T) []fieldplaneadmission.Plugin {
 	factory := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)
 	index, err := sharedindex.New(factory)
 	require.NoError(t, err)
-	return fieldplaneadmission.Plugins(fieldplaneadmission.Dependencies{
-		Informers: factory, Index: index, Budget: fieldplaneadmission.NewNamespaceBudget(fieldplaneadmission.NewServerIdentity(), nil, nil),
-	})
+	budget := fieldplaneadmission.NewNamespaceBudget(fieldplaneadmission.NewServerIdentity(), fieldplaneadmission.Memory{}, nil)
+	return fieldplaneadmission.Plugins(fieldplaneadmission.Dependencies{Informers: factory, Index: index, Budget: budget})
 }
 
 // admissionOrder returns the names of all plugins. NamespaceLifecycle is a mutating plugin, so it runs before those of fieldplane.
@@ -62,7 +61,6 @@ func TestOwnPluginsHandleTheirOperations(t *testing.T) {
 		for _, operation := range []admission.Operation{admission.Create, admission.Update, admission.Delete, admission.Connect} {
 			assert.Equal(t, slices.Contains(want, operation), own.Validator.Handles(operation), "%s handles %s", own.Name, operation)
 		}
-		// The direct client skips mutating admission. This plugin changes no write of the server.
 		_, mutates := own.Validator.(admission.MutationInterface)
 		assert.Equal(t, own.Name == "MachineApproval", mutates, own.Name)
 	}

@@ -1,12 +1,15 @@
 package apiserver
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
 	"strings"
 
+	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -23,8 +26,10 @@ import (
 const (
 	// maxSelectorBytes limits a selector, because the server compares each of its terms with each object.
 	maxSelectorBytes = 4096
-	// maxDeleteBytes limits the options of a deletion, which does not wait for the lock of large writes.
+	// maxDeleteBytes limits the options of a deletion.
 	maxDeleteBytes = 4096
+	// largeBody is the size in bytes from which requests run one at a time.
+	largeBody = 64 << 10
 	// maxCopyBytes limits the bytes that the copy operations of one JSON patch add.
 	maxCopyBytes = 64 << 10
 )
@@ -52,50 +57,86 @@ func (t bodyTypes) of(r *http.Request) reflect.Type {
 
 // checkRequests refuses requests that would cause too much work, before a decoder sees them. It also explains values of the wrong type.
 // The server's own requests pass: it must be able to store any status.
+//
+// Requests with large bodies run one at a time. API Priority and Fairness ignores the size of a write, so it would admit enough of them
+// to occupy all cores and delay a HOLD.
 func checkRequests(
 	handler http.Handler, scheme *runtime.Scheme, bodies bodyTypes, codecs runtime.NegotiatedSerializer, maxBytes int64,
 ) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// Anonymous users reach some other paths. No handler of those reads a body.
-		if info, ok := request.RequestInfoFrom(r.Context()); ok && info.IsResourceRequest && !isLoopback(r) {
-			if err := checkRequest(r, scheme, bodies.of(r), maxBytes); err != nil {
-				responsewriters.ErrorNegotiated(err, codecs, schema.GroupVersion{}, w, r)
-				return
+	largeRequests := semaphore.NewWeighted(1)
+	serve := func(w http.ResponseWriter, r *http.Request) error {
+		if err := checkSelectors(r); err != nil {
+			return err
+		}
+		body, err := readBody(r, maxBytes)
+		if err != nil {
+			return err
+		}
+		if len(body) >= largeBody {
+			if err := largeRequests.Acquire(r.Context(), 1); err != nil {
+				return apierrors.NewTooManyRequests("too many large objects are being written: try again", 1)
 			}
+			defer largeRequests.Release(1)
+		}
+		if err := checkBody(mediaType(r), body, scheme, bodies.of(r)); err != nil {
+			return err
 		}
 		handler.ServeHTTP(w, r)
+		return nil
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Other paths, such as the health checks, never read a body.
+		info, parsed := request.RequestInfoFrom(r.Context())
+		isForResource := parsed && info.IsResourceRequest
+		if !isForResource || isLoopback(r) {
+			handler.ServeHTTP(w, r)
+			return
+		}
+		if err := serve(w, r); err != nil {
+			responsewriters.ErrorNegotiated(err, codecs, schema.GroupVersion{}, w, r)
+		}
 	})
 }
 
-// checkRequest checks one request. bodyType is nil if it writes no object.
-func checkRequest(r *http.Request, scheme *runtime.Scheme, bodyType reflect.Type, maxBytes int64) error {
+func checkSelectors(r *http.Request) error {
 	for name, values := range r.URL.Query() {
 		if strings.HasSuffix(name, "Selector") && len(values[0]) > maxSelectorBytes {
 			return apierrors.NewBadRequest(fmt.Sprintf("a selector has %d bytes, and the limit is %d: use fewer terms",
 				len(values[0]), maxSelectorBytes))
 		}
 	}
-	if r.Method == http.MethodGet {
-		return nil
-	}
-	if r.Method == http.MethodDelete {
+	return nil
+}
+
+// readBody returns the body of a write, and restores it for the next handler.
+func readBody(r *http.Request, maxBytes int64) ([]byte, error) {
+	switch r.Method {
+	case http.MethodGet:
+		return nil, nil
+	case http.MethodDelete:
 		maxBytes = maxDeleteBytes
 	}
-	body, err := readBody(r, maxBytes)
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxBytes+1))
 	if err != nil {
-		return apierrors.NewBadRequest("the body is incomplete: " + err.Error())
+		return nil, apierrors.NewBadRequest("the body is incomplete: " + err.Error())
 	}
 	if int64(len(body)) > maxBytes {
-		return apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("limit is %d", maxBytes))
+		return nil, apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("limit is %d", maxBytes))
 	}
-	content, err := readContent(mediaType(r), body, scheme)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return body, nil
+}
+
+// checkBody checks the shape of a body and the types of its values. bodyType is nil if the request writes no object.
+func checkBody(media string, body []byte, scheme *runtime.Scheme, bodyType reflect.Type) error {
+	content, err := readContent(media, body, scheme)
 	if err != nil {
 		return apierrors.NewBadRequest("the body " + err.Error())
 	}
 	if bodyType == nil {
 		return nil
 	}
-	if mediaType(r) == string(types.StrategicMergePatchType) {
+	if media == string(types.StrategicMergePatchType) {
 		if err := shape.CheckStrategicPatch(content, strategicpatch.PatchMetaFromStruct{T: bodyType}); err != nil {
 			return apierrors.NewBadRequest("the body " + err.Error())
 		}

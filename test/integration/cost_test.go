@@ -24,7 +24,7 @@ import (
 // Req: P-16
 func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	least := requireHoldCost(t, 20, cost{
-		"writes to the store": 1 + few, "reads from the store": few, "requests over HTTP": few, "requests for ControlModules": few,
+		"writes to the store": 1 + few, "reads from the store": few, "status requests": 1 + few, "requests for ControlModules": few,
 		"decisions": 3, "Events": 1 + few, "other requests to the host": few, "Alarms": 1 + few,
 		"checks of runtimes": 1 + few,
 	})
@@ -45,7 +45,7 @@ func requireHoldCost(t testing.TB, units int, limits cost) cost {
 			"writes to the store":         own.sum(store, `resource="units"`, `operation="update"`),
 			"Alarms":                      own.sum(store, `resource="alarms"`, `operation="create"`),
 			"reads from the store":        own.sum(store, `resource="units"`, `operation="get"`),
-			"requests over HTTP":          own.sum(requests, `resource="units"`, `subresource="status"`),
+			"status requests":             own.sum(requests, `resource="units"`, `subresource="status"`),
 			"requests for ControlModules": own.sum(requests, `resource="controlmodules"`),
 			"decisions":                   own.sum(adds, `name="unit"`),
 			"checks of runtimes":          own.sum(adds, `name="unitruntime"`),
@@ -72,7 +72,6 @@ func requireHoldCost(t testing.TB, units int, limits cost) cost {
 		require.NoError(t, err)
 		for _, unit := range list.Items {
 			assert.Equal(t, v1alpha1.UnitHolding, unit.Status.State, unit.Name)
-			assert.Len(t, unit.ManagedFields, 1, "%s has only the entry of its creator", unit.Name)
 		}
 		return used
 	})

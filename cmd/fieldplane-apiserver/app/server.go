@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -23,6 +22,7 @@ import (
 	aggregator "k8s.io/kube-aggregator/pkg/client/clientset_generated/clientset"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/admission"
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/journal"
@@ -90,10 +90,8 @@ func NewCommand(ctx context.Context) *cobra.Command {
 // readiness fails, controllers stop, requests drain, the journal stores its last records, and the store closes.
 func Run(parent context.Context, options *Options) (err error) {
 	ctx, cancel := context.WithCancelCause(parent)
-	var tuning sync.WaitGroup
-	defer tuning.Wait()
 	defer cancel(nil)
-	tuning.Go(func() { tuneMemory(ctx, os.Getenv, memlimit.FromCgroup, apiserver.LiveMemory) })
+	setMemoryLimit(os.Getenv, memlimit.FromCgroup)
 
 	// Open the store first. Its lock prevents a second server from changing the data or
 	// the certificate of this one.
@@ -228,6 +226,7 @@ func newServer(
 		Runtimes:           runtimeclient.DialRuntimes(controllers, apiserver.DialProbe, clock),
 		DialMachine:        machine.Dial,
 		LoopbackMachines:   options.LoopbackMachines,
+		Memory:             admission.Memory{Limit: memoryLimit(), InUse: memoryInUse},
 		StoreHealth:        storeHealth,
 		Installation:       installation,
 		Journal:            records,

@@ -6,6 +6,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/authentication/user"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 )
 
@@ -29,4 +30,9 @@ func UserName(ctx context.Context) string {
 		return info.GetName()
 	}
 	return ""
+}
+
+// isServer reports whether the server has sent the request to itself.
+func isServer(ctx context.Context) bool {
+	return UserName(ctx) == user.APIServerUser
 }

@@ -84,7 +84,7 @@ func (r *run) readJournal(ctx context.Context) error {
 	namespaces := slices.Compact(slices.Sorted(maps.Values(r.namespaces)))
 	for _, namespace := range namespaces {
 		client := r.clients[history.Administrator].PhysicalV1alpha1().JournalRecords(namespace)
-		for options, began := (metav1.ListOptions{}), time.Now(); ; {
+		for options, began := (metav1.ListOptions{Limit: 500}), time.Now(); ; {
 			page, err := client.List(ctx, options)
 			if err != nil {
 				if time.Since(began) > readyTimeout || !sleep(ctx, time.Second) {

@@ -104,6 +104,7 @@ func (r *JournalRecords) Get(ctx context.Context, name string, _ *metav1.GetOpti
 }
 
 // List returns one page. All pages of a list have the resourceVersion of the first one.
+// Without a limit, it returns all selected records or an error: such a client does not expect further pages.
 func (r *JournalRecords) List(ctx context.Context, options *internalversion.ListOptions) (runtime.Object, error) {
 	query, err := queryOf(ctx, options)
 	if err != nil {
@@ -118,10 +119,17 @@ func (r *JournalRecords) List(ctx context.Context, options *internalversion.List
 	}
 	query.After = from.after
 	query.Through = from.through
-	query.Limit = int(min(max(options.Limit, 0), journal.MaxLimit))
+	query.Limit = journal.MaxLimit
+	paginated := options.Limit > 0
+	if paginated {
+		query.Limit = int(min(options.Limit, journal.MaxLimit))
+	}
 	page, err := r.read(ctx, query)
 	if err != nil {
 		return nil, err
+	}
+	if page.More && !paginated {
+		return nil, tooManyRecords(options)
 	}
 	r.exports.record(ctx)
 
@@ -136,6 +144,16 @@ func (r *JournalRecords) List(ctx context.Context, options *internalversion.List
 		list.Continue = journalPosition{after: next.After, through: next.Through, head: from.head}.String()
 	}
 	return list, nil
+}
+
+// tooManyRecords returns the error for a list without a limit that does not fit into one response.
+func tooManyRecords(options *internalversion.ListOptions) error {
+	const message = "too many records for one response: set limit and follow continue, or select fewer with a field selector"
+	// An informer that lists again sends its last resourceVersion and no limit. Only after a 410 does it ask for pages.
+	if options.ResourceVersion != "" && options.ResourceVersion != "0" {
+		return apierrors.NewResourceExpired(message)
+	}
+	return apierrors.NewBadRequest(message)
 }
 
 func (r *JournalRecords) read(ctx context.Context, query journal.Query) (journal.Page, error) {

@@ -140,8 +140,23 @@ func TestPagesAndWatchHaveEachRecordOnce(t *testing.T) {
 		options.ResourceVersion = head
 		assert.Equal(t, later, versionOf(t, watch.Added, f.watch(options)()))
 		assert.Len(t, f.list(internalversion.ListOptions{Continue: head}).Items, 1, "the records after a number")
-		assert.Len(t, f.list(internalversion.ListOptions{}).Items, journal.DefaultLimit)
 	}
+}
+
+// Req: R-04. A client that sets no limit ignores a continue token, so it would take the first page for the whole journal.
+func TestListWithoutLimitIsCompleteOrFails(t *testing.T) {
+	f := newJournalFixture(t)
+	f.add("site", "mixing", journal.MaxLimit)
+	all := f.list(internalversion.ListOptions{})
+	assert.Len(t, all.Items, journal.MaxLimit)
+	assert.Empty(t, all.Continue)
+
+	head := f.add("site", "mixing", 1)
+	_, err := f.rest.List(asReader(t, "ada", "site"), &internalversion.ListOptions{})
+	assert.True(t, apierrors.IsBadRequest(err), "a plain client: %v", err)
+	_, err = f.rest.List(asReader(t, "ada", "site"), &internalversion.ListOptions{ResourceVersion: head})
+	assert.True(t, apierrors.IsResourceExpired(err), "an informer that lists again: %v", err)
+	assert.NotEmpty(t, f.list(internalversion.ListOptions{Limit: 500}).Continue, "kubectl")
 }
 
 // Req: R-04

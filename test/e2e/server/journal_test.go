@@ -270,7 +270,7 @@ func (f *follower) length() int { return len(f.received()) }
 
 func listJournal(t *testing.T, journal typed.JournalRecordInterface) (records []v1alpha1.JournalRecord, cursor string) {
 	t.Helper()
-	for options := (metav1.ListOptions{}); ; {
+	for options := (metav1.ListOptions{Limit: 500}); ; {
 		var page *v1alpha1.JournalRecordList
 		harness.Within(time.Minute).NoError(t, func() (err error) {
 			page, err = journal.List(t.Context(), options)

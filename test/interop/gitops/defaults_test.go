@@ -40,7 +40,7 @@ func TestArgoCDNeverReadsTheJournal(t *testing.T) {
 	require.NoError(t, err)
 	assert.False(t, regexp.MustCompile(journalRequest).MatchString(requests()), "the cache has read the journal")
 
-	_, err = env.Admin(t).PhysicalV1alpha1().JournalRecords("").List(t.Context(), metav1.ListOptions{})
+	_, err = env.Admin(t).PhysicalV1alpha1().JournalRecords("").List(t.Context(), metav1.ListOptions{Limit: 1})
 	assert.True(t, apierrors.IsServiceUnavailable(err), "the journal must fail, but the list returns %v", err)
 	harness.Within(waitLimit).For(t, "the server counts that list", func() bool {
 		return regexp.MustCompile(journalRequest).MatchString(requests())

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apiserver/pkg/warning"
 )
 
-// Apply records say who has set a field: managedFields, and the annotation of kubectl apply (I-13). They decide which fields the
+// Apply records say who has set a field: managedFields, and the annotation of kubectl apply. They decide which fields the
 // next apply removes. So a user who may not change a field must not change its records either. The server keeps the stored records and
 // does not refuse the write, because tools change records with each manifest.
 
@@ -34,7 +34,7 @@ func changesApplyRecords(stored, sent metav1.Object) bool {
 }
 
 // keepApplyRecords gives the sent object the stored records of the spec, the finalizers and the owners. It warns that the user lacks the
-// verb. open has the fields that the user may change. Only direct members of the spec count, such as "spec.role".
+// verb approve. open has the fields that the user may change. Only direct members of the spec count, such as "spec.role".
 func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []string) {
 	annotation, annotationChanged := keptAnnotation(stored, sent, open)
 	if annotationChanged {
@@ -94,7 +94,8 @@ func keptEntries(stored, sent metav1.Object, open []string) ([]metav1.ManagedFie
 func indexOfEntry(entries []metav1.ManagedFieldsEntry, entry metav1.ManagedFieldsEntry) int {
 	return slices.IndexFunc(entries, func(other metav1.ManagedFieldsEntry) bool {
 		sameWriter := other.Manager == entry.Manager && other.Operation == entry.Operation
-		return sameWriter && other.Subresource == entry.Subresource && other.APIVersion == entry.APIVersion
+		sameRoute := other.Subresource == entry.Subresource && other.APIVersion == entry.APIVersion
+		return sameWriter && sameRoute
 	})
 }
 

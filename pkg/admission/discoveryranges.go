@@ -38,8 +38,7 @@ func (r *DiscoveryRanges) Validate(_ context.Context, a admission.Attributes, _ 
 		name string
 		errs field.ErrorList
 	)
-	// The object of a created subresource is a request, not a machine or cluster.
-	if a.GetSubresource() != "" && a.GetOperation() == admission.Create {
+	if isAction(a) {
 		return nil
 	}
 	switch a.GetResource().GroupResource() {

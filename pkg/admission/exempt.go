@@ -60,7 +60,8 @@ func (p *exemptPlugin) exempts(a admission.Attributes) bool {
 	case resource == physical.Resource("units") && a.GetSubresource() == "command", a.GetSubresource() == "override":
 		return protects(a)
 	case resource == physical.Resource("units"), resource == physical.Resource("iomodules"):
-		return a.GetSubresource() == "status" && a.GetOperation() == admission.Update && p.server.Is(a.GetUserInfo())
+		updatesStatus := a.GetSubresource() == "status" && a.GetOperation() == admission.Update
+		return updatesStatus && p.server.Is(a.GetUserInfo())
 	case resource == physical.Resource("alarms"):
 		needsNamespace := p.name == lifecycle.PluginName && a.GetOperation() == admission.Create
 		return p.server.Is(a.GetUserInfo()) && !needsNamespace

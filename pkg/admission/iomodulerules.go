@@ -62,12 +62,13 @@ func (r *IOModuleRules) validateIOModule(ctx context.Context, a admission.Attrib
 		return err
 	}
 	errs := lint.CheckBinding(&module.Spec, profile)
-	known := stored != nil && ptr.Equal(stored.Spec.ProfileRef, module.Spec.ProfileRef)
-	if profile != nil && profile.DeletionTimestamp != nil && !known {
+	keepsProfile := stored != nil && ptr.Equal(stored.Spec.ProfileRef, module.Spec.ProfileRef)
+	profileTerminating := profile != nil && profile.DeletionTimestamp != nil
+	if profileTerminating && !keepsProfile {
 		errs = append(errs,
 			field.Invalid(field.NewPath("spec", "profileRef", "name"), profile.Name, "is being deleted: use another DeviceProfile"))
 	}
-	// The profile or a tag may be newer than the heartbeat. Users must still be able to remove a finalizer.
+	// Check only a changed spec. A later profile or tag may have made the heartbeat invalid, and users must still remove finalizers.
 	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec, module.Spec) {
 		errs = append(errs, r.checkHeartbeat(plantconfig.WithProfile(module, profile))...)
 	}
@@ -77,7 +78,7 @@ func (r *IOModuleRules) validateIOModule(ctx context.Context, a admission.Attrib
 	return nil
 }
 
-// checkHeartbeat refuses a heartbeat that cannot be read, or that a tag writes. The IOModule has its profile.
+// checkHeartbeat refuses a heartbeat that cannot be read, or that a tag writes. The caller has merged the profile into the IOModule.
 func (r *IOModuleRules) checkHeartbeat(module *physical.IOModule) field.ErrorList {
 	if module.Spec.Heartbeat == nil {
 		return nil

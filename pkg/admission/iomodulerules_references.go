@@ -31,7 +31,8 @@ func (r *IOModuleRules) validateReferences(ctx context.Context, a admission.Attr
 		before = &v1alpha1.Unit{}
 	}
 	sameLogic := equality.Semantic.DeepEqual(plantconfig.LogicOf(&before.Spec), plantconfig.LogicOf(&after.Spec))
-	if exists && sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues) {
+	sameReferences := sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues)
+	if exists && sameReferences {
 		return nil
 	}
 	controlModules, err := r.controlModulesOf(ctx, a.GetNamespace(), after.Name)
@@ -73,8 +74,8 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 	return found, nil
 }
 
-// validateStop refuses a new ControlModule that its Unit names, if the Unit then could not stop. A Unit can always name a ControlModule
-// that does not exist. An edit is never refused: the edit of the Unit may come next.
+// validateStop refuses a new ControlModule if its Unit already refers to it, and could not stop with these tags. The Unit was admitted
+// without that check, because the ControlModule did not exist. An edit is never refused: the matching edit of the Unit may come next.
 func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader, created *v1alpha1.ControlModule) error {
 	// If a read fails, the Unit's condition ReferencesResolved reports the errors.
 	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, created.Spec.UnitRef.Name, metav1.GetOptions{})
@@ -104,14 +105,18 @@ func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader,
 // ends of each range, so other values need no check.
 func (r *IOModuleRules) validateParameters(ctx context.Context, a admission.Attributes) error {
 	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
+	if !ok || command.Spec.Command.Stops() {
+		return nil
+	}
 	isFraction := func(p v1alpha1.ParameterValue) bool { return p.Value != math.Trunc(p.Value) }
-	if !ok || command.Spec.Command.Stops() || !slices.ContainsFunc(command.Spec.Parameters, isFraction) {
+	if !slices.ContainsFunc(command.Spec.Parameters, isFraction) {
 		return nil
 	}
 	unit, err := r.client.PhysicalV1alpha1().Units(a.GetNamespace()).Get(ctx, a.GetName(), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return apierrors.NewServiceUnavailable(fmt.Sprintf("could not read Unit %s, try again: %v", a.GetName(), err))
 	}
 	controlModules, err := r.controlModulesOf(ctx, a.GetNamespace(), unit.Name)

@@ -75,7 +75,7 @@ func (r *IOModuleRules) validateControlModule(ctx context.Context, a admission.A
 	}
 	stored, _ := a.GetOldObject().(*v1alpha1.ControlModule)
 	modules := r.newModuleReader(a.GetNamespace())
-	// The channel's range may be newer than the tags. Users must still be able to remove a finalizer.
+	// Check only changed tags. A later change of a channel may have made them invalid, and users must still remove finalizers.
 	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec.Tags, updated.Spec.Tags) {
 		if err := validateTags(ctx, modules, updated); err != nil {
 			return err

@@ -29,7 +29,7 @@ const (
 )
 
 // MachineApproval requires the verb approve for writes that approve or reject a TalosMachine, or withdraw an approval. It also requires it
-// for patches and installers, and for all but harmless changes of an approved machine and of its TalosCluster (I-13).
+// for patches and installers, and for all but harmless changes of an approved machine and of its TalosCluster.
 type MachineApproval struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
@@ -54,8 +54,8 @@ func NewMachineApproval(d Dependencies) *MachineApproval {
 // Validate implements admission.ValidationInterface. It compares the stored object with the new one after mutation, so the
 // rules apply to all resources and subresources.
 func (p *MachineApproval) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
-	// The object of a created subresource is a request, not a machine or cluster. Only RBAC decides about it.
-	if a.GetSubresource() != "" && a.GetOperation() == admission.Create {
+	// Only RBAC decides about actions such as a reboot.
+	if isAction(a) {
 		return nil
 	}
 	switch a.GetResource().GroupResource() {
@@ -81,7 +81,10 @@ func (p *MachineApproval) validateMachine(ctx context.Context, a admission.Attri
 	}
 
 	action := classify(stored, machine, a.GetSubresource())
-	if action.kind == nothing || (action.kind == moving && p.mayMove(ctx, a)) {
+	if action.kind == nothing {
+		return nil
+	}
+	if action.kind == moving && p.mayMove(ctx, a) {
 		return nil
 	}
 
@@ -90,8 +93,9 @@ func (p *MachineApproval) validateMachine(ctx context.Context, a admission.Attri
 		forbidden.ErrStatus.Details.Causes = causes
 		return forbidden
 	}
+	terminating := machine.DeletionTimestamp != nil || stored.DeletionTimestamp != nil
 	switch {
-	case action.kind == approving && (machine.DeletionTimestamp != nil || stored.DeletionTimestamp != nil):
+	case action.kind == approving && terminating:
 		return refuse("a machine that is being deleted cannot be approved", metav1.StatusCause{Type: talos.CauseMachineTerminating})
 	case action.kind == approving && machine.Spec.Rejected != nil:
 		return refuse("a machine with spec.rejected cannot be approved; clear spec.rejected through the approval subresource")
@@ -108,14 +112,21 @@ func (p *MachineApproval) validateMachine(ctx context.Context, a admission.Attri
 		warnOfOperation(ctx, machine)
 	}
 	// Check this after the permission, because the error contains details of the machine.
-	withdraws := action.kind == altering && stored.Spec.AcceptSharedHardware
-	if shared := sharedHardware(stored); shared != "" && !machine.Spec.AcceptSharedHardware && (action.kind == approving || withdraws) {
+	altersAccepted := action.kind == altering && stored.Spec.AcceptSharedHardware
+	needsAcceptance := action.kind == approving || altersAccepted
+	lacksAcceptance := needsAcceptance && !machine.Spec.AcceptSharedHardware
+	if shared := sharedHardware(stored); shared != "" && lacksAcceptance {
 		return refuse(shared+"; check which machine it is, then approve it with spec.acceptSharedHardware: true",
 			metav1.StatusCause{Type: talos.CauseSharedHardware})
 	}
 	if action.kind != approving || a.IsDryRun() {
 		return nil
 	}
+	return p.beginApproval(a, machine)
+}
+
+// beginApproval records a pending approval. It refuses the approval if an editor changes the machine's cluster at the same time.
+func (p *MachineApproval) beginApproval(a admission.Attributes, machine *talos.TalosMachine) error {
 	cluster := a.GetNamespace() + "/" + machine.Spec.ClusterRef.Name
 	remove := p.approvals.add(cluster)
 	if p.edits.exist(cluster) {
@@ -129,10 +140,10 @@ func (p *MachineApproval) validateMachine(ctx context.Context, a admission.Attri
 	return nil
 }
 
-// mayMove reports whether the user has the right to set the endpoint of a machine.
+// mayMove reports whether the user has the permission to set the endpoint of a machine.
 func (p *MachineApproval) mayMove(ctx context.Context, a admission.Attributes) bool {
-	right := permission{Verb: endpointVerb, Subresource: endpointSubresource, Name: a.GetName()}
-	return a.GetSubresource() == right.Subresource || requirePermission(ctx, p.authorizer, a, right) == nil
+	needed := permission{Verb: endpointVerb, Subresource: endpointSubresource, Name: a.GetName()}
+	return a.GetSubresource() == needed.Subresource || requirePermission(ctx, p.authorizer, a, needed) == nil
 }
 
 // warnOfOperation warns if the end of an approval interrupts an operation. It is no error: users must be able to stop the server.
@@ -155,19 +166,20 @@ func sharedHardware(stored *talos.TalosMachine) string {
 	return condition.Message
 }
 
+// approvalKind is the reason why a write needs the verb approve.
 type approvalKind int
 
 const (
-	nothing approvalKind = iota
-	approving
-	unapproving
-	altering
-	moving
-	preparing
-	writing
+	nothing     approvalKind = iota // It does not need the verb.
+	approving                       // It approves the machine.
+	unapproving                     // It withdraws the approval.
+	altering                        // It changes a guarded field of an approved machine.
+	moving                          // It changes only the endpoint of a configured machine.
+	preparing                       // It changes a guarded field before the approval.
+	writing                         // It uses the approval subresource without a guarded change.
 )
 
-// specChange describes a write that needs the verb.
+// specChange describes a write that needs the verb approve.
 type specChange struct {
 	kind   approvalKind
 	fields []string
@@ -202,14 +214,15 @@ func classify(stored, machine *talos.TalosMachine, subresource string) specChang
 		allowed = harmless
 	}
 	fields := guardedChanges(stored, machine, allowed)
+	changesOnlyEndpoint := slices.Equal(fields, []string{"spec.endpoint"}) && subresource != approvalSubresource
 
 	switch {
 	case isApproved && !wasApproved:
 		return specChange{kind: approving}
 	case wasApproved && !isApproved:
 		return specChange{kind: unapproving}
-	// A false machine can report the right identity. So before the transfer, the endpoint decides which machine gets the configuration.
-	case talos.IsConfigured(stored) && slices.Equal(fields, []string{"spec.endpoint"}) && subresource != approvalSubresource:
+	// An impostor can report the identity of a machine. So until the configuration is sent, only approvers may change where it goes.
+	case talos.IsConfigured(stored) && changesOnlyEndpoint:
 		return specChange{kind: moving}
 	case len(fields) > 0 && wasApproved:
 		return specChange{kind: altering, fields: fields}

@@ -13,8 +13,8 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// validateCluster requires the verb, for all machines of the namespace, if a write to a TalosCluster changes its patches or its installer,
-// or if it is not harmless to approved machines. Otherwise users who may edit clusters could approve machines indirectly.
+// validateCluster requires the verb approve, for all machines of the namespace, if a write to a TalosCluster changes its patches or its
+// installer, or if it is not harmless to approved machines. Otherwise users who may edit clusters could approve machines indirectly.
 func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attributes) error {
 	cluster, ok := a.GetObject().(*talos.TalosCluster)
 	if !ok {
@@ -31,7 +31,8 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 		// The server pauses upgrades after a restore of its store.
 		changesOnlyPause := slices.Equal(fields, []string{"spec.upgrade.pauseBeforeNextMachine"})
 		pausesUpgrades := changesOnlyPause && cluster.Spec.Upgrade.PauseBeforeNextMachine
-		if len(fields) == 0 || (pausesUpgrades && p.server.Is(a.GetUserInfo())) {
+		serverPauses := pausesUpgrades && p.server.Is(a.GetUserInfo())
+		if len(fields) == 0 || serverPauses {
 			return nil
 		}
 		action = "change " + strings.Join(fields, ", ") + " of "
@@ -40,11 +41,19 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 		action = fmt.Sprintf("set or change %s of TalosCluster %q", strings.Join(fields, ", "), cluster.Name)
 		return p.requireForCluster(ctx, a, cluster, action)
 	}
+	return p.requireIfMachinesApproved(ctx, a, cluster, action)
+}
 
+// requireIfMachinesApproved requires the verb approve if the cluster has an approved machine, or is getting its first one.
+// action begins the description of the write for the error message.
+func (p *MachineApproval) requireIfMachinesApproved(
+	ctx context.Context, a admission.Attributes, cluster *talos.TalosCluster, action string,
+) error {
 	// Record the edit before listing the approved machines, so that a simultaneous approval sees it.
 	key := a.GetNamespace() + "/" + cluster.Name
 	remove := func() {}
-	if !a.IsDryRun() && !p.server.Is(a.GetUserInfo()) {
+	isUserEdit := !a.IsDryRun() && !p.server.Is(a.GetUserInfo())
+	if isUserEdit {
 		remove = p.edits.add(key)
 	}
 	keep := false
@@ -58,7 +67,7 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 	switch {
 	case err != nil:
 		return listError(a.GetNamespace(), cluster.Name, err)
-	case len(approved) == 0 && (a.IsDryRun() || p.server.Is(a.GetUserInfo())):
+	case len(approved) == 0 && !isUserEdit:
 		return nil
 	}
 	reason := "has approved machines: " + formatNames(approved)
@@ -67,7 +76,10 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 	}
 	action += fmt.Sprintf("TalosCluster %q, which %s", cluster.Name, reason)
 	refusal := p.requireForCluster(ctx, a, cluster, action)
-	if refusal != nil && len(approved) == 0 && !p.approvals.exist(key) {
+	if refusal == nil {
+		return nil
+	}
+	if len(approved) == 0 && !p.approvals.exist(key) {
 		// The cluster has no approved machines. Keep the edit on record until it is stored, so that no machine is approved before.
 		keep = true
 		return nil

@@ -11,7 +11,7 @@ import (
 
 // These lists name what an editor may change. A change of any other field needs the verb approve.
 var (
-	// After the approval, on the machine and on its cluster. The server gives them no meaning.
+	// harmless fields may also change after the approval, on the machine and on its cluster. The server gives them no meaning.
 	harmless = []string{"metadata.annotations", "metadata.labels"}
 
 	// Finalizers and owners are not listed: they would stay after the approval, and decide when the object is deleted.

@@ -22,7 +22,7 @@ import (
 const machineConfigName = "MachineConfig"
 
 // MachineConfig refuses writes to TalosClusters and TalosMachines that would give a machine a configuration that is not valid, or that does
-// not fit its hardware or its cluster. It renders the configurations and checks the results (L-09). It must run after MachineApproval, so
+// not fit its hardware or its cluster. It renders the configurations and checks the results. It must run after MachineApproval, so
 // that only approvers can make it render all machines of a cluster.
 type MachineConfig struct {
 	*admission.Handler
@@ -68,8 +68,8 @@ func (p *MachineConfig) Validate(ctx context.Context, a admission.Attributes, _ 
 	return nil
 }
 
-// checkCluster checks an edit once. Each write of the status starts a request again, and a sweep writes every 2 s. Rendering all machines
-// can take longer, so the edit would never be stored.
+// checkCluster checks an edit only once for each request. The library repeats admission if the status changes meanwhile, and discovery
+// writes the status every 2 s. Rendering all machines can take longer, so without this cache the edit would never be stored.
 func (p *MachineConfig) checkCluster(ctx context.Context, stored, cluster *talos.TalosCluster) (field.ErrorList, error) {
 	edit := clusterEdit{After: cluster.Spec}
 	if stored != nil {

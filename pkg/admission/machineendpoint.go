@@ -54,8 +54,7 @@ func (p *MachineEndpoint) Validate(ctx context.Context, a admission.Attributes, 
 	if a.GetResource().GroupResource() != talos.Resource("talosmachines") {
 		return nil
 	}
-	// The object of a created subresource is a request, not a machine.
-	if a.GetSubresource() != "" && a.GetOperation() == admission.Create {
+	if isAction(a) {
 		return nil
 	}
 	machine, ok := a.GetObject().(*talos.TalosMachine)

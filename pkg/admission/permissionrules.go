@@ -69,8 +69,10 @@ func (p *PermissionRules) Validate(ctx context.Context, a admission.Attributes, 
 // validateDeletion keeps the users of a namespace from removing an alarm without an acknowledgement. An administrator of the cluster
 // needs that to uninstall fieldplane.
 func (p *PermissionRules) validateDeletion(ctx context.Context, a admission.Attributes) error {
-	isAlarm := a.GetResource().GroupResource() == physical.Resource("alarms")
-	if !isAlarm || p.server.Is(a.GetUserInfo()) || p.namespaces.IsTerminatingCached(a.GetNamespace()) {
+	if a.GetResource().GroupResource() != physical.Resource("alarms") {
+		return nil
+	}
+	if p.server.Is(a.GetUserInfo()) || p.namespaces.IsTerminatingCached(a.GetNamespace()) {
 		return nil
 	}
 	return requirePermission(ctx, p.authorizer, a, permission{

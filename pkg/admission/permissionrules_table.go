@@ -41,11 +41,14 @@ func permissionRules() []permissionRule {
 	}
 }
 
-// isHeartbeat reports whether a write keeps the phase and the Node of a Controller. Probes follow these.
+// isHeartbeat reports whether a write of a Controller's status keeps its phase and its Node, which decide where probes run.
 func isHeartbeat(a admission.Attributes) bool {
 	sent, isController := a.GetObject().(*physical.Controller)
 	stored, exists := a.GetOldObject().(*physical.Controller)
-	return isController && exists && sent.Status.Phase == stored.Status.Phase && sent.Status.NodeName == stored.Status.NodeName
+	if !isController || !exists {
+		return false
+	}
+	return sent.Status.Phase == stored.Status.Phase && sent.Status.NodeName == stored.Status.NodeName
 }
 
 // toScan guards new scans, because they connect to devices that no IOModule declares.
@@ -69,7 +72,7 @@ func toPublish(unit *physical.Unit, a admission.Attributes) []permission {
 	}
 }
 
-// toGetKubeconfig guards only groups. Without them, the credentials have the rights of the user's own name.
+// toGetKubeconfig guards only groups. Without them, the credentials have the permissions of the user's own name.
 func toGetKubeconfig(request *talos.AccessRequest, a admission.Attributes) []permission {
 	return toEscalate(request.Spec.Groups, a)
 }

@@ -26,21 +26,25 @@ import (
 const (
 	unitGuardName = "UnitGuard"
 
-	// overrideVerb is the required RBAC verb.
+	// overrideVerb is the RBAC verb for actions that set a protection aside.
 	overrideVerb = "override"
 	// startVerb is the RBAC verb for commands that can start equipment.
 	startVerb = "start"
 	// manualVerb is the RBAC verb for manual runs, in addition to startVerb.
 	manualVerb = "manual"
-	// unitsResource and commandSubresource are the resource of the verb.
+	// unitsResource and commandSubresource are the resource of these verbs.
 	unitsResource      = "units"
 	commandSubresource = "command"
 )
 
-// UnitGuard refuses edits that are not known to be harmless while a Unit is active or not safe, unless an unlock of the Unit names the user
-// (S-16, A-13). A permission does not show an intent, because GitOps tools have all permissions. At rest, some edits need an unlock or the
-// verb override on units/command. No user may give an output of a Unit in use a second writer, any Unit too many tags, or a device the
-// address of a broker. The plugin also requires the verbs start, manual and override for commands and timed overrides.
+// UnitGuard protects running equipment from edits of Units and of the objects on which they depend.
+//
+//   - While a Unit is active or not safe, each edit that is not known to be harmless needs an unlock: a timed override that names the
+//     user. A permission would not show an intent, because GitOps tools have all permissions.
+//   - While a Unit is at rest, some edits need an unlock or the verb override on units/command.
+//   - No user may add a second writer to an output of a Unit in use, exceed a Unit's limit of tags, or give a device the address of an
+//     MQTT broker.
+//   - Commands and timed overrides need the verbs start, manual and override.
 type UnitGuard struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
@@ -48,7 +52,7 @@ type UnitGuard struct {
 	server     ServerIdentity
 	// index contains IOModules, DeviceProfiles and ControlModules from informers. Units are read live.
 	index *sharedindex.Index
-	// cachedUnits is only for their brokers.
+	// cachedUnits is used only to find the MQTT brokers of Units.
 	cachedUnits    listers.UnitLister
 	reservations   reservations
 	pendingRestore func(context.Context) (string, error)
@@ -80,8 +84,8 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 		return g.validateOverride(ctx, a, &request.Spec)
 	}
 	if a.GetSubresource() != "" {
-		ofUnit := a.GetResource().GroupResource() == v1alpha1.Resource(unitsResource)
-		if ofUnit && a.GetSubresource() == commandSubresource && a.GetOperation() == admission.Create {
+		isCommand := isAction(a) && a.GetSubresource() == commandSubresource
+		if isCommand && a.GetResource().GroupResource() == v1alpha1.Resource(unitsResource) {
 			return g.validateCommand(ctx, a)
 		}
 		// The other subresources do not write the spec.
@@ -94,6 +98,11 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	if e == nil || err != nil {
 		return err
 	}
+	return g.validateEdit(ctx, a, e)
+}
+
+// validateEdit checks a user's creation, change or deletion of a guarded object.
+func (g *UnitGuard) validateEdit(ctx context.Context, a admission.Attributes, e *edit) error {
 	if !g.WaitForReady() {
 		return notReady()
 	}
@@ -104,7 +113,8 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	if err := g.validateOutputs(ctx, a, e, conflicts); err != nil {
 		return err
 	}
-	if (e.after == nil && g.IsTerminatingCached(a.GetNamespace())) || e.collectsUnit() {
+	deletedWithNamespace := e.after == nil && g.IsTerminatingCached(a.GetNamespace())
+	if deletedWithNamespace || e.collectsUnit() {
 		return nil
 	}
 	effects, err := g.effectsOf(ctx, e)
@@ -169,7 +179,8 @@ func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes,
 	}
 	for _, conflict := range conflicts {
 		for _, u := range units {
-			if inUse(u) && (u.Name == conflict.Newer.Unit || u.Name == conflict.Older.Unit) {
+			writesOutput := u.Name == conflict.Newer.Unit || u.Name == conflict.Older.Unit
+			if writesOutput && inUse(u) {
 				return e.forbidden(a,
 					fmt.Errorf("%s, and %s: an output has one writer; use another address or stop the Unit first", conflict, unitOf(u)))
 			}
@@ -197,13 +208,13 @@ func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*plantco
 	return effects, nil
 }
 
-// validateEffects requires an unlock or the verb for each Unit that the edit affects in its current state.
+// validateEffects requires an unlock or the verb override for each Unit that the edit affects in its current state.
 func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*plantconfig.Effects) error {
 	maps.DeleteFunc(effects, func(_ string, unitEffects *plantconfig.Effects) bool { return len(unitEffects.Active) == 0 })
 	if len(effects) == 0 {
 		return nil
 	}
-	// Read it before the Units, which may lose their unlocks meanwhile.
+	// Read the mark of a restore before the Units: the server removes it after it has ended their unlocks.
 	restore, err := g.pendingRestore(ctx)
 	if err != nil {
 		return readError(e, err)
@@ -212,7 +223,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	if err != nil {
 		return err
 	}
-	var locked, needVerb []unit
+	var locked, needVerb []affectedUnit
 	for _, u := range affected {
 		current := unitOf(u)
 		current.effects = guardedEffects(u, e, effects[u.Name])
@@ -226,10 +237,11 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 		if current.state != v1alpha1.UnitIdle {
 			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
 		}
-		// A user may have ended an unlock since the snapshot.
+		// An unlock from a restored snapshot does not count, because a user may have ended it since.
 		fromSnapshot := restore != "" && u.Status.RestoreID != restore
 		switch {
 		case u.UnlockAt(e.user, time.Now()) != nil && !fromSnapshot:
+			// The user has an unlock.
 		case needsUnlock(u, effects[u.Name]):
 			locked = append(locked, current)
 		default:
@@ -274,8 +286,8 @@ func readError(e *edit, err error) error {
 	return apierrors.NewServiceUnavailable(fmt.Sprintf("could not read the Units that depend on %s %s, try again: %v", e.kind, e.key, err))
 }
 
-// require checks the verb on each Unit. It first checks it on all Units of the namespace, because most users have it on all or none.
-func (g *UnitGuard) require(ctx context.Context, a admission.Attributes, e *edit, units []unit) error {
+// require checks the verb override on each Unit. It first asks for all Units of the namespace, because most users have it on all or none.
+func (g *UnitGuard) require(ctx context.Context, a admission.Attributes, e *edit, units []affectedUnit) error {
 	required := permission{Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Object: e.key.Name}
 	if len(units) > 1 {
 		required.To = e.action(units)
@@ -285,7 +297,7 @@ func (g *UnitGuard) require(ctx context.Context, a admission.Attributes, e *edit
 	}
 	for _, u := range units {
 		required.Name = u.name
-		required.To = e.action([]unit{u})
+		required.To = e.action([]affectedUnit{u})
 		if err := requirePermission(ctx, g.authorizer, a, required); err != nil {
 			return err
 		}

@@ -68,12 +68,16 @@ func editOf(a admission.Attributes) (*edit, error) {
 		}
 		e.key = types.NamespacedName{Namespace: a.GetNamespace(), Name: e.after.GetName()}
 	}
-	// Removing the last finalizer of an object that is being deleted deletes it.
-	if e.before != nil && e.after != nil && e.before.GetDeletionTimestamp() != nil && len(e.before.GetFinalizers()) > 0 &&
-		len(e.after.GetFinalizers()) == 0 {
+	if a.GetOperation() == admission.Update && completesDeletion(e.before, e.after) {
 		e.after = nil
 	}
 	return e, nil
+}
+
+// completesDeletion reports whether an update removes the last finalizer of an object that is being deleted.
+func completesDeletion(before, after metav1.Object) bool {
+	removesLastFinalizer := len(before.GetFinalizers()) > 0 && len(after.GetFinalizers()) == 0
+	return removesLastFinalizer && before.GetDeletionTimestamp() != nil
 }
 
 // objectOfKind returns an error unless the object has the given kind.
@@ -93,7 +97,8 @@ func (e *edit) conflicts(index *plantconfig.Index) []plantconfig.Conflict {
 	// Skip the search if the spec does not change, because a device may have thousands of tags.
 	before, _ := e.before.(*v1alpha1.IOModule)
 	after, _ := e.after.(*v1alpha1.IOModule)
-	if before != nil && after != nil && equality.Semantic.DeepEqual(before.Spec, after.Spec) {
+	updatesModule := before != nil && after != nil
+	if updatesModule && equality.Semantic.DeepEqual(before.Spec, after.Spec) {
 		return nil
 	}
 	conflicts := index.Conflicts(e.after)
@@ -111,10 +116,12 @@ func (e *edit) conflicts(index *plantconfig.Index) []plantconfig.Conflict {
 	return slices.DeleteFunc(conflicts, func(c plantconfig.Conflict) bool { return known[identity{c.Newer, c.Older, c.Watchdog}] })
 }
 
-// collectsUnit reports whether the garbage collector deletes a Unit. The second name is that of a controller manager with one account.
+func (e *edit) deletesUnit() bool { return e.kind == "Unit" && e.after == nil }
+
+// collectsUnit reports whether the garbage collector deletes a Unit. It runs with its own account, or with that of the controller manager.
 func (e *edit) collectsUnit() bool {
 	collectors := []string{"system:serviceaccount:kube-system:generic-garbage-collector", user.KubeControllerManager}
-	return e.kind == "Unit" && e.after == nil && slices.Contains(collectors, e.user)
+	return e.deletesUnit() && slices.Contains(collectors, e.user)
 }
 
 // String returns the verb and the object.
@@ -130,7 +137,7 @@ func (e *edit) String() string {
 }
 
 // action returns the end of the sentence "needs an unlock to …".
-func (e *edit) action(units []unit) string {
+func (e *edit) action(units []affectedUnit) string {
 	var states []string
 	for _, u := range units {
 		states = append(states, u.String())
@@ -144,7 +151,7 @@ func (e *edit) forbidden(a admission.Attributes, err error) *apierrors.StatusErr
 }
 
 // refuseLocked returns the refusal for Units that need an unlock, or nil if there are none.
-func (e *edit) refuseLocked(a admission.Attributes, units []unit) error {
+func (e *edit) refuseLocked(a admission.Attributes, units []affectedUnit) error {
 	if len(units) == 0 {
 		return nil
 	}

@@ -11,7 +11,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// validateOverride requires the verb to begin or replace a timed override, in every state: it also applies to later runs.
+// validateOverride requires the verb override to begin or replace a timed override: an unlock, a bypass, or a time out of service.
+// The state of the Unit does not matter, because the override also applies to later runs.
 func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes, spec *physical.OverrideRequestSpec) error {
 	if spec.End {
 		return nil

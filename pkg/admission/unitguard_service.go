@@ -67,7 +67,7 @@ func (g *UnitGuard) useByRun(ctx context.Context, module types.NamespacedName) (
 	return "", nil
 }
 
-// useOfTag returns how a run has started equipment with a tag, or is about to, or "".
+// useOfTag describes how the current run has started equipment with a tag, or is about to. It returns "" if the run does neither.
 func useOfTag(u *v1alpha1.Unit, path string, tag *v1alpha1.Tag) string {
 	if sequence := u.Status.State.Sequence(); !sequence.Stops() && plantconfig.WritesTag(u.Spec.Sequences.Declared(sequence), path) {
 		return fmt.Sprintf("writes %s in its %s sequence", path, sequence)

@@ -14,22 +14,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// unit is a Unit that an edit affects in its current state.
-type unit struct {
+// affectedUnit is a Unit that an edit affects in its current state.
+type affectedUnit struct {
 	name    string
 	state   v1alpha1.UnitState
 	notSafe bool
-	// owedStops are the devices that are owed a stop.
+	// owedStops are the devices that have not received the Unit's stop yet.
 	owedStops []string
 	effects   []string
 }
 
-func unitOf(u *v1alpha1.Unit) unit {
-	return unit{name: u.Name, state: u.Status.State, notSafe: plantconfig.NotSafe(u), owedStops: u.Status.OwedStops()}
+func unitOf(u *v1alpha1.Unit) affectedUnit {
+	return affectedUnit{name: u.Name, state: u.Status.State, notSafe: plantconfig.NotSafe(u), owedStops: u.Status.OwedStops()}
 }
 
 // String returns the Unit and its state.
-func (u unit) String() string {
+func (u affectedUnit) String() string {
 	if u.notSafe {
 		return fmt.Sprintf("Unit %q is %s and not safe", u.name, u.state)
 	}
@@ -78,26 +78,29 @@ func (g *UnitGuard) readUnits(ctx context.Context, namespace string, names []str
 // inUse reports whether a Unit is active, or at rest but not safe.
 // A Unit that is being deleted does not count: its runtime gets no new configuration, and its ControlModules are deleted with it.
 func inUse(u *v1alpha1.Unit) bool {
-	return u.DeletionTimestamp == nil && (isa88.Active(isa88.State(u.Status.State)) || plantconfig.NotSafe(u))
+	mayMove := isa88.Active(isa88.State(u.Status.State)) || plantconfig.NotSafe(u)
+	return mayMove && u.DeletionTimestamp == nil
 }
 
-// mayStillRun reports whether a Unit waits for safeWhen, and is not being deleted.
+// mayStillRun reports whether a Unit is in use, or its conditions safeWhen have not confirmed yet that the equipment has stopped.
 func mayStillRun(u *v1alpha1.Unit) bool {
+	if inUse(u) {
+		return true
+	}
 	return u.DeletionTimestamp == nil && plantconfig.AwaitsSafeWhen(u)
 }
 
-// needsUnlock reports whether the verb is not enough for a guarded edit. Otherwise a commit that waits for a running Unit could switch an
-// output on, or hide a failed stop, as soon as the operator sends STOP.
+// needsUnlock reports whether the verb override is not enough for a guarded edit. A GitOps tool has the verb, and retries a refused edit.
+// So the edit could switch an output on, or hide a failed stop, as soon as the operator sends STOP.
 func needsUnlock(u *v1alpha1.Unit, effects *plantconfig.Effects) bool {
-	return inUse(u) || mayStillRun(u) || len(effects.Rewrites(u)) > 0
+	return mayStillRun(u) || len(effects.Rewrites(u)) > 0
 }
 
-// guardedEffects returns the effects that need an unlock or the verb in the Unit's current state.
+// guardedEffects describes the effects that need an unlock or the verb override in the Unit's current state.
 func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []string {
-	_, isUnit := e.before.(*v1alpha1.Unit)
 	active := isa88.Active(isa88.State(u.Status.State))
-	deletedAtRest := isUnit && e.after == nil && !active
-	if deletedAtRest && (inUse(u) || mayStillRun(u)) {
+	deletedAtRest := e.deletesUnit() && !active
+	if deletedAtRest && mayStillRun(u) {
 		return []string{"its equipment may still run, and the deletion ends the hold values, the stop commands and the alarm"}
 	}
 	if inUse(u) {

@@ -70,7 +70,8 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 	w.mu.Lock()
 	plant := w.plant
 	w.mu.Unlock()
-	if a.GetSubresource() != "" || plant.Stores[reflect.TypeOf(a.GetObject())] == nil || w.server.Is(a.GetUserInfo()) {
+	canBeLinted := a.GetSubresource() == "" && plant.Stores[reflect.TypeOf(a.GetObject())] != nil
+	if !canBeLinted || w.server.Is(a.GetUserInfo()) {
 		return nil
 	}
 	after, _ := a.GetObject().(metav1.Object)

@@ -64,8 +64,15 @@ func newAuthorizer(options *genericoptions.DelegatingAuthorizationOptions, revie
 // library does not have this restriction, and host clusters grant anonymous users
 // more paths, for example /version.
 func denyAnonymous(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
-	if u := a.GetUser(); u == nil || u.GetName() == user.Anonymous || slices.Contains(u.GetGroups(), user.AllUnauthenticated) {
+	if isAnonymous(a.GetUser()) {
 		return authorizer.DecisionDeny, "users who are not authenticated may only read health checks", nil
 	}
 	return authorizer.DecisionNoOpinion, "", nil
+}
+
+func isAnonymous(u user.Info) bool {
+	if u == nil {
+		return true
+	}
+	return u.GetName() == user.Anonymous || slices.Contains(u.GetGroups(), user.AllUnauthenticated)
 }

@@ -113,8 +113,8 @@ type Server struct {
 	namespaces  corelisters.NamespaceLister
 }
 
-// inspector answers requests with the dependencies of the controllers. The stores are opened before these exist, so AddControllers fills
-// it later.
+// inspector answers requests for plans and checks, such as talosclusters/upgradeplan. It needs the dependencies of the controllers, which
+// do not exist yet when the API is installed. So AddControllers sets it later.
 type inspector struct{ *controllers.Inspector }
 
 // New builds a server from its settings.
@@ -136,13 +136,7 @@ func New(settings Settings) (*Server, error) {
 		}
 	}
 
-	namer := newDefinitionNamer()
-	config.OpenAPIConfig = genericapiserver.DefaultOpenAPIConfig(generatedopenapi.GetOpenAPIDefinitions, namer)
-	config.OpenAPIConfig.Info.Title = "fieldplane"
-	config.OpenAPIConfig.Info.Version = version.Version
-	config.OpenAPIV3Config = genericapiserver.DefaultOpenAPIV3Config(generatedopenapi.GetOpenAPIDefinitions, namer)
-	config.OpenAPIV3Config.Info.Title = "fieldplane"
-	config.OpenAPIV3Config.Info.Version = version.Version
+	configureOpenAPI(config)
 	config.Flagz = flagz.NamedFlagSetsReader{FlagSets: settings.Flags}
 
 	if err := server.connectHost(settings, config); err != nil {
@@ -159,6 +153,7 @@ func New(settings Settings) (*Server, error) {
 	// The stores are opened after the handlers are built, and before the first request.
 	bodies := bodyTypes{}
 	config.BuildHandlerChainFunc = func(handler http.Handler, chain *genericapiserver.Config) http.Handler {
+		// A request passes the library's filters first, and then these from the last to the first.
 		handler = physicalregistry.WithTagPatterns(handler)
 		handler = endRevokedWatches(handler, chain.LongRunningFunc, chain.Authorization.Authorizer.Authorize)
 		handler = checkRequests(handler, scheme, bodies, codecs, chain.MaxRequestBodyBytes)
@@ -172,6 +167,7 @@ func New(settings Settings) (*Server, error) {
 	generic.ShutdownTimeout = connectionsTimeout
 	server.Generic = generic
 	subresources := server.subresources(settings)
+	// Each write to the store first waits for holds and faults of the same object (precedence), and then gets its journal records.
 	recorded := &recording.Stores{
 		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Index: server.index.Index, Clock: settings.Clock,
 		IsServer: fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is,
@@ -190,6 +186,16 @@ func New(settings Settings) (*Server, error) {
 		return nil
 	})
 	return server, nil
+}
+
+func configureOpenAPI(config *genericapiserver.RecommendedConfig) {
+	namer := newDefinitionNamer()
+	config.OpenAPIConfig = genericapiserver.DefaultOpenAPIConfig(generatedopenapi.GetOpenAPIDefinitions, namer)
+	config.OpenAPIConfig.Info.Title = "fieldplane"
+	config.OpenAPIConfig.Info.Version = version.Version
+	config.OpenAPIV3Config = genericapiserver.DefaultOpenAPIV3Config(generatedopenapi.GetOpenAPIDefinitions, namer)
+	config.OpenAPIV3Config.Info.Title = "fieldplane"
+	config.OpenAPIV3Config.Info.Version = version.Version
 }
 
 func (s *Server) subresources(settings Settings) Subresources {
@@ -213,6 +219,7 @@ func (s *Server) subresources(settings Settings) Subresources {
 	}
 }
 
+// connectHost creates the client and the informers for the host cluster: the Kubernetes cluster whose API this server extends.
 func (s *Server) connectHost(settings Settings, config *genericapiserver.RecommendedConfig) error {
 	client, err := kubernetes.NewForConfig(settings.Host)
 	if err != nil {
@@ -307,7 +314,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		LoopbackMachines: settings.LoopbackMachines,
 		PendingRestore:   server.marks.pending,
 	}, config.AdmissionControl)
-	config.Authentication.Authenticator = recogniseFrontProxy(config.Authentication.Authenticator,
+	config.Authentication.Authenticator = markProxiedUsers(config.Authentication.Authenticator,
 		config.Authentication.RequestHeaderConfig)
 	if source := config.SecureServing.ClientCA; source != nil {
 		server.authorities = newAuthorities(source, authorityKeys(settings.Recommended.Authentication))

@@ -99,6 +99,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 		Client: s.Client, Marks: s.marks, Recorder: recorder,
 		Clock: settings.Clock, NewID: deps.NewID,
 	})
+	// lead is the work of the leader. It first processes a restore of the store, so that old states trigger no action.
 	lead := func(ctx context.Context) {
 		if retryUntilDone(ctx, afterRestore.Process, settings.Clock) {
 			plant.running.Store(true)
@@ -150,7 +151,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 	}
 	pull := pullSecrets{secrets: s.HostClient.CoreV1(), namespace: settings.Namespace, names: settings.PodTemplate.Spec.ImagePullSecrets}
 	ensureSecrets := func(ctx context.Context, namespace string) error {
-		// A pod can start without it, if its node has the image.
+		// A pod can start without the pull secret, if its node has the image.
 		if err := pull.ensure(ctx, namespace); err != nil {
 			klog.FromContext(ctx).Error(err, "Nodes may not be able to pull the images of probes and runtimes", "namespace", namespace)
 		}

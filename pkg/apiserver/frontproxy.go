@@ -22,9 +22,9 @@ import (
 // impersonate any user, so trusting its authorization gives it no additional permissions.
 type proxiedUser struct{ user.Info }
 
-// recogniseFrontProxy returns an authenticator that marks users whose commands the front proxy forwards. It does not mark impersonated
+// markProxiedUsers returns an authenticator that marks users whose commands the front proxy forwards. It does not mark impersonated
 // users.
-func recogniseFrontProxy(next authenticator.Request, config *authenticatorfactory.RequestHeaderConfig) authenticator.Request {
+func markProxiedUsers(next authenticator.Request, config *authenticatorfactory.RequestHeaderConfig) authenticator.Request {
 	if config == nil {
 		return next
 	}
@@ -53,5 +53,7 @@ func allowProxiedCommands(_ context.Context, a authorizer.Attributes) (authorize
 }
 
 func isCommand(verb, apiGroup, resource, subresource string) bool {
-	return verb == "create" && apiGroup == physical.GroupName && resource == "units" && subresource == "command"
+	isUnit := apiGroup == physical.GroupName && resource == "units"
+	postsCommand := verb == "create" && subresource == "command"
+	return isUnit && postsCommand
 }

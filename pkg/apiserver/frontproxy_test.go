@@ -76,7 +76,7 @@ func TestOnlyFrontProxyMarksUsers(t *testing.T) {
 	next := authenticator.RequestFunc(func(*http.Request) (*authenticator.Response, bool, error) {
 		return &authenticator.Response{User: &user.DefaultInfo{Name: "alice"}}, true, nil
 	})
-	recognise := recogniseFrontProxy(next, &authenticatorfactory.RequestHeaderConfig{
+	recognize := markProxiedUsers(next, &authenticatorfactory.RequestHeaderConfig{
 		CAContentProvider:   certificates,
 		AllowedClientNames:  headerrequest.StaticStringSlice{},
 		UsernameHeaders:     headerrequest.StaticStringSlice{"X-Remote-User"},
@@ -111,7 +111,7 @@ func TestOnlyFrontProxyMarksUsers(t *testing.T) {
 				require.NoError(t, err)
 				r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{loaded.Leaf}}
 			}
-			response, ok, err := recognise.AuthenticateRequest(r)
+			response, ok, err := recognize.AuthenticateRequest(r)
 			require.NoError(t, err)
 			require.True(t, ok)
 			require.Equal(t, test.want, response.User.GetName())

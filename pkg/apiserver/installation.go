@@ -45,12 +45,12 @@ const (
 	refusedPause = 5 * time.Second
 	// installationTimeout limits the time of one comparison.
 	installationTimeout = 30 * time.Second
-	// claims is the number of pods and ConfigMaps that are labelled in parallel.
-	claims = 16
+	// claimWorkers is the number of pods and ConfigMaps that are labelled in parallel.
+	claimWorkers = 16
 )
 
-// errNotRecognised is the problem until the first comparison.
-var errNotRecognised = errors.New("the server has not compared its store with the host cluster yet")
+// errNotRecognized is the problem until the first comparison.
+var errNotRecognized = errors.New("the server has not compared its store with the host cluster yet")
 
 // refusedError means that the store does not belong to the host cluster.
 type refusedError string
@@ -79,60 +79,63 @@ type InstallationSettings struct {
 
 // Installation checks that the store belongs to the host cluster before the server uses it.
 //
-// An empty or old store looks like a plant in which all objects were deleted. Until the store is recognised, the server is not ready,
+// An installation has a random id. The id is in the store, and in the host cluster in a ConfigMap, the record, together with a revision of
+// the store. The server recognizes the store if both match: see matchStore.
+//
+// An empty or old store looks like a plant in which all objects were deleted. Until the store is recognized, the server is not ready,
 // its API returns 503, and no controller runs.
 type Installation struct {
 	InstallationSettings
-	// recognised is closed after the store is recognised.
-	recognised chan struct{}
-	// doubted triggers an immediate comparison.
-	doubted chan struct{}
+	// recognized is closed after the store is recognized.
+	recognized chan struct{}
+	// compareNow triggers an immediate comparison.
+	compareNow chan struct{}
 	// objectsChanged is true if objects were stored after the last revision of the record.
 	objectsChanged atomic.Bool
 
 	mu sync.Mutex
-	// id is empty until the store is recognised.
+	// id is empty until the store is recognized.
 	id string
-	// problem is nil while the store is recognised, otherwise the reason.
+	// problem is nil while the store is recognized, otherwise the reason.
 	problem error
 }
 
-// NewInstallation returns an Installation that is not recognised yet.
+// NewInstallation returns an Installation that is not recognized yet.
 func NewInstallation(settings InstallationSettings) *Installation {
 	return &Installation{
-		InstallationSettings: settings, recognised: make(chan struct{}), doubted: make(chan struct{}, 1), problem: errNotRecognised,
+		InstallationSettings: settings, recognized: make(chan struct{}), compareNow: make(chan struct{}, 1), problem: errNotRecognized,
 	}
 }
 
-// Recognised returns a channel that is closed after the store is recognised.
-func (i *Installation) Recognised() <-chan struct{} { return i.recognised }
+// Recognized returns a channel that is closed after the store is recognized.
+func (i *Installation) Recognized() <-chan struct{} { return i.recognized }
 
-// Problem returns nil while the store is recognised, otherwise the reason.
+// Problem returns nil while the store is recognized, otherwise the reason.
 func (i *Installation) Problem() error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.problem
 }
 
-// Run waits until the store is recognised and calls serve. It updates the record until ctx ends and serve has returned.
+// Run waits until the store is recognized and calls serve. It updates the record until ctx ends and serve has returned.
 func (i *Installation) Run(ctx context.Context, serve func(context.Context)) {
-	if !i.recognise(ctx) {
+	if !i.recognize(ctx) {
 		return
 	}
 	var background sync.WaitGroup
-	background.Go(func() { i.keep(ctx) })
+	background.Go(func() { i.keepRecord(ctx) })
 	serve(ctx)
 	background.Wait()
 }
 
-// recognise repeats the comparison until the store is recognised. It returns false if ctx ends first.
-func (i *Installation) recognise(ctx context.Context) bool {
+// recognize repeats the comparison until the store is recognized. It returns false if ctx ends first.
+func (i *Installation) recognize(ctx context.Context) bool {
 	var reported time.Time
 	for ctx.Err() == nil {
 		previous := i.Problem()
-		err := i.compare(ctx, true)
+		err := i.compare(ctx, atStart)
 		if err == nil {
-			close(i.recognised)
+			close(i.recognized)
 			return true
 		}
 		if lostRace(err) {
@@ -161,33 +164,44 @@ func (i *Installation) pause(ctx context.Context, pause time.Duration) {
 
 // lostRace reports whether another server has written the identity or the record first.
 func lostRace(err error) bool {
-	return errors.Is(err, etcd.ErrIdentityChanged) || apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
+	lostRecord := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
+	return lostRecord || errors.Is(err, etcd.ErrIdentityChanged)
 }
 
-// keep updates the record periodically. If the store no longer belongs to the host cluster, it ends the server, because the caches are
-// invalid. The next start refuses the store.
-func (i *Installation) keep(ctx context.Context) {
+// keepRecord updates the record periodically. If the store no longer belongs to the host cluster, it ends the server, because the caches
+// are invalid. The next start refuses the store.
+func (i *Installation) keepRecord(ctx context.Context) {
 	for {
 		select {
 		case <-i.Clock.After(recordPeriod):
-		case <-i.doubted:
+		case <-i.compareNow:
 		case <-ctx.Done():
 			return
 		}
-		err := i.compare(ctx, false)
+		err := i.compare(ctx, whileRunning)
 		if errors.As(err, new(refusedError)) {
 			i.Fail(err)
 			return
 		}
-		if err != nil && !lostRace(err) && ctx.Err() == nil {
+		expected := lostRace(err) || ctx.Err() != nil
+		if err != nil && !expected {
 			klog.ErrorS(err, "Cannot update the record of the installation", "configMap", klog.KRef(i.Namespace, InstallationRecord))
 		}
 	}
 }
 
+// serverPhase is the moment of a comparison.
+type serverPhase int
+
+const (
+	atStart serverPhase = iota
+	whileRunning
+)
+
 // compare compares the store with the host cluster and updates the id and revision in both. Only at the start does it also check pods and
 // replace lost installations.
-func (i *Installation) compare(ctx context.Context, start bool) (err error) {
+func (i *Installation) compare(ctx context.Context, phase serverPhase) (err error) {
+	start := phase == atStart
 	ctx, cancel := context.WithTimeout(ctx, installationTimeout)
 	defer cancel()
 	defer func() {
@@ -226,19 +240,20 @@ func (i *Installation) compare(ctx context.Context, start bool) (err error) {
 		return err
 	}
 
-	result := recognise(current)
+	result := matchStore(current)
 	if result.refusal != "" {
 		return refusedError(result.refusal)
 	}
 	identity := result.identity
-	if !start && identity.ID != i.current() {
-		return refusedError(fmt.Sprintf("the store belonged to installation %s, but now belongs to %q", i.current(), identity.ID))
+	if !start && identity.ID != i.cachedID() {
+		return refusedError(fmt.Sprintf("the store belonged to installation %s, but now belongs to %q", i.cachedID(), identity.ID))
 	}
 	if identity.ID == "" {
 		identity.ID = i.NewID()
 	}
 	var mark *etcd.Mark
-	if result.replaces && current.store.HasObjects && !current.store.Restored {
+	needsRestoreMark := current.store.HasObjects && !current.store.Restored
+	if result.replaces && needsRestoreMark {
 		// The objects in the store are as old as those of a restored snapshot.
 		mark = &etcd.Mark{ID: i.NewID(), RestoredAt: i.Clock.Now().UTC()}
 	}
@@ -278,7 +293,7 @@ func (i *Installation) advance(ctx context.Context, seen etcd.Summary, identity 
 	return revision, err
 }
 
-func (i *Installation) current() string {
+func (i *Installation) cachedID() string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.id
@@ -336,7 +351,8 @@ func (i *Installation) objects(ctx context.Context) ([]metav1.Object, error) {
 		objects = append(objects, &configMaps.Items[n])
 	}
 	return slices.DeleteFunc(objects, func(object metav1.Object) bool {
-		return !podspec.IsProbe(object) && !podspec.IsOurs(object, podspec.Unit) && !podspec.IsOurs(object, podspec.Scan)
+		isRuntimeOrScan := podspec.IsOurs(object, podspec.Unit) || podspec.IsOurs(object, podspec.Scan)
+		return !podspec.IsProbe(object) && !isRuntimeOrScan
 	}), nil
 }
 
@@ -357,12 +373,12 @@ func (i *Installation) Claim(ctx context.Context) error {
 		return !slices.Contains(store.Identity.Replaced, id)
 	})
 	failed := make([]error, len(objects))
-	workqueue.ParallelizeUntil(ctx, claims, len(objects), func(n int) { failed[n] = i.claim(ctx, objects[n]) })
+	workqueue.ParallelizeUntil(ctx, claimWorkers, len(objects), func(n int) { failed[n] = i.claim(ctx, objects[n]) })
 	if err := errors.Join(append(failed, ctx.Err())...); err != nil {
 		return fmt.Errorf("label the pods of this installation: %w", err)
 	}
 	if len(objects) > 0 {
-		klog.InfoS("Took over pods and ConfigMaps", "installation", i.current(), "count", len(objects), "replaced", store.Identity.Replaced)
+		klog.InfoS("Took over pods and ConfigMaps", "installation", i.cachedID(), "count", len(objects), "replaced", store.Identity.Replaced)
 	}
 	if err := i.deleteBudgets(ctx, store.Identity.Replaced); err != nil {
 		return err
@@ -392,7 +408,7 @@ func (i *Installation) deleteBudgets(ctx context.Context, replaced []string) err
 func (i *Installation) claim(ctx context.Context, object metav1.Object) error {
 	// A runtime refuses desired states that are older than its last one, so the pod must be replaced. Removing the hash causes that.
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%q},"annotations":{%q:null}}}`,
-		object.GetUID(), podspec.InstallationLabel, i.current(), podspec.SpecHashAnnotation)
+		object.GetUID(), podspec.InstallationLabel, i.cachedID(), podspec.SpecHashAnnotation)
 	var err error
 	if _, isPod := object.(*corev1.Pod); isPod {
 		_, err = i.Host.CoreV1().Pods(object.GetNamespace()).Patch(ctx, object.GetName(), types.MergePatchType, patch,
@@ -414,21 +430,21 @@ func (i *Installation) ID(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if id := i.current(); id == "" || store.Identity.ID != id {
-		wakeup.Send(i.doubted)
+	if id := i.cachedID(); id == "" || store.Identity.ID != id {
+		wakeup.Send(i.compareNow)
 		return "", fmt.Errorf("the store no longer belongs to installation %s: the host cluster is not changed", id)
 	}
-	return i.current(), nil
+	return i.cachedID(), nil
 }
 
 // selectOwn returns list options for objects with this label that belong to the installation.
 func (i *Installation) selectOwn(label string) func(*metav1.ListOptions) {
 	return func(options *metav1.ListOptions) {
-		options.LabelSelector = label + "," + podspec.InstallationLabel + "=" + i.current()
+		options.LabelSelector = label + "," + podspec.InstallationLabel + "=" + i.cachedID()
 	}
 }
 
-// guard returns 503 for API requests while the store is not recognised. An empty list from the wrong store would mislead users and make
+// guard returns 503 for API requests while the store is not recognized. An empty list from the wrong store would mislead users and make
 // the garbage collector of the host cluster delete the runtimes of all Units. The server's own informers may read.
 func (i *Installation) guard(handler http.Handler, codecs runtime.NegotiatedSerializer) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -105,7 +105,7 @@ func writes(host *fake.Clientset) (verbs []string) {
 }
 
 // Req: S-01
-func TestServerWaitsUntilStoreIsRecognised(t *testing.T) {
+func TestServerWaitsUntilStoreIsRecognized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &fakeStore{}
 		host := fake.NewSimpleClientset(recordOf("a", "7"), labelled("runtime", "a", podspec.Unit))
@@ -213,7 +213,7 @@ func TestSimultaneousStartsAgreeOnID(t *testing.T) {
 			replicas := make([]*Installation, 3)
 			for n := range replicas {
 				replicas[n], _ = server(store, host, fmt.Sprint("replica", n))
-				started.Go(func() { replicas[n].recognise(t.Context()) })
+				started.Go(func() { replicas[n].recognize(t.Context()) })
 			}
 			started.Wait()
 			record, err := host.CoreV1().ConfigMaps("fieldplane-system").Get(t.Context(), InstallationRecord, metav1.GetOptions{})
@@ -228,10 +228,10 @@ func TestSimultaneousStartsAgreeOnID(t *testing.T) {
 }
 
 // Req: S-01
-func TestFullStoreIsRecognised(t *testing.T) {
+func TestFullStoreIsRecognized(t *testing.T) {
 	store := &fakeStore{summary: etcd.Summary{Identity: etcd.Identity{ID: "a"}, HasObjects: true, Revision: 9}, full: true}
 	i, _ := server(store, fake.NewSimpleClientset(recordOf("a", "9")), "new")
-	assert.NoError(t, i.compare(t.Context(), true), "full store")
+	assert.NoError(t, i.compare(t.Context(), atStart), "full store")
 }
 
 // Req: S-01
@@ -246,7 +246,7 @@ func TestServerWaitsForHostCluster(t *testing.T) {
 			})
 			i, _ := server(store, host, "new")
 			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-			assert.False(t, i.recognise(ctx), "without %s a new installation was started", resource)
+			assert.False(t, i.recognize(ctx), "without %s a new installation was started", resource)
 			assert.Empty(t, store.summary.Identity.ID, "without %s a new installation was started", resource)
 			stop()
 		}
@@ -263,7 +263,7 @@ func TestClaimRestartsOnlyPodsOfReplacedInstallation(t *testing.T) {
 	host := fake.NewSimpleClientset(recordOf("b", "7"), stranger, budget("own", "a"), budget("replaced", "b"),
 		labelled("without-id", "", podspec.Unit), labelled("own", "a", podspec.Network), labelled("replaced", "b", podspec.Controller))
 	i, _ := server(store, host, "new", "b")
-	require.NoError(t, i.compare(t.Context(), true))
+	require.NoError(t, i.compare(t.Context(), atStart))
 	assert.Equal(t, 1, store.marks, "the store has no restore mark, so its Units would continue")
 	require.NoError(t, i.Claim(t.Context()))
 	for name, want := range map[string]struct {
@@ -285,7 +285,7 @@ func TestClaimRestartsOnlyPodsOfReplacedInstallation(t *testing.T) {
 }
 
 // Req: S-01
-func TestAPIReturns503UntilStoreIsRecognised(t *testing.T) {
+func TestAPIReturns503UntilStoreIsRecognized(t *testing.T) {
 	i, _ := server(&fakeStore{}, fake.NewSimpleClientset(recordOf("a", "7")), "new")
 	handler := i.guard(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }),
 		serializer.NewCodecFactory(NewScheme()))
@@ -295,7 +295,7 @@ func TestAPIReturns503UntilStoreIsRecognised(t *testing.T) {
 		handler.ServeHTTP(w, r.WithContext(request.WithUser(r.Context(), &user.DefaultInfo{Name: name})))
 		return w.Code, w.Body.String()
 	}
-	require.Error(t, i.compare(t.Context(), true), "an empty store was recognised")
+	require.Error(t, i.compare(t.Context(), atStart), "an empty store was recognized")
 	for _, tc := range []struct {
 		path, user string
 		want       int

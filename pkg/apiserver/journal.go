@@ -33,8 +33,9 @@ func (s *Server) sites() []string {
 	return s.Informers.Physical().V1alpha1().Units().Informer().GetIndexer().ListIndexFuncValues(cache.NamespaceIndex)
 }
 
-// journalProblems returns the alarms of the journal. They lack the error, because it changes and names the database. The sites get the
-// alarm of a loss too, because their operators may not see the server's namespace.
+// journalProblems returns the alarms of the journal. They omit the text of the error, which changes and names the database.
+// sites are the namespaces with Units. They get the alarm of a loss too, because their operators may not see the server's namespace.
+// busy are the namespaces near their budget of records. An alarm without a namespace belongs to the server's own.
 func journalProblems(health journal.Health, sites, busy []string, now time.Time) (problems []isa18.Problem) {
 	raise := func(namespace, reason, summary, instruction string) {
 		problems = append(problems, isa18.Problem{

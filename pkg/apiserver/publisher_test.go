@@ -70,7 +70,7 @@ func TestReadyCheckVerifiesCertificate(t *testing.T) {
 		ready.Store(true)
 		own, err := readyCheck(loopback)
 		require.NoError(t, err)
-		assert.True(t, own(t.Context()), "the server does not recognise itself as ready")
+		assert.True(t, own(t.Context()), "the server does not recognize itself as ready")
 		stranger := rest.CopyConfig(loopback)
 		stranger.ServerName = "apiserver-loopback-client"
 		foreign, err := readyCheck(stranger)

@@ -15,7 +15,7 @@ type installationRecord struct {
 	revision int64
 }
 
-// evidence is the input of recognise: the identities in the store and in the host cluster.
+// evidence is the input of matchStore: the identities in the store and in the host cluster.
 type evidence struct {
 	store etcd.Summary
 	// record is nil if it does not exist.
@@ -26,8 +26,8 @@ type evidence struct {
 	replace []string
 }
 
-// recognition is the result of recognise. Either refusal or identity is set.
-type recognition struct {
+// storeMatch is the result of matchStore. Either refusal or identity is set.
+type storeMatch struct {
 	// identity is the new identity of the store. If its ID is empty, the store needs a new one.
 	identity etcd.Identity
 	// replaces is true if this installation replaces another one now.
@@ -36,7 +36,7 @@ type recognition struct {
 	refusal string
 }
 
-// recognise decides whether the store belongs to the host cluster.
+// matchStore decides whether the store belongs to the host cluster.
 //
 //   - A new store in a cluster without traces of an installation starts a new one.
 //   - A store with the same id as the cluster is the right one. If the record has a higher revision, the store is an old copy.
@@ -46,10 +46,10 @@ type recognition struct {
 // A restored store may have an older revision, but it must belong to the same installation.
 //
 // A store of a newer release is refused if this one would damage it.
-func recognise(e evidence) recognition {
+func matchStore(e evidence) storeMatch {
 	identity := e.store.Identity
 	if identity.Format > etcd.Format {
-		return recognition{
+		return storeMatch{
 			refusal: "a newer release has used the store, and this one would damage it. " +
 				"Start the newer release again, or restore a snapshot from before the upgrade",
 		}
@@ -57,21 +57,23 @@ func recognise(e evidence) recognition {
 	others := slices.DeleteFunc(e.installations(), func(id string) bool {
 		return id == identity.ID || slices.Contains(identity.Replaced, id)
 	})
-	old := e.record != nil && e.record.id == identity.ID && e.store.Revision < e.record.revision && !e.store.Restored
+	sameInstallation := e.record != nil && e.record.id == identity.ID
+	behindRecord := sameInstallation && e.store.Revision < e.record.revision
+	old := behindRecord && !e.store.Restored
 	if old {
 		others = append(others, identity.ID)
 	}
 	if len(others) == 0 {
-		return recognition{identity: identity}
+		return storeMatch{identity: identity}
 	}
 	if slices.ContainsFunc(others, func(id string) bool { return !slices.Contains(e.replace, id) }) {
-		return recognition{refusal: e.refuse(others, old)}
+		return storeMatch{refusal: e.refuse(others, old)}
 	}
 	if slices.Contains(others, identity.ID) {
 		identity.ID = ""
 	}
 	identity.Replaced = slices.Concat(identity.Replaced, others)
-	return recognition{identity: identity, replaces: true}
+	return storeMatch{identity: identity, replaces: true}
 }
 
 // installations returns the ids of all installations in the host cluster, the recorded one first.

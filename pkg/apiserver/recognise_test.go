@@ -14,11 +14,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
-// TestRecogniseEveryCombination checks all combinations of store, record and pods against an independent implementation of the
+// TestRecognizeEveryCombination checks all combinations of store, record and pods against an independent implementation of the
 // rules.
 //
 // Req: S-01
-func TestRecogniseEveryCombination(t *testing.T) {
+func TestRecognizeEveryCombination(t *testing.T) {
 	const revision = 100
 	count := 0
 	for _, storeID := range []string{"", "a"} {
@@ -36,7 +36,7 @@ func TestRecogniseEveryCombination(t *testing.T) {
 								},
 								record: recorded, labels: labels, replace: replace,
 							}
-							got := recognise(e)
+							got := matchStore(e)
 							t.Run(fmt.Sprintf("store %q objects %v restored %v record %v pods %q replace %q",
 								storeID, hasObjects, restored, recorded, labels, replace),
 								func(t *testing.T) { checkRecognition(t, e, got) })
@@ -52,14 +52,14 @@ func TestRecogniseEveryCombination(t *testing.T) {
 // Req: I-05
 func TestStoreOfNewerReleaseIsRefused(t *testing.T) {
 	for format, refused := range map[int]bool{0: false, etcd.Format: false, etcd.Format + 1: true} {
-		got := recognise(evidence{
+		got := matchStore(evidence{
 			store: etcd.Summary{Identity: etcd.Identity{ID: "a", Format: format}, HasObjects: true, Revision: 1}, replace: []string{"a"},
 		})
 		assert.Equal(t, refused, got.refusal != "", "format %d", format)
 	}
 }
 
-func checkRecognition(t *testing.T, e evidence, got recognition) {
+func checkRecognition(t *testing.T, e evidence, got storeMatch) {
 	t.Helper()
 	// traces are the IDs in the cluster.
 	traces := map[string]bool{}
@@ -107,12 +107,12 @@ func checkRecognition(t *testing.T, e evidence, got recognition) {
 		assert.Contains(t, got.refusal, "Mount the right volume, restore a snapshot, or ", "the message has no solution")
 		// The flag in the message must work, and only once.
 		e.replace = strings.Split(flag, ",")
-		next := recognise(e)
+		next := matchStore(e)
 		require.Empty(t, next.refusal, "the offered flag is refused")
 		require.True(t, next.replaces, "the offered flag is refused")
 		next.identity.ID = cmp.Or(next.identity.ID, "new")
 		lost := evidence{record: &installationRecord{next.identity.ID, 5}, labels: []string{next.identity.ID}, replace: e.replace}
-		assert.NotEmpty(t, recognise(lost).refusal, "the flag works a second time")
+		assert.NotEmpty(t, matchStore(lost).refusal, "the flag works a second time")
 	}
 }
 
@@ -131,7 +131,7 @@ func TestRefusalNamesCauseAndSolutions(t *testing.T) {
 		{"store without an id", evidence{store: etcd.Summary{HasObjects: true}, record: &installationRecord{"b", 9}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			golden.Record(t, recognise(tc.evidence).refusal)
+			golden.Record(t, matchStore(tc.evidence).refusal)
 		})
 	}
 }
@@ -140,7 +140,7 @@ func TestRefusalNamesCauseAndSolutions(t *testing.T) {
 //
 // Req: S-01
 func TestInterruptedReplacementContinues(t *testing.T) {
-	got := recognise(evidence{
+	got := matchStore(evidence{
 		store:  etcd.Summary{Identity: etcd.Identity{ID: "new", Replaced: []string{"old"}}, Revision: 3},
 		record: &installationRecord{"old", 1000}, labels: []string{"old", "new"},
 	})

@@ -115,6 +115,8 @@ func (r Registration) sync(ctx context.Context, states []*apiServiceState) error
 	return errors.Join(errs...)
 }
 
+// syncAPIService creates or updates one APIService. A new one is unconfirmed until the aggregator has reached the server through it.
+// If that takes longer than confirmTimeout, the server withdraws the APIService, so that namespaces can be deleted again.
 func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState, port int32, owner types.UID) error {
 	now := r.Clock.Now()
 	current, err := r.APIServices.Get(ctx, state.name, metav1.GetOptions{})
@@ -148,7 +150,9 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	case now.Sub(state.unconfirmedSince) >= confirmTimeout:
 		return r.withdraw(ctx, state, current)
 	}
-	if !missing && state.announced && marked == unconfirmed && r.upToDate(current, port, owner) {
+	specUpToDate := !missing && r.upToDate(current, port, owner)
+	annotationsUpToDate := state.announced && marked == unconfirmed
+	if specUpToDate && annotationsUpToDate {
 		return nil
 	}
 
@@ -193,7 +197,8 @@ func (r Registration) upToDate(current *apiregistrationv1.APIService, port int32
 	service := &apiregistrationv1.ServiceReference{Namespace: r.Namespace, Name: r.ServiceName, Port: &port}
 	owned := slices.ContainsFunc(current.OwnerReferences, func(reference metav1.OwnerReference) bool { return reference.UID == owner })
 	verified := !current.Spec.InsecureSkipTLSVerify && bytes.Equal(current.Spec.CABundle, r.CABundle())
-	return owned && verified && equality.Semantic.DeepEqual(current.Spec.Service, service)
+	reachesServer := verified && equality.Semantic.DeepEqual(current.Spec.Service, service)
+	return owned && reachesServer
 }
 
 func (r Registration) apiService(name string, port int32, owner types.UID) *applyv1.APIServiceApplyConfiguration {

@@ -1,5 +1,3 @@
-// Package apiserver builds the server: the API groups with their storage,
-// admission, authorization, and the controllers that run in the same process.
 package apiserver
 
 import (

@@ -19,6 +19,7 @@ const EtcdPrefix = "/fieldplane"
 // StorageMediaType is the encoding of stored objects.
 const StorageMediaType = runtime.ContentTypeProtobuf
 
+// resources returns all resources that are stored in etcd.
 func resources() []schema.GroupResource {
 	return []schema.GroupResource{
 		physical.Resource("iomodules"),

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// reviewPeriod is the time between two checks of the right of a watch, and reviewTimeout limits one check.
-	// With the 10 s of the authorizer's cache, a watch ends at most 30 s after its right.
+	// reviewPeriod is the time between two checks of the permission for a watch, and reviewTimeout limits one check.
+	// With the 10 s of the authorizer's cache, a watch ends at most 30 s after the permission is revoked.
 	reviewPeriod  = 15 * time.Second
 	reviewTimeout = 5 * time.Second
 	// maxFailedReviews is the number of checks in a row without an answer that end a watch.
@@ -29,7 +29,8 @@ func endRevokedWatches(
 ) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		info, ok := request.RequestInfoFrom(r.Context())
-		if !ok || !longRunning(r, info) || isLoopback(r) {
+		isWatch := ok && longRunning(r, info)
+		if !isWatch || isLoopback(r) {
 			handler.ServeHTTP(w, r)
 			return
 		}
@@ -45,7 +46,7 @@ func endRevokedWatches(
 	})
 }
 
-// waitForRevocation returns when the request of ctx has ended, or its right can no longer be confirmed.
+// waitForRevocation returns when the request of ctx has ended, or the user's permission can no longer be confirmed.
 func waitForRevocation(ctx context.Context, authorize authorizer.AuthorizerFunc) {
 	attributes, err := filters.GetAuthorizerAttributes(ctx)
 	if err != nil {
@@ -71,5 +72,5 @@ func waitForRevocation(ctx context.Context, authorize authorizer.AuthorizerFunc)
 			failures = maxFailedReviews
 		}
 	}
-	klog.InfoS("Ending a watch whose right is not confirmed", "user", attributes.GetUser().GetName(), "path", attributes.GetPath())
+	klog.InfoS("Ending a watch whose permission is not confirmed", "user", attributes.GetUser().GetName(), "path", attributes.GetPath())
 }

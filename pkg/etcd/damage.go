@@ -40,7 +40,9 @@ func (e *DamagedError) Error() string {
 func checkStore(dir string) error {
 	err := findDamage(dir)
 	// A restore does not help against missing permissions or resources.
-	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.EMFILE) {
+	lacksResources := errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.EMFILE)
+	cannotCheck := lacksResources || errors.Is(err, fs.ErrPermission)
+	if err == nil || cannotCheck {
 		return err
 	}
 	return &DamagedError{DataDir: dir, Cause: err}
@@ -148,7 +150,8 @@ func (s *databaseSummary) addBucket(name []byte, bucket *bbolt.Bucket) error {
 	return bucket.ForEach(func(key, value []byte) error {
 		// The search also reads the inner pages of the tree.
 		found, _ := search.Seek(key)
-		if !bytes.Equal(found, key) || bytes.Compare(previous, key) >= 0 || !s.addRecord(name, key, value) {
+		inOrder := bytes.Equal(found, key) && bytes.Compare(previous, key) < 0
+		if !inOrder || !s.addRecord(name, key, value) {
 			return fmt.Errorf("record %.20x in bucket %.20q is corrupt", key, name)
 		}
 		previous = key
@@ -165,7 +168,10 @@ func (s *databaseSummary) addRecord(bucket, key, value []byte) bool {
 			return true // A restore raises the revision with an empty record.
 		}
 		var record mvccpb.KeyValue
-		return proto.Unmarshal(value, &record) == nil && (mvcc.IsTombstone(key) || record.ModRevision == mvcc.BytesToRev(key).Main)
+		if proto.Unmarshal(value, &record) != nil {
+			return false
+		}
+		return mvcc.IsTombstone(key) || record.ModRevision == mvcc.BytesToRev(key).Main
 	case bytes.Equal(bucket, schema.Members.Name()):
 		s.members++
 		return json.Valid(value)

@@ -17,7 +17,8 @@ type Endpoints struct {
 // Dial returns a client of the etcd. It does not wait until the etcd responds.
 func (e Endpoints) Dial() (*clientv3.Client, error) {
 	config := clientv3.Config{Endpoints: e.Servers, Logger: zap.NewNop()}
-	if e.CertFile != "" || e.KeyFile != "" || e.TrustedCAFile != "" {
+	hasClientCertificate := e.CertFile != "" || e.KeyFile != ""
+	if hasClientCertificate || e.TrustedCAFile != "" {
 		info := transport.TLSInfo{CertFile: e.CertFile, KeyFile: e.KeyFile, TrustedCAFile: e.TrustedCAFile}
 		tls, err := info.ClientConfig()
 		if err != nil {

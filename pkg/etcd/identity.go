@@ -16,7 +16,7 @@ const Format = 1
 
 // Identity identifies the installation to which a store belongs.
 type Identity struct {
-	// ID is random. It is empty until the store is recognised for the first time.
+	// ID is random. It is empty until the store is recognized for the first time.
 	ID string `json:"id"`
 	// Replaced contains the ids of installations that this one has replaced. Their pods now belong to this one.
 	Replaced []string `json:"replaced,omitempty"`
@@ -61,10 +61,11 @@ func (i *Identities) Summary(ctx context.Context) (Summary, error) {
 	if err != nil {
 		return Summary{}, fmt.Errorf("read the identity of the store: %w", err)
 	}
-	exists := func(n int) bool { return len(response.Responses[n].GetResponseRange().Kvs) > 0 }
-	summary := Summary{Restored: exists(1), HasObjects: exists(2)}
-	if exists(0) {
-		stored := response.Responses[0].GetResponseRange().Kvs[0]
+	const identityRead, markRead, objectsRead = 0, 1, 2
+	exists := func(read int) bool { return len(response.Responses[read].GetResponseRange().Kvs) > 0 }
+	summary := Summary{Restored: exists(markRead), HasObjects: exists(objectsRead)}
+	if exists(identityRead) {
+		stored := response.Responses[identityRead].GetResponseRange().Kvs[0]
 		summary.Revision = stored.ModRevision
 		if err := json.Unmarshal(stored.Value, &summary.Identity); err != nil {
 			return Summary{}, fmt.Errorf("key %s of the store: %w", i.key, err)

@@ -46,6 +46,7 @@ func Migrate(ctx context.Context, from, to *clientv3.Client, prefix string) (Mig
 			"the store was restored, and no server has processed that yet: start the server once before you migrate")
 	}
 	identities := NewIdentities(to, prefix)
+	// This key has the id of the store while its migration is in progress.
 	begun := "/" + strings.Trim(prefix, "/") + ".migrating"
 	if err := prepareTarget(ctx, to, identities, begun, source.Identity.ID); err != nil {
 		return Migrated{}, err
@@ -82,7 +83,9 @@ func prepareTarget(ctx context.Context, to *clientv3.Client, identities *Identit
 		return fmt.Errorf("read %s: %w", begun, err)
 	}
 	interrupted := len(earlier.Kvs) > 0 && string(earlier.Kvs[0].Value) == id
-	if !interrupted && (target.HasObjects || target.Identity.ID != "" || len(earlier.Kvs) > 0) {
+	hasStore := target.HasObjects || target.Identity.ID != ""
+	occupied := hasStore || len(earlier.Kvs) > 0
+	if occupied && !interrupted {
 		return fmt.Errorf("the etcd already has a store under %s: use another etcd, or delete these keys and %s, %s",
 			identities.objects, identities.key, begun)
 	}

@@ -58,7 +58,8 @@ type Server struct {
 	closing chan struct{}
 	closed  chan struct{}
 	once    sync.Once
-	release error
+	// unlockErr is the result of Close. It is set before closed is closed.
+	unlockErr error
 }
 
 // Start starts an embedded etcd and returns when it is ready.
@@ -168,7 +169,7 @@ func (s *Server) config(dir string) *embed.Config {
 	cfg.SnapshotCount = 200
 	// The file never shrinks while etcd runs, and a start maps all of it.
 	cfg.BootstrapDefragThresholdMegabytes = 256
-	// etcd keeps as many of the last writes in memory for members that lag behind. There are none, and each write may take a megabyte.
+	// etcd keeps this number of recent writes in memory for members that lag behind. There are none, and each write may take a megabyte.
 	cfg.SnapshotCatchUpEntries = 1
 	// Each timer wakes an idle server, and the defaults are 100 ms. A write waits for neither: it is durable when it is in the log.
 	cfg.TickMs = 200
@@ -305,12 +306,12 @@ func (s *Server) Close(ctx context.Context) error {
 			cancel()
 			<-stopped
 			s.sockets.close()
-			s.release = unlockDataDir(s.lock)
+			s.unlockErr = unlockDataDir(s.lock)
 		}()
 	})
 	select {
 	case <-s.closed:
-		return s.release
+		return s.unlockErr
 	case <-ctx.Done():
 		return fmt.Errorf("close etcd: %w", context.Cause(ctx))
 	}

@@ -91,7 +91,8 @@ func CheckSnapshot(path string) (SnapshotInfo, error) {
 		return SnapshotInfo{}, err
 	}
 	database := stat.Size() - sha256.Size
-	if !stat.Mode().IsRegular() || database <= 0 || database%diskSector != 0 {
+	hasWholeSectors := database > 0 && database%diskSector == 0
+	if !stat.Mode().IsRegular() || !hasWholeSectors {
 		return SnapshotInfo{}, fmt.Errorf("%s is not a complete snapshot: a snapshot ends with its checksum", path)
 	}
 	hash := sha256.New()

@@ -56,8 +56,8 @@ func (d *socketDir) close() {
 }
 
 // RunningStore returns the address of the embedded store that uses a data directory, for clients in other processes. running is
-// false if no server listens. Call close after closing the client.
-func RunningStore(dataDir string) (endpoint string, running bool, close func()) {
+// false if no server listens. Call release after closing the client.
+func RunningStore(dataDir string) (endpoint string, running bool, release func()) {
 	dir, err := openSocketDir(dataDir)
 	if err != nil {
 		return "", false, func() {}

@@ -4,5 +4,5 @@
 //
 // Keeper runs while the server runs. The other functions are called at the start and by
 // controllers. A new CA replaces the old one in steps; between the steps, both are
-// trusted (succession.go).
+// trusted (rotation.go).
 package pki

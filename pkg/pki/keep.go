@@ -16,9 +16,9 @@ import (
 // another replica has written.
 const keepPeriod = 10 * time.Second
 
-// spreading is the time until all clients trust a new CA. Controllers check the certificate of a namespace at least every
+// trustDelay is the time until all clients trust a new CA. Controllers check the certificate of a namespace at least every
 // 10 minutes, and a kubelet needs two minutes to update a pod.
-const spreading = 15 * time.Minute
+const trustDelay = 15 * time.Minute
 
 // Keeper renews the CA and the serving certificate of a running server.
 type Keeper struct {
@@ -69,7 +69,7 @@ func (k *Keeper) keep(ctx context.Context) error {
 		if deleted {
 			secret.Data = maps.Clone(k.last.Data)
 		}
-		if credentials, reason, err = serving(secret, k.Clock, k.Names, k.known); deleted && reason == "" {
+		if credentials, reason, err = updateServing(secret, k.Clock, k.Names, k.known); deleted && reason == "" {
 			reason = "it was gone"
 		}
 		seen = secret
@@ -95,6 +95,7 @@ func (k *Keeper) keep(ctx context.Context) error {
 	return nil
 }
 
+// known reports whether this server has published the next CA for so long that all clients trust it.
 func (k *Keeper) known(next []byte) bool {
-	return bytes.Equal(k.next, next) && k.Clock.Since(k.nextSince) >= spreading
+	return bytes.Equal(k.next, next) && k.Clock.Since(k.nextSince) >= trustDelay
 }

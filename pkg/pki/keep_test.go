@@ -211,7 +211,7 @@ func TestNextCASignsOnlyAfterPublication(t *testing.T) {
 		"a start must trust both CAs and sign with the previous one")
 	require.Len(t, certificates(t, restarted.Credentials.Authority.TrustPEM()), 2)
 	restarted.pass(0)
-	restarted.pass(spreading - time.Second)
+	restarted.pass(trustDelay - time.Second)
 	assert.Equal(t, previous, restarted.Credentials.Authority.CertificatePEM(), "the next CA signs before its publication")
 	restarted.pass(2 * time.Second)
 	assert.False(t, bytes.Equal(restarted.Credentials.Authority.CertificatePEM(), previous), "the next CA does not sign")

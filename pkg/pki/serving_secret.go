@@ -63,7 +63,7 @@ func EnsureServing(
 ) (*Credentials, error) {
 	var credentials *Credentials
 	err := ensureSecret(ctx, secrets, ServingSecretName, func(secret *corev1.Secret) (reason string, err error) {
-		credentials, reason, err = serving(secret, clock, names, func([]byte) bool { return false })
+		credentials, reason, err = updateServing(secret, clock, names, func([]byte) bool { return false })
 		return reason, err
 	})
 	if err != nil {
@@ -72,9 +72,11 @@ func EnsureServing(
 	return credentials, nil
 }
 
-// serving reads the Secret's data and updates them if necessary. It returns the reason of
-// the update, or "" if nothing changed.
-func serving(secret *corev1.Secret, clock clock.PassiveClock, names []string, known func(next []byte) bool) (*Credentials, string, error) {
+// updateServing renews the CA and the serving certificate in the Secret's data if necessary. It returns the reason of the update, or "" if
+// nothing changed. known reports whether all clients trust the next CA.
+func updateServing(
+	secret *corev1.Secret, clock clock.PassiveClock, names []string, known func(next []byte) bool,
+) (*Credentials, string, error) {
 	data := secret.Data
 	now := clock.Now()
 	reason := ""
@@ -102,8 +104,8 @@ func serving(secret *corev1.Secret, clock clock.PassiveClock, names []string, kn
 		data[caCertKey] = caPair.CertPEM
 		data[caKeyKey] = caPair.KeyPEM
 		// All certificates of the old CA have expired too.
-		forgetSuccession(secret)
-	} else if ca, reason, err = succession(secret, ca, now, known); err != nil {
+		forgetRotation(secret)
+	} else if ca, reason, err = rotateCA(secret, ca, now, known); err != nil {
 		return nil, "", err
 	}
 	pair, due, err := repair(data, certKey, keyKey, ca, clock, authority.Serving(names...))
@@ -114,7 +116,7 @@ func serving(secret *corev1.Secret, clock clock.PassiveClock, names []string, kn
 	return &Credentials{Authority: ca, Serving: pair}, reason, nil
 }
 
-// repair renews the certificate in the keys cert and key of data if necessary.
+// repair renews the certificate in the keys cert and key of data if necessary. It also returns the reason of the renewal, or "".
 func repair(
 	data map[string][]byte, cert, key string, ca *authority.Authority, clock clock.PassiveClock, leaf authority.Leaf,
 ) (authority.KeyPair, string, error) {

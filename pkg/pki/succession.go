@@ -26,7 +26,7 @@ const (
 	previousUntilKey = "former-ca.until"
 )
 
-// succession executes the next step in the replacement of the CA if it is due. It
+// rotateCA executes the next step in the replacement of the CA if it is due. It
 // returns the CA that signs now, with all trusted CAs. Each step is one write of the
 // Secret, so that only one replica executes it:
 //
@@ -34,12 +34,13 @@ const (
 //
 // The next CA signs only after this process has published it for long enough, which known
 // reports. The time alone is not enough, because no server may have been running.
-func succession(
+func rotateCA(
 	secret *corev1.Secret, ca *authority.Authority, now time.Time, known func(next []byte) bool,
 ) (_ *authority.Authority, reason string, err error) {
 	data := secret.Data
-	if until, err := time.Parse(time.RFC3339, string(data[previousUntilKey])); len(data[previousCertKey]) > 0 &&
-		(err != nil || !now.Before(until)) {
+	until, untilErr := time.Parse(time.RFC3339, string(data[previousUntilKey]))
+	overlapEnded := untilErr != nil || !now.Before(until)
+	if len(data[previousCertKey]) > 0 && overlapEnded {
 		delete(data, previousCertKey)
 		delete(data, previousUntilKey)
 		reason = "the previous CA is not trusted any more"
@@ -47,8 +48,11 @@ func succession(
 
 	next, nextErr := authority.Load(authority.KeyPair{CertPEM: data[nextCertKey], KeyPEM: data[nextKeyKey]})
 	_, requested := secret.Annotations[RotateAnnotation]
+	hasNext := nextErr == nil
+	needsNext := requested || ca.Aging(now)
+	nextIsDue := hasNext && now.Sub(next.Made()) >= Overlap
 	switch {
-	case nextErr != nil && (requested || ca.Aging(now)):
+	case needsNext && !hasNext:
 		// An unreadable next CA has not signed anything, so it can be replaced.
 		if next, err = authority.New(now); err != nil {
 			return nil, "", err
@@ -60,7 +64,7 @@ func succession(
 		data[nextCertKey] = pair.CertPEM
 		data[nextKeyKey] = pair.KeyPEM
 		reason = "a new CA is trusted now and will sign after " + Overlap.String()
-	case nextErr == nil && now.Sub(next.Made()) >= Overlap && known(data[nextCertKey]):
+	case nextIsDue && known(data[nextCertKey]):
 		data[previousCertKey] = ca.CertificatePEM()
 		data[previousUntilKey] = []byte(now.Add(Overlap).UTC().Format(time.RFC3339))
 		data[caCertKey] = data[nextCertKey]
@@ -70,7 +74,7 @@ func succession(
 		ca = next
 		next = nil
 		reason = "the new CA signs now"
-	case nextErr != nil:
+	case !hasNext:
 		next = nil
 	}
 	if requested {
@@ -94,8 +98,8 @@ func succession(
 	return ca, reason, nil
 }
 
-// forgetSuccession removes the next and the old CA from the Secret.
-func forgetSuccession(secret *corev1.Secret) {
+// forgetRotation removes the next and the old CA from the Secret.
+func forgetRotation(secret *corev1.Secret) {
 	for _, key := range []string{nextCertKey, nextKeyKey, previousCertKey, previousUntilKey} {
 		delete(secret.Data, key)
 	}

@@ -57,13 +57,17 @@ func (o *BackupOptions) validate(dataDir string) []error {
 	if o.Keep < 1 {
 		errs = append(errs, fmt.Errorf("--store-backup-keep is %d; it must be at least 1", o.Keep))
 	}
-	if o.Volume != "" && dataDir != "" && (contains(dataDir, o.Volume) || contains(o.Volume, dataDir)) {
+	usesBothDirectories := o.Volume != "" && dataDir != ""
+	if usesBothDirectories && overlap(dataDir, o.Volume) {
 		errs = append(errs, fmt.Errorf("--backup-volume %q and --data-dir %q overlap: mount another volume for backups", o.Volume, dataDir))
 	}
 	return errs
 }
 
-// contains reports whether a path is a directory or is below it.
+// overlap reports whether one of two directories contains the other.
+func overlap(a, b string) bool { return contains(a, b) || contains(b, a) }
+
+// contains reports whether path is the directory itself or is below it.
 func contains(directory, path string) bool {
 	// Abs fails only without a working directory.
 	directory, _ = filepath.Abs(directory)
@@ -72,7 +76,7 @@ func contains(directory, path string) bool {
 	return err == nil && filepath.IsLocal(relative)
 }
 
-// settings returns the settings of the controllers.
+// settings returns the settings of the backup controllers, with the functions that copy the store and the journal.
 func (o *BackupOptions) settings(
 	store *connectedStore, database *sqlstore.Store, records *journal.Journal,
 ) (controllers.BackupSettings, error) {
@@ -91,7 +95,8 @@ func (o *BackupOptions) settings(
 		if err := backup.WithChecksum(database.Dump)(ctx, w); err != nil {
 			return backup.Origin{}, err
 		}
-		// The dump may lack records because of damage that is not known yet.
+		// Damage that is not known yet could have left records out of the dump. Verify finds it, and then begins a new era of the
+		// journal. Backups of one era never replace those of another.
 		era, err := records.Verify(ctx)
 		return backup.Origin{ID: strconv.FormatInt(era, 10)}, err
 	}
@@ -116,7 +121,7 @@ func (f *backupFlags) add(flags *pflag.FlagSet) {
 // selected reports whether the flags select a backup instead of a file.
 func (f *backupFlags) selected() bool { return *f != backupFlags{} }
 
-// journalOf returns the file or the backups with the journal for a snapshot or a backup of the store.
+// journalOf returns the files or backups with the journal that belongs to ofStore, which names a snapshot or a backup of the store.
 func (f *backupFlags) journalOf(ctx context.Context, ofStore string) ([]string, error) {
 	if !f.selected() {
 		if !exists(ofStore + journalSuffix) {

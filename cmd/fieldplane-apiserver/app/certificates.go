@@ -8,12 +8,12 @@ import (
 )
 
 // keepCertificates renews the server's CA and serving certificate while the server accepts connections. It begins when the store is
-// recognised, because the Secret could belong to another installation.
-func keepCertificates(server *apiserver.Server, recognised <-chan struct{}, keeper *pki.Keeper) error {
+// recognized, because the Secret could belong to another installation.
+func keepCertificates(server *apiserver.Server, recognized <-chan struct{}, keeper *pki.Keeper) error {
 	return server.Generic.AddPostStartHook("keep-fieldplane-certificates", func(hook genericapiserver.PostStartHookContext) error {
 		go func() {
 			select {
-			case <-recognised:
+			case <-recognized:
 				keeper.Run(hook.Context)
 			case <-hook.Done():
 			}

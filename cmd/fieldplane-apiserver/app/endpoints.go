@@ -20,11 +20,14 @@ func endpointsOf(transport storagebackend.TransportConfig) etcd.Endpoints {
 
 // connectedStore gives access to data in the store that are not API objects.
 type connectedStore struct {
+	// marks show that the store was restored, and identities to which installation it belongs.
 	marks      *etcd.Marks
 	identities *etcd.Identities
-	writers    journalMarks
-	client     *clientv3.Client
-	order      *precedence.Order
+	// writers show which server processes write to the journal.
+	writers journalMarks
+	client  *clientv3.Client
+	// order lets holds and faults go before other writes of the same object.
+	order *precedence.Order
 	// close closes the connection. Call it after the controllers and the journal have stopped.
 	close func()
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -22,7 +23,7 @@ import (
 )
 
 const (
-	// storeReserveBytes is the free space that the journal leaves to the embedded etcd, besides that for a copy of its database.
+	// storeReserveBytes is the free disk space that the journal leaves to the embedded etcd, in addition to space for defragmentation.
 	storeReserveBytes = 512 << 20
 	// journalStartTimeout limits one attempt to start the journal. It needs only etcd for that.
 	journalStartTimeout = 5 * time.Second
@@ -94,15 +95,20 @@ func (o *JournalOptions) database(dataDir string) (sqlstore.Options, error) {
 		return settings, nil
 	}
 	parsed, err := url.Parse(address)
-	if err != nil || (parsed.Scheme != "postgres" && parsed.Scheme != "postgresql") {
+	if err != nil || !slices.Contains([]string{"postgres", "postgresql"}, parsed.Scheme) {
 		return settings, fmt.Errorf("%s must have a URL such as postgres://USER@HOST/NAME, or the absolute path of a file", flag)
 	}
-	_, hasPassword := parsed.User.Password()
-	if o.URL != "" && (hasPassword || parsed.Query().Has("password") || parsed.Query().Has("sslpassword")) {
+	if o.URL != "" && hasPassword(parsed) {
 		return settings, errors.New("--journal-url has a password, which other users could read: use --journal-url-file")
 	}
 	settings.URL = address
 	return settings, nil
+}
+
+func hasPassword(address *url.URL) bool {
+	_, afterUser := address.User.Password()
+	inQuery := address.Query().Has("password") || address.Query().Has("sslpassword")
+	return afterUser || inQuery
 }
 
 // open returns the database without connecting to it.

@@ -21,6 +21,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
 )
 
+// This file has the journal's part of the commands snapshot and migrate. The journal is a SQL database beside the store (etcd), so each
+// command copies it in a step of its own.
+
 // journalSuffix is added to the name of a snapshot for the file with its journal.
 const journalSuffix = ".journal"
 
@@ -90,7 +93,7 @@ func readJournalFile(ctx context.Context, path string, use func(dump io.Reader) 
 	return use(io.NewSectionReader(file, 0, size-sha256.Size))
 }
 
-// hasRecords reports whether a journal has more than gaps. A server that has waited for a lost store leaves a journal without records.
+// hasRecords reports whether a journal has records other than gaps. A server that has waited for a lost store writes only gaps.
 func hasRecords(ctx context.Context, settings sqlstore.Options) (found bool, err error) {
 	if settings.File != "" && !exists(settings.File) {
 		return false, nil
@@ -103,7 +106,8 @@ func hasRecords(ctx context.Context, settings sqlstore.Options) (found bool, err
 	return found, err
 }
 
-// keepJournal gives the records to the namespaces of the same names. After a restore, the host cluster may be a new one.
+// keepJournal assigns the existing records to the current namespaces by name. After a restore, the host cluster may be a new one, in which
+// the namespaces have other UIDs.
 func keepJournal(ctx context.Context, settings sqlstore.Options, restoredAt time.Time) error {
 	return useJournal(settings, func(database *sqlstore.Store) error { return database.Adopt(ctx, restoredAt) })
 }
@@ -173,7 +177,8 @@ func newRestoreJournalCommand(clock clock.PassiveClock) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if setAside && settings.File != "" && exists(settings.File) {
+			hasSQLiteFile := settings.File != "" && exists(settings.File)
+			if setAside && hasSQLiteFile {
 				suffix := clock.Now().UTC().Format(".20060102T150405Z")
 				if err := sqlstore.SetAside(settings.File, suffix); err != nil {
 					return err

@@ -11,6 +11,7 @@ import (
 )
 
 // journalMarks keeps the marks of the journal's writers in etcd, outside the prefix of the objects.
+// A mark shows that a server process may have records in memory. If the process crashes, the next one finds the mark and records a gap.
 type journalMarks struct {
 	client *clientv3.Client
 	prefix string

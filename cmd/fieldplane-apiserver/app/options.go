@@ -29,6 +29,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 
+// minQuotaBytes is the smallest value of --embedded-etcd-quota-bytes.
+const minQuotaBytes = 64 << 20
+
 // Options are the settings from the command line and the environment.
 type Options struct {
 	Recommended *genericoptions.RecommendedOptions
@@ -95,7 +98,7 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 	o.Recommended.SecureServing.ServerCert.PairName = ""
 	o.Recommended.Etcd.DefaultStorageMediaType = apiserver.StorageMediaType
 	o.Recommended.Etcd.StorageConfig.Type = storagebackend.StorageTypeETCD3
-	// The store keeps the history of two intervals. The library's 5 minutes would let one namespace add more than a gigabyte.
+	// The store keeps the replaced versions of two intervals. With the library's 5 minutes, a flood of writes would enlarge it much more.
 	o.Recommended.Etcd.StorageConfig.CompactionInterval = time.Minute
 	// Each delete waits for the disk three times: admission reads the Unit, then the store reads and deletes the object. Parallel workers
 	// share the waits.
@@ -192,8 +195,8 @@ func (o *Options) Validate() error {
 		if o.DataDir == "" {
 			errs = append(errs, fmt.Errorf("--data-dir must name a directory, or --etcd-servers an etcd cluster"))
 		}
-		if o.QuotaBytes < 64<<20 {
-			errs = append(errs, fmt.Errorf("--embedded-etcd-quota-bytes is %d; it must be at least %d", o.QuotaBytes, 64<<20))
+		if o.QuotaBytes < minQuotaBytes {
+			errs = append(errs, fmt.Errorf("--embedded-etcd-quota-bytes is %d; it must be at least %d", o.QuotaBytes, minQuotaBytes))
 		}
 		// The address of the embedded etcd is not known yet, but the library requires one.
 		withServers := *o.Recommended.Etcd

@@ -132,11 +132,12 @@ func watchStore(ctx context.Context, failures <-chan error, cancel context.Cance
 // serve runs the API and the controllers until the context ends. storeHealth is nil for an external store.
 func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options, storeHealth func() error) error {
 	clock := clock.RealClock{}
+	embedded := storeHealth != nil
 	host, err := connectHost(ctx, options, clock)
 	if err != nil {
 		return err
 	}
-	store, err := connectStore(options, !embedded(storeHealth))
+	store, err := connectStore(options, !embedded)
 	if err != nil {
 		return err
 	}
@@ -148,7 +149,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 	})
 
 	var dataDir string
-	if embedded(storeHealth) {
+	if embedded {
 		dataDir = options.DataDir
 	}
 	database, err := options.Journal.open(dataDir)
@@ -160,7 +161,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 	var server *apiserver.Server
 	records := journal.New(journal.Options{
 		Store: database, Marks: store.writers, NamespaceUID: func(name string) types.UID { return server.NamespaceUID(name) },
-		Server: options.Identity, Exclusive: embedded(storeHealth), Metrics: legacyregistry.Registerer(), Now: clock.Now,
+		Server: options.Identity, Exclusive: embedded, Metrics: legacyregistry.Registerer(), Now: clock.Now,
 	})
 
 	server, err = newServer(options, host, installation, records, store, storeHealth, clock)
@@ -179,7 +180,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		Backups:     backups,
 		Controllers: options.Controllers,
 		// The lock on the data directory already prevents a second server.
-		Elect:        !embedded(storeHealth),
+		Elect:        !embedded,
 		Identity:     options.Identity,
 		Installation: installation,
 		Clock:        clock,
@@ -188,7 +189,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		return err
 	}
 	legacyregistry.Registerer().MustRegister(pki.NewExpirationMetrics(host.credentials.Authority, host.serving))
-	if embedded(storeHealth) {
+	if embedded {
 		legacyregistry.Registerer().MustRegister(newStoreMetrics(options.DataDir, options.QuotaBytes))
 	}
 
@@ -247,7 +248,7 @@ func newServer(
 	}); err != nil {
 		return nil, err
 	}
-	return server, keepCertificates(server, installation.Recognised(), &pki.Keeper{
+	return server, keepCertificates(server, installation.Recognized(), &pki.Keeper{
 		Secrets: host.client.CoreV1().Secrets(options.Namespace), Names: pki.ServingNames(options.ServiceName, options.Namespace),
 		Clock: clock, Credentials: host.credentials, Serving: host.serving,
 	})
@@ -294,8 +295,9 @@ func connectHost(ctx context.Context, options *Options, clock clock.PassiveClock
 // returns the store's error.
 func exitError(parent, ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
+	wasCanceled := errors.Is(err, context.Canceled) && cause != nil
 	switch {
-	case err == nil || !errors.Is(err, context.Canceled) || cause == nil:
+	case !wasCanceled:
 		return err
 	case parent.Err() != nil:
 		klog.InfoS("Stopped during the start", "step", err.Error())
@@ -304,8 +306,6 @@ func exitError(parent, ctx context.Context, err error) error {
 		return cause
 	}
 }
-
-func embedded(storeHealth func() error) bool { return storeHealth != nil }
 
 // hostConfig returns the client configuration for the host cluster, from the kubeconfig
 // or from the pod. The client's default limit of 5 requests per second would limit the

@@ -55,7 +55,7 @@ type KeyPair struct {
 // Authority signs the certificates of an installation: those of the API server, of its
 // controllers and of the probes in all namespaces. It is safe for concurrent use. A new
 // CA can replace the current one at any time.
-type Authority struct{ now atomic.Pointer[generation] }
+type Authority struct{ current atomic.Pointer[generation] }
 
 // generation is the state of an Authority.
 type generation struct {
@@ -68,7 +68,7 @@ type generation struct {
 
 func authorityOf(cert *x509.Certificate, key crypto.Signer) *Authority {
 	a := &Authority{}
-	a.now.Store(&generation{cert: cert, key: key, trusted: []*x509.Certificate{cert}})
+	a.current.Store(&generation{cert: cert, key: key, trusted: []*x509.Certificate{cert}})
 	return a
 }
 
@@ -121,45 +121,45 @@ func Load(pair KeyPair) (*Authority, error) {
 // Trust adds other trusted CAs, PEM-encoded: the predecessor or the successor of this
 // one.
 func (a *Authority) Trust(others ...[]byte) error {
-	now := *a.now.Load()
-	now.trusted = slices.Clone(now.trusted)
+	ca := *a.current.Load()
+	ca.trusted = slices.Clone(ca.trusted)
 	for _, other := range others {
 		cert, err := parseCertificate(other)
 		if err != nil {
 			return fmt.Errorf("a CA's certificate: %w", err)
 		}
-		if !slices.ContainsFunc(now.trusted, cert.Equal) {
-			now.trusted = append(now.trusted, cert)
+		if !slices.ContainsFunc(ca.trusted, cert.Equal) {
+			ca.trusted = append(ca.trusted, cert)
 		}
 	}
 	// Sort the certificates, so that all replicas return the same bundle.
-	slices.SortFunc(now.trusted, func(x, y *x509.Certificate) int {
+	slices.SortFunc(ca.trusted, func(x, y *x509.Certificate) int {
 		if order := y.NotBefore.Compare(x.NotBefore); order != 0 {
 			return order
 		}
 		return bytes.Compare(x.Raw, y.Raw)
 	})
-	a.now.Store(&now)
+	a.current.Store(&ca)
 	return nil
 }
 
 // Become replaces the state of this authority by that of another one.
-func (a *Authority) Become(other *Authority) { a.now.Store(other.now.Load()) }
+func (a *Authority) Become(other *Authority) { a.current.Store(other.current.Load()) }
 
 // KeyPair returns the authority's certificate and key for Load.
 func (a *Authority) KeyPair() (KeyPair, error) {
-	now := a.now.Load()
-	return encode(now.cert.Raw, now.key)
+	ca := a.current.Load()
+	return encode(ca.cert.Raw, ca.key)
 }
 
 // CertificatePEM returns the certificate of the CA that signs.
-func (a *Authority) CertificatePEM() []byte { return encodeCertificate(a.now.Load().cert.Raw) }
+func (a *Authority) CertificatePEM() []byte { return encodeCertificate(a.current.Load().cert.Raw) }
 
 // TrustPEM returns the certificates of all trusted CAs, for peers and for the caBundle of
 // the APIServices.
 func (a *Authority) TrustPEM() []byte {
 	var bundle []byte
-	for _, cert := range a.now.Load().trusted {
+	for _, cert := range a.current.Load().trusted {
 		bundle = append(bundle, encodeCertificate(cert.Raw)...)
 	}
 	return bundle
@@ -168,25 +168,25 @@ func (a *Authority) TrustPEM() []byte {
 // Pool returns the certificates of TrustPEM as a pool.
 func (a *Authority) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
-	for _, cert := range a.now.Load().trusted {
+	for _, cert := range a.current.Load().trusted {
 		pool.AddCert(cert)
 	}
 	return pool
 }
 
 // Made returns when the authority was created.
-func (a *Authority) Made() time.Time { return a.now.Load().cert.NotBefore.Add(clockSkew) }
+func (a *Authority) Made() time.Time { return a.current.Load().cert.NotBefore.Add(clockSkew) }
 
 // NotAfter returns when the authority's certificate expires.
-func (a *Authority) NotAfter() time.Time { return a.now.Load().cert.NotAfter }
+func (a *Authority) NotAfter() time.Time { return a.current.Load().cert.NotAfter }
 
 // Expired reports whether the authority's certificate has expired.
-func (a *Authority) Expired(now time.Time) bool { return !now.Before(a.now.Load().cert.NotAfter) }
+func (a *Authority) Expired(now time.Time) bool { return !now.Before(a.current.Load().cert.NotAfter) }
 
 // Aging reports whether less than a third of the authority's lifetime is left. It must
 // then be replaced.
 func (a *Authority) Aging(now time.Time) bool {
-	return a.now.Load().cert.NotAfter.Sub(now) < Lifetime/3
+	return a.current.Load().cert.NotAfter.Sub(now) < Lifetime/3
 }
 
 // Leaf defines a certificate: its names, usages and lifetime.
@@ -202,7 +202,7 @@ type Leaf struct {
 // Issue creates a new key and signs a certificate for it. The certificate does not
 // outlive the authority.
 func (a *Authority) Issue(now time.Time, leaf Leaf) (KeyPair, error) {
-	ca := a.now.Load()
+	ca := a.current.Load()
 	if !now.Before(ca.cert.NotAfter) {
 		return KeyPair{}, fmt.Errorf("issue a certificate for %s: the CA has expired on %s",
 			leaf.CommonName, ca.cert.NotAfter.Format(time.RFC3339))
@@ -235,7 +235,7 @@ func (a *Authority) Issue(now time.Time, leaf Leaf) (KeyPair, error) {
 // authority has signed it, it has all names and usages of the leaf, and more than a third
 // of its lifetime is left.
 func (a *Authority) Due(now time.Time, pair KeyPair, leaf Leaf) string {
-	ca := a.now.Load().cert
+	ca := a.current.Load().cert
 	cert, err := parseCertificate(pair.CertPEM)
 	if err != nil {
 		return "the certificate " + err.Error()
@@ -260,7 +260,7 @@ func (a *Authority) Due(now time.Time, pair KeyPair, leaf Leaf) string {
 			return "the certificate lacks the address " + ip.String()
 		}
 	}
-	if leaf.URI != nil && (len(cert.URIs) != 1 || cert.URIs[0].String() != leaf.URI.String()) {
+	if leaf.URI != nil && !hasOnlyURI(cert, leaf.URI) {
 		return "the certificate lacks the URI " + leaf.URI.String()
 	}
 	for _, usage := range leaf.Usages {
@@ -273,10 +273,16 @@ func (a *Authority) Due(now time.Time, pair KeyPair, leaf Leaf) string {
 	}
 	// Shortly before the authority expires, no certificate can have a third of its usual
 	// lifetime left. Renewing it would not help.
-	if remaining := cert.NotAfter.Sub(now); remaining <= 0 || (remaining < leaf.Lifetime/3 && cert.NotAfter.Before(ca.NotAfter)) {
+	remaining := cert.NotAfter.Sub(now)
+	worthRenewing := remaining < leaf.Lifetime/3 && cert.NotAfter.Before(ca.NotAfter)
+	if remaining <= 0 || worthRenewing {
 		return "the certificate ends on " + cert.NotAfter.UTC().Format(time.RFC3339)
 	}
 	return ""
+}
+
+func hasOnlyURI(cert *x509.Certificate, uri *url.URL) bool {
+	return len(cert.URIs) == 1 && cert.URIs[0].String() == uri.String()
 }
 
 func sameKey(cert *x509.Certificate, key crypto.Signer) bool {

@@ -3,20 +3,24 @@ package object
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // inspectTimeout is shorter than the 34 s after which the library ends a POST, so that the user gets the cause.
 const inspectTimeout = 30 * time.Second
 
-// Inspect asks machines and clusters for a request, with a timeout. subject completes the sentence "could not …".
+// Inspect calls ask, which queries real machines or clusters on behalf of a user's request, with a timeout. It turns errors that the user
+// has not caused into a 503. subject completes the sentence "could not …".
 func Inspect[T any](ctx context.Context, subject string, ask func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	result, err := ask(ctx)
-	if err == nil || apierrors.IsConflict(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) {
+	causedByUser := []metav1.StatusReason{metav1.StatusReasonConflict, metav1.StatusReasonInvalid, metav1.StatusReasonBadRequest}
+	if err == nil || slices.Contains(causedByUser, apierrors.ReasonForError(err)) {
 		return result, err
 	}
 	// The user would misunderstand a 403 or 404 that the server got for its own request.

@@ -63,7 +63,7 @@ func (Strategy) NamespaceScoped() bool { return true }
 func (Strategy) AllowCreateOnUpdate(context.Context) bool { return false }
 
 // AllowUnconditionalUpdate returns false: a PUT needs a resourceVersion, so that a
-// user cannot overwrite changes that he has not seen.
+// user cannot overwrite changes without having seen them.
 func (Strategy) AllowUnconditionalUpdate(context.Context) bool { return false }
 
 // Canonicalize does nothing.

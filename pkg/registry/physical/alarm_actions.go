@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// alarmAction is what the two subresources share.
+// alarmAction is the common part of alarms/acknowledge and alarms/shelve.
 type alarmAction struct {
 	alarms rest.Updater
 	clock  clock.PassiveClock
@@ -81,7 +81,7 @@ var _ rest.NamedCreater = &Shelve{}
 // New returns an empty request.
 func (*Shelve) New() runtime.Object { return &physical.AlarmShelveRequest{} }
 
-// Create begins, replaces or ends a shelf.
+// Create shelves an alarm, which hides it from operators for a limited time (ISA-18.2), or unshelves it.
 func (s *Shelve) Create(
 	ctx context.Context, name string, obj runtime.Object, admit rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (runtime.Object, error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// controllerParts describes the kind Controller to the generic strategies, which prepare and validate each write.
 func controllerParts() object.SpecStatus[*physical.Controller, physical.ControllerSpec, physical.ControllerStatus] {
 	return object.SpecStatus[*physical.Controller, physical.ControllerSpec, physical.ControllerStatus]{
 		Spec:       func(controller *physical.Controller) *physical.ControllerSpec { return &controller.Spec },

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// controlModuleParts describes the kind ControlModule to the generic strategies, which prepare and validate each write.
 func controlModuleParts() object.SpecStatus[*physical.ControlModule, physical.ControlModuleSpec, physical.ControlModuleStatus] {
 	return object.SpecStatus[*physical.ControlModule, physical.ControlModuleSpec, physical.ControlModuleStatus]{
 		Spec:       func(module *physical.ControlModule) *physical.ControlModuleSpec { return &module.Spec },

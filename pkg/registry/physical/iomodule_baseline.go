@@ -9,8 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// resetBaseline removes the reports of the previous device if the spec names another one. That happens in the write of the spec, so no
-// reader sees the new address with the previous baseline.
+// resetBaseline forgets the previous device if the spec gets another address. The baseline is the identity with which the server compares
+// a device to detect an exchange. The reset is part of the write of the spec, so no reader sees the new address with the old baseline.
 func resetBaseline(_ context.Context, module, stored *v1alpha1.IOModule) {
 	if stored == nil || plantconfig.SameAddress(&module.Spec, &stored.Spec) {
 		return

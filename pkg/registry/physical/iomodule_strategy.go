@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// ioModuleParts describes the kind IOModule to the generic strategies, which prepare and validate each write.
 func ioModuleParts() object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus] {
 	return object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{
 		Spec:       func(module *physical.IOModule) *physical.IOModuleSpec { return &module.Spec },

@@ -186,7 +186,7 @@ func queryOf(ctx context.Context, options *internalversion.ListOptions) (journal
 	return query, nil
 }
 
-// shown gives a record that all namespaces show the namespace of the request.
+// shown prepares a record for a response. A record of the whole server appears in all namespaces, so it gets that of the request.
 func shown(ctx context.Context, record *physical.JournalRecord) *physical.JournalRecord {
 	if record.Namespace == "" {
 		record.Namespace = request.NamespaceValue(ctx)

@@ -10,7 +10,7 @@ import (
 
 // journalPosition is the content of a continue token.
 type journalPosition struct {
-	// after and through are those of journal.Query.
+	// The next page has records whose numbers are above after, and at most through. 0 means no bound.
 	after, through int64
 	// head is the resourceVersion of the first page.
 	head int64
@@ -41,5 +41,8 @@ func parsePosition(token string) (journalPosition, error) {
 // parseNumber reads the number of a record. It accepts only the form that the journal writes.
 func parseNumber(text string) (int64, bool) {
 	number, err := strconv.ParseInt(text, 10, 64)
-	return number, err == nil && number >= 0 && strconv.FormatInt(number, 10) == text
+	if err != nil || number < 0 {
+		return number, false
+	}
+	return number, strconv.FormatInt(number, 10) == text
 }

@@ -100,6 +100,7 @@ func (w *journalWatcher) ResultChan() <-chan watch.Event { return w.events }
 func (w *journalWatcher) Stop() {
 	w.stop()
 	for range w.events {
+		continue // The goroutine closes the channel when it ends.
 	}
 }
 
@@ -114,7 +115,8 @@ func (w *journalWatcher) run(ctx context.Context, follow func() error) {
 // deliver sends records. If the cursor is beyond them, it sends a bookmark from time to time, so that the client's cursor does not expire.
 func (w *journalWatcher) deliver(ctx context.Context, entries []journal.Entry, cursor int64) {
 	w.sendRecords(ctx, entries)
-	if w.bookmarks && cursor > w.sent && !w.now().Before(w.nextBookmark) {
+	bookmarkDue := w.bookmarks && !w.now().Before(w.nextBookmark)
+	if bookmarkDue && cursor > w.sent {
 		w.nextBookmark = w.now().Add(bookmarkPeriod)
 		w.sendBookmark(ctx, cursor, nil)
 	}

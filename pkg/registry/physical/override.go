@@ -29,7 +29,8 @@ const (
 // errNothingToEnd prevents a write that would change nothing, but would reserve the object.
 var errNothingToEnd = errors.New("no override to end")
 
-// Override serves units/override and iomodules/override.
+// Override serves units/override and iomodules/override. A timed override sets a protection aside for a limited time: it bypasses an
+// interlock, unlocks a Unit for the edits of one user, or takes a device out of service.
 type Override struct {
 	status statusChanger
 	// types are those that the kind has.
@@ -54,7 +55,8 @@ func (o *Override) Create(
 		return nil, err
 	}
 	spec := &request.Spec
-	if spec.Type == physical.OverrideUnlock && spec.Subject == "" && !spec.End {
+	beginsUnlock := spec.Type == physical.OverrideUnlock && !spec.End
+	if beginsUnlock && spec.Subject == "" {
 		spec.Subject = object.UserName(ctx)
 	}
 	if errs := o.validate(spec); len(errs) > 0 {
@@ -112,7 +114,8 @@ func beginOverride(
 		StartedAt: metav1.NewTime(now.Truncate(time.Second)), Until: metav1.NewTime(now.Add(spec.Duration.Duration).Round(time.Second)),
 	}
 	*overrides = append(slices.DeleteFunc(*overrides, func(o physical.TimedOverride) bool {
-		return !o.ActiveAt(now) || (o.Type == spec.Type && o.Subject == spec.Subject)
+		replaced := o.Type == spec.Type && o.Subject == spec.Subject
+		return replaced || !o.ActiveAt(now)
 	}), began)
 	if unit, ok := stored.(*physical.Unit); ok {
 		if err := checkSubject(unit, spec); err != nil {
@@ -122,7 +125,7 @@ func beginOverride(
 	return []physical.TimedOverride{began}, nil
 }
 
-// checkSubject checks a Unit that has got an override.
+// checkSubject refuses too many unlocks, and the bypass of a condition that the Unit lacks. The Unit already has the new override.
 func checkSubject(unit *physical.Unit, spec *physical.OverrideRequestSpec) *field.Error {
 	path := field.NewPath("spec", "subject")
 	subjects := unit.BypassSubjects()
@@ -145,7 +148,8 @@ func endOverrides(stored runtime.Object, spec *physical.OverrideRequestSpec, now
 	overrides := overridesOf(stored)
 	var ended, kept []physical.TimedOverride
 	for _, o := range *overrides {
-		named := o.Type == spec.Type && (spec.Subject == "" || o.Subject == spec.Subject)
+		subjectMatches := spec.Subject == "" || o.Subject == spec.Subject
+		named := o.Type == spec.Type && subjectMatches
 		if named && o.ActiveAt(now) {
 			ended = append(ended, o)
 		} else {

@@ -85,7 +85,8 @@ func (c *Command) Create(
 	}
 	spec := command.Spec
 	record := findRecord(unit, spec.ID)
-	if record != nil && record.Outcome == physical.CommandAccepted && !dryRun {
+	inProgress := record != nil && record.Outcome == physical.CommandAccepted
+	if inProgress && !dryRun {
 		if unit, record, err = c.await(ctx, unit, record); err != nil {
 			return nil, err
 		}
@@ -125,9 +126,12 @@ func (c *Command) submit(
 
 // checkUnchanged refuses a new command for another version of the Unit. A command that stops equipment has no such condition.
 func checkUnchanged(unit *physical.Unit, command *physical.UnitCommand) error {
+	if command.Spec.Command.Stops() {
+		return nil
+	}
 	changed := command.ResourceVersion != "" && command.ResourceVersion != unit.ResourceVersion
 	repeated := findRecord(unit, command.Spec.ID) != nil
-	if !changed || repeated || command.Spec.Command.Stops() {
+	if !changed || repeated {
 		return nil
 	}
 	refusal := refuseCommand(unit, "the Unit has changed since it was read: check it, and send %s again", command.Spec.Command)
@@ -339,16 +343,9 @@ func checkRepeated(unit *physical.Unit, known, sent *physical.UnitCommandRecord)
 // supersedes reports whether a command has priority over one that is still in progress. A command that makes the plant
 // safer never waits for one that does not.
 func supersedes(command, pending physical.UnitCommandName) bool {
-	switch command {
-	case physical.CommandAbort:
-		return pending != physical.CommandAbort
-	case physical.CommandStop:
-		return pending != physical.CommandAbort && pending != physical.CommandStop
-	case physical.CommandHold:
-		return pending != physical.CommandAbort && pending != physical.CommandStop && pending != physical.CommandHold
-	default:
-		return false
-	}
+	// All other commands have the priority 0.
+	priority := map[physical.UnitCommandName]int{physical.CommandHold: 1, physical.CommandStop: 2, physical.CommandAbort: 3}
+	return priority[command] > priority[pending]
 }
 
 // allows reports whether a state allows a command.
@@ -359,10 +356,11 @@ func allows(state physical.UnitState, command physical.UnitCommandName) bool {
 
 // advice returns what a user can do instead of a refused command.
 func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
-	if refused == physical.CommandHold && allows(unit.Status.State, physical.CommandStop) && !allows(unit.Status.State, refused) {
+	allowsStopInstead := allows(unit.Status.State, physical.CommandStop) && !allows(unit.Status.State, refused)
+	if refused == physical.CommandHold && allowsStopInstead {
 		return "send STOP to stop the equipment; " + allowedCommands(unit)
 	}
-	// The permissive of a command can know more than the status.
+	// The check of a command can have newer facts than the status. Do not advise the command that was just refused.
 	next := unit.Status.Advice.Next()
 	outdated := next.Command == refused && !next.Manual
 	if next.Action != "" && !outdated {
@@ -387,7 +385,8 @@ func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) s
 			text += " after its sequence (" + step + ")"
 		}
 	}
-	if hold := unit.Status.Hold; hold != nil && (state == physical.UnitHolding || state == physical.UnitHeld) {
+	isHeld := state == physical.UnitHolding || state == physical.UnitHeld
+	if hold := unit.Status.Hold; hold != nil && isHeld {
 		text += fmt.Sprintf("; held by %s", firstCause(hold))
 		isFirst := func(module string) bool {
 			return hold.Cause() == physical.HoldCauseDevice && module == firstObject(hold)

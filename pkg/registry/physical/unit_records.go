@@ -2,6 +2,7 @@ package physical
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,7 +20,8 @@ func actorOf(ctx context.Context) string {
 	return records.Actor(object.UserName(ctx))
 }
 
-// recordUnstored gives the journal a command that the store has not confirmed. A stored command gets its record with its outcome.
+// recordUnstored writes a journal record for a command that was refused, or that the store has not confirmed. A stored command needs no
+// such call: package recording sees its outcome in the Unit's status.
 func (c *Command) recordUnstored(ctx context.Context, name string, spec physical.UnitCommandSpec, failure error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
@@ -34,10 +36,16 @@ func (c *Command) recordUnstored(ctx context.Context, name string, spec physical
 	command := commandOf(spec, actorOf(ctx))
 	command.Message = failure.Error()
 	command.Outcome = records.OutcomeUncertain
-	if apierrors.IsConflict(failure) || apierrors.IsForbidden(failure) || apierrors.IsInvalid(failure) || apierrors.IsNotFound(failure) {
+	if isRefusal(failure) {
 		command.Outcome = physical.CommandRefused
 	}
 	c.journal.Record(records.Complete(records.For(unit), c.clock.Now(), records.Command(command))...)
+}
+
+// isRefusal reports whether an error proves that nothing was stored. A timeout, for example, does not.
+func isRefusal(err error) bool {
+	refusals := []func(error) bool{apierrors.IsConflict, apierrors.IsForbidden, apierrors.IsInvalid, apierrors.IsNotFound}
+	return slices.ContainsFunc(refusals, func(matches func(error) bool) bool { return matches(err) })
 }
 
 // recordWrites gives the journal each value of a request. Without outcomes, it records all values as refused.

@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// unitParts describes the kind Unit to the generic strategies, which prepare and validate each write.
 func unitParts() object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus] {
 	return object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus]{
 		Spec:       func(unit *physical.Unit) *physical.UnitSpec { return &unit.Spec },

@@ -105,7 +105,8 @@ func conditionText(u *physical.Unit, kind string) string {
 // safeText returns the condition SafeState. Only safeWhen can show that equipment is safe: without it, the text is the reason.
 func safeText(u *physical.Unit) string {
 	safe := meta.FindStatusCondition(u.Status.Conditions, physical.ConditionSafeState)
-	if safe != nil && safe.Status == metav1.ConditionTrue && safe.Reason != physical.ReasonConfirmed {
+	isTrue := safe != nil && safe.Status == metav1.ConditionTrue
+	if isTrue && safe.Reason != physical.ReasonConfirmed {
 		return safe.Reason
 	}
 	return conditionText(u, physical.ConditionSafeState)

@@ -133,7 +133,7 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it"))
 			continue
 		}
-		// Such a Unit starts only by override, so a Running one needs no check.
+		// OutputTaken means that another tag writes the same output. If the Unit runs nevertheless, a user has accepted that by override.
 		taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken)
 		if taken != nil && unit.Status.State != physical.UnitRunning {
 			return nil, refuseCommand(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
@@ -261,7 +261,9 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Tim
 	pending := 0
 	for i := range earlier {
 		write := &earlier[i]
-		if write.RequestedAt != nil && !write.RequestedAt.Time.Before(at) && write.RequestedAt.Sub(at) < pendingTimeout {
+		// The timestamp identifies the request, so it must be later than the others. Ignore those from before the clock was set back.
+		notEarlier := write.RequestedAt != nil && !write.RequestedAt.Time.Before(at)
+		if notEarlier && write.RequestedAt.Sub(at) < pendingTimeout {
 			at = write.RequestedAt.Add(time.Microsecond)
 		}
 		switch {

@@ -58,7 +58,8 @@ func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string 
 	return ""
 }
 
-// toleranceRule returns which tripped interlock forbids a write in a manual run, or "".
+// toleranceRule returns which tripped interlock forbids a write in a manual run, or "". A manual run tolerates tripped interlocks, but
+// users may then switch on only the tags that these interlocks allow.
 func toleranceRule(unit *physical.Unit, write declaredWrite, now time.Time) string {
 	if write.startsNothing(unit.Spec.Sequences) {
 		return ""
@@ -82,7 +83,8 @@ func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {
 		return true
 	}
 	isWrite := func(step physical.Step) bool {
-		return step.Write != nil && step.Write.Tag == w.Tag && plantconfig.SameValue(step.Write.Value, w.Value)
+		writesTag := step.Write != nil && step.Write.Tag == w.Tag
+		return writesTag && plantconfig.SameValue(step.Write.Value, w.Value)
 	}
 	return slices.ContainsFunc(physical.SequenceNames(), func(name physical.SequenceName) bool {
 		return name.Stops() && slices.ContainsFunc(sequences.Declared(name), isWrite)

@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	// firstPause is how long an attempt reserves its object. It is short, because a controller may have nothing to write after a conflict.
-	// Each further attempt doubles it, up to lastPause.
+	// A pause is the time for which an urgent attempt to write reserves its object. firstPause is short, because a controller may have
+	// nothing to write after a conflict. Each further attempt doubles the pause, up to lastPause.
 	firstPause = 50 * time.Millisecond
 	lastPause  = time.Second
 	// sharedPause is the pause from which other replicas reserve the object too.
@@ -114,8 +114,8 @@ type store struct {
 	order *Order
 }
 
-// GuaranteedUpdate implements storage.Interface. No urgent write waits for a user's write, which may hang in a webhook. Of those that have
-// begun, at most one is stored: the others start again, and wait.
+// GuaranteedUpdate implements storage.Interface. An urgent write never waits for a user's write, which may hang in a webhook.
+// If writes of users are already in progress, at most one of them is stored. The others get a conflict, start again, and then wait.
 func (s store) GuaranteedUpdate(ctx context.Context, key string, destination runtime.Object, ignoreNotFound bool,
 	preconditions *storage.Preconditions, tryUpdate storage.UpdateFunc, cached runtime.Object,
 ) error {
@@ -136,7 +136,8 @@ func (s store) GuaranteedUpdate(ctx context.Context, key string, destination run
 		}
 		updated, ttl, err := tryUpdate(stored, meta)
 		// A refused command reserves nothing.
-		if isServer || (urgent && err == nil) {
+		acceptedCommand := urgent && err == nil
+		if isServer || acceptedCommand {
 			s.order.announce(ctx, key, s.order.reserve(key))
 		}
 		return updated, ttl, err

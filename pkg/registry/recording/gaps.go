@@ -12,6 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// A gap is a journal record which states that other records of a period may be missing. The server writes one if it does not know whether
+// the store has applied a write, for example after a timeout.
+
 // serverGap is the length of the gap after a failed write of the server. It covers the retries, and the other objects of the namespace.
 const serverGap = 30 * time.Second
 
@@ -23,7 +26,7 @@ type gaps struct {
 
 type span struct{ from, until time.Time }
 
-// open returns a new gap that covers a span, or false if the last gap does.
+// open returns a new gap that covers the missing span. It returns false if the last gap of the namespace already covers it.
 func (g *gaps) open(namespace string, missing span) (span, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,7 +40,8 @@ func (g *gaps) open(namespace string, missing span) (span, bool) {
 	return g.last[namespace], true
 }
 
-// recordGap records that the records of a change may be missing. The records themselves could be false, or come again after a retry.
+// recordGap writes a gap instead of the missing records of a change. Those records would be false if the change was not stored, and
+// duplicates if the client repeats it.
 func (s *Stores) recordGap(change records.Change, missing []*physical.JournalRecord, why string) {
 	common := records.For(change.Object())
 	gap := span{change.Time, change.Time}
@@ -55,7 +59,7 @@ func (s *Stores) recordGap(change records.Change, missing []*physical.JournalRec
 	// Every Unit must show the gap: it also stands for other objects, and a change can affect several Units.
 	common.Unit = ""
 	common.RunID = ""
-	if change.Actor == "" {
+	if byServer := change.Actor == ""; byServer {
 		var opened bool
 		if gap, opened = s.gaps.open(common.Namespace, gap); !opened {
 			return

@@ -10,7 +10,7 @@ import (
 // maxLoggedChanges is the number of changes in a line of the log.
 const maxLoggedChanges = 8
 
-// Logged is a journal.Recorder that also logs each record, so that the log has what a journal without its database loses.
+// Logged is a journal.Recorder that also logs each record. So the log still has the records that are lost while the database is down.
 // docs/howto/monitor.md describes the lines.
 type Logged struct {
 	Logger klog.Logger

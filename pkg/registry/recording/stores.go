@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -105,7 +106,7 @@ func (s store) GuaranteedUpdate(ctx context.Context, key string, destination run
 	}
 	err := s.Interface.GuaranteedUpdate(w.ctx, key, destination, ignoreNotFound, preconditions, try, cached)
 	if err == nil {
-		// Only the decoded object has its times as the old one has them: without fractions of a second.
+		// Compare the old object with the decoded result, not with the sent one: stored times have no fractions of a second.
 		w.change.New, _ = destination.(metav1.Object)
 	}
 	return w.end(err)
@@ -210,6 +211,11 @@ func (s *Stores) record(change records.Change, confirmed bool) {
 // refused reports whether the store has certainly not applied a write. That is not so if it is full: etcd applies the write that exceeds
 // its quota, and then returns the error.
 func refused(err error) bool {
-	return storage.IsExist(err) || storage.IsNotFound(err) || storage.IsConflict(err) || storage.IsInvalidObj(err) ||
-		errors.Is(err, rpctypes.ErrRequestTooLarge) || errors.Is(err, rpctypes.ErrTooManyRequests)
+	if storageError := new(storage.StorageError); errors.As(err, &storageError) {
+		failedConditions := []int{
+			storage.ErrCodeKeyExists, storage.ErrCodeKeyNotFound, storage.ErrCodeResourceVersionConflicts, storage.ErrCodeInvalidObj,
+		}
+		return slices.Contains(failedConditions, storageError.Code)
+	}
+	return errors.Is(err, rpctypes.ErrRequestTooLarge) || errors.Is(err, rpctypes.ErrTooManyRequests)
 }

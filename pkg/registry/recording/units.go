@@ -17,7 +17,8 @@ import (
 // lookupTimeout limits the search for the run of a Unit.
 const lookupTimeout = time.Second
 
-// affectedUnits returns the sorted names of the Units that a change of another object affects. found has its records, an edit first.
+// affectedUnits returns the sorted names of the Units that a change of another object affects, so that their journals show it.
+// found has the records of the change. If one of them is an edit, it is the first.
 func (s *Stores) affectedUnits(change records.Change, found []*physical.JournalRecord) []string {
 	if found[0].Action == physical.ActionDeleted {
 		change.New = nil // A finalizer may keep the object.

@@ -111,7 +111,7 @@ func (a *Access) Create(
 	return response, nil
 }
 
-// record gives the journal a request. One without a certificate is refused.
+// record writes a journal record for a request. A request without a certificate counts as refused.
 func (a *Access) record(user string, request *v1alpha1.AccessRequest) {
 	r := &physical.JournalRecord{
 		Type: physical.RecordCredential, Action: physical.ActionKubeconfig, Actor: user, Outcome: records.OutcomeRefused,
@@ -182,6 +182,9 @@ func checkUser(name string) error {
 
 // isPlain reports whether a name follows nameRule.
 func isPlain(name string) bool {
-	return name != "" && len(name) <= maxNameBytes && utf8.ValidString(name) && name == strings.TrimSpace(name) &&
-		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
+	if name == "" || len(name) > maxNameBytes {
+		return false
+	}
+	printable := utf8.ValidString(name) && !strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
+	return printable && name == strings.TrimSpace(name)
 }

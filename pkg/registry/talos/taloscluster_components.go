@@ -16,7 +16,8 @@ func recordUpgrade(ctx context.Context, cluster, stored *talos.TalosCluster) {
 
 // resumeUpgrades continues a stopped change and each failed upgrade when a user ends a pause. The controller repeats the failed step.
 func resumeUpgrades(cluster, stored *talos.TalosCluster) {
-	endsPause := stored != nil && stored.Spec.Upgrade.PauseBeforeNextMachine && !cluster.Spec.Upgrade.PauseBeforeNextMachine
+	wasPaused := stored != nil && stored.Spec.Upgrade.PauseBeforeNextMachine
+	endsPause := wasPaused && !cluster.Spec.Upgrade.PauseBeforeNextMachine
 	if endsPause {
 		cluster.Status.UnverifiedChange = nil
 		cluster.Status.ResumeCount++
@@ -35,8 +36,11 @@ func resumeUpgrades(cluster, stored *talos.TalosCluster) {
 // holdComponents keeps the components of a running cluster at their versions when spec.kubernetesVersion changes. It is part of that
 // write. Otherwise machines would get all new components at once, before any check.
 func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
-	if stored == nil || stored.Spec.KubernetesVersion == cluster.Spec.KubernetesVersion ||
-		stored.Status.Bootstrap == nil || stored.Status.Bootstrap.CompletedAt == nil {
+	if stored == nil || stored.Spec.KubernetesVersion == cluster.Spec.KubernetesVersion {
+		return
+	}
+	bootstrapped := stored.Status.Bootstrap != nil && stored.Status.Bootstrap.CompletedAt != nil
+	if !bootstrapped {
 		return
 	}
 	cluster.Status.Upgrade = cmp.Or(cluster.Status.Upgrade, &talos.ClusterUpgradeStatus{})

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// Discover serves talosclusters/discover. POST requests a sweep of the declared ranges now.
+// Discover serves talosclusters/discover. POST requests a sweep now: a search for new machines in the declared address ranges.
 type Discover struct {
 	status *object.Subresource
 	clock  clock.PassiveClock
@@ -77,7 +77,9 @@ func requestSweep(cluster *talos.TalosCluster, now time.Time) error {
 		at = at.Add(time.Second)
 	}
 	// If the last request is far in the future, the clock was set back. No sweep would ever answer that request, so replace it.
-	if last := cluster.Status.Discovery.RequestedAt; last != nil && !at.After(last.Time) && last.Sub(at) < time.Minute {
+	last := cluster.Status.Discovery.RequestedAt
+	collides := last != nil && !at.After(last.Time)
+	if collides && last.Sub(at) < time.Minute {
 		if last.Time.After(at) {
 			// A third request within a second would move the time further into the future.
 			return apierrors.NewTooManyRequests("two sweeps were requested within this second; try again in a second", 1)

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
+// clusterParts describes the kind TalosCluster to the generic strategies, which prepare and validate each write.
 func clusterParts() object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpec, talos.TalosClusterStatus] {
 	return object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpec, talos.TalosClusterStatus]{
 		Spec:       func(cluster *talos.TalosCluster) *talos.TalosClusterSpec { return &cluster.Spec },

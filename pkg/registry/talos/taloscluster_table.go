@@ -109,7 +109,8 @@ func clusterReason(c *talos.TalosCluster) string {
 	for _, kind := range []string{talos.ConditionBundleReady, talos.ConditionDiscoveryReady, talos.ConditionBootstrapped} {
 		condition := meta.FindStatusCondition(c.Status.Conditions, kind)
 		// NoRanges is not a problem: some users register their machines manually.
-		if condition != nil && condition.Status == metav1.ConditionFalse && condition.Reason != talos.ReasonNoRanges {
+		isFalse := condition != nil && condition.Status == metav1.ConditionFalse
+		if isFalse && condition.Reason != talos.ReasonNoRanges {
 			return condition.Reason
 		}
 	}
@@ -127,8 +128,10 @@ func upgradeCell(status *talos.ClusterUpgradeStatus) string {
 	}
 	name := "Talos"
 	shown := status.Talos
-	if !unfinished(shown) ||
-		(unfinished(status.Kubernetes) && shown.Phase == talos.UpgradeWaiting && status.Kubernetes.Phase != talos.UpgradeWaiting) {
+	talosWaits := unfinished(status.Talos) && status.Talos.Phase == talos.UpgradeWaiting
+	kubernetesActive := unfinished(status.Kubernetes) && status.Kubernetes.Phase != talos.UpgradeWaiting
+	kubernetesGoesFirst := talosWaits && kubernetesActive
+	if !unfinished(status.Talos) || kubernetesGoesFirst {
 		name = "Kubernetes"
 		shown = status.Kubernetes
 	}

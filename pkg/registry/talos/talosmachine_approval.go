@@ -54,15 +54,22 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	}
 
 	// After the configuration was sent, the phase shows its progress.
-	if v1alpha1.IsConfigured(machine) {
-		return
+	if !v1alpha1.IsConfigured(machine) {
+		setApprovalPhase(machine, stored)
 	}
+}
+
+// setApprovalPhase shows the approver's decision in the phase of a machine that has no configuration yet.
+func setApprovalPhase(machine, stored *v1alpha1.TalosMachine) {
+	wasDecided := v1alpha1.IsApproved(stored) || stored.Spec.Rejected != nil
 	switch {
-	case newlyApproved:
-		machine.Status.Phase = v1alpha1.MachineApproved
-	case !isApproved && machine.Spec.Rejected != nil:
+	case v1alpha1.IsApproved(machine):
+		if !v1alpha1.IsApproved(stored) {
+			machine.Status.Phase = v1alpha1.MachineApproved
+		}
+	case machine.Spec.Rejected != nil:
 		machine.Status.Phase = v1alpha1.MachineRejected
-	case !isApproved && (wasApproved || stored.Spec.Rejected != nil || machine.Status.Phase == ""):
+	case wasDecided || machine.Status.Phase == "":
 		machine.Status.Phase = v1alpha1.MachinePending
 	}
 }

@@ -67,6 +67,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 	}
 	current := machine.Status.Operation
 	consent := spec.Consent.DeepCopy()
+	affectsUnitsOrEtcd := len(consent.Namespaces) > 0 || consent.AcceptQuorumLoss
 	switch {
 	case current == nil:
 		return conflict(machine, "the machine has no operation (status.operation)")
@@ -77,7 +78,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 		return conflict(machine, "the operation %s is in step %s, in which consent has no effect", current.Type, current.Step)
 	case current.Type == talos.OperationReplace:
 		return conflict(machine, "the operation Replace takes no consent")
-	case current.Type == talos.OperationReset && (len(consent.Namespaces) > 0 || consent.AcceptQuorumLoss):
+	case current.Type == talos.OperationReset && affectsUnitsOrEtcd:
 		return conflict(machine, "the operation Reset takes only skipDrain: it never removes a machine that Units or etcd need")
 	}
 	current.Consent = consent

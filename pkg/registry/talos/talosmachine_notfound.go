@@ -15,7 +15,7 @@ import (
 )
 
 // Get returns a machine, or explains how to find one by another name than its UUID. It does not look that name up: roles with
-// resourceNames, watches and apply need one name for each object, and the caller may have no right to list.
+// resourceNames, watches and apply need one name for each object, and the caller may have no permission to list.
 func (m *Machines) Get(ctx context.Context, name string, options *metav1.GetOptions) (runtime.Object, error) {
 	machine, err := m.REST.Get(ctx, name, options)
 	if !apierrors.IsNotFound(err) || strfmt.Default.Validates("uuid", name) {

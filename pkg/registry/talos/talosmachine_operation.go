@@ -32,7 +32,8 @@ type Checker interface {
 	CheckRemoval(ctx context.Context, namespace, machine string, kind talos.OperationType) (talos.RemovalRequestStatus, error)
 }
 
-// operations is the part that the subresources for status.operation share.
+// operations is the common part of the subresources reboot, reset, replace and consent. Each writes its request into status.operation of
+// the machine, and the controller taloscluster executes it.
 type operations struct {
 	status      statusStore
 	checker     Checker
@@ -115,5 +116,5 @@ func (o operations) setOperation(machine *talos.TalosMachine, kind talos.Operati
 // hasOperation reports whether a machine has an operation of this type that has not failed.
 func hasOperation(machine *talos.TalosMachine, kind talos.OperationType) bool {
 	operation := machine.Status.Operation
-	return operation != nil && operation.Type == kind && operation.Step != talos.StepFailed
+	return operation.Is(kind) && operation.Step != talos.StepFailed
 }

@@ -91,7 +91,8 @@ func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSp
 	return nil
 }
 
-// repeatsReboot reports whether a machine already has the reboot of a request. hash is the change that the request gives it now.
+// repeatsReboot reports whether the machine's operation already is the requested reboot. requested is the configuration hash in the
+// request, and hash is the result of changeOfReboot.
 func repeatsReboot(machine *talos.TalosMachine, requested, hash string) bool {
 	if !hasOperation(machine, talos.OperationReboot) {
 		return false
@@ -107,8 +108,9 @@ func repeatsReboot(machine *talos.TalosMachine, requested, hash string) bool {
 // changeOfReboot returns the hash of the configuration that a reboot gives a machine, or "" if it keeps its configuration.
 func changeOfReboot(machine *talos.TalosMachine, requested string) (string, error) {
 	status := &machine.Status
+	acceptsPending := requested == "" || requested == status.PendingConfigHash
 	switch {
-	case status.PendingConfigHash != "" && (requested == "" || requested == status.PendingConfigHash):
+	case status.PendingConfigHash != "" && acceptsPending:
 		return status.PendingConfigHash, nil
 	case requested != "" && requested != status.ConfigHash:
 		return "", conflict(machine, "the configuration %s neither runs nor waits for a reboot (waiting: %s): request the reboot again",

@@ -36,7 +36,9 @@ func (r *Removal) Create(
 		return nil, err
 	}
 	dryRun := dryrun.IsDryRun(options.DryRun)
-	if confirm := request.Spec.Confirm; confirm != name && (!dryRun || confirm != "") {
+	confirm := request.Spec.Confirm
+	isPreview := dryRun && confirm == ""
+	if confirm != name && !isPreview {
 		return nil, apierrors.NewInvalid(talos.Kind("RemovalRequest"), name, field.ErrorList{
 			field.Invalid(field.NewPath("spec", "confirm"), confirm, "must be the name of the TalosMachine, which is its UUID"),
 		})
@@ -87,11 +89,12 @@ func checkRemovable(machine *talos.TalosMachine, kind talos.OperationType) error
 		return err
 	}
 	operation := machine.Status.Operation
+	beingReplaced := operation.Is(talos.OperationReplace) && operation.Underway()
 	switch {
 	case machine.Status.Configuration == nil || machine.Status.Configuration.AppliedAt == nil:
 		return conflict(machine, "the machine has no configuration, so it is not in the cluster: withdraw its approval instead")
 	// A removal supersedes any other operation, which may be stuck. A machine can also die during its reset.
-	case kind == talos.OperationReset && operation.Is(talos.OperationReplace) && operation.Underway():
+	case kind == talos.OperationReset && beingReplaced:
 		return conflict(machine, "the operation %s is in step %s: wait until it ends", operation.Type, operation.Step)
 	}
 	return nil

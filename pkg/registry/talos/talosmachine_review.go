@@ -22,7 +22,8 @@ type Reviewer interface {
 	Review(ctx context.Context, machine *v1alpha1.TalosMachine) (*v1alpha1.MachineReview, error)
 }
 
-// reviewCheck compares one write with the review that it names in status.review.hash.
+// reviewCheck makes sure that approvers approve what they have seen. An approver first gets a review by a dry run, and then sends its hash
+// in status.review.hash. The check renders the review again and compares the hashes.
 type reviewCheck struct {
 	reviewer Reviewer
 	sentHash string

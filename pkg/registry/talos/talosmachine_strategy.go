@@ -25,6 +25,7 @@ type (
 
 var versions = []string{talos.SchemeGroupVersion.String()}
 
+// machineParts describes the kind TalosMachine to the generic strategies, which prepare and validate each write.
 func machineParts() object.SpecStatus[*talos.TalosMachine, talos.TalosMachineSpec, talos.TalosMachineStatus] {
 	return object.SpecStatus[*talos.TalosMachine, talos.TalosMachineSpec, talos.TalosMachineStatus]{
 		Spec:       func(machine *talos.TalosMachine) *talos.TalosMachineSpec { return &machine.Spec },

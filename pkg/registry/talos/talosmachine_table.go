@@ -107,8 +107,11 @@ func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine]
 func machineReason(m *talos.TalosMachine) string {
 	problem := mainProblem(m)
 	operation := m.Status.Operation
+	if operation == nil || !talos.IsApproved(m) {
+		return problem
+	}
 	otherProblem := problem != "" && problem != talos.ConditionRebootRequired
-	if operation == nil || !talos.IsApproved(m) || (operation.Step == talos.StepWaiting && otherProblem) {
+	if operation.Step == talos.StepWaiting && otherProblem {
 		return problem
 	}
 	return fmt.Sprintf("%s:%s", operation.Type, operation.Step)

@@ -378,7 +378,8 @@ func (i *Installation) Claim(ctx context.Context) error {
 		return fmt.Errorf("label the pods of this installation: %w", err)
 	}
 	if len(objects) > 0 {
-		klog.InfoS("Took over pods and ConfigMaps", "installation", i.cachedID(), "count", len(objects), "replaced", store.Identity.Replaced)
+		klog.InfoS("Took over pods and ConfigMaps", "installation", i.cachedID(), "count", len(objects),
+			"replaced", store.Identity.Replaced)
 	}
 	if err := i.deleteBudgets(ctx, store.Identity.Replaced); err != nil {
 		return err

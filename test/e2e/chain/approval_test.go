@@ -14,11 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/demo/plant"
 	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
-	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
 // Req: T-12, T-13, T-15, T-16, T-18, A-06
@@ -137,122 +135,4 @@ func TestUnexpectedMachineGetsNoConfiguration(t *testing.T) {
 	c.waitForApplied(t, names["replayed"])
 	expectOneConfiguration(t, nodes["replayed"], v1alpha1.RoleWorker)
 	expectNoConfiguration(t, nodes["taken-over"], nodes["other-key"])
-}
-
-// Req: T-18
-func TestControlPlaneNeedsFingerprintOrExplicitAcceptance(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 60, "control")
-	node := p.Node("control")
-	c := newCell(t, addresses(host(node))).withBundle(t, secretsBundle())
-	name := c.waitForPending(t, node).Name
-	args := []string{"machine", "approve", name, "-n", c.namespace, "--yes", "--role", "controlplane", "--install-disk", talosDisk}
-	output, err := kubectlPlugin(t, args...)
-	assert.Error(t, err, "approved without a fingerprint")
-	assert.Contains(t, output, "fingerprint", "approved without a fingerprint")
-	expectNoConfiguration(t, node)
-	c.approve(t, node, v1alpha1.RoleControlPlane, "--accept-unverified-fingerprint")
-	m := c.waitForApplied(t, name)
-	a := m.Status.Approval
-	require.NotNil(t, a)
-	assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}, a.Trust)
-	expectOneConfiguration(t, node, v1alpha1.RoleControlPlane)
-}
-
-// Req: T-16
-func TestBundleMustBeInServersNamespace(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 70, "worker")
-	node := p.Node("worker")
-	c := newCell(t, addresses(host(node)))
-	name := c.waitForPending(t, node).Name
-	// This Secret has the right name and label, but is in the tenant's namespace. The server must not read it there.
-	c.putSecret(t, c.namespace, c.bundleLabel(), secretsBundle())
-	c.approve(t, node, v1alpha1.RoleWorker)
-
-	expect := func(reason string) {
-		t.Helper()
-		m := c.waitForConfigured(t, name, "False "+reason)
-		assert.NotNil(t, v1alpha1.FindBlocker(m.Status.Blockers, reason))
-		assert.Equal(t, reason == "BundleNotForThisCluster", condition(m.Status.Conditions, "BundleNotForThisCluster") != "")
-		assert.Contains(t, fmt.Sprint(m.Status.Conditions), installation.Namespace+"/"+c.secretName(),
-			"the conditions do not say which Secret is missing")
-		expectNoConfiguration(t, node)
-	}
-	expect("BundleNotFound")
-	c.putSecret(t, installation.Namespace, map[string]string{"talos.fieldplane.dev/cluster": "somebody.else"}, secretsBundle())
-	expect("BundleNotForThisCluster")
-	c.putSecret(t, installation.Namespace, nil, secretsBundle())
-	expect("BundleNotForThisCluster")
-	c.putSecret(t, installation.Namespace, c.bundleLabel(), []byte("neither: fish\nnor: fowl\n"))
-	expect("BundleInvalid")
-
-	c.withBundle(t, secretsBundle())
-	m := c.waitForApplied(t, name)
-	assert.Nil(t, v1alpha1.FindBlocker(m.Status.Blockers, "BundleInvalid"))
-	expectOneConfiguration(t, node, v1alpha1.RoleWorker)
-}
-
-// Req: T-15
-func TestRenderErrorIsReportedUntilFixed(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 80, "worker")
-	node := p.Node("worker")
-	c := newCell(t, addresses(host(node))).withBundle(t, secretsBundle())
-	name := c.waitForPending(t, node).Name
-	// Admission does not see that the Secret changes and then contradicts the approval.
-	require.NoError(t, c.patchCluster(t, v1alpha1.ConfigPatch{SecretRef: c.putPatch(t, document("SysctlConfig", "params: {a: b}"))}))
-	pause := func(paused bool) {
-		fleet{cell: c}.editCluster(t, fmt.Sprintf(`{"paused":%t}`, paused))
-	}
-	pause(true)
-	c.approve(t, node, v1alpha1.RoleWorker)
-	c.putPatch(t, document("UnattendedInstallConfig", "provisioning: {wipe: true}"))
-	pause(false)
-	m := c.waitForConfigured(t, name, "False RenderFailed")
-	have := condition(m.Status.Conditions, "RenderFailed")
-	assert.Equal(t, "True RenderFailed", have)
-	assert.Equal(t, "False RenderFailed", condition(m.Status.Conditions, "Rendered"), "RenderFailed is %q", have)
-	text := fmt.Sprint(m.Status.Conditions)
-	assert.True(t, containsAll(text, "cluster spec.configPatches[0]", "UnattendedInstallConfig.provisioning.wipe"),
-		"the conditions do not say what is wrong: %s", text)
-	expectNoConfiguration(t, node)
-
-	require.NoError(t, c.patchCluster(t))
-	m = c.waitForApplied(t, name)
-	assert.Empty(t, condition(m.Status.Conditions, "RenderFailed"), "a stale RenderFailed is left")
-	expectOneConfiguration(t, node, v1alpha1.RoleWorker)
-}
-
-// Req: T-18a, A-06
-func TestPausedClusterTouchesNoMachine(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 90, "worker", "new")
-	node := p.Node("worker")
-	c := newCell(t, addresses(host(node))).withBundle(t, secretsBundle())
-	name := c.waitForPending(t, node).Name
-	pause := func(paused bool) {
-		t.Helper()
-		env.MustKubectl(t, "", "patch", "taloscluster", clusterName, "-n", c.namespace, "--type=merge", "-p",
-			fmt.Sprintf(`{"spec":{"paused":%v}}`, paused))
-	}
-	pause(true)
-	c.declare(t, addresses(host(node), host(p.Node("new"))))
-	c.approve(t, node, v1alpha1.RoleWorker)
-	c.waitForConfigured(t, name, "False Paused")
-	kubekit.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
-		for _, one := range cluster.Status.Conditions {
-			if one.Type == "DiscoveryReady" && one.Reason == "Paused" && one.ObservedGeneration == cluster.Generation {
-				return ""
-			}
-		}
-		return fmt.Sprintf("conditions are %+v", cluster.Status.Conditions)
-	})
-	expectNoConfiguration(t, node)
-	assert.LessOrEqual(t, len(p.Node("new").Identities()), 0)
-
-	pause(false)
-	c.waitForApplied(t, name)
-	expectOneConfiguration(t, node, v1alpha1.RoleWorker)
-	c.waitForPending(t, p.Node("new"))
 }

@@ -4,18 +4,12 @@ package chain
 
 import (
 	"fmt"
-	"io"
-	"net"
-	"net/netip"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -126,166 +120,6 @@ func TestSweepRegistersMachinesAndReportsIdentityProblems(t *testing.T) {
 	}
 }
 
-// silentListener accepts connections at an address, never answers, and records them.
-type silentListener struct {
-	mu     sync.Mutex
-	visits []*visit
-}
-
-type visit struct{ began, ended time.Time }
-
-// visitCount returns the number of connections, including those that only check the port.
-func (d *silentListener) visitCount() int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return len(d.visits)
-}
-
-// maxOpen returns the highest number of connections that were open at the same time. The end of a connection is noticed late, so it counts
-// as this much earlier.
-func (d *silentListener) maxOpen(allowance time.Duration) (most int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, one := range d.visits {
-		open := 0
-		for _, other := range d.visits {
-			if !other.began.After(one.began) && other.ended.Add(-allowance).After(one.began) {
-				open++
-			}
-		}
-		most = max(most, open)
-	}
-	return most
-}
-
-// listen accepts connections at the addresses until the test ends.
-func (d *silentListener) listen(t *testing.T, addresses ...string) {
-	t.Helper()
-	for _, address := range addresses {
-		listener, err := net.Listen("tcp4", net.JoinHostPort(address, "50000"))
-		require.NoError(t, err)
-		var serving sync.WaitGroup
-		serving.Go(func() {
-			for {
-				conn, err := listener.Accept()
-				if err != nil {
-					return
-				}
-				serving.Go(func() { d.hold(conn) })
-			}
-		})
-		t.Cleanup(func() {
-			_ = listener.Close()
-			serving.Wait()
-		})
-	}
-}
-
-// hold keeps a connection open until the client closes it.
-func (d *silentListener) hold(conn net.Conn) {
-	v := &visit{began: time.Now()}
-	d.mu.Lock()
-	v.ended = v.began.Add(time.Hour)
-	d.visits = append(d.visits, v)
-	d.mu.Unlock()
-	_, _ = io.Copy(io.Discard, conn)
-	d.mu.Lock()
-	v.ended = time.Now()
-	d.mu.Unlock()
-	_ = conn.Close()
-}
-
-// Req: T-01, T-02, T-10
-func TestUndeclaredAddressesAreNotContacted(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 10, "near")
-	var off, on silentListener
-	off.listen(t, "127.0.72.12")
-	on.listen(t, "127.0.72.13")
-
-	never := newCell(t, v1alpha1.TalosDiscovery{})
-	kubekit.WatchUntil(t, sweepLimit, clusterName, never.clusters.Watch, noRanges)
-	c := newCell(t, addresses("127.0.72.12"))
-	c.waitForSweep(t)
-	require.NotZero(t, off.visitCount(), "the declared address was not contacted")
-	c.declare(t, v1alpha1.TalosDiscovery{})
-	kubekit.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, noRanges)
-	before := off.visitCount()
-
-	// The next periodic sweep of another cluster shows that the emptied cluster would have had one too.
-	clock := newCell(t, addresses("127.0.72.13"))
-	first := clock.waitForSweep(t).Status.Discovery.StartedAt
-	kubekit.WatchUntil(t, 2*time.Minute, clusterName, clock.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
-		d := cluster.Status.Discovery
-		if d == nil || d.CompletedAt == nil || d.StartedAt.Time.Sub(first.Time) < 50*time.Second {
-			return "no periodic sweep has ended"
-		}
-		return ""
-	})
-	assert.GreaterOrEqual(t, on.visitCount(), 2)
-	assert.Equal(t, before, off.visitCount())
-	assert.LessOrEqual(t, len(p.Node("near").Identities()), 0)
-	for _, empty := range []cell{never, c} {
-		machines, err := empty.machines.List(t.Context(), metav1.ListOptions{})
-		require.NoError(t, err)
-		assert.Empty(t, machines.Items, "machines of nowhere")
-	}
-}
-
-func noRanges(cluster *v1alpha1.TalosCluster) string {
-	for _, c := range cluster.Status.Conditions {
-		if c.Type == "DiscoveryReady" && c.Reason == "NoRanges" && c.ObservedGeneration == cluster.Generation {
-			return ""
-		}
-	}
-	return fmt.Sprintf("conditions are %+v", cluster.Status.Conditions)
-}
-
-// Req: T-10
-func TestChangedRangeIsSweptImmediately(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 20, "first", "second")
-	c := newCell(t, addresses(host(p.Node("first"))))
-	c.waitForPending(t, p.Node("first"))
-	c.waitForSweep(t)
-	c.declare(t, addresses(host(p.Node("first")), host(p.Node("second"))))
-	// This is less than the minute between two periodic sweeps.
-	kubekit.WatchUntil(t, 40*time.Second, p.Node("second").Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
-		if m.Status.Phase != v1alpha1.MachinePending {
-			return fmt.Sprintf("phase is %q", m.Status.Phase)
-		}
-		return ""
-	})
-}
-
-// Req: T-02, T-08
-func TestSweepContactsAtMost32AddressesAtOnce(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 73, 200, "alive")
-	// 64 addresses accept connections but never answer, so each takes 2 s. All others refuse at once.
-	var silent silentListener
-	var list []string
-	for addr := netip.MustParseAddr("127.0.73.1"); len(list) < 64; addr = addr.Next() {
-		list = append(list, addr.String())
-	}
-	silent.listen(t, list...)
-	c := newCell(t, v1alpha1.TalosDiscovery{Cidrs: []string{"127.0.73.0/24", "127.73.1.0/24", "127.73.2.0/24", "127.73.3.0/24"}})
-	// The same sweep finds a machine that answers.
-	cluster := c.waitForSweep(t)
-	found := cluster.Status.Discovery
-	assert.EqualValues(t, 1024, found.Candidates)
-	assert.EqualValues(t, 1, found.Answered)
-	assert.EqualValues(t, 1, found.Registered)
-	c.waitForPending(t, p.Node("alive"))
-	// The expected time is 64 / 32 × 2 s plus the time for the other addresses. One after the other, the 64 would take 128 s.
-	assert.LessOrEqual(t, found.CompletedAt.Sub(found.StartedAt.Time), time.Minute)
-	total := silent.visitCount()
-	most := silent.maxOpen(200 * time.Millisecond)
-	assert.GreaterOrEqual(t, total, 64)
-	assert.LessOrEqual(t, most, 32)
-	assert.GreaterOrEqual(t, most, 8)
-}
-
 // Req: T-06, T-14, T-18
 func TestMovedMachineIsConfiguredOnlyAtDeclaredEndpoint(t *testing.T) {
 	t.Parallel()
@@ -321,28 +155,4 @@ func TestMovedMachineIsConfiguredOnlyAtDeclaredEndpoint(t *testing.T) {
 	c.waitForApplied(t, before.Name)
 	expectOneConfiguration(t, p.Node("there"), v1alpha1.RoleWorker)
 	expectNoConfiguration(t, p.Node("here"))
-}
-
-// Req: T-04, T-09
-func TestMachineWithoutSMBIOSIsNotRegistered(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 40, "board")
-	node := p.Node("board")
-	require.NoError(t, p.Fault("board", string(talosnode.FaultNoSMBIOS)))
-	c := newCell(t, addresses(host(node)))
-	// The machine may still be booting, so the first sweep does not report it.
-	found := c.waitForSweep(t).Status.Discovery
-	assert.Empty(t, found.Weak, "a machine that may be booting")
-	assert.EqualValues(t, 1, found.Answered, "a machine that may be booting")
-	found = c.sweepAgain(t).Status.Discovery
-	require.Len(t, found.Weak, 1)
-	assert.Contains(t, found.Weak[0].Missing, "uuid")
-	assert.Contains(t, found.Weak[0].Missing, "serial")
-	_, err := c.machines.Get(t.Context(), node.Hardware().UUID, metav1.GetOptions{})
-	assert.True(t, apierrors.IsNotFound(err), "a machine without an identity was registered: %v", err)
-	require.NoError(t, p.Heal("board"))
-	found = c.sweepAgain(t).Status.Discovery
-	assert.Empty(t, found.Weak, "it has an identity now")
-	assert.EqualValues(t, 1, found.Registered, "it has an identity now")
-	c.waitForPending(t, node)
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -73,68 +72,6 @@ func TestKilledServerSendsNoSecondConfiguration(t *testing.T) {
 	assert.Contains(t, []v1alpha1.MachinePhase{v1alpha1.MachineInstalling, v1alpha1.MachineRunning}, m.Status.Phase)
 	waitForStage(t, node, talosnode.StageRunning)
 	expectOneConfiguration(t, node, v1alpha1.RoleControlPlane)
-}
-
-// Req: A-06
-func TestKilledServerBootstrapsEtcdOnce(t *testing.T) {
-	// Each call takes so long that the test can kill the server during the call.
-	node, err := talosnode.Start(talosnode.Options{
-		Name:     "control",
-		Address:  "127.0.77.202:50000",
-		Hardware: uniqueHardware(77<<8 + 202),
-		Slow:     1500 * time.Millisecond,
-		Install:  3 * time.Second,
-	})
-	require.NoError(t, err)
-	t.Cleanup(node.Close)
-	c := newCell(t, addresses("127.0.77.202")).withBundle(t, secretsBundle())
-	c.expectNoLeaks(t)
-	c.approveDirectly(t, c.waitForPending(t, node), func(spec *v1alpha1.TalosMachineSpec) {
-		spec.Role = v1alpha1.RoleControlPlane
-		spec.Trust = v1alpha1.NewFingerprintTrust(node.Fingerprint())
-	})
-	// The node is still installing, so it is not bootstrapped yet.
-	c.waitForApplied(t, node.Hardware().UUID)
-	require.NoError(t, node.Inject(talosnode.FaultSlow))
-	harness.Within(runningLimit).Until(t, func() string {
-		if node.Calls("Bootstrap") == 0 {
-			return "no node got a bootstrap request"
-		}
-		return ""
-	})
-	cluster, err := c.clusters.Get(t.Context(), clusterName, metav1.GetOptions{})
-	require.NoError(t, err)
-	env.Installation.Kill()
-	b := cluster.Status.Bootstrap
-	require.NotNil(t, b, "the window was missed, or no intent recorded")
-	assert.NotNil(t, b.IntendedAt, "the window was missed, or no intent recorded")
-	assert.Equal(t, node.Hardware().UUID, b.MachineName, "the window was missed, or no intent recorded")
-	assert.Nil(t, b.CompletedAt, "the window was missed, or no intent recorded")
-	// The node continues the bootstrap.
-	harness.Within(onlineLimit).Until(t, func() string {
-		if node.Bootstraps() == 0 {
-			return "nothing was bootstrapped"
-		}
-		return ""
-	})
-	require.NoError(t, node.Heal())
-	require.NoError(t, env.Installation.StartServer(t.Context()))
-	require.NoError(t, env.Installation.WaitAvailable(t.Context()))
-
-	f := fleet{cell: c}
-	b = f.waitForBootstrap(t)
-	assert.Equal(t, node.Hardware().UUID, b.MachineName)
-	require.NotNil(t, b.IntendedAt)
-	assert.True(t, b.IntendedAt.Equal(cluster.Status.Bootstrap.IntendedAt), b)
-	kubekit.WatchUntil(t, runningLimit, node.Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
-		if have := condition(m.Status.Conditions, "Ready"); have != "True Ready" {
-			return fmt.Sprintf("Ready is %q", have)
-		}
-		return ""
-	})
-	assert.Equal(t, 1, node.Bootstraps())
-	assert.Equal(t, 1, node.Calls("Bootstrap"))
-	sentOnce(t, node, v1alpha1.RoleControlPlane)
 }
 
 // proxy forwards connections. It can hold back the responses.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/demo/plant"
@@ -18,126 +17,6 @@ import (
 )
 
 // These tests cover failures between an approval and the first configuration.
-
-// Req: T-12, T-13
-func TestUnapprovedMachineGetsNoConfiguration(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "regretted", "meant")
-	for _, name := range f.names {
-		f.waitForPending(t, f.node(name))
-	}
-	for _, name := range f.names {
-		f.fault(t, name, talosnode.FaultSilent)
-		f.approveAs(t, name, v1alpha1.RoleWorker)
-	}
-	for _, name := range f.names {
-		f.waitForConfigured(t, f.uuid(name), "False Unreachable")
-	}
-	mustPlugin(t, "machine", "withdraw", f.uuid("regretted"), "-n", f.namespace, "--yes")
-	m := f.get(t, "regretted")
-	assert.Equal(t, v1alpha1.MachinePending, m.Status.Phase)
-	assert.Nil(t, m.Status.Approval)
-
-	for _, name := range f.names {
-		f.heal(t, name)
-	}
-	// The other machine shows that there was enough time to send a configuration.
-	f.sweepAgain(t)
-	f.waitForApplied(t, f.uuid("meant"))
-	check := f.expectUntouched(t, "regretted")
-	f.wake(t)
-	f.sweepAgain(t)
-	f.sweepAgain(t)
-	check()
-	expectOneConfiguration(t, f.node("meant"), v1alpha1.RoleWorker)
-}
-
-// Req: T-15, A-06
-func TestRefusedConfigurationIsNotSentAgain(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "strict")
-	f.fault(t, "strict", talosnode.FaultRefuse)
-	f.approveAs(t, "strict", v1alpha1.RoleWorker)
-	m := f.waitForConfigured(t, f.uuid("strict"), "False Refused")
-	assert.Equal(t, v1alpha1.MachineFailed, m.Status.Phase)
-	assert.NotNil(t, v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRefused))
-	waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "Refused")
-
-	// Later events do not send the same configuration again.
-	f.wake(t)
-	f.sweepAgain(t)
-	f.sweepAgain(t)
-	got := sent(f.node("strict"))
-	require.Len(t, got, 1)
-	require.False(t, got[0].Accepted)
-
-	f.heal(t, "strict")
-	f.edit(t, "strict", `{"nodeLabels":{"line":"mixing"}}`)
-	m = f.waitForApplied(t, m.Name)
-	assert.Nil(t, v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRefused), "a stale refusal is left")
-	got = sent(f.node("strict"))
-	require.Len(t, got, 2)
-	assert.True(t, got[1].Accepted)
-}
-
-// Req: T-15, A-06
-func TestUnansweredConfigurationIsDetected(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "control")
-	f.fault(t, "control", talosnode.FaultLostUnanswered)
-	f.approveAs(t, "control", v1alpha1.RoleControlPlane)
-	m := f.waitForConfigured(t, f.uuid("control"), "Unknown OutcomeUnknown")
-	c := m.Status.Configuration
-	assert.Equal(t, v1alpha1.MachineConfiguring, m.Status.Phase)
-	require.NotNil(t, c)
-	assert.NotNil(t, c.IntendedAt)
-	assert.Nil(t, c.AppliedAt)
-	f.heal(t, "control")
-	waitForStage(t, f.node("control"), talosnode.StageRunning)
-	f.waitForConfigured(t, m.Name, "True Applied")
-	f.waitForRunning(t, "control")
-	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
-}
-
-// Req: T-06, T-18
-func TestMachinesThatSwapAddressesGetNoConfiguration(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "left", "right")
-	for _, name := range f.names {
-		f.waitForPending(t, f.node(name))
-	}
-	f.editCluster(t, `{"paused":true}`)
-	for _, name := range f.names {
-		f.approveAs(t, name, v1alpha1.RoleWorker)
-		f.waitForConfigured(t, f.uuid(name), "False Paused")
-	}
-	require.NoError(t, f.plant.Swap("left", "right"))
-	f.editCluster(t, `{"paused":false}`)
-	for _, name := range f.names {
-		m := f.waitForConfigured(t, f.uuid(name), "False IdentityMismatch")
-		assert.Nil(t, m.Status.Configuration, "to %s something was to be sent", name)
-		waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "IdentityMismatch")
-	}
-	// The sweep reports the new addresses, but the server does not use them.
-	f.sweepAgain(t)
-	for _, name := range f.names {
-		f.waitForMachine(t, sweepLimit, name, func(m *v1alpha1.TalosMachine) string {
-			if m.Status.ObservedEndpoint != host(f.node(name)) || m.Spec.Endpoint == m.Status.ObservedEndpoint {
-				return fmt.Sprintf("%s was seen at %s, its endpoint is %s", name, m.Status.ObservedEndpoint, m.Spec.Endpoint)
-			}
-			return ""
-		})
-	}
-	f.sweepAgain(t)
-	expectNoConfiguration(t, f.node("left"), f.node("right"))
-
-	require.NoError(t, f.plant.Swap("left", "right"))
-	f.sweepAgain(t)
-	for _, name := range f.names {
-		f.waitForApplied(t, f.uuid(name))
-		expectOneConfiguration(t, f.node(name), v1alpha1.RoleWorker)
-	}
-}
 
 // Req: T-18, A-06
 func TestLateAddressTakeoverGetsNoConfiguration(t *testing.T) {

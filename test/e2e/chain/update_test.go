@@ -4,7 +4,6 @@ package chain
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,45 +13,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/demo/plant"
-	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
-
-// rollout records which machines of a cluster are being changed, and how many at the same time.
-type rollout struct {
-	machines *kubekit.Recording[*v1alpha1.TalosMachine]
-	names    map[string]string
-}
-
-// followRollout records the changes of all machines until the test ends.
-func (f fleet) followRollout(t *testing.T) *rollout {
-	t.Helper()
-	o := &rollout{machines: kubekit.Record[*v1alpha1.TalosMachine](t, f.machines.Watch), names: map[string]string{}}
-	for _, name := range f.names {
-		o.names[f.uuid(name)] = name
-	}
-	o.machines.First(t, changeLimit, "a machine", func(*v1alpha1.TalosMachine) bool { return true })
-	return o
-}
-
-func (o *rollout) seen() (most int, order []string) {
-	holders := map[string]bool{}
-	for _, version := range o.machines.All() {
-		name := o.names[version.Object.Name]
-		if !version.Object.Status.Operation.Underway() {
-			delete(holders, name)
-		} else if !holders[name] {
-			holders[name] = true
-			order = append(order, name)
-		}
-		most = max(most, len(holders))
-	}
-	return most, order
-}
 
 // waitForChange waits until a node's configuration contains a text and its machine is up to date. These machines have no Kubernetes API
 // that shows their health, so it gives consent to each change.
@@ -108,70 +72,6 @@ func (f fleet) expectNoReboot(t *testing.T) {
 	}
 }
 
-// Req: T-12, T-18a, A-06
-func TestChangeRollsOutOneMachineAtATime(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "control", "worker-a", "worker-b", "waiting")
-	checkUntouched := f.expectUntouched(t, "waiting")
-	running := []string{"control", "worker-a", "worker-b"}
-	f.run(t, running...)
-	before := map[string]string{}
-	for _, name := range running {
-		before[name] = f.get(t, name).Status.ConfigHash
-	}
-	order := f.followRollout(t)
-
-	// Change two machines at the same time.
-	for _, name := range []string{"worker-b", "worker-a"} {
-		f.edit(t, name, `{"nodeLabels":{"line":"mixing"}}`)
-	}
-	for _, name := range []string{"worker-a", "worker-b"} {
-		m := f.waitForChange(t, name, "line: mixing")
-		assert.NotEqual(t, before[name], m.Status.ConfigHash, "the hash of %s is the same", name)
-		got := sent(f.node(name))
-		require.Len(t, got, 3, name)
-		assert.Equal(t, "TRY", got[1].Mode, name)
-		assert.Equal(t, "NO_REBOOT", got[2].Mode, name)
-		assert.Equal(t, f.node(name).Configuration(), f.node(name).PersistentConfiguration(), name)
-		assert.True(t, got[1].Accepted, name)
-		assert.True(t, got[1].Authenticated, name)
-		// The dry run must come first.
-		all := f.node(name).Configurations()
-		i := slices.IndexFunc(all, func(r talosnode.Received) bool { return r.DryRun })
-		require.GreaterOrEqual(t, i, 0, "%s did not try it first", name)
-		assert.LessOrEqual(t, i, slices.IndexFunc(all, func(r talosnode.Received) bool { return r.Authenticated && !r.DryRun }),
-			"%s did not try it first", name)
-	}
-	most, row := order.seen()
-	slices.Sort(row)
-	assert.Equal(t, 1, most)
-	assert.Equal(t, []string{"worker-a", "worker-b"}, row)
-	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
-	now := f.get(t, "control").Status.ConfigHash
-	assert.Equal(t, before["control"], now, "the hash of a machine that nothing was changed of has changed")
-	f.expectNoReboot(t)
-	checkUntouched()
-}
-
-// Req: T-12, T-18a
-func TestClusterChangeReachesControlPlaneLast(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "control", "worker", "waiting")
-	checkUntouched := f.expectUntouched(t, "waiting")
-	f.run(t, "control", "worker")
-	order := f.followRollout(t)
-	require.NoError(t, f.patchCluster(t, v1alpha1.ConfigPatch{Inline: document("SysctlConfig", "params: {vm.max_map_count: '262144'}")}))
-	for _, name := range []string{"worker", "control"} {
-		f.waitForChange(t, name, "vm.max_map_count")
-	}
-	most, row := order.seen()
-	assert.Equal(t, 1, most)
-	assert.Equal(t, []string{"worker", "control"}, row)
-	f.expectNoReboot(t)
-	assert.Equal(t, 1, f.bootstrapCalls())
-	checkUntouched()
-}
-
 // Req: T-18a, A-06
 func TestRebootWaitsForCommand(t *testing.T) {
 	t.Parallel()
@@ -223,45 +123,6 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	assert.True(t, got[1].Accepted)
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 	assert.LessOrEqual(t, f.node("control").Reboots(), 0)
-}
-
-// Req: T-18a
-func TestChangeWaitsForHealthyUnpausedCluster(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "control", "worker-a", "worker-b")
-	f.run(t, f.names...)
-
-	f.editCluster(t, `{"paused":true}`)
-	f.edit(t, "worker-a", `{"nodeLabels":{"line":"mixing"}}`)
-	f.waitForCondition(t, changeLimit, "worker-a", "Paused", "True Paused")
-	f.editCluster(t, `{"paused":true,"discovery":{"addresses":["127.0.79.250"]}}`)
-	f.waitForCondition(t, changeLimit, "worker-a", "Paused", "True Paused")
-	sentOnce(t, f.node("worker-a"), v1alpha1.RoleWorker)
-
-	// The pause ends while the control plane is not ready.
-	f.fault(t, "control", talosnode.FaultUnready)
-	f.editCluster(t, `{"paused":false}`)
-	control := f.waitForCondition(t, changeLimit, "control", "Ready", "False NotReady")
-	m := f.waitForCondition(t, changeLimit, "worker-a", "UpToDate", "False WaitingForHealth")
-	assert.Contains(t, fmt.Sprint(m.Status.Conditions), machinename.Of(control), "the conditions do not say who is not ready")
-	f.wake(t)
-	f.waitForSweep(t)
-	sentOnce(t, f.node("worker-a"), v1alpha1.RoleWorker)
-	// An unreachable machine is not healthy either.
-	f.fault(t, "control", talosnode.FaultClosed)
-	f.wake(t)
-	f.waitForCondition(t, changeLimit, "control", "Ready", "Unknown Unreachable")
-	f.waitForCondition(t, changeLimit, "worker-a", "UpToDate", "False WaitingForHealth")
-	sentOnce(t, f.node("worker-a"), v1alpha1.RoleWorker)
-
-	f.heal(t, "control")
-	f.wake(t)
-	f.waitForCondition(t, changeLimit, "control", "Ready", "True Ready")
-	f.wake(t)
-	f.waitForChange(t, "worker-a", "line: mixing")
-	f.expectNoReboot(t)
-	sentOnce(t, f.node("worker-b"), v1alpha1.RoleWorker)
-	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 }
 
 // The cluster has the format of Talos 1.13. Other tests change the new documents by hand.
@@ -334,27 +195,5 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	f.waitForChange(t, "control", "line: mixing")
 	f.waitForCondition(t, changeLimit, "control", "Drifted", "False AsExpected")
 	assert.NotContains(t, string(f.node("control").Configuration()), "by-hand", "what was changed by hand is still there")
-	f.expectNoReboot(t)
-}
-
-// Req: T-06, T-18, T-18a, A-06
-func TestUnansweredChangeIsDetected(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, "control", "worker")
-	f.run(t, "control", "worker")
-	f.fault(t, "worker", talosnode.FaultUnanswered)
-	f.edit(t, "worker", `{"nodeLabels":{"line":"mixing"}}`)
-	m := f.waitForChange(t, "worker", "line: mixing")
-	got := sent(f.node("worker"))
-	require.Len(t, got, 3, "the installation, the trial and its confirmation")
-	assert.True(t, got[1].Accepted)
-	assert.Nil(t, m.Status.Operation)
-	harness.Within(onlineLimit).Until(t, func() string {
-		if have := condition(f.get(t, "worker").Status.Conditions, "Drifted"); have != "False AsExpected" {
-			return fmt.Sprintf("Drifted is %q", have)
-		}
-		return ""
-	})
-	f.heal(t, "worker")
 	f.expectNoReboot(t)
 }

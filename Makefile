@@ -10,7 +10,7 @@ PLATFORMS ?=
 # Only the command line can make a target push.
 REGISTRY :=
 DEMO ?= true
-SUITES ?= integration race fuzz faults losses robustness mutants outage soak talos fresh vulnerabilities
+SUITES ?= integration race fuzz faults losses robustness mutants outage soak acceptance talos fresh vulnerabilities
 
 # No target is a file. Targets share _local/bin, and each uses all processors.
 MAKEFLAGS += --always-make --no-print-directory

@@ -52,6 +52,8 @@ extended_tests() {
 	local flags=(-timeout 45m -p 3 -parallel 4 -tags extended -exec "$repo/hack/unless-passed.sh")
 	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)" $(extended_packages .) || failed=1
 	go -C hack/release test -json ./... || failed=1
+	# test/e2e/lifecycle has twins of these steps. The suite acceptance runs all steps.
+	flags+=(-skip 'TestClusterLivesThroughEveryStep/^(harmless_change|bad_flag|new_contract)$')
 	# The longest packages start first. Go ignores their second mention.
 	with_clusters "${flags[@]}" -run "$(extended_names test)" ./talos/acceptance ./e2e/{units,server} ./demo/fieldplane-local \
 		./interop/opcua $(extended_packages test)
@@ -110,6 +112,12 @@ suite_outage() {
 suite_soak() {
 	build_with_newest_kubernetes
 	go -C test test -tags robustness -count=1 -timeout 0 -v ./soak -duration "${DURATION:-2h}"
+}
+
+suite_acceptance() {
+	hack/prerequisites.sh extended
+	build_with_newest_kubernetes
+	report with_clusters -tags extended -timeout 45m ./talos/acceptance
 }
 
 suite_talos() {

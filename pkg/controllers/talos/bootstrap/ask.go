@@ -19,7 +19,7 @@ import (
 // etcdState is the result of asking a machine for its etcd.
 type etcdState int
 
-// In order of certainty.
+// The states are ordered by how much they show. If a machine has several addresses, the highest state counts.
 const (
 	// silent: no machine answers.
 	silent etcdState = iota
@@ -55,12 +55,12 @@ func (b *Bootstrapper) ask(ctx context.Context, subjects []subject, bundle *secr
 	var (
 		asking  panics.Group
 		reports = make([]etcdReport, len(subjects))
-		places  = make(chan struct{}, atOnce)
+		slots   = make(chan struct{}, atOnce)
 	)
 	for i, s := range subjects {
 		asking.Go(func() {
-			places <- struct{}{}
-			defer func() { <-places }()
+			slots <- struct{}{}
+			defer func() { <-slots }()
 			askCtx, cancel := context.WithTimeout(ctx, each)
 			defer cancel()
 			reports[i] = b.askOne(askCtx, s, bundle)
@@ -129,17 +129,18 @@ func stateOf(err error) etcdState {
 	_, isOther := errors.AsType[*machine.OtherMachineError](err)
 	failure, isKnown := errors.AsType[*nodeerror.Error](err)
 	class := nodeerror.ClassOf(err)
+	failedAtIdentity := isKnown && machine.Op(failure.Op) == machine.OpIdentity
 	switch {
 	case isOther:
 		return otherMachine
-	case isKnown && machine.Op(failure.Op) == machine.OpIdentity && class != nodeerror.Unreachable:
-		return etcdUnknown // It belongs to this cluster. Early in its boot it does not know its UUID.
+	case failedAtIdentity && class != nodeerror.Unreachable:
+		return etcdUnknown // The machine has a certificate of this cluster. Early in its boot it does not know its UUID.
 	}
 	switch class {
 	case nodeerror.InMaintenance:
 		return inMaintenance
 	case nodeerror.ClockWrong:
-		return etcdUnknown // It belongs to this cluster.
+		return etcdUnknown // The machine has a certificate of this cluster.
 	case nodeerror.Untrusted, nodeerror.Denied, nodeerror.NotTalos:
 		return untrusted
 	default:

@@ -1,6 +1,8 @@
 // Package bootstrap bootstraps the etcd of each TalosCluster exactly once, on a control plane that it records first, and only if no control
 // plane has an etcd.
 //
+// That record is the intent: status.bootstrap names the machine before the request is sent, so a new process continues on the same one.
+//
 // A second bootstrap would create a second cluster with the same keys, and the two could never be merged. So each step first asks
 // every machine that may have an etcd, also those that are not approved, and waits if in doubt. Package taloscluster runs the steps.
 package bootstrap
@@ -17,7 +19,7 @@ import (
 )
 
 const (
-	// askTimeout bounds one required machine, sweepTimeout one that need not answer.
+	// askTimeout bounds the check of a machine that must answer, and sweepTimeout the check of any other machine.
 	askTimeout   = 40 * time.Second
 	sweepTimeout = 3 * time.Second
 	// connectTimeout bounds one address of a machine.
@@ -53,8 +55,8 @@ type Options struct {
 type Bootstrapper struct {
 	Options
 
-	// failedIntents has, by cluster, the time of the last bootstrap request that certainly had no effect. The controller need not wait
-	// for it. After a restart it knows none and waits.
+	// failedIntents has, by cluster, the time of the last bootstrap request that certainly had no effect. Such a request may be repeated
+	// before settleTime has passed. After a restart the map is empty, so the server waits.
 	failedIntents sync.Map
 	// swept has the clusters whose machines were all asked since this process started.
 	swept sync.Map

@@ -13,13 +13,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// decision is either a target to bootstrap or the progress.
+// decision has either the machine to bootstrap now, or the progress to report instead.
 type decision struct {
 	target   *etcdReport
 	progress progress
 }
 
-// progress is the result of a reconcile.
+// progress has the reason and the message of the condition Bootstrapped.
 type progress struct {
 	reason  string
 	message string
@@ -29,11 +29,12 @@ type progress struct {
 	warning string
 }
 
-func wait(r, format string, args ...any) decision {
-	return decision{progress: progress{reason: r, message: fmt.Sprintf(format, args...)}}
+func wait(reason, format string, args ...any) decision {
+	return decision{progress: progress{reason: reason, message: fmt.Sprintf(format, args...)}}
 }
 
-// decide selects the control plane to bootstrap, from the answers of the machines and the record. It is pure.
+// decide selects the control plane to bootstrap. It is pure. recorded is status.bootstrap, which names the machine of an earlier request.
+// intentFailed is true if that request certainly had no effect.
 //
 // The order of the checks matters. If any machine has an etcd, no bootstrap is needed. If a machine that may have one has not denied it,
 // wait. Otherwise bootstrap the recorded machine, as long as it is approved.
@@ -42,20 +43,20 @@ func decide(recorded *v1alpha1.ClusterBootstrap, reports []etcdReport, bundleHas
 	if found := xslices.Filter(reports, func(report etcdReport) bool { return report.state == etcdMember }); len(found) > 0 {
 		return decision{progress: adopted(recorded, asked, found, now)}
 	}
-	if open, ok := firstBlocker(reports, bundleHash, now); ok {
-		return open
+	if blocked, ok := firstBlocker(reports, bundleHash, now); ok {
+		return blocked
 	}
 	if found := xslices.Filter(reports, func(report etcdReport) bool { return report.adopted }); len(found) > 0 {
 		return wait(v1alpha1.ReasonEtcdUnknown,
 			"control plane %s was adopted from a running cluster, so the server does not bootstrap. No machine reports its etcd yet",
 			names(found))
 	}
-	eligible := xslices.Filter(reports, func(report etcdReport) bool { return report.eligible() && report.state == noEtcd })
+	eligible := xslices.Filter(reports, etcdReport.canBootstrap)
 	if intended(recorded) {
 		since := now.Sub(recorded.IntendedAt.Time)
 		recordedReports := xslices.Filter(reports, func(report etcdReport) bool { return report.recorded })
 		switch {
-		case len(recordedReports) > 0 && recordedReports[0].eligible() && recordedReports[0].state == noEtcd:
+		case len(recordedReports) > 0 && recordedReports[0].canBootstrap():
 			if since < settleTime && !intentFailed {
 				return wait(v1alpha1.ReasonBootstrapping, "waiting for etcd to start on control plane %s at %s",
 					recordedReports[0].title, recorded.Endpoint)
@@ -64,7 +65,7 @@ func decide(recorded *v1alpha1.ClusterBootstrap, reports []etcdReport, bundleHas
 		case len(recordedReports) > 0 && recordedReports[0].approved:
 			return wait(v1alpha1.ReasonAwaitingControlPlane,
 				"control plane %s will be bootstrapped when it has its configuration", recordedReports[0].title)
-		// Select another one only when the request to this one can no longer have an effect.
+		// Select another machine only when the request to the recorded one can no longer have an effect.
 		case since < settleTime:
 			return wait(v1alpha1.ReasonBootstrapping,
 				"control plane %s no longer belongs to the cluster, but may have been bootstrapped. Waiting for its etcd",
@@ -81,9 +82,23 @@ func decide(recorded *v1alpha1.ClusterBootstrap, reports []etcdReport, bundleHas
 	return chooseTarget(eligible[0], bundleHash)
 }
 
+func (r etcdReport) canBootstrap() bool { return r.eligible() && r.state == noEtcd }
+
+func (r etcdReport) deniesEtcd() bool { return r.state == noEtcd || r.state == notControlPlane }
+
+func (r etcdReport) hasOtherBundle(bundleHash string) bool {
+	return r.bundleHash != "" && r.bundleHash != bundleHash
+}
+
+// shouldRun reports whether a machine has had enough time to start with its configuration.
+func (r etcdReport) shouldRun(now time.Time) bool {
+	justConfigured := r.installing || now.Sub(r.appliedAt) < maintenanceGrace
+	return r.configured && !justConfigured
+}
+
 // chooseTarget returns a machine as the target, unless it was configured with another bundle.
 func chooseTarget(report etcdReport, bundleHash string) decision {
-	if report.bundleHash != "" && report.bundleHash != bundleHash {
+	if report.hasOtherBundle(bundleHash) {
 		return rotated(report)
 	}
 	return decision{target: &report}
@@ -94,8 +109,12 @@ func rotated(report etcdReport) decision {
 		"control plane %s was configured with another bundle. Restore that bundle, or configure the machine again", report.title)
 }
 
+// intended reports whether the server has recorded that it bootstraps a machine.
 func intended(recorded *v1alpha1.ClusterBootstrap) bool {
-	return recorded != nil && recorded.IntendedAt != nil && recorded.MachineName != ""
+	if recorded == nil {
+		return false
+	}
+	return recorded.IntendedAt != nil && recorded.MachineName != ""
 }
 
 // adopted returns the progress of a cluster that has an etcd. The server bootstrapped it only if it runs on the recorded machine.
@@ -139,37 +158,34 @@ func sameID(a machine.EtcdMember) func(machine.EtcdMember) bool {
 
 // firstBlocker returns the first reason to wait. Reasons that need an action by a user come first.
 func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decision, bool) {
-	required := func(f etcdState) func(etcdReport) bool {
-		return func(report etcdReport) bool { return report.required && report.state == f }
+	required := xslices.Filter(reports, func(report etcdReport) bool { return report.required })
+	requiredIn := func(state etcdState) []etcdReport {
+		return xslices.Filter(required, func(report etcdReport) bool { return report.state == state })
 	}
-	justConfigured := func(report etcdReport) bool { return report.installing || now.Sub(report.appliedAt) < maintenanceGrace }
-	if found := xslices.Filter(reports, func(report etcdReport) bool {
-		return required(untrusted)(report) && report.bundleHash != "" && report.bundleHash != bundleHash
-	}); len(found) > 0 {
+	shouldRun := func(report etcdReport) bool { return report.shouldRun(now) }
+	hasOtherBundle := func(report etcdReport) bool { return report.hasOtherBundle(bundleHash) }
+
+	if found := xslices.Filter(requiredIn(untrusted), hasOtherBundle); len(found) > 0 {
 		return rotated(found[0]), true
 	}
 
-	if found := xslices.Filter(reports, required(otherMachine)); len(found) > 0 {
+	if found := requiredIn(otherMachine); len(found) > 0 {
 		return wait(v1alpha1.ReasonIdentityMismatch,
 			"another machine answers at %s instead of control plane %s: %s. The bootstrap waits for that control plane",
 			found[0].address, found[0].title, found[0].detail), true
 	}
-	if found := xslices.Filter(reports, required(untrusted)); len(found) > 0 {
+	if found := requiredIn(untrusted); len(found) > 0 {
 		return wait(v1alpha1.ReasonUntrusted,
 			"the machine that answers for control plane %s at %s does not prove that it belongs to this cluster: %s",
 			found[0].title, found[0].address, found[0].detail), true
 	}
 
-	if found := xslices.Filter(reports, func(report etcdReport) bool {
-		return required(inMaintenance)(report) && report.configured && !justConfigured(report)
-	}); len(found) > 0 {
+	if found := xslices.Filter(requiredIn(inMaintenance), shouldRun); len(found) > 0 {
 		return wait(v1alpha1.ReasonBackInMaintenance,
 			"control plane %s is in maintenance mode again at %s: it was wiped, or its installation failed. Approve it again",
 			found[0].title, found[0].address), true
 	}
-	if found := xslices.Filter(reports, func(report etcdReport) bool {
-		return required(silent)(report) && report.configured && !justConfigured(report)
-	}); len(found) > 0 {
+	if found := xslices.Filter(requiredIn(silent), shouldRun); len(found) > 0 {
 		return wait(v1alpha1.ReasonUnreachable,
 			"control plane %s does not answer and may have an etcd. Repair it, or withdraw its approval if it is lost", names(found)), true
 	}
@@ -183,9 +199,7 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 		return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s does not report yet whether it has an etcd: %s",
 			unknown[0].title, unknown[0].address, unknown[0].detail), true
 	}
-	if found := xslices.Filter(reports, func(report etcdReport) bool {
-		return report.required && report.state != noEtcd && report.state != notControlPlane
-	}); len(found) > 0 {
+	if found := xslices.Filter(required, func(report etcdReport) bool { return !report.deniesEtcd() }); len(found) > 0 {
 		return wait(v1alpha1.ReasonAwaitingControlPlane, "control plane %s is being configured or installed", names(found)), true
 	}
 	return decision{}, false

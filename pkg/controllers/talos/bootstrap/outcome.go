@@ -18,6 +18,7 @@ type bootstrapOutcome struct {
 	retryAfter time.Duration
 }
 
+// outcomes returns the outcome for each reason of the condition Bootstrapped.
 func outcomes() map[string]bootstrapOutcome {
 	const (
 		yes = metav1.ConditionTrue
@@ -27,7 +28,7 @@ func outcomes() map[string]bootstrapOutcome {
 		// Before any machine was asked.
 		v1alpha1.ReasonNoControlPlane: {no, "", 0},
 		v1alpha1.ReasonPaused:         {no, "", 0},
-		// The condition BundleReady reports it.
+		// These need no Event, because the condition BundleReady reports the problem.
 		v1alpha1.ReasonBundleNotFound:          {no, "", 30 * time.Second},
 		v1alpha1.ReasonBundleInvalid:           {no, "", 30 * time.Second},
 		v1alpha1.ReasonBundleNotForThisCluster: {no, "", 30 * time.Second},

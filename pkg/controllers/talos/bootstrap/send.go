@@ -22,7 +22,8 @@ type attempt struct {
 	cluster *v1alpha1.TalosCluster
 	target  etcdReport
 	secrets *secrets.Bundle
-	hash    string
+	// hash identifies the secrets.
+	hash string
 }
 
 // send opens a connection, verifies that the machine is the right one and has no etcd, records the planned bootstrap, and sends the request
@@ -124,7 +125,9 @@ func (b *Bootstrapper) stillApproved(ctx context.Context, a attempt) (*progress,
 		return nil, err
 	}
 	if current != nil && current.UID == a.target.uid {
-		if s, _ := subjectOf(current); s.eligible() && s.uuid == a.target.uuid && s.bundleHash == a.target.bundleHash {
+		latest, _ := subjectOf(current)
+		unchanged := latest.uuid == a.target.uuid && latest.bundleHash == a.target.bundleHash
+		if latest.eligible() && unchanged {
 			return nil, nil
 		}
 	}
@@ -140,7 +143,7 @@ func (b *Bootstrapper) progressOf(a attempt, intent *v1alpha1.TalosCluster, err 
 	case err == nil:
 		return wait(v1alpha1.ReasonBootstrapping, "%s bootstraps etcd", targetName).progress
 	case class == nodeerror.AlreadyBootstrapped:
-		// Its etcd reports itself when it runs.
+		// A later step finds the etcd when it runs.
 		return wait(v1alpha1.ReasonBootstrapping, "%s already has etcd data. Its etcd starts", targetName).progress
 	case class == nodeerror.Busy:
 		b.failedIntents.Store(a.cluster.UID, intent.Status.Bootstrap.IntendedAt.Time)

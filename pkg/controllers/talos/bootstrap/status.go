@@ -25,7 +25,7 @@ func (b *Bootstrapper) record(ctx context.Context, cluster *v1alpha1.TalosCluste
 			switch {
 			case latest.UID != cluster.UID:
 				return false, nil
-			// The progress belongs to another record.
+			// status.bootstrap has changed since the machines were asked, so the progress is out of date.
 			case !equality.Semantic.DeepEqual(latest.Status.Bootstrap, cluster.Status.Bootstrap):
 				return false, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), cluster.Name,
 					errors.New("its bootstrap was recorded by another process"))
@@ -68,6 +68,6 @@ func (b *Bootstrapper) sendEvents(before *v1alpha1.TalosCluster, p progress) {
 	b.event(before, kind, p.reason, p.message)
 }
 
-func (b *Bootstrapper) event(cluster *v1alpha1.TalosCluster, kind, r, message string) {
-	b.Recorder.Event(machines.Reference("TalosCluster", cluster), kind, r, notice.Bounded(message))
+func (b *Bootstrapper) event(cluster *v1alpha1.TalosCluster, kind, reason, message string) {
+	b.Recorder.Event(machines.Reference("TalosCluster", cluster), kind, reason, notice.Bounded(message))
 }

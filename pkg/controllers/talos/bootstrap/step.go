@@ -18,9 +18,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 
-// Step bootstraps a cluster if all conditions are met, and stores the condition Bootstrapped. all are its machines. failure describes a
-// service that has failed on one, or is "". Step returns the time until the next step, or 0 to wait for a change. Its errors come from API
-// calls and have no secrets.
+// Step bootstraps the etcd of a cluster if all conditions are met, and stores the condition Bootstrapped. The argument all has the
+// cluster's machines. failure describes a service that has failed on a control plane, or is "".
+//
+// Step returns the time until the next step, or 0 to wait for a change. Its errors come from API calls and have no secrets.
 func (b *Bootstrapper) Step(
 	ctx context.Context, key types.NamespacedName, all []*v1alpha1.TalosMachine, failure string,
 ) (time.Duration, error) {
@@ -113,8 +114,10 @@ func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosClust
 
 func (b *Bootstrapper) decide(cluster *v1alpha1.TalosCluster, reports []etcdReport, hash string) decision {
 	recorded := cluster.Status.Bootstrap
-	failedAt, hasFailed := b.failedIntents.Load(cluster.UID)
-	intentFailed := intended(recorded) && hasFailed && recorded.IntendedAt.Time.Equal(failedAt.(time.Time))
+	intentFailed := false
+	if failedAt, ok := b.failedIntents.Load(cluster.UID); ok && intended(recorded) {
+		intentFailed = recorded.IntendedAt.Time.Equal(failedAt.(time.Time))
+	}
 	return decide(recorded, reports, hash, b.Clock.Now(), intentFailed)
 }
 

@@ -17,7 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
-// subject has the fields of a machine that matter for etcd. Subjects are compared, so it has no fields that change by themselves.
+// subject is a machine that the server asks for its etcd before a bootstrap. The server compares subjects to notice edits during that
+// check, so a subject has no fields that change by themselves.
 type subject struct {
 	name string
 	// title is the name of the machine for messages.
@@ -34,11 +35,13 @@ type subject struct {
 	configured bool
 	// required is true if the machine may have an etcd. The bootstrap waits for its answer.
 	required bool
-	// askOnce is true if the machine is asked only once, before the first record: a restored store may not know that it was approved and
-	// configured.
+	// askOnce is true for a machine that should have no etcd. The server still asks it once before the bootstrap, because a store that was
+	// restored from a backup may not know that the machine was approved and configured.
 	askOnce bool
-	// recorded is true for the machine of status.bootstrap, released if its approval was withdrawn or it was deleted.
-	recorded, released bool
+	// recorded is true for the machine that status.bootstrap names.
+	recorded bool
+	// released is true if the recorded machine was deleted or has lost its approval.
+	released bool
 	// installing is true if the machine cannot answer yet.
 	installing bool
 	appliedAt  time.Time
@@ -75,7 +78,8 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 	}
 
 	// A deleted machine may still run.
-	if recorded != nil && recorded.MachineName != "" && !found && identity.ValidUUID(recorded.MachineName) {
+	recordedIsDeleted := recorded != nil && !found
+	if recordedIsDeleted && identity.ValidUUID(recorded.MachineName) {
 		out = append(out, subject{
 			name: recorded.MachineName, title: recorded.MachineName, uuid: recorded.MachineName,
 			addresses: appendAddress(nil, recorded.Endpoint), recorded: true, released: true,
@@ -85,7 +89,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 	return out
 }
 
-// subjectOf returns the subject for a machine, and whether it matters.
+// subjectOf returns the subject for a machine. It returns false for an approved worker, which is not asked.
 func subjectOf(m *v1alpha1.TalosMachine) (subject, bool) {
 	configuration := ptr.Deref(m.Status.Configuration, v1alpha1.MachineConfiguration{})
 	perhapsConfigured := configuration.IntendedAt != nil || configuration.AppliedAt != nil
@@ -127,7 +131,8 @@ func recordedTitle(recorded *v1alpha1.ClusterBootstrap, all []subject) string {
 
 func appendAddress(known []netip.Addr, text string) []netip.Addr {
 	addr, err := netip.ParseAddr(text)
-	if err != nil || len(known) == addresses.Max || slices.Contains(known, addr) {
+	isNew := err == nil && !slices.Contains(known, addr)
+	if !isNew || len(known) == addresses.Max {
 		return known
 	}
 	return append(known, addr)

@@ -11,14 +11,15 @@ import (
 // classSilent is the class of an address that accepts connections but does not answer. Other packages treat it as unreachable.
 const classSilent nodeerror.Class = "Silent"
 
-// addressBook records the results of earlier sweeps for addresses that answered.
+// addressBook remembers how each address has answered in earlier sweeps. With that, a sweep gives known machines more time, and asks less
+// often at addresses where it expects no new machine.
 type addressBook struct {
 	mu      sync.Mutex
 	entries map[netip.Addr]*addressEntry
 }
 
 type addressEntry struct {
-	// answered is true if the address uses TLS. Then it needs no pre-dial.
+	// answered is true if Talos has answered at the address. Then the sweep skips the pre-dial, which is a quick check of the port.
 	answered bool
 	// missingIdentities is the number of sweeps in a row without system information.
 	missingIdentities int
@@ -28,7 +29,7 @@ type addressEntry struct {
 	skipUntil    time.Time
 }
 
-// maxSkip bounds the time in which such an address is skipped. A wiped machine may be found that much later.
+// maxSkip bounds the time for which sweeps skip an address after idle attempts. A wiped machine may be found that much later.
 const maxSkip = 5 * time.Minute
 
 // answeredBefore reports whether an address gets the full time without a pre-dial.
@@ -48,8 +49,9 @@ func (b *addressBook) skip(addr netip.Addr, now time.Time) bool {
 	return entry != nil && now.Before(entry.skipUntil)
 }
 
-// record stores the result for an address. It returns the number of results in a row without system information.
-func (b *addressBook) record(addr netip.Addr, class nodeerror.Class, now time.Time) (absent int) {
+// record stores the result for an address: the class of its error, or "" if the identity was read. It returns the number of results in a
+// row without system information.
+func (b *addressBook) record(addr netip.Addr, class nodeerror.Class, now time.Time) (missingIdentities int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	entry := b.entries[addr]
@@ -87,8 +89,10 @@ func (b *addressBook) record(addr netip.Addr, class nodeerror.Class, now time.Ti
 	return entry.missingIdentities
 }
 
+// backOff skips the address for one more sweep after each idle attempt.
 func (e *addressEntry) backOff(now time.Time) {
 	e.idleAttempts++
-	// The first time has no effect, because sweeps have an interval anyway.
-	e.skipUntil = now.Add(min(time.Duration(e.idleAttempts-1)*Interval+Interval/2, maxSkip))
+	skippedSweeps := time.Duration(e.idleAttempts - 1)
+	// The pause ends halfway between two sweeps, so that small delays do not change the number of skipped sweeps.
+	e.skipUntil = now.Add(min(skippedSweeps*Interval+Interval/2, maxSkip))
 }

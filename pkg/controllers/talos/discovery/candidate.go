@@ -27,7 +27,8 @@ const maintenanceGrace = time.Minute
 // installTime is the time that an installation may take. Package taloscluster notices a failure earlier.
 const installTime = 20 * time.Minute
 
-// classify registers, updates or reports the machine that answered. Its errors come from API calls.
+// classify decides what to do with a machine that has answered a sweep. It registers a new machine, and updates the status of a known one.
+// It only reports a machine whose identity is incomplete (weak), or belongs to another machine. Its errors come from API calls.
 func (s *sweep) classify(ctx context.Context, r response) error {
 	id := inventory.Identity(r.hardware)
 	machine, stale := s.lookUp(id.UUID)
@@ -39,7 +40,7 @@ func (s *sweep) classify(ctx context.Context, r response) error {
 	}
 
 	if !id.Strong() {
-		// A user may have registered it with exactly this identity.
+		// A user may have registered the machine by hand, with exactly this identity.
 		if machine != nil && inventory.Equal(machine.Spec.Identity, id) {
 			return s.observe(ctx, machine, r)
 		}
@@ -152,7 +153,9 @@ func (s *sweep) observe(ctx context.Context, machine *v1alpha1.TalosMachine, r r
 		return nil
 	}
 	s.recordAddress(machine.Name, r.addr)
-	if known := machine.Status.ObservedEndpoint; known != "" && known != r.addr.String() && !r.moved {
+	knownAddress := machine.Status.ObservedEndpoint
+	atOtherAddress := knownAddress != "" && knownAddress != r.addr.String()
+	if atOtherAddress && !r.moved {
 		// The end of the sweep shows whether the machine moved or has several addresses.
 		s.mu.Lock()
 		s.possibleMoves = append(s.possibleMoves, r)
@@ -189,9 +192,8 @@ func (s *sweep) observe(ctx context.Context, machine *v1alpha1.TalosMachine, r r
 // identityProved reports whether a configured machine proved its identity at the last check, at most a minute ago.
 // The condition Ready then has one of these reasons.
 func identityProved(machine *v1alpha1.TalosMachine) bool {
-	applied := machine.Status.Configuration
 	ready := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionReady)
-	if applied == nil || applied.AppliedAt == nil || ready == nil {
+	if !v1alpha1.IsConfigured(machine) || ready == nil {
 		return false
 	}
 	switch ready.Reason {
@@ -202,7 +204,7 @@ func identityProved(machine *v1alpha1.TalosMachine) bool {
 	return false
 }
 
-// get reads a machine live. It returns nil if the machine does not exist.
+// get reads a machine from the API server, not from the cache. It returns nil if the machine does not exist.
 func (s *sweep) get(ctx context.Context, uuid string) (*v1alpha1.TalosMachine, error) {
 	machine, err := s.Client.TalosV1alpha1().TalosMachines(s.cluster.Namespace).Get(ctx, uuid, metav1.GetOptions{})
 	s.mu.Lock()
@@ -256,6 +258,7 @@ func allowedMaintenanceTime(machine *v1alpha1.TalosMachine) time.Duration {
 	return maintenanceGrace
 }
 
+// remember keeps the newest version of a machine for the rest of the sweep, because the informer may lag.
 func (s *sweep) remember(machine *v1alpha1.TalosMachine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,7 +1,10 @@
 // Package discovery finds Talos machines in maintenance mode in the address ranges of TalosClusters. It registers each machine with a
 // complete identity as a TalosMachine that waits for approval (T-01 to T-10).
 //
-// It has no access to Secrets and approves no machine (T-03).
+// A sweep is one pass over the declared addresses of a cluster, which are its candidates. schedule.go decides which cluster is swept next,
+// sweep.go asks the candidates, and candidate.go stores each machine that answers. Problems become Events and status (findings.go).
+//
+// The package has no access to Secrets and approves no machine (T-03).
 package discovery
 
 import (
@@ -40,7 +43,7 @@ const (
 	// firstRetry and lastRetry bound the pause after a status write that failed.
 	firstRetry = 5 * time.Millisecond
 	lastRetry  = 30 * time.Second
-	// batchWindow collects the machines with shared hardware that come together.
+	// batchWindow delays the check for shared hardware, so that many new machines cause only one check.
 	batchWindow = 100 * time.Millisecond
 
 	fieldManager = "fieldplane-discovery"
@@ -115,7 +118,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		c.runSweeps)
 }
 
-// clusterAdded handles a new cluster, or initially one that existed before this process started.
+// clusterAdded schedules the first sweep of a cluster. initially is true if the cluster existed before this process started.
 func (c *Controller) clusterAdded(object any, initially bool) {
 	cluster, ok := object.(*v1alpha1.TalosCluster)
 	if !ok {
@@ -139,17 +142,20 @@ func (c *Controller) clusterUpdated(from, to any) {
 	if !okBefore || !okAfter {
 		return
 	}
+	recreated := before.UID != after.UID
 	key := work.Key(after)
 	if !needsSweeps(after) {
 		c.schedule.drop(key)
 		// The condition must have the new generation. Clients wait for it.
-		if needsSweeps(before) || before.Generation != after.Generation || before.UID != after.UID {
+		newSpec := recreated || before.Generation != after.Generation
+		if needsSweeps(before) || newSpec {
 			c.unswept.Add(key)
 		}
 		return
 	}
+	newRanges := recreated || !equality.Semantic.DeepEqual(before.Spec.Discovery, after.Spec.Discovery)
 	switch {
-	case !needsSweeps(before), before.UID != after.UID, !equality.Semantic.DeepEqual(before.Spec.Discovery, after.Spec.Discovery):
+	case !needsSweeps(before) || newRanges:
 		c.schedule.restart(key)
 	case !requestedAt(after).IsZero() && !requestedAt(after).Equal(requestedAt(before)):
 		c.schedule.request(key)
@@ -169,7 +175,8 @@ func (c *Controller) clusterDeleted(object any) {
 // machineChanged enqueues the machine. A new or deleted machine also changes the condition of later machines with the same hardware.
 // The hardware of one machine never changes.
 func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
-	if before != nil && after != nil && before.UID == after.UID {
+	isUpdate := before != nil && after != nil
+	if isUpdate && before.UID == after.UID {
 		c.queue.Add(work.Key(after))
 		return
 	}

@@ -34,14 +34,15 @@ const (
 	maxRecordedFindings = 2 * ranges.MaxCandidates
 )
 
-// findingKey identifies a finding: the machine, the address and the reason.
+// findingKey identifies a finding across sweeps.
 type findingKey struct {
 	addr     string
 	identity string
-	holder   string
+	// holder is the name of the registered machine that has the same UUID or hardware, or "".
+	holder string
 }
 
-// finding is a problem that users must see.
+// finding is a problem with the identity of a discovered machine. Users see it as an Event, and in status.discovery of the cluster.
 type finding struct {
 	key     findingKey
 	addr    netip.Addr
@@ -60,6 +61,7 @@ func keyFor(addr string, reported v1alpha1.MachineIdentity, holder string) findi
 	}
 }
 
+// weakFinding is for a machine that lacks a usable UUID, serial number or MAC address.
 func weakFinding(r response, id identity.Identity) finding {
 	reported := inventory.AsRead(r.hardware)
 	missing := xslices.Map(id.Missing(), func(part identity.Part) string { return string(part) })
@@ -80,6 +82,7 @@ func weakFinding(r response, id identity.Identity) finding {
 	}
 }
 
+// collisionFinding is for a machine that has the UUID of the registered machine holder, but other hardware.
 func collisionFinding(r response, id identity.Identity, holder *v1alpha1.TalosMachine) finding {
 	message := fmt.Sprintf(
 		"the machine at %s has the UUID of machine %s, so it is not registered: %s. It reports %s; the registered machine has %s",
@@ -96,7 +99,7 @@ func replayedFinding(r response, holder *v1alpha1.TalosMachine) finding {
 	return newCollision(r, id, v1alpha1.ReasonIdentityCollision, holder.Name, message)
 }
 
-// claimedFinding reveals nothing about the other namespace.
+// claimedFinding is for a machine whose UUID is registered in another namespace. It reveals nothing about that namespace.
 func claimedFinding(r response, id identity.Identity) finding {
 	message := fmt.Sprintf("the machine at %s has the UUID of a machine in another namespace, so it is not registered here. "+
 		"One namespace declares a wrong address, or two machines have the same UUID. It reports %s",
@@ -121,7 +124,8 @@ func newCollision(r response, id identity.Identity, reason, holder, message stri
 	}
 }
 
-// sharingFinding has the same text and key for the sweep and for the informer, so it is reported once.
+// sharingFinding is for a machine that shares hardware with earlier ones. A sweep and reconcileSharing both find that. Their findings have
+// the same key, so users get one Event.
 func sharingFinding(machine *v1alpha1.TalosMachine, shared []machines.Sharing) finding {
 	return finding{
 		key:     sharingKey(machine.Name, shared[0].Machine),

@@ -23,7 +23,7 @@ const (
 	namesPage = 500
 )
 
-// creations records the creations with an unknown result, and their namespaces.
+// creations records the requests to create a TalosMachine that got no response, by the machine's UUID.
 type creations struct {
 	mu   sync.Mutex
 	open map[string]openCreation
@@ -48,12 +48,13 @@ func (c *creations) pendingInOtherNamespace(uuid, namespace string, now time.Tim
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	creation, ok := c.open[uuid]
-	return ok && creation.namespace != namespace && now.Sub(creation.at) <= lateCreation
+	mayTakeEffect := ok && now.Sub(creation.at) <= lateCreation
+	return mayTakeEffect && creation.namespace != namespace
 }
 
 // nameCache has the names of the machines in all other namespaces. A sweep reads them at most once.
 type nameCache struct {
-	// lock is a lock for the read.
+	// lock protects names. It is a channel, so that a caller can stop waiting when its context ends.
 	lock  chan struct{}
 	names map[string]bool
 }
@@ -81,7 +82,7 @@ func (s *sweep) existsInOtherNamespace(ctx context.Context, uuid string) (bool, 
 	return s.foreignNames.names[uuid], nil
 }
 
-// cachedInOtherNamespace reports the same from the cache.
+// cachedInOtherNamespace reports whether the informer has a machine with that UUID in another namespace.
 func (s *sweep) cachedInOtherNamespace(uuid string) bool {
 	isForeign := func(machine *v1alpha1.TalosMachine) bool { return machine.Namespace != s.cluster.Namespace }
 	return slices.ContainsFunc(s.indexed(byName, uuid), isForeign)

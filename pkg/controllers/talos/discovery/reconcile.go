@@ -40,9 +40,8 @@ func (c *Controller) runSweeps(ctx context.Context) {
 	}
 }
 
-// sweep asks all candidates of a cluster once. If it is suspended, it returns the rest.
-// periodic is true if the cluster needs periodic sweeps.
-// A cluster that is paused or has no ranges is swept after its next change.
+// sweep asks all candidate addresses of a cluster once. If an urgent sweep of another cluster suspends it, rest is the sweep to continue
+// later. periodic is true if the sweep has ended, and the caller must schedule the next one.
 func (c *Controller) sweep(ctx context.Context, j *job) (rest *sweep, periodic bool) {
 	logger := klog.FromContext(ctx).WithValues("cluster", j.key)
 	ctx = klog.NewContext(ctx, logger)

@@ -31,8 +31,7 @@ type schedule struct {
 
 // job is a planned or running sweep of a cluster.
 type job struct {
-	key types.NamespacedName
-	// dueAt is the time at which it is due.
+	key    types.NamespacedName
 	dueAt  time.Time
 	urgent bool
 	// suspendedSweep is the suspended sweep to continue, or nil.
@@ -50,6 +49,23 @@ func (j *job) stop() {
 	j.cancel()
 }
 
+// suspendable reports whether a running job makes way for an urgent one. Only periodic sweeps do that, and only once.
+func (j *job) suspendable() bool {
+	suspendedBefore := j.suspended || j.suspendedSweep != nil
+	return !j.urgent && !suspendedBefore
+}
+
+// before reports whether a job is due before another one, which may be nil.
+func (j *job) before(other *job) bool {
+	if other == nil {
+		return true
+	}
+	if j.dueAt.Equal(other.dueAt) {
+		return j.key.String() < other.key.String() // The result must not depend on the order of a map.
+	}
+	return j.dueAt.Before(other.dueAt)
+}
+
 func newSchedule(clk clock.Clock) *schedule {
 	return &schedule{
 		clock:     clk,
@@ -59,13 +75,21 @@ func newSchedule(clk clock.Clock) *schedule {
 	}
 }
 
+// trigger is the cause of an urgent sweep.
+type trigger int
+
+const (
+	rangesChanged trigger = iota
+	userRequest
+)
+
 // restart makes a sweep due at once and ends the running one, whose addresses may be outdated.
-func (s *schedule) restart(key types.NamespacedName) { s.addUrgent(key, true) }
+func (s *schedule) restart(key types.NamespacedName) { s.addUrgent(key, rangesChanged) }
 
 // request makes a sweep due at once. A running urgent sweep ends first; otherwise repeated requests could prevent it from finishing.
-func (s *schedule) request(key types.NamespacedName) { s.addUrgent(key, false) }
+func (s *schedule) request(key types.NamespacedName) { s.addUrgent(key, userRequest) }
 
-func (s *schedule) addUrgent(key types.NamespacedName, changed bool) {
+func (s *schedule) addUrgent(key types.NamespacedName, cause trigger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := s.clock.Now()
@@ -76,14 +100,20 @@ func (s *schedule) addUrgent(key types.NamespacedName, changed bool) {
 	switch running := s.running; {
 	case running == nil:
 	case running.key == key:
-		if changed || !running.urgent {
+		if cause == rangesChanged || !running.urgent {
 			running.stop()
 		}
-	case !running.urgent && running.suspendedSweep == nil && !running.suspended && s.lastStart[key].Before(running.dueAt):
+	case running.suspendable() && s.mayOvertake(key, running):
 		running.suspended = true
 		close(running.suspend)
 	}
 	wakeup.Send(s.wake)
+}
+
+// mayOvertake reports whether an urgent sweep of a cluster may run before a periodic job, which may be nil. It may not if the cluster
+// has already had a sweep since that job became due.
+func (s *schedule) mayOvertake(key types.NamespacedName, periodic *job) bool {
+	return periodic == nil || s.lastStart[key].Before(periodic.dueAt)
 }
 
 // addPeriodic makes the periodic sweep of an existing cluster due now.
@@ -165,25 +195,23 @@ func (s *schedule) begin(ctx context.Context) (context.Context, *job, time.Durat
 	return ctx, j, 0
 }
 
+// first selects the job to run now. If none is due, it returns nil and the time until the next one.
 func (s *schedule) first(now time.Time) (*job, time.Duration) {
 	var urgent, periodic *job
-	// Sort equal times by name, because the order of a map is random.
-	earlier := func(a, b *job) bool {
-		return b == nil || a.dueAt.Before(b.dueAt) || (a.dueAt.Equal(b.dueAt) && a.key.String() < b.key.String())
-	}
 	var wait time.Duration
 	for _, j := range s.due {
 		if delay := j.dueAt.Sub(now); delay > 0 {
 			if wait == 0 || delay < wait {
 				wait = delay
 			}
-		} else if !j.urgent && earlier(&j, periodic) {
+		} else if !j.urgent && j.before(periodic) {
 			periodic = &j
 		}
 	}
 
 	for _, j := range s.due {
-		if j.urgent && (periodic == nil || s.lastStart[j.key].Before(periodic.dueAt)) && earlier(&j, urgent) {
+		mayRunNow := j.urgent && s.mayOvertake(j.key, periodic)
+		if mayRunNow && j.before(urgent) {
 			urgent = &j
 		}
 	}

@@ -15,6 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
+// Two TalosMachines share hardware if they have the same serial number or MAC address, or the same UUID in another byte order. Such a value
+// is a part of the identity. Usually both objects describe one machine, so the later one gets the condition SharesHardware.
+
 // Indexes of the machines.
 const (
 	// byName finds machines in all namespaces by name, which is the UUID.
@@ -37,7 +40,7 @@ func addIndexes(informer cache.SharedIndexInformer) error {
 			if !ok {
 				return nil, nil
 			}
-			// An informer crashes the process if an index fails. The handler of the machine has the same panic, and reports it.
+			// A panic in an index would crash the process. machineChanged calls parts too, and reports the panic.
 			var keys []string
 			_ = panics.Try(func() { keys = parts(machine) })
 			return keys, nil
@@ -53,6 +56,7 @@ func addIndexes(informer cache.SharedIndexInformer) error {
 	return informer.AddIndexers(missing)
 }
 
+// parts returns the keys of a machine in the index byPart.
 func parts(machine *v1alpha1.TalosMachine) []string {
 	keys := machines.SharedParts(machine)
 	for i := range keys {
@@ -116,8 +120,8 @@ func (s *sweep) sharing(machine *v1alpha1.TalosMachine) []machines.Sharing {
 	})
 }
 
-// reportSharing reports the machines of this sweep that share hardware. It runs last, because only then the order of machines of the same
-// second is known.
+// reportSharing reports the machines of this sweep that share hardware. It runs at the end of the sweep: machines that were created in the
+// same second are ordered by name, so all names must be known.
 func (s *sweep) reportSharing() {
 	for machine, addr := range s.lowestAddresses() {
 		if sharing := s.sharing(machine); len(sharing) > 0 {
@@ -139,7 +143,7 @@ func (s *sweep) lowestAddresses() map[*v1alpha1.TalosMachine]netip.Addr {
 	return at
 }
 
-// setSharing sets or removes the condition.
+// setSharing sets or removes the condition SharesHardware.
 func (c *Controller) setSharing(machine *v1alpha1.TalosMachine, sharing []machines.Sharing) {
 	if len(sharing) == 0 {
 		meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionSharesHardware)

@@ -22,7 +22,7 @@ import (
 // writeTimeout bounds the write of a status, with all attempts.
 const writeTimeout = 10 * time.Second
 
-// readiness returns the candidates of a cluster and the condition DiscoveryReady.
+// readiness returns the addresses that a sweep of a cluster asks, and the condition DiscoveryReady.
 func readiness(cluster *v1alpha1.TalosCluster) ([]netip.Addr, metav1.Condition) {
 	notReady := func(reason, message string) ([]netip.Addr, metav1.Condition) {
 		return nil, metav1.Condition{Status: metav1.ConditionFalse, Reason: reason, Message: message}
@@ -42,7 +42,7 @@ func readiness(cluster *v1alpha1.TalosCluster) ([]netip.Addr, metav1.Condition) 
 	}
 }
 
-// needsSweeps reports whether a cluster needs sweeps.
+// needsSweeps reports whether a cluster has valid ranges, and is neither paused nor being deleted.
 func needsSweeps(cluster *v1alpha1.TalosCluster) bool {
 	_, ready := readiness(cluster)
 	return ready.Status == metav1.ConditionTrue && cluster.DeletionTimestamp.IsZero()
@@ -67,15 +67,19 @@ func requestedAt(cluster *v1alpha1.TalosCluster) time.Time {
 	return time.Time{}
 }
 
-// hasOpenRequest reports whether no sweep has ended that began after the last request.
+// hasOpenRequest reports whether a user has requested a sweep that is not complete yet.
 func hasOpenRequest(cluster *v1alpha1.TalosCluster) bool {
+	requested := requestedAt(cluster)
+	if requested.IsZero() {
+		return false
+	}
 	discovery := cluster.Status.Discovery
-	return !requestedAt(cluster).IsZero() &&
-		(discovery.StartedAt == nil || discovery.CompletedAt == nil || discovery.StartedAt.Time.Before(requestedAt(cluster)))
+	completed := discovery.StartedAt != nil && discovery.CompletedAt != nil
+	return !completed || discovery.StartedAt.Time.Before(requested)
 }
 
-// startOf returns the start time for the status. The API has whole seconds, and a request gets the next one, so the start is moved to the
-// time of the request. A time far in the future comes from another clock.
+// startOf returns the start time of a sweep for the status. The API rounds the time of a request up to a whole second, and the sweep must
+// not seem to start before its request. A request that is a minute or more ahead comes from a wrong clock, and is ignored.
 func startOf(cluster *v1alpha1.TalosCluster, now time.Time) time.Time {
 	if ahead := requestedAt(cluster).Sub(now); ahead > 0 && ahead < time.Minute {
 		return now.Add(ahead)

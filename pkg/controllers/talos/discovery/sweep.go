@@ -24,6 +24,9 @@ import (
 // finished at least one of at most seven API calls. The next sweep tries again.
 const maxAttempts = 8
 
+// sweepsWithoutIdentity is the number of sweeps in a row after which a machine without system information is reported.
+const sweepsWithoutIdentity = 2
+
 // Result is the result of a sweep.
 type Result struct {
 	// Answered is the number of addresses with a machine in maintenance mode.
@@ -46,7 +49,8 @@ type response struct {
 	moved bool
 }
 
-// sweep is one pass over the candidates of a cluster.
+// sweep is one pass over the candidates of a cluster, which are its declared addresses. It first asks each candidate and stores the
+// response. Then it stores the responses again for which the API server was too slow.
 type sweep struct {
 	*Controller
 
@@ -57,11 +61,12 @@ type sweep struct {
 	startTime  time.Time
 	candidates int
 	asked      atomic.Int32
-	// unasked has the candidates that were not asked yet, retries the responses that must be stored again, and attempts their number of
-	// attempts.
-	unasked        []netip.Addr
-	retries        []response
-	attempts       int
+	// unasked has the candidates that were not asked yet.
+	unasked []netip.Addr
+	// retries has the responses that the current round stores again. attempts counts these rounds.
+	retries  []response
+	attempts int
+	// knownAddresses has the addresses of registered machines.
 	knownAddresses map[netip.Addr]bool
 	foreignNames   *nameCache
 
@@ -98,9 +103,9 @@ type sweepOutcomes struct {
 // answer. A candidate that does not answer leaves no trace.
 //
 // If the API server is slow, the answers are kept and stored again without asking the machines again, each time within another
-// CandidateTimeout.
-func (c *Controller) DiscoverAll(ctx context.Context, cluster *v1alpha1.TalosCluster, candidates []netip.Addr, asked bool) Result {
-	s := c.newSweep(cluster, candidates, asked)
+// CandidateTimeout. Unless the sweep is urgent, it skips addresses that recently had a configured machine or were silent.
+func (c *Controller) DiscoverAll(ctx context.Context, cluster *v1alpha1.TalosCluster, candidates []netip.Addr, urgent bool) Result {
+	s := c.newSweep(cluster, candidates, urgent)
 	s.run(ctx, nil)
 	return s.result()
 }
@@ -178,7 +183,7 @@ func forEach[T any](ctx context.Context, suspend <-chan struct{}, items []T, cal
 
 	begun := 0
 	for stopped := false; begun < len(items) && !stopped; {
-		// select chooses randomly if several channels are ready.
+		// Check for the end first, because one select would choose randomly among the channels that are ready.
 		select {
 		case <-ctx.Done():
 			stopped = true
@@ -217,9 +222,9 @@ func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
 	}
 	hardware, class := s.read(ctx, addr)
 	now := s.Clock.Now()
-	absent := s.addresses.record(addr, class, now)
+	missingIdentities := s.addresses.record(addr, class, now)
 	switch {
-	case class == nodeerror.IdentityAbsent && absent < 2:
+	case class == nodeerror.IdentityAbsent && missingIdentities < sweepsWithoutIdentity:
 		// The machine may be booting. The next sweep asks again, because the number of requests for each address is limited.
 		s.count(&s.answered)
 	case class == "" || class == nodeerror.IdentityAbsent:
@@ -228,7 +233,7 @@ func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
 	}
 }
 
-// read returns the class of the error, or "". It closes the connection before any API call.
+// read returns the hardware of the machine at an address, and the class of the error, or "". It closes the connection before any API call.
 func (s *sweep) read(ctx context.Context, addr netip.Addr) (maintenance.Hardware, nodeerror.Class) {
 	target := machines.Target(addr)
 	listens := false
@@ -240,8 +245,8 @@ func (s *sweep) read(ctx context.Context, addr netip.Addr) (maintenance.Hardware
 	}
 	hardware, err := s.identity(ctx, target)
 	class := classOf(err)
-	// The address accepts connections but did not answer in time.
-	if class == nodeerror.Unreachable && listens && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	timedOut := class == nodeerror.Unreachable && errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if listens && timedOut {
 		class = classSilent
 	}
 	return hardware, class
@@ -281,8 +286,12 @@ func (s *sweep) store(ctx context.Context, r response) {
 
 // isTransient reports whether the API server was slow or busy.
 func isTransient(err error) bool {
-	refused := apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsUnauthorized(err)
-	return !refused && !errors.As(err, new(*tooManyError))
+	denied := apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
+	malformed := apierrors.IsInvalid(err) || apierrors.IsBadRequest(err)
+	if denied || malformed {
+		return false
+	}
+	return !errors.As(err, new(*tooManyError))
 }
 
 // takeRetries returns the responses that need another attempt.
@@ -295,7 +304,7 @@ func (s *sweep) takeRetries() []response {
 	s.possibleMoves = nil
 	// If a machine has several new addresses, use the lowest, so that each sweep selects the same one. Keep the known address if the
 	// machine answers there too.
-	slices.SortFunc(moves, func(r, b response) int { return r.addr.Compare(b.addr) })
+	slices.SortFunc(moves, func(a, b response) int { return a.addr.Compare(b.addr) })
 	moved := make(map[string]bool)
 	for _, r := range moves {
 		uuid := inventory.Identity(r.hardware).UUID

@@ -65,13 +65,25 @@ func (c *Controller) Run(ctx context.Context) error {
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
-	hadNone := before == nil || before.Spec.Backup == nil
-	if after == nil || (after.Spec.Backup == nil && hadNone && condition(after) == nil) {
+	if after == nil {
 		return
 	}
-	if !work.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) || !requestedAt(before).Equal(requestedAt(after)) {
+	backupsInSpec := wantsBackups(before) || wantsBackups(after)
+	if !backupsInSpec && condition(after) == nil {
+		return
+	}
+	if !work.SameSpec(before, after) || mayBecomeDue(before, after) {
 		c.loop.Queue.Add(work.Key(after))
 	}
+}
+
+func wantsBackups(cluster *v1alpha1.TalosCluster) bool {
+	return cluster != nil && cluster.Spec.Backup != nil
+}
+
+// mayBecomeDue reports whether a change of the status can make a backup due.
+func mayBecomeDue(before, after *v1alpha1.TalosCluster) bool {
+	return hasEtcd(before) != hasEtcd(after) || !requestedAt(before).Equal(requestedAt(after))
 }
 
 func hasEtcd(cluster *v1alpha1.TalosCluster) bool {

@@ -33,7 +33,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.Again{}, err
 	}
 	if cluster.Spec.Backup == nil {
-		return work.Again{}, c.clear(ctx, cluster)
+		return work.Again{}, c.clearStatus(ctx, cluster)
 	}
 	now := c.Clock.Now()
 	due, expected := Due(cluster, now)
@@ -42,7 +42,9 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	}
 	// A scheduled backup that is due also answers a request.
 	request := requestedAt(cluster)
-	onRequest := request.After(Last(cluster)) && due.After(now) && request.Before(due)
+	requestIsOpen := request.After(Last(cluster))
+	scheduledIsLater := due.After(now) && due.After(request)
+	onRequest := requestIsOpen && scheduledIsLater
 	if onRequest {
 		due = request
 	}
@@ -59,6 +61,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return c.loop.Step(ctx, key, now, job)
 }
 
+// open reads the Secrets of a cluster. It returns where the backup goes, and which machines can supply it.
 func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster, onRequest bool) (backuploop.Source, error) {
 	source := backuploop.Source{SecretName: cluster.Spec.Backup.SecretRef.Name, Keep: int(cluster.Spec.Backup.Keep)}
 	data, problem, err := c.Bundles.Secret(ctx, cluster, source.SecretName)
@@ -97,7 +100,8 @@ func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster, o
 func (c *Controller) members(cluster *v1alpha1.TalosCluster, loaded *secrets.Bundle) []backuploop.Member {
 	var members []backuploop.Member
 	for _, m := range machines.Of(work.Key(cluster), c.Machines) {
-		if m.Spec.Role != v1alpha1.RoleControlPlane || !machines.Approved(m) || !v1alpha1.IsConfigured(m) {
+		managed := machines.Approved(m) && v1alpha1.IsConfigured(m)
+		if !managed || m.Spec.Role != v1alpha1.RoleControlPlane {
 			continue
 		}
 		snapshot := func(ctx context.Context, w io.Writer) (backup.Origin, error) {

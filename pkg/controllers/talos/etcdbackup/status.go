@@ -59,7 +59,8 @@ func (c *Controller) awaitBootstrap(ctx context.Context, cluster *v1alpha1.Talos
 	})
 }
 
-// begin stores the time of an attempt. The first attempt also sets the condition. Its time shows when the first backup was due.
+// begin stores the time of an attempt. The first attempt also sets the condition BackedUp. Due uses the time of that condition until a
+// backup has succeeded.
 func (c *Controller) begin(ctx context.Context, cluster *v1alpha1.TalosCluster, now time.Time) error {
 	return c.update(ctx, cluster, func(latest *v1alpha1.TalosCluster) {
 		latest.Status.Backup = cmp.Or(latest.Status.Backup, &v1alpha1.BackupStatus{})
@@ -93,8 +94,8 @@ func (c *Controller) record(ctx context.Context, cluster *v1alpha1.TalosCluster,
 	})
 }
 
-// clear removes the status of a cluster that no longer has backups. The backups stay in their target.
-func (c *Controller) clear(ctx context.Context, cluster *v1alpha1.TalosCluster) error {
+// clearStatus removes the status of a cluster that no longer has backups. The backups stay in their target.
+func (c *Controller) clearStatus(ctx context.Context, cluster *v1alpha1.TalosCluster) error {
 	return c.update(ctx, cluster, func(latest *v1alpha1.TalosCluster) {
 		latest.Status.Backup = nil
 		meta.RemoveStatusCondition(&latest.Status.Conditions, v1alpha1.ConditionBackedUp)

@@ -19,7 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// checks runs the step Checks.
+// checks runs the first step of an upgrade. It looks for drift, and for flags and APIs that the new version of Kubernetes no longer has.
+// A library of Talos, go-kubernetes, knows what each version removes.
 func (s *subject) checks(ctx context.Context) Outcome {
 	if drifted := s.drifted(); !drifted.done() {
 		return drifted
@@ -34,11 +35,12 @@ func (s *subject) checks(ctx context.Context) Outcome {
 	return Outcome{}
 }
 
-// drifted returns the outcome for the first machine that needs a configuration and would get none. A machine that already runs the version
-// needs none: its drift ends when the upgrade has released all components.
+// drifted makes the upgrade wait for a machine whose configuration was changed by hand, because the server sends it no change. It ignores
+// a machine that already runs the new version: that drift ends when the upgrade is complete.
 func (s *subject) drifted() Outcome {
 	for _, m := range s.members {
-		if m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift && m.lacks(render.Components()) != "" {
+		openDrift := m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift
+		if openDrift && m.lacks(render.Components()) != "" {
 			return waiting(v1alpha1.ReasonDriftNotAccepted, m.Name,
 				"TalosMachine %s has drifted, so it gets no upgrade. Resolve the drift first", m.title())
 		}

@@ -9,8 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// pullImages runs the step Images on the machine that the status names, and then names the next one. So the status shows which machine
-// pulls, and a pause takes effect between two machines.
+// pullImages pulls the images of the new version on one machine. name is that machine, or "" at the start of the step. The outcome names
+// the machine for the next call, and is empty after the last one. So the status shows which machine pulls, and a pause takes effect between
+// two machines.
 func (s *subject) pullImages(ctx context.Context, name string) Outcome {
 	index := slices.IndexFunc(s.members, func(m Machine) bool { return m.Name == name })
 	if index >= 0 {

@@ -34,7 +34,8 @@ const (
 	maxNameLength = 200
 )
 
-// syncManifests runs the step Manifests. Applying is idempotent, so each call does it again.
+// syncManifests runs the last step of an upgrade. It applies the manifests that Talos has rendered, such as kube-proxy and CoreDNS, and
+// waits for their pods. elapsed is the time since the step began. Applying is idempotent, so each call does it again.
 func (s *subject) syncManifests(ctx context.Context, elapsed time.Duration) Outcome {
 	objects, api, err := s.openManifests(ctx)
 	if err != nil {
@@ -51,7 +52,7 @@ func (s *subject) syncManifests(ctx context.Context, elapsed time.Duration) Outc
 
 	var workloads []*unstructured.Unstructured
 	for _, object := range objects {
-		applied, _, err := api.apply(ctx, object, false)
+		applied, _, err := api.apply(ctx, object, persist)
 		switch {
 		case isRefusal(err):
 			return failed("", apiError(nameOf(object), err).Error(), "Correct the manifest, or delete the object if it is immutable")
@@ -80,7 +81,7 @@ func (s *subject) openManifests(ctx context.Context) ([]*unstructured.Unstructur
 		return nil, nil, err
 	}
 	rank := func(object *unstructured.Unstructured) int {
-		// Workloads must find their new ConfigMaps and Secrets.
+		// The last kind of this list comes first, and unlisted kinds come last. Workloads must find their new ConfigMaps and Secrets.
 		return -slices.Index([]string{"Secret", "ConfigMap", "CustomResourceDefinition", "Namespace"}, object.GetKind())
 	}
 	slices.SortStableFunc(objects, func(a, b *unstructured.Unstructured) int { return cmp.Compare(rank(a), rank(b)) })
@@ -136,9 +137,19 @@ type clusterAPI struct {
 // errUnknownKind may end by itself: a CustomResourceDefinition takes a moment.
 var errUnknownKind = errors.New("the cluster does not serve this kind")
 
+// applyMode selects whether apply changes the cluster.
+type applyMode int
+
+const (
+	persist applyMode = iota
+	dryRun
+)
+
 // apply applies an object like talosctl does, with the same field manager and annotation. It returns the result, and whether that differs
 // from the previous object. It skips an object that another tool has taken over, and then returns nil.
-func (a *clusterAPI) apply(ctx context.Context, object *unstructured.Unstructured, dryRun bool) (*unstructured.Unstructured, bool, error) {
+func (a *clusterAPI) apply(
+	ctx context.Context, object *unstructured.Unstructured, mode applyMode,
+) (applied *unstructured.Unstructured, changed bool, err error) {
 	client, err := a.clientFor(ctx, object)
 	if err != nil {
 		return nil, false, err
@@ -156,7 +167,7 @@ func (a *clusterAPI) apply(ctx context.Context, object *unstructured.Unstructure
 
 	markOwned(object)
 	options := metav1.ApplyOptions{FieldManager: constants.KubernetesFieldManagerName, Force: true}
-	if dryRun {
+	if mode == dryRun {
 		options.DryRun = []string{metav1.DryRunAll}
 	}
 	after, err := client.Apply(ctx, object.GetName(), object, options)
@@ -219,7 +230,14 @@ func contentOf(object *unstructured.Unstructured) map[string]any {
 
 // isRefusal reports whether a request would fail again.
 func isRefusal(err error) bool {
-	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) || apierrors.IsMethodNotSupported(err)
+	malformed := apierrors.IsInvalid(err) || apierrors.IsBadRequest(err)
+	notAllowed := apierrors.IsForbidden(err) || apierrors.IsMethodNotSupported(err)
+	return malformed || notAllowed
+}
+
+// lacksKindOrNamespace reports whether an object cannot be applied before its CustomResourceDefinition or its namespace.
+func lacksKindOrNamespace(err error) bool {
+	return errors.Is(err, errUnknownKind) || apierrors.IsNotFound(err)
 }
 
 // apiError returns an error of the Kubernetes API without its text, which may quote a manifest from a Secret.

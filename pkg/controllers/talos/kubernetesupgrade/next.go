@@ -61,21 +61,23 @@ func Next(in Input) *v1alpha1.ClusterUpgradeStatus {
 	return advance(in.Cluster, in.outcome(), in.Now)
 }
 
+// outcome returns the state of the current step.
 func (in Input) outcome() Outcome {
 	if in.PausedBy != nil {
 		return blockedBy(in.PausedBy)
 	}
 	progress := in.Cluster.Status.Upgrade.Kubernetes
 	current := steps()[stepIndex(progress.Step)]
-	before := blockedBy(in.Cluster.UpgradeBlocker(in.Now))
+	precondition := blockedBy(in.Cluster.UpgradeBlocker(in.Now))
 	switch {
 	case current.component != "":
 		return in.rollout(current.component)
 	case current.name == stepChecks && withdrawn(in.Cluster):
-		before = in.rollout(render.Kubelet)
+		// The kubelet is the last component, so this waits until all components have their previous version again.
+		precondition = in.rollout(render.Kubelet)
 	}
-	if !before.done() {
-		return before
+	if !precondition.done() {
+		return precondition
 	}
 	if result, ok := in.Work(); ok {
 		return result

@@ -2,7 +2,6 @@ package kubernetesupgrade
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
@@ -31,8 +30,10 @@ func OutdatedObjects(
 		return nil, err
 	}
 	for _, object := range objects {
-		switch _, changed, err := api.apply(ctx, object, true); {
-		case changed, isRefusal(err), errors.Is(err, errUnknownKind), apierrors.IsNotFound(err):
+		_, changed, err := api.apply(ctx, object, dryRun)
+		cannotApply := isRefusal(err) || lacksKindOrNamespace(err)
+		switch {
+		case changed || cannotApply:
 			names = append(names, notice.Redacted(nameOf(object), bundle))
 		case err != nil:
 			return nil, apiError(notice.Redacted(nameOf(object), bundle), err)

@@ -3,11 +3,9 @@ package kubernetesupgrade
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -122,12 +120,15 @@ func (s *subject) planManifests(ctx context.Context, plan *v1alpha1.KubernetesPl
 	// The manifests get the new kube-proxy only during the upgrade.
 	newProxy := s.controlPlane().lacks([]render.Component{render.Proxy}) != ""
 	for _, object := range objects {
-		_, changed, err := api.apply(ctx, object, true)
+		_, changed, err := api.apply(ctx, object, dryRun)
+		if newProxy && isProxy(object) {
+			changed = err == nil
+		}
 		switch {
 		case isRefusal(err):
 			refused = append(refused, apiError(nameOf(object), err).Error())
 		// An earlier object of the manifests may create the kind or the namespace.
-		case changed, errors.Is(err, errUnknownKind), apierrors.IsNotFound(err), err == nil && newProxy && isProxy(object):
+		case changed || lacksKindOrNamespace(err):
 			plan.Manifests = append(plan.Manifests, nameOf(object))
 		case err != nil:
 			return refused, apiError(nameOf(object), err)

@@ -13,8 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// rollout decides whether all machines run a released component. It also checks the components of earlier steps, because a machine may
-// have joined since.
+// rollout returns what the machines still need until all run the new version of the component last. The outcome is empty when they do.
+// It also checks the components of earlier steps, because a machine may have joined since.
 func (in Input) rollout(last render.Component) Outcome {
 	members, missing := membersAmong(in.Machines, in.Cluster.Spec.KubernetesVersion)
 	if !missing.done() {
@@ -53,7 +53,8 @@ func firstOf(members []Machine, check func(Machine) Outcome) Outcome {
 	return Outcome{}
 }
 
-// needs is like lacks, but also waits for a change. A machine keeps the last version of a component that has never started.
+// needs describes what a machine still has to get, or returns "". Unlike lacks, it includes an unfinished change of the configuration:
+// if a new component has never started, the status still shows its previous version.
 func (m Machine) needs(components []render.Component) string {
 	if m.Target.Components == nil {
 		return "a configuration that can be rendered"

@@ -22,7 +22,8 @@ const (
 // step is a part of an upgrade.
 type step struct {
 	name string
-	// component is the one that the step releases, if any.
+	// component is the one that the step releases, if any. To release a component is to write its new version into the cluster's status.
+	// The machines then get that version as a change of their configuration.
 	component render.Component
 	// action describes the step. It has a placeholder for the version.
 	action string
@@ -102,13 +103,17 @@ func blockedBy(blocker *v1alpha1.Blocker) Outcome {
 	return waiting(blocker.Reason, "", "%s", blocker.Message)
 }
 
-// IsNew reports whether the progress in the status belongs to an earlier upgrade.
+// IsNew reports whether the upgrade to the version of the spec must begin, because the status has no usable progress for it.
 func IsNew(cluster *v1alpha1.TalosCluster) bool {
 	p := cluster.Status.Upgrade.Kubernetes
-	if p == nil || p.Version != cluster.Spec.KubernetesVersion || p.Phase == v1alpha1.UpgradeComplete || stepIndex(p.Step) < 0 {
+	if p == nil || p.Version != cluster.Spec.KubernetesVersion {
 		return true
 	}
-	// The release is lost if a user has gone back and forward again since the last reconcile.
+	unknownStep := stepIndex(p.Step) < 0
+	if p.Phase == v1alpha1.UpgradeComplete || unknownStep {
+		return true
+	}
+	// The status loses the released version if a user has changed the spec back and forth since the last reconcile.
 	released := steps()[stepIndex(p.Step)].component
 	return released != "" && *released.In(cluster.Status.Upgrade.Components) != p.Version
 }

@@ -558,7 +558,7 @@ func TestAcceptedDriftNeverDowngradesAPIServer(t *testing.T) {
 	})
 }
 
-// The right to reboot must not include the right to resume an upgrade.
+// The permission to reboot must not include the permission to resume an upgrade.
 //
 // Req: L-01
 func TestPausedUpgradeOffersNoReboot(t *testing.T) {

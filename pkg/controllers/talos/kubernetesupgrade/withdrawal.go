@@ -13,13 +13,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// withdrawn reports whether all components have the target version before any step: a user has gone back to the previous version.
+// withdrawn reports whether a user has cancelled an upgrade, by setting spec.kubernetesVersion back to the previous version. Then all
+// components have the version of the spec before the first step.
 func withdrawn(cluster *v1alpha1.TalosCluster) bool {
 	return render.VersionsOf(cluster) == render.VersionsOf(render.AfterUpgrade(cluster, cluster.Spec.KubernetesVersion))
 }
 
-// confirmWithdrawal ends a withdrawn upgrade whose machines all run the previous version. It skips the manifests, which can restart the
-// network plugin. But the previous version may be that of an unfinished upgrade. Then kube-proxy is still old, and all steps run.
+// confirmWithdrawal completes a cancelled upgrade when all machines run the previous version again. It skips the remaining steps, because
+// applying the manifests can restart the network plugin.
+//
+// If kube-proxy has another version, an earlier upgrade was not finished either. Then the outcome is empty, which lets all steps run.
 func (s *subject) confirmWithdrawal(ctx context.Context) Outcome {
 	wanted, enabled := s.controlPlane().Target.Components[render.Proxy]
 	if !enabled {

@@ -29,8 +29,10 @@ type workloadState struct {
 // isSystemWorkload reports whether an upgrade waits for the pods of an object, such as kube-proxy, CoreDNS and the network plugin.
 func isSystemWorkload(object *unstructured.Unstructured) bool {
 	kind := object.GroupVersionKind()
-	return object.GetNamespace() == metav1.NamespaceSystem && kind.Group == appsv1.GroupName &&
-		(kind.Kind == "DaemonSet" || kind.Kind == "Deployment")
+	if object.GetNamespace() != metav1.NamespaceSystem || kind.Group != appsv1.GroupName {
+		return false
+	}
+	return kind.Kind == "DaemonSet" || kind.Kind == "Deployment"
 }
 
 // inspect returns the state of DaemonSets and Deployments.

@@ -16,18 +16,19 @@ import (
 
 // adopt accepts a machine that already runs in its cluster, because its object was restored without the status. The machine must have a
 // certificate of the cluster's bundle and the approved UUID. It gets no configuration; differences are reported as drift. adopt returns nil
-// if there is no such machine.
+// if there is no such machine. reason is why the connection in maintenance mode has failed.
 func (c *Controller) adopt(ctx context.Context, a attempt, reason string) *attemptResult {
 	otherFailure := reason != v1alpha1.ReasonNotInMaintenance && reason != v1alpha1.ReasonUnreachable
 	if otherFailure || perhapsSent(a.machine) {
 		return nil
 	}
 	for _, addr := range addresses.Of(a.machine) {
-		// Do not try this address again.
+		// The attempt has just found this address unreachable.
 		if reason == v1alpha1.ReasonUnreachable && addr.String() == a.intent.Endpoint {
 			continue
 		}
-		// The status has lost the boot medium. The running installer shows it, so the default installer causes no drift.
+		// The restored status lacks the boot medium, so derive it from the machine's installer image. Otherwise the server would render the
+		// default installer, and report a drift.
 		installer, isMember := c.runningInstaller(ctx, a, addr)
 		a.intent.AppliedAt = new(metav1.NewTime(c.Clock.Now()))
 		if !isMember || a.render(render.MediumOfInstaller(installer)) != nil {

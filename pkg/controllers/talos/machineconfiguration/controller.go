@@ -88,7 +88,8 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	if after == nil {
 		return
 	}
-	unchanged := before != nil && before.UID == after.UID &&
+	sameObject := before != nil && before.UID == after.UID
+	unchanged := sameObject &&
 		equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
 		equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) &&
 		equality.Semantic.DeepEqual(before.Status.Hardware, after.Status.Hardware) &&
@@ -103,7 +104,8 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	if after == nil {
 		return
 	}
-	unchanged := before != nil && before.UID == after.UID &&
+	sameObject := before != nil && before.UID == after.UID
+	unchanged := sameObject &&
 		equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
 		equality.Semantic.DeepEqual(before.Status.UnverifiedChange, after.Status.UnverifiedChange)
 	if unchanged {

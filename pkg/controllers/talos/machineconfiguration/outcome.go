@@ -30,8 +30,12 @@ const (
 	warning = corev1.EventTypeWarning
 )
 
-// outcomes is the state machine after the approval. Approved: the server tries again. Failed: a user must act. Configuring: from the record
-// until the result is known. Installing: the machine has its configuration.
+// outcomes returns the outcome for each reason with which an attempt to configure a machine can end. The phases mean:
+//
+//   - Approved: the server tries again.
+//   - Failed: a user must act.
+//   - Configuring: the configuration may have been sent, and the result is not known yet.
+//   - Installing: the machine has its configuration.
 func outcomes() map[string]attemptOutcome {
 	retryNever := work.Again{}
 	retryPoll := work.After(pollInterval) // No informer reports the change.

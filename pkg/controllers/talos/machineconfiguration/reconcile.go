@@ -27,7 +27,8 @@ func configurable(machine *v1alpha1.TalosMachine) bool {
 
 // perhapsSent reports whether an attempt has no recorded result: the process or the connection ended.
 func perhapsSent(machine *v1alpha1.TalosMachine) bool {
-	return machine.Status.Configuration != nil && machine.Status.Configuration.IntendedAt != nil && !v1alpha1.IsConfigured(machine)
+	intended := machine.Status.Configuration != nil && machine.Status.Configuration.IntendedAt != nil
+	return intended && !v1alpha1.IsConfigured(machine)
 }
 
 // attemptProblem is a reason with its message, without secrets.
@@ -85,7 +86,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 			"spec.paused is true in TalosCluster %s, so the server does not configure the machine", cluster.Name)
 	}
 
-	// Check this first, whatever changed in the bundle or the spec.
+	// An earlier attempt may have succeeded. Check that first, because a later problem with the bundle or the spec must not hide it.
 	if perhapsSent(machine) && c.hasLeftMaintenance(ctx, machine.Status.Configuration.Endpoint) {
 		now := metav1.NewTime(c.Clock.Now())
 		configuration := machine.Status.Configuration.DeepCopy()
@@ -171,8 +172,8 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	return c.send(ctx, attempt)
 }
 
-// waitsForChange reports whether a machine would get a change with which another machine has not been healthy. A dead control plane must
-// be replaceable, so one control plane may have that change, unless it was rolled back.
+// waitsForChange reports whether a new machine must wait, because the cluster has a change that is not known to be harmless yet.
+// A dead control plane must be replaceable, so one control plane may get that change, unless it was rolled back.
 func (c *Controller) waitsForChange(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) bool {
 	change := cluster.Status.UnverifiedChange
 	switch {
@@ -181,8 +182,10 @@ func (c *Controller) waitsForChange(cluster *v1alpha1.TalosCluster, machine *v1a
 	case change.RolledBack || machine.Spec.Role != v1alpha1.RoleControlPlane:
 		return true
 	}
+	// Wait if another control plane has the change, or will get it first.
 	return slices.ContainsFunc(machines.Of(work.Key(cluster), c.Machines), func(other *v1alpha1.TalosMachine) bool {
-		if other.Name == machine.Name || other.Spec.Role != v1alpha1.RoleControlPlane || !machines.Approved(other) {
+		approvedControlPlane := other.Spec.Role == v1alpha1.RoleControlPlane && machines.Approved(other)
+		if other.Name == machine.Name || !approvedControlPlane {
 			return false
 		}
 		if !v1alpha1.IsConfigured(other) {
@@ -206,8 +209,10 @@ func approvedBefore(a, b *v1alpha1.TalosMachine) bool {
 	first := a.Status.Approval
 	second := b.Status.Approval
 	switch {
+	case first == nil && second == nil:
+		return a.Name < b.Name
 	case first == nil || second == nil:
-		return first != nil || (second == nil && a.Name < b.Name)
+		return first != nil
 	case first.ApprovedAt.Equal(&second.ApprovedAt):
 		return a.Name < b.Name
 	}
@@ -235,7 +240,11 @@ func (c *Controller) hasLeftMaintenance(ctx context.Context, endpoint string) bo
 func refusedBefore(machine *v1alpha1.TalosMachine, intent v1alpha1.MachineConfiguration) (string, bool) {
 	refused := v1alpha1.FindBlocker(machine.Status.Blockers, v1alpha1.ReasonRefused)
 	last := machine.Status.Configuration
-	if refused == nil || last == nil || last.RefusedAt == nil || last.Hash != intent.Hash || last.Endpoint != intent.Endpoint {
+	if refused == nil || last == nil {
+		return "", false
+	}
+	sameAttempt := last.Hash == intent.Hash && last.Endpoint == intent.Endpoint
+	if last.RefusedAt == nil || !sameAttempt {
 		return "", false
 	}
 	if approval := machine.Status.Approval; approval != nil && approval.ApprovedAt.After(last.RefusedAt.Time) {

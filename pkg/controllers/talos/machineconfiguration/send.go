@@ -21,7 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// attempt is one configuration of one machine.
+// attempt is one try to send a machine its first configuration.
 type attempt struct {
 	machine *v1alpha1.TalosMachine
 	cluster *v1alpha1.TalosCluster
@@ -34,7 +34,8 @@ type attempt struct {
 	intent v1alpha1.MachineConfiguration
 }
 
-// render computes the configuration for a boot medium. The medium's version does not limit a machine that already has its configuration.
+// render computes the configuration for a boot medium, which selects the installer image. It passes AppliedAt on, because the Talos version
+// of the medium restricts only a machine that is not installed yet.
 func (a *attempt) render(medium *v1alpha1.BootMedium) (err error) {
 	in := a.input.WithMedium(medium)
 	in.Machine.Status.Configuration.AppliedAt = a.intent.AppliedAt
@@ -55,12 +56,12 @@ func (c *Controller) send(ctx context.Context, a attempt) (attemptResult, error)
 	}
 	defer session.Close()
 
-	// The resourceVersion of the machine does not protect these.
+	// Check the pause again. The write in intend detects only changes of the machine, not those of its cluster.
 	if cluster := c.Clusters.Get(a.cluster.Namespace, a.cluster.Name); cluster != nil && cluster.Spec.Paused {
 		return a.result(v1alpha1.ReasonPaused,
 			fmt.Sprintf("spec.paused is true in TalosCluster %s, so the server does not configure the machine", cluster.Name)), nil
 	}
-	// From here on the machine may have the configuration, unless it denies it.
+	// An earlier attempt without a result may have configured the machine.
 	uncertain := perhapsSent(a.machine)
 	a.intent.Fingerprint = session.Fingerprint()
 	recorded, err := c.intend(ctx, a)
@@ -94,8 +95,8 @@ func (c *Controller) send(ctx context.Context, a attempt) (attemptResult, error)
 func (c *Controller) connect(ctx context.Context, a *attempt) (maintenance.Client, *attemptResult) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	// While the result of an earlier attempt is unknown, no answer changes nothing.
-	unasked := func(reason, message string) *attemptResult {
+	// If the result of an earlier attempt is unknown, it stays unknown unless the machine itself shows a problem.
+	notSent := func(reason, message string) *attemptResult {
 		if perhapsSent(a.machine) && !reportedByMachine(reason) {
 			reason = v1alpha1.ReasonOutcomeUnknown
 			message = fmt.Sprintf(
@@ -107,11 +108,11 @@ func (c *Controller) connect(ctx context.Context, a *attempt) (maintenance.Clien
 
 	session, err := c.Dial(ctx, a.target)
 	if err != nil {
-		return nil, unasked(askReason(nodeerror.ClassOf(err)), machines.Explain(err, a.bundle))
+		return nil, notSent(askReason(nodeerror.ClassOf(err)), machines.Explain(err, a.bundle))
 	}
 	stop := func(reason, message string) (maintenance.Client, *attemptResult) {
 		session.Close()
-		return nil, unasked(reason, message)
+		return nil, notSent(reason, message)
 	}
 
 	hardware, err := session.Identity(ctx)
@@ -138,13 +139,15 @@ func (a *attempt) followMedium(read maintenance.Hardware) *attemptProblem {
 	if err == nil {
 		err = a.render(&medium)
 	}
-	unseen := ptr.Deref(a.machine.Status.Approval, v1alpha1.MachineApproval{}).BootMedium == nil
+	approvedWithoutMedium := ptr.Deref(a.machine.Status.Approval, v1alpha1.MachineApproval{}).BootMedium == nil
+	mediumSelectsInstaller := installs && !fit.Declared
+	unapprovedSchematic := approvedWithoutMedium && render.IsCustomized(medium)
 	switch {
 	case err != nil:
 		return &attemptProblem{v1alpha1.ReasonRenderFailed, err.Error()}
 	case fit.Blocker != "":
 		return &attemptProblem{v1alpha1.ReasonNoFittingInstaller, fit.Blocker}
-	case unseen && installs && !fit.Declared && render.IsCustomized(medium):
+	case mediumSelectsInstaller && unapprovedSchematic:
 		return &attemptProblem{v1alpha1.ReasonBootMediumChanged, "the machine was approved before it reported its schematic " +
 			medium.Schematic + ". Approve it again when discovery has found it, or name the installer in spec.installImage or a patch"}
 	}
@@ -159,9 +162,10 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosMach
 	desired.Status.Configuration = a.intent.DeepCopy()
 	desired.Status.Configuration.IntendedAt = &now
 	desired.Status.Phase = v1alpha1.MachineConfiguring
-	// The Node may already have these taints when package taloscluster first sees it. After a wipe, that package follows the old Node.
-	followed := meta.FindStatusCondition(desired.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
-	if desired.Spec.Role == v1alpha1.RoleWorker && !followed {
+	// The kubelet creates the Node with the taints of this configuration, so record that the server owns them. For a wiped machine,
+	// package taloscluster already tracks the taints of its existing Node.
+	tracked := meta.FindStatusCondition(desired.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
+	if desired.Spec.Role == v1alpha1.RoleWorker && !tracked {
 		desired.Status.ManagedTaints = machines.TaintsOfNewNode(desired)
 	}
 	recorded, err := c.Client.TalosV1alpha1().TalosMachines(desired.Namespace).

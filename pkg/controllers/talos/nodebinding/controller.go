@@ -49,7 +49,7 @@ type Options struct {
 	Clock       clock.WithTicker
 }
 
-// Controller binds Controllers to Nodes.
+// Controller binds the objects of the kind Controller, which describe the computers of a plant, to Nodes.
 type Controller struct {
 	Options
 
@@ -78,26 +78,28 @@ func (c *Controller) Run(ctx context.Context) error {
 var everything types.NamespacedName
 
 func (c *Controller) objectChanged(before, after metav1.Object) {
-	if before == nil || after == nil || concerns(before, after) {
+	isUpdate := before != nil && after != nil
+	if !isUpdate || concerns(before, after) {
 		c.queue.AddAfter(everything, batchWindow)
 	}
 }
 
 // concerns reports whether an update can change a binding. Heartbeats cannot.
 func concerns(before, after metav1.Object) bool {
+	if before.GetUID() != after.GetUID() {
+		return true
+	}
 	switch current := after.(type) {
 	case *corev1.Node:
-		old, ok := before.(*corev1.Node)
-		return !ok || old.UID != current.UID || old.Status.NodeInfo.SystemUUID != current.Status.NodeInfo.SystemUUID ||
-			readyStatus(old) != readyStatus(current)
+		old := before.(*corev1.Node)
+		return old.Status.NodeInfo.SystemUUID != current.Status.NodeInfo.SystemUUID || readyStatus(old) != readyStatus(current)
 	case *v1alpha1.TalosMachine:
-		old, ok := before.(*v1alpha1.TalosMachine)
-		return !ok || old.UID != current.UID || bindable(old) != bindable(current) ||
-			machines.Approved(old) != machines.Approved(current) ||
-			old.Status.NodeName != current.Status.NodeName
+		old := before.(*v1alpha1.TalosMachine)
+		stateChanged := bindable(old) != bindable(current) || machines.Approved(old) != machines.Approved(current)
+		return stateChanged || old.Status.NodeName != current.Status.NodeName
 	case *physicalv1alpha1.Controller:
-		old, ok := before.(*physicalv1alpha1.Controller)
-		if !ok || old.UID != current.UID || old.Generation != current.Generation || !equality.Semantic.DeepEqual(old.Spec, current.Spec) {
+		old := before.(*physicalv1alpha1.Controller)
+		if old.Generation != current.Generation || !equality.Semantic.DeepEqual(old.Spec, current.Spec) {
 			return true
 		}
 		// A user may have changed the status that this controller wrote.

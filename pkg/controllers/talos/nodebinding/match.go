@@ -14,7 +14,7 @@ import (
 type bindings struct {
 	nodes    map[string]*corev1.Node
 	machines map[types.NamespacedName]*v1alpha1.TalosMachine
-	// nodeNames has the names of the Nodes with the UUID of a machine, sorted. Several Nodes bind to none.
+	// nodeNames has the names of the Nodes with the UUID of a machine, sorted. A machine with several Nodes is bound to none of them.
 	nodeNames map[types.NamespacedName][]string
 }
 
@@ -37,7 +37,11 @@ func bindable(machine *v1alpha1.TalosMachine) bool {
 // node returns the name of a machine's Node, or "" if it has none or several.
 func (b bindings) node(machine *v1alpha1.TalosMachine) string {
 	names := b.nodeNames[work.Key(machine)]
-	if len(names) == 1 && (bindable(machine) || machine.Status.NodeName == names[0]) {
+	if len(names) != 1 {
+		return ""
+	}
+	// A machine keeps its Node after its approval is withdrawn.
+	if bindable(machine) || machine.Status.NodeName == names[0] {
 		return names[0]
 	}
 	return ""

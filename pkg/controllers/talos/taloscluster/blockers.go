@@ -11,6 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// A blocker is a reason why an operation on a machine, such as a reboot, must wait. Users see blockers in status.operation. They can
+// override some by giving consent. The others are final. "The server" is fieldplane's server, which may run on the machine itself.
+
 // maxInMessage is the number of blockers in the message of an operation.
 const maxInMessage = 5
 
@@ -19,7 +22,8 @@ func requestFailed(message string) v1alpha1.Blocker {
 	return newBlocker(v1alpha1.ReasonRequestFailed, nil, message)
 }
 
-// assess returns whether an operation may disturb its machine now. It applies until the last check of the Units.
+// assess returns the blockers and warnings of an operation, without those that a user has accepted. The plan repeats it until the operation
+// stops its machine.
 func (s *observedState) assess(m *member, op *v1alpha1.MachineOperation) v1alpha1.Assessment {
 	assessment := s.effectsOf(m, op.Type)
 	assessment.Blockers = slices.Concat(s.clusterBlockers(m, op), assessment.Blockers)
@@ -91,7 +95,7 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 	switch {
 	case kind == v1alpha1.OperationReset && !m.answers():
 		add(v1alpha1.ReasonUnreachable, "the machine does not answer. If it is gone for good: "+s.command("machine replace "+m.title()))
-	case kind == v1alpha1.OperationReset:
+	case kind == v1alpha1.OperationReset: // The remaining cases are for a replacement, whose machine must be off.
 	case m.answers():
 		add(v1alpha1.ReasonOperationUnsafe, "the machine still answers. Erase it first: "+s.command("machine erase "+m.title()))
 	case m.nodeProblem != "":

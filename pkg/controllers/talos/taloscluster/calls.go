@@ -16,6 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
+// The plan of a reconcile sends nothing itself. It lists calls, which the controller runs in the background after it has stored the plan.
+// The controller keeps their results in memory, and gives them to the next plan.
+
 const (
 	// callTimeout bounds one call, which may pull and run an installer.
 	callTimeout = 20 * time.Minute
@@ -62,16 +65,16 @@ type call struct {
 	// inputs identifies what the call depends on. If they change, it is repeated without a pause.
 	inputs string
 
-	// The arguments of some kinds.
+	// Each of the following arguments is for one kind of call.
 
-	onTrial  bool
-	mark     nodeMark
-	pods     []*corev1.Pod
-	units    []types.NamespacedName
-	peer     *member
-	memberID uint64
-	taints   []corev1.Taint
-	// previousKeys are the keys of taints that the server owned before the call.
+	onTrial  bool                   // callApply: the machine rolls back unless the server confirms the change
+	mark     nodeMark               // callMark
+	pods     []*corev1.Pod          // callEvict
+	units    []types.NamespacedName // callHold
+	peer     *member                // callRemoveMember: the control plane that gets the request
+	memberID uint64                 // callRemoveMember
+	taints   []corev1.Taint         // callTaint
+	// previousKeys are the keys of taints that the server owned before a callTaint.
 	previousKeys []string
 }
 
@@ -88,12 +91,14 @@ type result struct {
 	failure string
 	class   nodeerror.Class
 
-	// The answers of some kinds.
+	// Each of the following fields is set by only one kind of call.
 
+	// effect and needsReboot describe a prepared change.
 	effect      effect.Effect
 	needsReboot bool
 	// reason is that of the blocker of a change that cannot be prepared.
 	reason string
+	// bootID is the boot in which a new Talos was installed.
 	bootID string
 	// refusals has why Kubernetes has not evicted a pod.
 	refusals map[types.NamespacedName]string
@@ -107,11 +112,11 @@ type result struct {
 
 func (r result) ended() bool { return !r.endedAt.IsZero() }
 
-// memory is what the controller keeps of a cluster between reconciles. A new leader does without it.
+// memory is what the controller keeps of a cluster between reconciles. It is lost at a restart: the stored status is enough to continue.
 type memory struct {
 	// last is the previous observation. Only reconciles use it.
 	last *observedState
-	// preparations has an item for each machine that prepares a change.
+	// preparations is a semaphore that limits the machines that prepare a change at the same time.
 	preparations chan struct{}
 
 	mu    sync.Mutex

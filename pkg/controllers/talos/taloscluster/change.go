@@ -27,14 +27,17 @@ type change struct {
 	needsReboot bool
 }
 
-// mayBeLive reports whether nothing blocks a change, and it is not known to need a reboot.
-func (c change) mayBeLive() bool { return c.needed && c.blocker == nil && !c.needsReboot }
+// withoutReboot reports whether a change is needed, and is not known to need a reboot.
+func (c change) withoutReboot() bool { return c.needed && !c.needsReboot }
+
+// mayBeLive reports whether nothing blocks a change, and it may turn out to be live: the machine takes a live change without a reboot.
+func (c change) mayBeLive() bool { return c.withoutReboot() && c.blocker == nil }
 
 // isLive reports whether a change can be sent without a reboot.
 func (c change) isLive() bool { return c.mayBeLive() && c.prepared }
 
 // needsNoUser reports whether the machine will get a change by itself.
-func (c change) needsNoUser() bool { return c.needed && !c.needsUser && !c.needsReboot }
+func (c change) needsNoUser() bool { return c.withoutReboot() && !c.needsUser }
 
 // changeCheck is a condition for sending a configuration. check returns why it is not met, or "".
 type changeCheck struct {
@@ -46,18 +49,18 @@ type changeCheck struct {
 // changeChecks returns the conditions in their order.
 func changeChecks() []changeCheck {
 	return []changeCheck{
-		{v1alpha1.ReasonRenderFailed, true, isRendered},
-		{v1alpha1.ReasonRolledBack, true, hasNoRollback},
-		{v1alpha1.ReasonUpdating, false, hasNoTrial},
-		{v1alpha1.ReasonBundleRotated, true, hasCurrentBundle},
-		{v1alpha1.ReasonUnreachable, false, isAnswering},
-		{v1alpha1.ReasonDriftNotAccepted, true, hasNoOpenDrift},
-		{v1alpha1.ReasonEndpointInvalid, true, isAtEndpoint},
-		{v1alpha1.ReasonMachineBusy, false, showsConfiguration},
-		{v1alpha1.ReasonNoControlPlane, true, ownsItsKeys},
-		{v1alpha1.ReasonChangeRefused, true, keepsNetworks},
-		{v1alpha1.ReasonChangeRefused, true, keepsServicesOpen},
-		{v1alpha1.ReasonWaitingForUpgrade, true, mayGetVersions},
+		{reason: v1alpha1.ReasonRenderFailed, check: isRendered, needsUser: true},
+		{reason: v1alpha1.ReasonRolledBack, check: hasNoRollback, needsUser: true},
+		{reason: v1alpha1.ReasonUpdating, check: hasNoTrial},
+		{reason: v1alpha1.ReasonBundleRotated, check: hasCurrentBundle, needsUser: true},
+		{reason: v1alpha1.ReasonUnreachable, check: isAnswering},
+		{reason: v1alpha1.ReasonDriftNotAccepted, check: hasNoOpenDrift, needsUser: true},
+		{reason: v1alpha1.ReasonEndpointInvalid, check: isAtEndpoint, needsUser: true},
+		{reason: v1alpha1.ReasonMachineBusy, check: showsConfiguration},
+		{reason: v1alpha1.ReasonNoControlPlane, check: ownsItsKeys, needsUser: true},
+		{reason: v1alpha1.ReasonChangeRefused, check: keepsNetworks, needsUser: true},
+		{reason: v1alpha1.ReasonChangeRefused, check: keepsServicesOpen, needsUser: true},
+		{reason: v1alpha1.ReasonWaitingForUpgrade, check: mayGetVersions, needsUser: true},
 	}
 }
 
@@ -83,7 +86,8 @@ func showsConfiguration(_ *observedState, m *member) string {
 	return unless(m.running.hash != "", "the change waits until the server can read the configuration (stage %s)", m.stage())
 }
 
-// ownsItsKeys keeps the keys of a control plane from a compromised worker, which has a certificate and can report any UUID.
+// ownsItsKeys lets only a machine that already has the keys of a control plane get a configuration with them. A compromised worker has a
+// certificate of the cluster too, and can report any UUID.
 func ownsItsKeys(_ *observedState, m *member) string {
 	return unless(!m.controlPlane() || m.running.hasKeys,
 		"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
@@ -108,7 +112,7 @@ func unless(met bool, format string, args ...any) string {
 	return fmt.Sprintf(format, args...)
 }
 
-// recordConfiguration stores what the running configuration shows.
+// recordConfiguration updates the status of a machine from the configuration that it runs.
 func (d *decision) recordConfiguration(m *member) {
 	status := &m.Status
 	d.recordComponents(m)
@@ -120,7 +124,7 @@ func (d *decision) recordConfiguration(m *member) {
 		status.ConfigHash = m.running.hash
 	}
 	d.recordBundle(m)
-	// The sources of a configuration are known only if they give it now.
+	// SourceHash identifies the specs and Secrets from which ConfigHash was rendered. They are known only if the current ones render it.
 	switch {
 	case m.desired.hash != "" && status.ConfigHash == m.desired.hash:
 		status.SourceHash = m.desired.sourceHash
@@ -162,6 +166,7 @@ func (d *decision) findChange(m *member) {
 	}
 }
 
+// prepareChange runs the checks of a change. If all pass, it requests a dry run, which shows whether the change needs a reboot.
 func (d *decision) prepareChange(m *member) {
 	for _, condition := range changeChecks() {
 		if message := condition.check(d.observedState, m); message != "" {
@@ -191,7 +196,7 @@ func (d *decision) explainReboot(m *member) string {
 	return notice.Cut(cause, maxCause) + ". To reboot: " + d.command("machine reboot "+m.title())
 }
 
-// describe names the paths that give a change its class. It has no values.
+// describe names the fields of a change that have its strongest effect, such as a reboot. It shows no values.
 func (s *observedState) describe(found effect.Effect) string {
 	decisive := xslices.Filter(found.Changes, func(part effect.Change) bool { return part.Class == found.Class })
 	texts := xslices.Map(decisive, effect.Change.String)

@@ -549,7 +549,7 @@ func TestSlowPullDoesNotStopTheObservation(t *testing.T) {
 	})
 }
 
-// omni#1095
+// A new version of the server that renders differently changes no machine until a user edits it (omni#1095).
 //
 // Req: L-09
 func TestNewRenderingAloneSendsNothing(t *testing.T) {

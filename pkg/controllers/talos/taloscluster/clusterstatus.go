@@ -15,7 +15,9 @@ import (
 // bootstrapEtcd repeats the step of the bootstrap until the cluster has an etcd. It runs again at once if a machine changes.
 func (d *decision) bootstrapEtcd() {
 	reported := meta.IsStatusConditionTrue(d.cluster.Status.Conditions, v1alpha1.ConditionBootstrapped)
-	if !d.exists || d.cluster.DeletionTimestamp != nil || (d.bootstrapped() && reported) {
+	deleted := !d.exists || d.cluster.DeletionTimestamp != nil
+	done := d.bootstrapped() && reported
+	if deleted || done {
 		return
 	}
 	inputs := []string{fmt.Sprint(d.cluster.UID, d.cluster.Spec.Paused, d.bundleHash, d.failureOfControlPlanes() != "")}
@@ -34,7 +36,7 @@ func (s *observedState) failureOfControlPlanes() string {
 	return "On control plane " + failed.title() + ", " + failed.failures()
 }
 
-// reportRotation reports a new bundle that not all machines have.
+// reportRotation adds an Event if the cluster's secrets bundle was replaced, and some machines still have other secrets.
 func (d *decision) reportRotation() {
 	if d.bundle == nil || d.bundleHash == d.cluster.Status.BundleHash {
 		return

@@ -12,6 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// The components of Kubernetes are the API server, the controller manager, the scheduler, kube-proxy and the kubelet. A machine has a new
+// configuration some time before they restart. So this file finds the versions that really run, and an upgrade waits for those.
+
 // lastComponents returns the versions that the machine was last seen to run.
 func (m *member) lastComponents() v1alpha1.KubernetesComponents {
 	return ptr.Deref(m.Status.Components, v1alpha1.KubernetesComponents{})
@@ -23,7 +26,9 @@ func (s *observedState) runsKubelet(m *member, version string) bool {
 	isFirst := m.lastComponents().Kubelet == "" && !render.Upgrading(s.cluster)
 	// The tag of the image may have a suffix, such as -fat.
 	reported := m.nodeReady() && strings.HasPrefix(version+"-", m.node.Status.NodeInfo.KubeletVersion+"-")
-	return m.reportsReady() && (isFirst || reported || !s.bootstrapped())
+	needsNoProof := isFirst || !s.bootstrapped()
+	confirmed := reported || needsNoProof
+	return m.reportsReady() && confirmed
 }
 
 // runningImage returns the image of a static pod that is ready, or "". Talos is ready and shows no pod at all if it cannot ask its
@@ -35,7 +40,10 @@ func (m *member) runningImage(component render.Component) string {
 		return m.reported.ControlPlaneImages[program]
 	}
 	pod := m.mirrorPods[program]
-	if pod == nil || !m.nodeReady() || !isReady(pod) || len(pod.Spec.Containers) == 0 {
+	if pod == nil || len(pod.Spec.Containers) == 0 {
+		return ""
+	}
+	if !m.nodeReady() || !isReady(pod) {
 		return ""
 	}
 	return pod.Spec.Containers[0].Image
@@ -46,7 +54,7 @@ func (s *observedState) runningVersion(m *member, component render.Component) st
 	configured := m.running.summary.Version(component)
 	image := m.runningImage(component)
 	switch {
-	// The configuration only decides the manifest of kube-proxy.
+	// Talos does not run kube-proxy, but only renders its manifest. So the configured version counts.
 	case component == render.Proxy:
 		return configured
 	case component == render.Kubelet && s.runsKubelet(m, configured):
@@ -86,7 +94,8 @@ func (s *observedState) awaitedComponent(m *member) string {
 		configured := m.running.summary.Version(component)
 		last := *component.In(&seen)
 		notNeeded := last == "" && !render.Upgrading(s.cluster)
-		if configured == "" || last == configured || notNeeded {
+		differs := configured != "" && last != configured
+		if !differs || notNeeded {
 			continue
 		}
 		message := fmt.Sprintf("the machine has the configuration, but %s %s does not run yet", component, configured)
@@ -98,12 +107,16 @@ func (s *observedState) awaitedComponent(m *member) string {
 	return ""
 }
 
+// knownToDiffer reports whether two values differ. An empty value is unknown.
+func knownToDiffer(a, b string) bool {
+	bothKnown := a != "" && b != ""
+	return bothKnown && a != b
+}
+
 // whyNoOtherVersions returns why the machine may not get other versions of Kubernetes now. It is "" if the change has none.
 func (s *observedState) whyNoOtherVersions(m *member) string {
 	changes := func(component render.Component) bool {
-		from := m.running.summary.Version(component)
-		to := m.desired.summary.Version(component)
-		return from != "" && to != "" && from != to
+		return knownToDiffer(m.running.summary.Version(component), m.desired.summary.Version(component))
 	}
 	ran := m.lastComponents().APIServer
 	switch {

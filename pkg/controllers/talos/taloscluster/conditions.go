@@ -1,6 +1,8 @@
 package taloscluster
 
 import (
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -37,7 +39,8 @@ func (d *decision) writeCondition(conditions *[]metav1.Condition, generation int
 
 // eventTypeOf returns the type of the Event for a new reason, or "" for none. previous may be nil.
 func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) string {
-	if kind != v1alpha1.ConditionReady && kind != v1alpha1.ConditionUpToDate && kind != v1alpha1.ConditionDrifted {
+	withEvents := []string{v1alpha1.ConditionReady, v1alpha1.ConditionUpToDate, v1alpha1.ConditionDrifted}
+	if !slices.Contains(withEvents, kind) {
 		return ""
 	}
 	switch reason {
@@ -48,7 +51,7 @@ func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) str
 		return corev1.EventTypeNormal
 	case v1alpha1.ReasonUnreachable, v1alpha1.ReasonNodeError, v1alpha1.ReasonNotReady:
 		if kind != v1alpha1.ConditionReady || m.stored.Status.Phase != v1alpha1.MachineRunning {
-			return "" // Ready has the Event. During an installation, the problem is expected.
+			return "" // Only the condition Ready causes this Event, and not during an installation, where the problem is expected.
 		}
 		return corev1.EventTypeWarning
 	case v1alpha1.ReasonReady, v1alpha1.ReasonUpdating, v1alpha1.ReasonRebootRequired, v1alpha1.ReasonRenderingChanged:

@@ -43,11 +43,12 @@ const (
 	workers = 8
 	// reconcileTimeout bounds one reconcile. Its calls may last longer.
 	reconcileTimeout = 5 * time.Minute
-	// activeInterval, waitingInterval and restInterval are the times until the next reconcile: while something happens, at most while
-	// something waits, and otherwise. The server may get its Secrets, but not watch them.
-	activeInterval  = 2 * time.Second
+	// activeInterval is the time until the next reconcile while a machine changes.
+	activeInterval = 2 * time.Second
+	// waitingInterval is the longest such time while an operation waits, or a machine is not ready.
 	waitingInterval = 15 * time.Second
-	restInterval    = 30 * time.Second
+	// restInterval applies otherwise. The server must poll, because it has no permission to watch its Secrets.
+	restInterval = 30 * time.Second
 	// firstRetry is the first delay after an error. The delay grows to waitingInterval.
 	firstRetry = 500 * time.Millisecond
 	// batchWindow collects events of machines without an approval: a sweep may register hundreds of machines.
@@ -72,8 +73,9 @@ type Options struct {
 	Host      kubernetes.Interface
 	HostNodes caches.Nodes
 	Namespace string
-	Plant     evacuation.Plant
-	// OutageChanged is called when Clusters shows another outage of a cluster.
+	// Plant shows which Units need a Node, and holds them.
+	Plant evacuation.Plant
+	// OutageChanged is called when the outage of a cluster changes in the cache. An outage keeps Units from starting during an operation.
 	OutageChanged func(cluster types.NamespacedName)
 	// NewID returns a unique ID for an operation.
 	NewID func() string
@@ -172,7 +174,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	}
 }
 
-// clusterInputs returns the parts of a cluster after whose change there is new work. A new message must not end a delay.
+// clusterInputs returns the fields of a cluster whose change causes a reconcile. Messages are left out, so that they end no backoff.
 func clusterInputs(cluster *v1alpha1.TalosCluster) []any {
 	inputs := []any{cluster.DeletionTimestamp, cluster.Status.Lock, machines.Bootstrapped(cluster)}
 	for _, kind := range []string{v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {
@@ -201,7 +203,7 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	}
 }
 
-// machineInputs returns the parts of a machine after whose change there is new work.
+// machineInputs returns the fields of a machine whose change causes a reconcile.
 func machineInputs(m *v1alpha1.TalosMachine) []any {
 	inputs := []any{m.DeletionTimestamp, m.Status.Phase, m.Status.Approval, m.Status.Configuration, isBackInMaintenance(m)}
 	if op := m.Status.Operation; op != nil {
@@ -212,7 +214,8 @@ func machineInputs(m *v1alpha1.TalosMachine) []any {
 
 // nodeChanged queues the clusters of the machines that may get or lose a Node of the host cluster.
 func (c *Controller) nodeChanged(before, after *corev1.Node) {
-	if before != nil && after != nil && before.Status.NodeInfo.SystemUUID == after.Status.NodeInfo.SystemUUID {
+	isUpdate := before != nil && after != nil
+	if isUpdate && before.Status.NodeInfo.SystemUUID == after.Status.NodeInfo.SystemUUID {
 		return
 	}
 	for _, node := range []*corev1.Node{before, after} {

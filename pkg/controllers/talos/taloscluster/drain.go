@@ -16,6 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// Before a machine reboots or is erased, the server drains its Node. It closes the Node to new pods, waits until the runtimes of Units have
+// moved, and evicts the other pods. A Unit that cannot move is pinned. The server holds it, but only with a user's consent.
+
 const (
 	// drainTime is the usual time of a drain. A longer drain counts as waiting, and does not outlast its maintenance window.
 	drainTime = 5 * time.Minute
@@ -55,17 +58,18 @@ func (d *decision) drain(m *member) {
 	}
 }
 
-// isSuspended reports whether a drain is undone and frees the lock.
+// isSuspended reports whether the server undoes a drain for now, to free the cluster's lock. It does so if the upgrade must pause, if the
+// drain stays blocked, or if another machine needs the lock for its repair.
 func (d *decision) isSuspended(m *member) bool {
 	op := m.operation()
-	lasts := d.stepAge(m) >= drainTime
+	overdue := d.stepAge(m) >= drainTime
 	if blocker := d.cluster.UpgradeBlocker(d.now); blocker != nil && op.Type == v1alpha1.OperationUpgrade {
-		if lasts || blocker.Reason == v1alpha1.ReasonUpgradePaused {
+		if overdue || blocker.Reason == v1alpha1.ReasonUpgradePaused {
 			return true
 		}
 	}
 	if len(op.Blockers) > 0 {
-		return lasts || d.first(d.awaitsRepair) != nil
+		return overdue || d.first(d.awaitsRepair) != nil
 	}
 	return d.stepAge(m) >= stuckTime && d.first(d.lacksOnlyLock) != nil
 }
@@ -73,16 +77,21 @@ func (d *decision) isSuspended(m *member) bool {
 // lacksOnlyLock reports whether the repair of a machine would begin next if a drain freed the lock.
 func (d *decision) lacksOnlyLock(m *member) bool {
 	op := m.operation()
-	isNext := op.In(v1alpha1.StepWaiting) && d.awaitsRepair(m) && d.placeOf(m) < placeOfSuspendedRequest
+	if !op.In(v1alpha1.StepWaiting) || !d.awaitsRepair(m) {
+		return false
+	}
+	isNext := d.positionOf(m) < positionOfSuspendedRequest
 	return isNext && len(d.assess(m, op).Blockers) == 0
 }
 
 // awaitsRepair reports whether a machine is not healthy, and its correction, reboot or removal waits.
 func (d *decision) awaitsRepair(m *member) bool {
 	requested := m.operation().Requested() && m.operation().In(v1alpha1.StepWaiting)
-	return (requested || m.change.isLive()) && d.fault(m) != ""
+	hasRemedy := requested || m.change.isLive()
+	return hasRemedy && d.fault(m) != ""
 }
 
+// finishDrain shows what a drain waits for. When the Node is empty, it begins the reboot or the removal.
 func (d *decision) finishDrain(m *member, pending remainder) {
 	switch {
 	case pending.message != "" && !d.stepLasts(m, drainTime):
@@ -163,15 +172,33 @@ func (d *decision) evictPods(m *member) []string {
 
 // staysInDrain reports whether a drain neither evicts a pod nor waits for it.
 func (d *decision) staysInDrain(m *member, pod *corev1.Pod) bool {
+	switch {
+	case belongsToNode(pod) || hasEnded(pod):
+		return true
+	case slices.Contains(m.usage.Pods, work.Key(pod)):
+		return true // A Unit still needs the pod.
+	case d.isServer(pod) && d.hasOnlyServer(m):
+		return true // Without the server, no program would reboot the machine.
+	case d.isPastDeletion(pod) && !m.nodeReady():
+		return true // No kubelet will confirm the end of the pod.
+	}
+	return hasReturned(m, pod)
+}
+
+// belongsToNode reports whether a pod is static, or that of a DaemonSet.
+func belongsToNode(pod *corev1.Pod) bool {
 	_, static := pod.Annotations[corev1.MirrorPodAnnotationKey]
 	owner := metav1.GetControllerOf(pod)
-	belongsToNode := static || (owner != nil && owner.Kind == "DaemonSet")
-	// No kubelet confirms the end of such a pod.
-	overdue := pod.DeletionTimestamp != nil && !m.nodeReady() && d.now.After(pod.DeletionTimestamp.Time)
-	// Without the server, no program would reboot the machine.
-	isServer := slices.ContainsFunc(d.servers, func(server corev1.Pod) bool { return work.Key(&server) == work.Key(pod) })
-	needed := slices.Contains(m.usage.Pods, work.Key(pod)) || (isServer && d.hasOnlyServer(m))
-	return belongsToNode || hasEnded(pod) || overdue || needed || hasReturned(m, pod)
+	ofDaemonSet := owner != nil && owner.Kind == "DaemonSet"
+	return static || ofDaemonSet
+}
+
+func (s *observedState) isServer(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(s.servers, func(server corev1.Pod) bool { return work.Key(&server) == work.Key(pod) })
+}
+
+func (s *observedState) isPastDeletion(pod *corev1.Pod) bool {
+	return pod.DeletionTimestamp != nil && s.now.After(pod.DeletionTimestamp.Time)
 }
 
 // hasReturned reports whether a pod has come to a machine's Node in spite of its cordon or taint. If it were evicted, its successor would
@@ -182,7 +209,9 @@ func hasReturned(m *member, pod *corev1.Pod) bool {
 		taint = v1alpha1.MaintenanceLabel
 	}
 	tolerates := func(t corev1.Toleration) bool {
-		return (t.Key == "" || t.Key == taint) && (t.Effect == "" || t.Effect == corev1.TaintEffectNoSchedule)
+		matchesKey := t.Key == "" || t.Key == taint
+		matchesEffect := t.Effect == "" || t.Effect == corev1.TaintEffectNoSchedule
+		return matchesKey && matchesEffect
 	}
 	began := stepStart(m.operation())
 	return !pod.CreationTimestamp.Before(&began) && slices.ContainsFunc(pod.Spec.Tolerations, tolerates)

@@ -42,8 +42,8 @@ func (d *decision) setUnknownDrift(m *member, message string) {
 	d.setCondition(m, v1alpha1.ConditionDrifted, unknown, v1alpha1.ReasonNotObserved, message)
 }
 
-// setDrifted sets the condition and status.drift. That hash includes the time at which the drift began. Otherwise an old acceptance would
-// undo a repair that a user repeats.
+// setDrifted sets the condition Drifted and the hash status.drift. A user copies the hash to spec.acceptedDrift to let the server overwrite
+// the difference. The hash includes the time at which the drift began, so that an old acceptance does not cover the same edit again.
 func (d *decision) setDrifted(m *member, message string, seen []byte) {
 	const length = 16
 	d.setCondition(m, v1alpha1.ConditionDrifted, yes, v1alpha1.ReasonChangedOnTheMachine, message+d.differences(m.desired.config, seen))
@@ -52,7 +52,7 @@ func (d *decision) setDrifted(m *member, message string, seen []byte) {
 	m.Status.Drift = render.HashOf(difference)[:length]
 }
 
-// foreignStagedHash returns the hash of a staged configuration that the server does not want, or "". A change would replace it.
+// foreignStagedHash returns the hash of the configuration for the machine's next boot, if the server did not stage it. Otherwise it is "".
 func (m *member) foreignStagedHash() string {
 	if m.running.staged == nil {
 		return ""
@@ -61,7 +61,8 @@ func (m *member) foreignStagedHash() string {
 	if m.isTrialOf(m.running.hash) && hash == m.Status.Trial.NextBootHash {
 		return ""
 	}
-	if hash == m.running.hash || hash == m.desired.hash || hash == m.operation().ConfigHash() {
+	wantedByServer := hash == m.desired.hash || hash == m.operation().ConfigHash()
+	if hash == m.running.hash || wantedByServer {
 		return ""
 	}
 	return hash

@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// An operation on a machine can harm the plant: a Unit may lose its runtime, etcd its quorum, or operators the command HOLD. This file
+// finds these effects. Most of them block the operation until a user gives consent.
+
 const (
 	// maxListed is the number of Units in a list of the status, maxNamed the number of objects in a message.
 	maxListed = 64
@@ -46,7 +49,7 @@ func isReady(pod *corev1.Pod) bool {
 	})
 }
 
-// effectsOf returns what happens while a machine is away, before any consent.
+// effectsOf returns the blockers and warnings for the time in which a machine is down, and the consent that would override the blockers.
 func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alpha1.Assessment {
 	usage := m.usage
 	var effects v1alpha1.Assessment
@@ -74,8 +77,9 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 		required.SkipDrain = true
 		add(newBlocker(v1alpha1.ReasonDrainImpossible, nil, "the Node cannot be drained: "+m.nodeProblem))
 	}
-	// One consent accepts both, so the user must see both, unless they have the same cause.
-	if missing := s.unknownHealth(m, kind); missing != "" && (!undrainable || s.nodesProblem == "") {
+	// SkipDrain accepts an impossible drain and an unknown health, so the user must see both, unless they have the same cause.
+	sameCause := undrainable && s.nodesProblem != ""
+	if missing := s.unknownHealth(m, kind); missing != "" && !sameCause {
 		required.SkipDrain = true
 		add(newBlocker(v1alpha1.ReasonHealthUnknown, nil, "the health of the cluster is unknown: "+missing))
 	}
@@ -145,7 +149,9 @@ func listUnits(reason string, units []evacuation.Unit, ofOthers string, ofOne fu
 // losesQuorum reports whether etcd has no quorum while a machine reboots.
 func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool {
 	reboots := kind == v1alpha1.OperationUpgrade || kind == v1alpha1.OperationReboot
-	return reboots && m.controlPlane() && s.bootstrapped() && len(s.controlPlanes()) < redundantMembers
+	isEtcdMember := m.controlPlane() && s.bootstrapped()
+	neededForQuorum := isEtcdMember && len(s.controlPlanes()) < redundantMembers
+	return reboots && neededForQuorum
 }
 
 func (m *member) runsAPIServer() bool {
@@ -165,7 +171,12 @@ func (s *observedState) hasOtherAPIServer(m *member) bool {
 
 // restartsOnlyAPIServer reports whether a change restarts an API server that no other one replaces. One that has crashed serves no user.
 func (s *observedState) restartsOnlyAPIServer(m *member) bool {
-	return m.change.effect.RestartsAPIServer && !m.hasCrashedAPIServer() && !s.hasOtherAPIServer(m)
+	interruptsService := m.change.effect.RestartsAPIServer && !m.hasCrashedAPIServer()
+	return interruptsService && !s.hasOtherAPIServer(m)
+}
+
+func (s *observedState) runsOnlyAPIServer(m *member) bool {
+	return m.runsAPIServer() && !s.hasOtherAPIServer(m)
 }
 
 // whyNoHold returns why no user can send HOLD during an operation, or "".
@@ -181,13 +192,13 @@ func (s *observedState) whyNoHold(m *member, kind v1alpha1.OperationType) string
 		return "fieldplane's server runs on this machine"
 	case s.losesQuorum(m, kind):
 		return "the Kubernetes API that fieldplane needs is down"
-	case !changes && m.runsAPIServer() && !s.hasOtherAPIServer(m):
+	case !changes && s.runsOnlyAPIServer(m):
 		return "no other machine serves the Kubernetes API that fieldplane needs"
 	}
 	return ""
 }
 
-// outageOf returns what an operation takes from the plant, or nil.
+// outageOf returns what the plant lacks during an operation: a Node, the command HOLD, or both. It is nil if the plant lacks nothing.
 func (s *observedState) outageOf(m *member, kind v1alpha1.OperationType) *v1alpha1.Outage {
 	outage := v1alpha1.Outage{HoldUnavailable: s.whyNoHold(m, kind) != ""}
 	if kind != v1alpha1.OperationConfigure {

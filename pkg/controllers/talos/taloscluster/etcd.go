@@ -22,7 +22,9 @@ func (s *observedState) etcdPeer(m *member) *member {
 // votes reports whether the etcd of a machine answers, and is a member that has a vote. A learner has none.
 func (s *observedState) votes(m *member, members []machine.EtcdMember) bool {
 	own, found := s.etcdMemberOf(m, members)
-	return found && !own.Learner && len(m.etcdMembers) > 0
+	isVoter := found && !own.Learner
+	answers := len(m.etcdMembers) > 0
+	return isVoter && answers
 }
 
 // etcdMemberOf finds the member of a machine by its host name or address. Addresses move, so a member with the host name of another
@@ -42,7 +44,8 @@ func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (m
 			return other != m && other.reported.Hostname == candidate.Hostname
 		})
 		sameName := named && slices.Contains(names, candidate.Hostname)
-		if !belongsToOther && (sameName || slices.ContainsFunc(candidate.Addresses, isOwn)) {
+		matches := sameName || slices.ContainsFunc(candidate.Addresses, isOwn)
+		if matches && !belongsToOther {
 			return candidate, true
 		}
 	}

@@ -18,8 +18,8 @@ type service struct {
 	clients []netip.Prefix
 }
 
-// keepsServicesOpen refuses a firewall that locks out the server or the cluster. The server could not undo that. A client that the running
-// firewall does not admit has another way, such as NAT or KubeSpan.
+// keepsServicesOpen returns a message if a new firewall would lock out the server or the cluster, and otherwise "". The server could not
+// undo such a change. Clients that the running firewall already blocks are ignored: they must have another route, such as NAT or KubeSpan.
 func keepsServicesOpen(s *observedState, m *member) string {
 	for _, needed := range s.servicesOf(m) {
 		for _, client := range needed.clients {
@@ -35,10 +35,11 @@ func keepsServicesOpen(s *observedState, m *member) string {
 
 // servicesOf lists the ports of a machine that the server and the other machines use.
 func (s *observedState) servicesOf(m *member) []service {
-	controlPlanes := networksOf(s.where(func(other *member) bool { return other != m && other.managed() && other.controlPlane() }))
-	workers := networksOf(s.where(func(other *member) bool { return other != m && other.managed() && !other.controlPlane() }))
+	isPeer := func(other *member) bool { return other != m && other.managed() }
+	controlPlanes := networksOf(s.where(func(other *member) bool { return isPeer(other) && other.controlPlane() }))
+	workers := networksOf(s.where(func(other *member) bool { return isPeer(other) && !other.controlPlane() }))
 	pods := m.podNetworks()
-	// The server may move to any Node. Its connections have that Node's address, except those to the Node itself.
+	// The server may move to any Node. From another Node it connects with that Node's address, and from this one with its pod's address.
 	var servers []netip.Prefix
 	for _, node := range s.hostNodes {
 		if node.Name != m.hostNode {

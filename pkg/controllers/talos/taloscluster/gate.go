@@ -14,15 +14,28 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// The health gate lets an operation disturb a machine only while the rest of the cluster is healthy. It separates two problems:
+//
+//   - A fault is a problem that the server sees. It blocks operations on other machines, and no consent overrides it.
+//   - A part is unseen if the server cannot observe it. That blocks operations until a user gives consent.
+//
+// An operation on a machine that has a fault is a repair. Repairs pass some checks, because the cluster could otherwise never recover.
+
 // unhealthy returns why a machine is not known to be healthy, or "". Consent to its operation can waive a missing observation.
 func (s *observedState) unhealthy(m *member) string {
 	op := m.operation()
 	// The Kubernetes API may need the repair of other machines too. Their operations check this machine again.
-	awaitsAPI := op != nil && op.Change != nil && op.Change.Repair && s.nodesProblem != ""
+	awaitsAPI := isRepair(op) && s.nodesProblem != ""
 	if awaitsAPI || skipsDrain(op) {
 		return s.fault(m)
 	}
 	return cmp.Or(s.fault(m), s.unseen(m))
+}
+
+// isRepair reports whether an operation has sent a configuration to a machine that had a fault.
+func isRepair(op *v1alpha1.MachineOperation) bool {
+	hasChange := op != nil && op.Change != nil
+	return hasChange && op.Change.Repair
 }
 
 // fault returns what is wrong with a machine, or "". Without etcd no machine becomes ready, so it only has to be up. A machine without a
@@ -53,7 +66,7 @@ func (s *observedState) unseen(m *member) string {
 	case m.running.hash == "":
 		missing = withDetail("the server cannot read its configuration", m.configProblem)
 	case m.running.summary.SkipsNode:
-		// Only Talos shows its pods.
+		// The machine registers no Node, so only Talos shows its pods.
 		missing = m.missingPod(func(program string) bool { return m.reported.ControlPlaneImages[program] != "" })
 	case m.node == nil:
 		missing = cmp.Or(m.unseenPod(), withDetail("the server does not see its Node", m.nodeProblem))
@@ -72,14 +85,18 @@ func (s *observedState) needsRepair(m *member) bool {
 	if s.fault(m) != "" {
 		return true
 	}
-	servesNothing := m.controlPlane() && len(s.controlPlanes()) == 1 && s.nodesProblem != ""
-	return servesNothing && s.first(func(other *member) bool { return other.isUp() && s.fault(other) != "" }) != nil
+	isOnlyControlPlane := m.controlPlane() && len(s.controlPlanes()) == 1
+	if !isOnlyControlPlane || s.nodesProblem == "" {
+		return false
+	}
+	return s.first(func(other *member) bool { return other.isUp() && s.fault(other) != "" }) != nil
 }
 
 // mayRestoreAPI reports whether the Kubernetes API does not answer, and the change of a machine restarts an API server. Talos may show
 // no crash then. The change waits for no worker, because no worker can recover or be replaced without that API.
 func (s *observedState) mayRestoreAPI(m *member) bool {
-	return s.bootstrapped() && s.nodesProblem != "" && m.change.effect.RestartsAPIServer
+	apiIsDown := s.bootstrapped() && s.nodesProblem != ""
+	return apiIsDown && m.change.effect.RestartsAPIServer
 }
 
 func withDetail(text, detail string) string {
@@ -139,14 +156,12 @@ func (m *member) missingPod(isSeen func(program string) bool) string {
 	return ""
 }
 
-// unknownHealth completes the health gate. It returns what the server would have to see before an operation, or "". Consent overrides
-// that, because the operation may be needed to see it again.
+// unknownHealth returns the observation that the server lacks before an operation, or "". Consent overrides the lack, because the
+// operation may be what makes the cluster visible again.
 func (s *observedState) unknownHealth(target *member, kind v1alpha1.OperationType) string {
 	removes := kind == v1alpha1.OperationReset || kind == v1alpha1.OperationReplace
-	repairsControlPlane := kind != v1alpha1.OperationUpgrade && target.controlPlane() && s.needsRepair(target)
-	restoresAPI := kind == v1alpha1.OperationConfigure && s.mayRestoreAPI(target)
 	switch {
-	case removes || restoresAPI || repairsControlPlane:
+	case removes || s.mayRepairControlPlane(target, kind):
 		return ""
 	case s.bootstrapped() && len(s.controlPlanes()) == 0:
 		return "the cluster has no approved control plane that has run"
@@ -157,11 +172,25 @@ func (s *observedState) unknownHealth(target *member, kind v1alpha1.OperationTyp
 		if m == target {
 			ignored = kind == v1alpha1.OperationReboot
 		}
-		if missing := s.unseen(m); missing != "" && !ignored && m.hasRun() && s.fault(m) == "" {
+		if ignored || !m.hasRun() {
+			continue
+		}
+		if missing := s.unseen(m); missing != "" && s.fault(m) == "" {
 			return missing
 		}
 	}
 	return ""
+}
+
+// mayRepairControlPlane reports whether an operation may bring back a broken control plane, or the Kubernetes API.
+func (s *observedState) mayRepairControlPlane(target *member, kind v1alpha1.OperationType) bool {
+	if kind == v1alpha1.OperationUpgrade {
+		return false
+	}
+	if kind == v1alpha1.OperationConfigure && s.mayRestoreAPI(target) {
+		return true
+	}
+	return target.controlPlane() && s.needsRepair(target)
 }
 
 // healthBlocker is the health gate. It returns the fault that prevents an operation on a machine, or nil. It ignores that
@@ -177,17 +206,26 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 	if upgrades && !target.hasRun() {
 		ignored = nil // It is still being installed.
 	}
-	// No user has chosen the machine of an upgrade, so it passes no other broken machine.
+	// An upgrade never counts as a repair, because the server has chosen its machine, and not a user.
 	repair := !upgrades && s.needsRepair(target)
-	if repair && kind == v1alpha1.OperationReboot && target.controlPlane() && s.etcdIsDown() {
+	repairsControlPlane := repair && target.controlPlane()
+	rebootsBrokenControlPlane := repairsControlPlane && kind == v1alpha1.OperationReboot
+	if rebootsBrokenControlPlane && s.etcdIsDown() {
 		return nil // Without a quorum no member answers, so each control plane would wait for the others.
 	}
+	restoresAPI := !upgrades && s.mayRestoreAPI(target)
+	// One mistake may have broken several machines, and workers cannot recover before the control planes.
+	mayNeedTarget := func(other *member) bool {
+		if other.controlPlane() {
+			return repairsControlPlane
+		}
+		return repair || restoresAPI
+	}
 	for _, other := range s.managed() {
-		// One mistake may have broken several machines, and workers cannot recover before the control planes.
-		mayNeedTarget := repair && (target.controlPlane() || !other.controlPlane())
-		isNew := other != target && !other.hasRun()
-		needsAPI := !upgrades && !other.controlPlane() && s.mayRestoreAPI(target)
-		if other == ignored || isNew || mayNeedTarget || needsAPI {
+		if other != target && !other.hasRun() {
+			continue // A machine that is still being installed serves nothing yet.
+		}
+		if other == ignored || mayNeedTarget(other) {
 			continue
 		}
 		if cause := s.fault(other); cause != "" {
@@ -239,11 +277,13 @@ func sortedIDs(members []machine.EtcdMember) []uint64 {
 
 // workerBlocker makes a healthy control plane wait for each worker whose change needs no user.
 func (s *observedState) workerBlocker(target *member) *v1alpha1.Blocker {
-	if !target.controlPlane() || s.needsRepair(target) || s.mayRestoreAPI(target) {
+	if !target.controlPlane() || s.mayRepairControlPlane(target, v1alpha1.OperationConfigure) {
 		return nil
 	}
 	worker := s.first(func(m *member) bool {
-		return !m.controlPlane() && m.hasRun() && m.change.needsNoUser() && !m.operation().Requested()
+		runningWorker := !m.controlPlane() && m.hasRun()
+		changesByItself := m.change.needsNoUser() && !m.operation().Requested()
+		return runningWorker && changesByItself
 	})
 	if worker == nil {
 		return nil

@@ -109,7 +109,7 @@ func TestMirrorReachesClusterWithoutImages(t *testing.T) {
 	}
 }
 
-// A repair passes other broken control planes. Unknown health must not give that right.
+// A repair passes other broken control planes. Unknown health must not allow that.
 //
 // Req: L-11
 func TestUnseenControlPlaneIsNoRepair(t *testing.T) {

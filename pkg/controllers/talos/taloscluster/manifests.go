@@ -16,7 +16,8 @@ import (
 
 // noteManifestChange records a change of manifests before it is sent. An upgrade of Kubernetes applies the manifests itself.
 func (d *decision) noteManifestChange(m *member) {
-	if m.change.effect.ChangesManifests && d.bootstrapped() && !render.Upgrading(d.cluster) {
+	needsManualUpdate := d.bootstrapped() && !render.Upgrading(d.cluster)
+	if m.change.effect.ChangesManifests && needsManualUpdate {
 		m.Status.ManifestsChanged = true
 	}
 }

@@ -21,7 +21,8 @@ import (
 // evictionTimeout bounds one request for an eviction. Without it, the client may repeat a refused one for more than a minute.
 const evictionTimeout = 3 * time.Second
 
-// nodeMark is the value of v1alpha1.MaintenanceLabel. It shows what the server must undo.
+// nodeMark is the value of the label v1alpha1.MaintenanceLabel, which a Node has during a drain. It records how the server has closed the
+// Node to new pods, so that the server later undoes only its own cordon or taint.
 type nodeMark string
 
 const (
@@ -80,7 +81,8 @@ func (d *decision) releaseNode(m *member) {
 	op := m.operation()
 	inUse := op.Underway() && op.Type != v1alpha1.OperationConfigure
 	broken := op.In(v1alpha1.StepFailed) && d.unhealthy(m) != ""
-	if m.mark() != unmarked && !inUse && !broken {
+	keepsMark := inUse || broken
+	if m.mark() != unmarked && !keepsMark {
 		d.repeat(markCall(m, unmarked))
 	}
 }

@@ -46,7 +46,8 @@ func (o Options) observe(ctx context.Context, key types.NamespacedName, last *ob
 	return s, cmp.Or(ctx.Err(), err)
 }
 
-// readObjects reads the cluster before its machines. The plan writes them in the other order, so the operation of a lock is visible.
+// readObjects reads the cluster, and then its machines. A reconcile writes them in the other order. So if the cluster has a lock, the
+// machines show the operation that holds it.
 func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
 	cluster, err := o.LiveCluster(ctx, key.Namespace, key.Name)
 	if err != nil {
@@ -128,7 +129,7 @@ func pauseOf(s *observedState) *v1alpha1.Blocker {
 	return cmp.Or(s.cluster.PauseBlocker(), s.bundleProblem)
 }
 
-// ask asks the machines, their Kubernetes API and the plant. The plant comes last, because its state is the most urgent one.
+// ask asks the machines, their Kubernetes API and the plant. The plant comes last, so that the states of Units are as fresh as possible.
 func (o Options) ask(ctx context.Context, s, last *observedState) error {
 	hostCtx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -158,15 +159,18 @@ func (o Options) ask(ctx context.Context, s, last *observedState) error {
 	return o.observePlant(ctx, s)
 }
 
-// previousOf returns a machine of the previous observation s, which may be nil. The result is empty if its installation or its bundle
-// differs.
+// previousOf returns what the previous observation s, which may be nil, has seen of a machine. The result is empty if the machine was
+// installed again since, or if the secrets bundle has changed.
 func (s *observedState) previousOf(current *observedState, m *member) *member {
-	if s == nil || s.bundleHash != current.bundleHash || !v1alpha1.IsConfigured(m.TalosMachine) {
+	sameBundle := s != nil && s.bundleHash == current.bundleHash
+	if !sameBundle || !v1alpha1.IsConfigured(m.TalosMachine) {
 		return &member{}
 	}
 	return cmp.Or(s.first(func(previous *member) bool {
-		return previous.UID == m.UID && v1alpha1.IsConfigured(previous.TalosMachine) &&
-			previous.Status.Configuration.AppliedAt.Equal(m.Status.Configuration.AppliedAt)
+		if previous.UID != m.UID || !v1alpha1.IsConfigured(previous.TalosMachine) {
+			return false
+		}
+		return previous.Status.Configuration.AppliedAt.Equal(m.Status.Configuration.AppliedAt)
 	}), &member{})
 }
 
@@ -183,7 +187,7 @@ func (o Options) render(in render.Input, previous *member) desiredConfig {
 	return desiredConfig{config: config, hash: render.HashOf(config), summary: render.Summarize(config), sourceHash: sourceHash}
 }
 
-// observePlant reads what the machines do for the plant. It skips those that need no drain.
+// observePlant reads where fieldplane's server runs, which Units are active, and which of them need a machine that may be drained.
 func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	if s.first(func(m *member) bool { return m.hostNode != "" }) == nil {
 		return nil
@@ -195,7 +199,10 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 		return fmt.Errorf("pods of the server: %w", err)
 	}
 	s.servers = servers.Items
-	if holder := s.holder(); holder != nil && s.cluster.Outage() != nil && !stopsMachine(holder.operation()) {
+	holder := s.holder()
+	beforeStop := holder != nil && !stopsMachine(holder.operation())
+	if beforeStop && s.cluster.Outage() != nil {
+		// The outage refuses new START commands. The caches must also show the earlier ones: see passesLastCheck.
 		settled, err := o.Plant.Settled(ctx)
 		if err != nil {
 			return err

@@ -36,7 +36,7 @@ type observation struct {
 	// maintenanceMode is true if a machine in maintenance mode has answered. fingerprint is that of its certificate.
 	maintenanceMode bool
 	fingerprint     string
-	// leftMaintenance is true if this server has seen the address without a machine in maintenance mode since the first configuration.
+	// leftMaintenance is true if any observation since the first configuration has found no maintenance mode at the address.
 	leftMaintenance bool
 
 	// reported is empty if there is a contactProblem or a statusProblem.
@@ -55,7 +55,7 @@ type observation struct {
 	etcdMembers []machine.EtcdMember
 }
 
-// configurations are the configurations of a machine.
+// configurations are the configuration that a machine runs, and the one for its next boot.
 type configurations struct {
 	// active and next are the answers of the machine, for now and for its next boot.
 	active, next []byte
@@ -82,7 +82,8 @@ func (o *observation) inMaintenance() bool { return o.maintenanceMode && o.atEnd
 // plan sends nothing to the others.
 func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 	holder := s.holder()
-	if holder == nil || holder == m || age >= waitingInterval {
+	otherHasLock := holder != nil && holder != m
+	if !otherHasLock || age >= waitingInterval {
 		return false
 	}
 	return holder.operation().In(v1alpha1.StepApplying, v1alpha1.StepInstalling, v1alpha1.StepRebooting)
@@ -95,7 +96,8 @@ func (o Options) observeMachine(ctx context.Context, s *observedState, m *member
 	for i, address := range addresses.Of(m.TalosMachine) {
 		seen := o.observeAt(ctx, s, m, address, previous)
 		// An answer matters more than no answer at another address.
-		if i == 0 || seen.contactProblem == nil || best.contactProblem.Reason == v1alpha1.ReasonUnreachable {
+		showsMore := seen.contactProblem == nil || best.contactProblem.Reason == v1alpha1.ReasonUnreachable
+		if i == 0 || showsMore {
 			best = seen
 		}
 		if best.contactProblem == nil {
@@ -195,7 +197,8 @@ func readConfigurations(
 	}
 
 	read.config, read.unknownDocuments, err = render.Normalise(read.active)
-	if err == nil && read.next != nil && !bytes.Equal(read.next, read.active) {
+	hasStaged := read.next != nil && !bytes.Equal(read.next, read.active)
+	if err == nil && hasStaged {
 		read.staged, _, err = render.Normalise(read.next)
 	}
 	if err != nil {

@@ -19,7 +19,8 @@ import (
 // controlPlaneSelector selects the mirror pods of Talos's control plane.
 const controlPlaneSelector = "tier=control-plane"
 
-// nodeState is what Kubernetes shows of a machine.
+// nodeState is what Kubernetes shows of a machine. The managed cluster is the one to which the machine belongs. The host cluster is the one
+// in which fieldplane runs. They may be the same.
 type nodeState struct {
 	// nodeNames are the Nodes of the managed cluster with the machine's UUID, and node is the only one, or nil.
 	nodeNames []string
@@ -58,7 +59,9 @@ func (o Options) observeNodes(ctx context.Context, s *observedState) {
 	if err == nil {
 		s.observeMirrorPods(ctx)
 	}
-	if holder := s.holder(); holder != nil && holder.node != nil && holder.operation().In(v1alpha1.StepDraining) {
+	holder := s.holder()
+	drains := holder != nil && holder.operation().In(v1alpha1.StepDraining)
+	if drains && holder.node != nil {
 		s.observePods(ctx, holder)
 	}
 }

@@ -21,7 +21,8 @@ const (
 	maxCause = notice.Max - 300
 )
 
-// The steps of each operation. The last check of the Units ends the step before the mark *.
+// An operation is work that can disturb a machine. It is stored in status.operation, and needs the cluster's lock to leave the step
+// Waiting. These are the steps of each type. At the mark *, the server checks for the last time that no Unit is in the way.
 //
 //	Configure  Waiting → Checking * → Applying
 //	Reboot     Waiting → Draining * → Rebooting
@@ -38,7 +39,7 @@ func stopsMachine(op *v1alpha1.MachineOperation) bool {
 func (d *decision) advance(m *member) {
 	op := m.operation()
 	if !stopsMachine(op) {
-		d.cluster.Status.Lock.Outage = nil // Only a check that passes sets it again.
+		d.cluster.Status.Lock.Outage = nil // Let Units start, unless passesLastCheck sets the outage again.
 	}
 	switch {
 	case op.Step == v1alpha1.StepChecking && op.Change != nil:
@@ -69,7 +70,7 @@ func (d *decision) planOperation(m *member) {
 	case m.operation() != nil:
 		return
 	case hasRolledBack(m):
-		// A request of a user has replaced the failed operation.
+		// A user's request has replaced the failed operation, and has ended. Show the failure again.
 		planned.Type = v1alpha1.OperationConfigure
 		planned.Change = &v1alpha1.MachineChange{ConfigHash: m.Status.Rollback.ConfigHash}
 		m.Status.Operation = planned
@@ -86,72 +87,19 @@ func (d *decision) planOperation(m *member) {
 	m.Status.Operation = planned
 }
 
-// isObsolete reports whether an operation is no longer needed, or must yield to a change that may be a repair.
-func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
-	type steps = []v1alpha1.OperationStep
-	const anyType = ""
-	waiting := steps{v1alpha1.StepWaiting}
-	failed := steps{v1alpha1.StepFailed}
-	beforeStop := steps{v1alpha1.StepWaiting, v1alpha1.StepChecking, v1alpha1.StepInstalling, v1alpha1.StepDraining}
-	leaving := steps{v1alpha1.StepRemoving, v1alpha1.StepErasing}
-
-	if !v1alpha1.IsConfigured(m.TalosMachine) || (op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt)) {
-		return true // The machine was installed again.
-	}
-	if op.Is(v1alpha1.OperationConfigure) && hasRolledBack(m) {
-		return false
-	}
-	corrected := m.desired.hash != "" && m.desired.hash != op.ConfigHash()
-	approvedSince := m.Status.Approval != nil && op.CreatedAt.Before(&m.Status.Approval.ApprovedAt)
-	otherTarget := op.Upgrade == nil || op.Upgrade.TalosVersion != d.cluster.Spec.Upgrade.TalosVersion
-	// A failure stays long enough for users to see it.
-	shown := d.stepLasts(m, refusalPause)
-	// Without the operation, the configuration of a silent machine would be drift when it returns.
-	known := m.running.hash != ""
-	for _, rule := range []struct {
-		kind  v1alpha1.OperationType
-		steps steps
-		ends  bool
-	}{
-		// A machine that reboots goes down anyway, so the lock and the outage stay until it is back.
-		{anyType, slices.Concat(beforeStop, failed, steps{v1alpha1.StepApplying}), !m.managed()},
-		// The server withdraws the approval last. Before that, a user does it to stop the removal.
-		{anyType, leaving, !m.managed() && !d.hasLeft(m)},
-		{anyType, waiting, d.whyExpired(m, op) != ""},
-		{v1alpha1.OperationConfigure, beforeStop, op.Change == nil || corrected || !m.change.mayBeLive()},
-		{v1alpha1.OperationConfigure, failed, op.Change == nil || (known && corrected)},
-		// The machine has refused the change, or a user has repaired it with talosctl.
-		{v1alpha1.OperationConfigure, failed, m.runsOtherConfig() && shown},
-		{v1alpha1.OperationConfigure, failed, op.Is(v1alpha1.OperationConfigure) && op.In(failed...) && d.staysHealthy(m)},
-		{v1alpha1.OperationReboot, beforeStop, approvedSince || (op.Change != nil && op.ConfigHash() != m.Status.PendingConfigHash)},
-		{v1alpha1.OperationReboot, waiting, m.change.isLive() && (d.fault(m) != "" || m.foreignStagedHash() != "")},
-		{v1alpha1.OperationReboot, failed, m.change.isLive() || (d.unhealthy(m) == "" && shown)},
-		{v1alpha1.OperationUpgrade, slices.Concat(beforeStop, failed), otherTarget},
-		{v1alpha1.OperationUpgrade, waiting, !m.needs(d.cluster.Spec.Upgrade.TalosVersion) || m.change.mayBeLive()},
-		// The cluster keeps the failure while the change runs.
-		{v1alpha1.OperationUpgrade, failed, isResumed(d.cluster) || (m.change.isLive() && failedUpgrade(d.cluster) != nil)},
-		// Otherwise the next power cut would remove the machine.
-		{v1alpha1.OperationReplace, waiting, m.answers()},
-	} {
-		hasType := rule.kind == anyType || op.Is(rule.kind)
-		if hasType && op.In(rule.steps...) && rule.ends {
-			return true
-		}
-	}
-	return false
-}
-
 // whyExpired returns why a request is too old to begin, or "". No user would expect the operation any longer.
 func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
 	if !op.Requested() || op.Step != v1alpha1.StepWaiting {
 		return ""
 	}
 	ready := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionReady)
-	silent := !m.answers() && ready != nil && d.observedFor(returnTime, ready.LastTransitionTime)
+	unchangedForLong := ready != nil && d.observedFor(returnTime, ready.LastTransitionTime)
+	silent := !m.answers() && unchangedForLong
 	switch {
 	case d.now.Sub(op.CreatedAt.Time) >= requestTime:
 		return "it has waited for a week"
-	case silent && op.Type != v1alpha1.OperationReplace && d.observedFor(returnTime, op.CreatedAt):
+	case op.Type == v1alpha1.OperationReplace: // Its machine is expected to be silent.
+	case silent && d.observedFor(returnTime, op.CreatedAt):
 		return fmt.Sprintf("the machine has not answered for %s", returnTime)
 	}
 	return ""
@@ -161,6 +109,7 @@ func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
 func (d *decision) cancel(m *member) {
 	op := m.operation()
 	m.Status.Operation = nil
+	upgradeInstalled := op.Upgrade != nil && op.BootID != ""
 	switch expired := d.whyExpired(m, op); {
 	case op.Step == v1alpha1.StepFailed:
 	case expired != "":
@@ -172,7 +121,7 @@ func (d *decision) cancel(m *member) {
 	case op.Is(v1alpha1.OperationReboot):
 		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
 			"The reboot was cancelled, because the configuration or the approval has changed. Request it again")
-	case op.Upgrade != nil && op.BootID != "" && m.version() != op.Upgrade.TalosVersion:
+	case upgradeInstalled && m.version() != op.Upgrade.TalosVersion:
 		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
 			"The upgrade was cancelled, but the machine may start Talos "+op.Upgrade.TalosVersion+" at its next boot")
 	}
@@ -264,8 +213,10 @@ func (d *decision) stepLasts(m *member, limit time.Duration) bool {
 	return d.observedFor(limit, stepStart(m.operation()))
 }
 
+// skipsDrain reports whether a user has accepted that the server can neither drain the Node nor see the cluster's health.
 func skipsDrain(op *v1alpha1.MachineOperation) bool {
-	return op != nil && op.Consent != nil && op.Consent.SkipDrain
+	hasConsent := op != nil && op.Consent != nil
+	return hasConsent && op.Consent.SkipDrain
 }
 
 // report adds an Event about the machine.

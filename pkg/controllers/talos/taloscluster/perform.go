@@ -34,10 +34,10 @@ const (
 	refusalPause = time.Minute
 )
 
-// errChangedOnMachine means that the plan has judged another configuration than the machine has.
+// errChangedOnMachine means that the machine no longer has the configuration on which the plan is based.
 var errChangedOnMachine = errors.New("the configuration has just changed on the machine, or cannot be read")
 
-// perform makes one call. It decides nothing: the next observation shows its effect.
+// perform sends one request that the plan has asked for. It decides nothing: the next observation shows the effect.
 func (c *Controller) perform(ctx context.Context, s *observedState, planned call) result {
 	m := planned.target
 	switch planned.kind {
@@ -125,7 +125,10 @@ func (o Options) inSameBoot(ctx context.Context, s *observedState, m *member, do
 // drift, for the effect, and for the keys of a control plane.
 func (s *observedState) checkUnchanged(ctx context.Context, session machine.Client, m *member) error {
 	now, err := readConfigurations(ctx, session, s.bundle, m.running)
-	unchanged := err == nil && slices.Equal(now.active, m.running.active) && slices.Equal(now.next, m.running.next)
+	if err != nil {
+		return errChangedOnMachine
+	}
+	unchanged := slices.Equal(now.active, m.running.active) && slices.Equal(now.next, m.running.next)
 	if !unchanged || m.address.String() != m.Spec.Endpoint {
 		return errChangedOnMachine
 	}
@@ -139,7 +142,8 @@ func (s *observedState) send(
 	if err := s.checkUnchanged(ctx, session, m); err != nil {
 		return "", err
 	}
-	answer, err := session.Apply(ctx, render.WithUnknown(config, m.running.unknownDocuments), mode, mode == machine.ModeAuto)
+	dryRun := mode == machine.ModeAuto
+	answer, err := session.Apply(ctx, render.WithUnknown(config, m.running.unknownDocuments), mode, dryRun)
 	return machine.Mode(answer.Mode), err
 }
 
@@ -150,7 +154,8 @@ func (o Options) apply(ctx context.Context, s *observedState, m *member, config 
 	}))
 }
 
-// sendOnTrial gives up before a plan can conclude that the request was lost.
+// sendOnTrial sends a configuration that the machine rolls back unless it is confirmed. It gives up after sendTime, so the request cannot
+// arrive after a plan has concluded that it was lost.
 func (o Options) sendOnTrial(ctx context.Context, s *observedState, m *member) result {
 	trial := m.Status.Trial
 	ctx, cancel := context.WithTimeout(ctx, sendTime-o.Clock.Since(trial.StartedAt.Time))
@@ -191,7 +196,7 @@ func (o Options) prepare(ctx context.Context, s *observedState, m *member) resul
 		const cannot = "the configuration is not sent, because the machine cannot pull a new image. Check the version and the registry: "
 		return result{reason: v1alpha1.ReasonImagePullFailed, failure: cannot + pulled.failure, pause: refusalPause}
 	}
-	// Without a mode, the machine refuses later if it needs a reboot.
+	// If the dry run reports no mode, assume that no reboot is needed. Otherwise the machine refuses the real request.
 	talosReboots := cmp.Or(mode, machine.ModeNoReboot) != machine.ModeNoReboot
 	return result{effect: found, needsReboot: talosReboots || found.Class == kinds.NeedsReboot}
 }
@@ -274,7 +279,7 @@ func (o Options) transferLeadership(ctx context.Context, s *observedState, m *me
 	}
 }
 
-// unapprove fails if the machine has changed since the plan was stored.
+// unapprove withdraws the approval of a machine. It fails if the machine has changed since the plan was stored.
 func (o Options) unapprove(ctx context.Context, m *member) error {
 	desired := m.DeepCopy()
 	desired.Spec.Approved = new(false)

@@ -89,9 +89,12 @@ func (d *decision) reportPause() {
 			d.wait(m, *d.pausedBy)
 		}
 	}
-	// Units must be able to start again, although no observation ends the operation.
-	if holder := d.holder(); holder != nil && (!stopsMachine(holder.operation()) || d.stepAge(holder) >= returnTime) {
-		d.cluster.Status.Lock.Outage = nil
+	// The outage of a lock keeps Units from starting. No operation ends during a pause, so the outage must end here.
+	if holder := d.holder(); holder != nil {
+		mayBeDown := stopsMachine(holder.operation()) && d.stepAge(holder) < returnTime
+		if !mayBeDown {
+			d.cluster.Status.Lock.Outage = nil
+		}
 	}
 	d.suspendTalosProgress()
 }
@@ -120,7 +123,7 @@ func (d *decision) again() work.Again {
 
 func isUnsettled(m *member) bool { return !m.reportsReady() || m.operation() != nil }
 
-// resultOf returns the state of a call of an earlier plan, and lets it go on.
+// resultOf returns the state of a call that an earlier plan has started. It also keeps the call from being cancelled.
 func (d *decision) resultOf(key callKey) result {
 	d.wanted[key] = true
 	return d.results[key]
@@ -140,7 +143,7 @@ func (d *decision) repeat(planned call) result {
 	case last.running:
 	case !last.ended() || last.inputs != planned.inputs:
 		d.start(planned)
-	case last.pause == 0:
+	case last.pause == 0: // The result is final.
 	case remaining <= 0:
 		d.start(planned)
 	case d.nextCall == 0 || remaining < d.nextCall:

@@ -33,7 +33,8 @@ func failedUpgrade(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 // isResumed reports whether a user has just resumed a failed upgrade of Talos. That changes its phase, and keeps its step.
 func isResumed(cluster *v1alpha1.TalosCluster) bool {
 	progress := talosProgress(cluster)
-	return progress != nil && progress.Step == string(v1alpha1.StepFailed) && progress.Phase != v1alpha1.UpgradeFailed
+	hasFailed := progress != nil && progress.Step == string(v1alpha1.StepFailed)
+	return hasFailed && progress.Phase != v1alpha1.UpgradeFailed
 }
 
 func hasFailedUpgrade(m *member) bool {

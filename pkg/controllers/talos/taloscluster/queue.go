@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
+// Only one machine of a cluster is disturbed at a time: the one whose operation has status.lock. The other operations wait in a queue.
+// The lock can have an outage, which keeps Units from starting while their Node or the command HOLD is unavailable.
+
 // beginNext begins the first operation of the queue that nothing blocks, and shows what the others wait for.
 func (d *decision) beginNext() {
 	locked := d.locked()
@@ -17,7 +20,7 @@ func (d *decision) beginNext() {
 		op := m.operation()
 		if op.Type == v1alpha1.OperationConfigure && !m.change.prepared {
 			d.wait(m, newBlocker(v1alpha1.ReasonUpdating, nil, preparing))
-			locked = true // It keeps its place.
+			locked = true // Later operations must not overtake the change during its dry run.
 			continue
 		}
 		if op.Assessment = d.assessStart(m, op, locked); len(op.Blockers) > 0 {
@@ -56,23 +59,27 @@ func isUnderway(m *member) bool { return m.operation().Underway() }
 func (d *decision) settleLock() {
 	status := &d.cluster.Status
 	claimant := d.first(isUnderway)
+	abandoned := status.Lock != nil && d.holder() == nil
 	switch {
-	case status.Lock != nil && d.holder() == nil && !d.outlastsChange(status.Lock):
+	case abandoned && !d.outlastsChange(status.Lock):
 		status.Lock = nil
 	case status.Lock == nil && claimant != nil:
 		status.Lock = &v1alpha1.ClusterLock{MachineName: claimant.Name, OperationID: claimant.operation().ID, AcquiredAt: d.stamp()}
 	}
 }
 
-// outlastsChange reports whether a lock stays although its change was superseded or rolled back. The only API server still answers for a
-// while after each of them, and no Unit may start just before it stops.
+// outlastsChange reports whether a lock stays although its change was superseded or rolled back. In both cases the only API server restarts
+// after a delay, and no Unit may start just before that.
 func (d *decision) outlastsChange(lock *v1alpha1.ClusterLock) bool {
 	if lock.Outage == nil || !lock.Outage.HoldUnavailable {
 		return false
 	}
 	sent := d.cluster.Status.UnverifiedChange
-	isRecent := sent != nil && sent.MachineName == lock.MachineName && d.now.Sub(sent.SentAt.Time) < reactionTime
-	return isRecent || d.first(func(m *member) bool { return m.Name == lock.MachineName && d.inTrial(m) }) != nil
+	sentToMachine := sent != nil && sent.MachineName == lock.MachineName
+	if sentToMachine && d.now.Sub(sent.SentAt.Time) < reactionTime {
+		return true
+	}
+	return d.first(func(m *member) bool { return m.Name == lock.MachineName && d.inTrial(m) }) != nil
 }
 
 // passesLastCheck reports whether the operation that has the lock may stop its machine now. Call it when no Unit is in the way.
@@ -85,32 +92,33 @@ func (d *decision) passesLastCheck(m *member) bool {
 	return outage == nil || equality.Semantic.DeepEqual(outage, d.settledOutage)
 }
 
-// The places in the queue. Machines in the same place go by their names.
+// The positions in the queue. Machines with the same position are ordered by name.
 const (
-	placeOfRequest = iota
-	placeOfControlPlaneRepair
-	placeOfWorkerRepair
+	positionOfRequest = iota
+	positionOfControlPlaneRepair
+	positionOfWorkerRepair
 	// A request that has freed the lock must not take it again before the repairs.
-	placeOfSuspendedRequest
-	placeOfWorkerChange
-	placeOfControlPlaneChange
-	placeOfControlPlaneUpgrade
-	placeOfWorkerUpgrade
-	placeOfServer
-	// Other machines would pass those that wait for consent.
-	placeOfControlPlaneWithConsent
-	placeOfWorkerWithConsent
-	placeOfServerWithConsent
+	positionOfSuspendedRequest
+	positionOfWorkerChange
+	positionOfControlPlaneChange
+	positionOfControlPlaneUpgrade
+	positionOfWorkerUpgrade
+	// The machine that runs fieldplane's server is upgraded after the others.
+	positionOfServer
+	// Upgrades that need consent come last, because the others would overtake them anyway.
+	positionOfControlPlaneWithConsent
+	positionOfWorkerWithConsent
+	positionOfServerWithConsent
 )
 
 // inOrder sorts machines as their operations begin. The plan of an upgrade shows the same order.
 func (s *observedState) inOrder(members []*member) []*member {
-	places := xslices.ToMap(members, func(m *member) (*member, int) { return m, s.placeOf(m) })
-	slices.SortStableFunc(members, func(a, b *member) int { return cmp.Compare(places[a], places[b]) })
+	positions := xslices.ToMap(members, func(m *member) (*member, int) { return m, s.positionOf(m) })
+	slices.SortStableFunc(members, func(a, b *member) int { return cmp.Compare(positions[a], positions[b]) })
 	return members
 }
 
-func (s *observedState) placeOf(m *member) int {
+func (s *observedState) positionOf(m *member) int {
 	byRole := func(controlPlane, worker int) int {
 		if m.controlPlane() {
 			return controlPlane
@@ -120,27 +128,28 @@ func (s *observedState) placeOf(m *member) int {
 	changes := m.operation().Is(v1alpha1.OperationConfigure)
 	switch {
 	case m.operation().Requested() && m.operation().StepStartedAt != nil:
-		return placeOfSuspendedRequest
+		return positionOfSuspendedRequest
 	case m.operation().Requested():
-		return placeOfRequest
+		return positionOfRequest
 	case changes && s.needsRepair(m):
-		return byRole(placeOfControlPlaneRepair, placeOfWorkerRepair)
+		return byRole(positionOfControlPlaneRepair, positionOfWorkerRepair)
 	case changes:
-		return byRole(placeOfControlPlaneChange, placeOfWorkerChange)
+		return byRole(positionOfControlPlaneChange, positionOfWorkerChange)
 	}
 	needsConsent := s.effectsOf(m, v1alpha1.OperationUpgrade).RequiredConsent != nil
 	switch {
 	case s.hasOnlyServer(m) && needsConsent:
-		return placeOfServerWithConsent
+		return positionOfServerWithConsent
 	case s.hasOnlyServer(m):
-		return placeOfServer
+		return positionOfServer
 	case needsConsent:
-		return byRole(placeOfControlPlaneWithConsent, placeOfWorkerWithConsent)
+		return byRole(positionOfControlPlaneWithConsent, positionOfWorkerWithConsent)
 	}
-	return byRole(placeOfControlPlaneUpgrade, placeOfWorkerUpgrade)
+	return byRole(positionOfControlPlaneUpgrade, positionOfWorkerUpgrade)
 }
 
-// assessStart returns whether an operation may begin now. A machine in the queue shows only that, and the effects that need consent.
+// assessStart returns what keeps an operation from beginning. While it waits in the queue, it shows only that blocker, and the effects that
+// need consent.
 func (s *observedState) assessStart(m *member, op *v1alpha1.MachineOperation, locked bool) v1alpha1.Assessment {
 	assessment := s.assess(m, op)
 	if blocker := s.queueBlocker(op.Type, locked); blocker != nil {

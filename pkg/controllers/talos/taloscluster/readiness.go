@@ -57,7 +57,9 @@ func (d *decision) setReadiness(m *member) {
 func (d *decision) setReported(m *member) {
 	const kind = v1alpha1.ConditionReady
 	// A control plane stays in stage booting until etcd runs.
-	awaitsEtcd := m.reported.Stage == machine.StageBooting && m.controlPlane() && !d.bootstrapped()
+	lacksEtcd := m.controlPlane() && !d.bootstrapped()
+	awaitsEtcd := lacksEtcd && m.reported.Stage == machine.StageBooting
+	failsBeforeEtcd := awaitsEtcd && m.failures() != ""
 	switch {
 	case m.reportsReady():
 		d.setCondition(m, kind, yes, v1alpha1.ReasonReady, "the machine is ready")
@@ -65,7 +67,7 @@ func (d *decision) setReported(m *member) {
 		d.setCondition(m, kind, no, v1alpha1.ReasonWaitingForTime,
 			"no time server has answered, so etcd and the kubelet wait. "+
 				"Check spec.network.timeServers, DNS, UDP port 123, and for NTS TCP port 4460")
-	case m.reported.Stage == machine.StageRunning || (awaitsEtcd && m.failures() != ""):
+	case m.reported.Stage == machine.StageRunning || failsBeforeEtcd:
 		d.setCondition(m, kind, no, v1alpha1.ReasonNotReady,
 			"the machine runs, but is not ready: "+cmp.Or(m.whyNotReady(), "it does not report why"))
 	case awaitsEtcd:
@@ -82,18 +84,18 @@ func (d *decision) setReported(m *member) {
 
 // setNotRunning handles a machine that does not run, or not yet.
 func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause *v1alpha1.Blocker) {
+	workerBeforeBootstrap := !m.controlPlane() && !d.bootstrapped()
 	switch {
 	case isBackInMaintenance(m.TalosMachine):
 		m.Status.Phase = v1alpha1.MachineFailed
 	case m.hasRun():
 		m.Status.Phase = v1alpha1.MachineRunning
 	// A worker gets the certificate of its API from a control plane, so it cannot answer before one runs.
-	case !m.controlPlane() && !d.bootstrapped() && cause.Reason == v1alpha1.ReasonUnreachable:
+	case workerBeforeBootstrap && cause.Reason == v1alpha1.ReasonUnreachable:
 		m.Status.Phase = v1alpha1.MachineInstalling
 		ready = no
 		cause = d.missingControlPlane()
-	// The time that a worker has waited for the bootstrap does not count.
-	case d.sinceConfiguration(m) <= installTime, !m.controlPlane() && d.bootstrappedWithin(installTime):
+	case d.mayStillInstall(m):
 		m.Status.Phase = v1alpha1.MachineInstalling
 	case cause.Reason == v1alpha1.ReasonIdentityMismatch:
 		m.Status.Phase = v1alpha1.MachineFailed
@@ -106,9 +108,13 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
 }
 
-func (d *decision) bootstrappedWithin(limit time.Duration) bool {
-	bootstrap := d.cluster.Status.Bootstrap
-	return bootstrap != nil && bootstrap.CompletedAt != nil && d.now.Sub(bootstrap.CompletedAt.Time) <= limit
+// mayStillInstall reports whether a machine has time left for its first start. A worker's wait for the bootstrap does not count.
+func (d *decision) mayStillInstall(m *member) bool {
+	if d.sinceConfiguration(m) <= installTime {
+		return true
+	}
+	recentBootstrap := d.bootstrapped() && d.now.Sub(d.cluster.Status.Bootstrap.CompletedAt.Time) <= installTime
+	return !m.controlPlane() && recentBootstrap
 }
 
 // missingControlPlane returns what a worker waits for in a cluster that is not bootstrapped.
@@ -152,11 +158,15 @@ func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
 	since := d.sinceConfiguration(m)
 	// A machine has a new certificate after each start. Without this, a short loss of the network would look like a restart.
 	sameStart := maintenance.SameFingerprint(m.fingerprint, m.Status.Configuration.Fingerprint)
+	// The condition is already set if discovery has read the identity of this machine in maintenance mode.
 	identified := isBackInMaintenance(m.TalosMachine)
-	neverLeft := !m.hasRun() && !m.leftMaintenance && !identified
+	seenToLeave := m.hasRun() || m.leftMaintenance
+	neverLeft := !seenToLeave && !identified
 	newcomer := d.newcomers[m.address.String()]
 	switch {
-	case since <= maintenanceGrace, since <= installTime && sameStart:
+	case since <= maintenanceGrace:
+		return leaving
+	case since <= installTime && sameStart:
 		return leaving
 	case newcomer != "" && !identified:
 		return problem(v1alpha1.ReasonIdentityMismatch,

@@ -78,8 +78,10 @@ func (c *Controller) confirm(ctx context.Context, s *observedState, d *decision)
 	return nil
 }
 
-// storeMachines stores the status of each machine, unless the machine has changed since it was read. The lock and the calls depend on the
-// operations that have begun, and on the keys of taints. A failed write of another machine is only reportErr, and stops nothing.
+// storeMachines stores the status of each machine, unless the machine has changed since it was read.
+//
+// err has the failed writes on which the lock or the calls depend: those with an operation that has begun, or with new keys of taints.
+// The reconcile must stop after them. reportErr has the other failed writes, which only inform users.
 func (c *Controller) storeMachines(ctx context.Context, d *decision) (reportErr, err error) {
 	for _, m := range d.members {
 		storeErr := c.storeMachine(ctx, m)
@@ -133,7 +135,9 @@ func (c *Controller) storeCluster(ctx context.Context, s *observedState, d *deci
 
 // sameOwnFields reports whether a cluster, which may be nil, still has the spec, the lock and the upgrades that were read.
 func sameOwnFields(latest, read *v1alpha1.TalosCluster) bool {
-	return latest != nil && latest.UID == read.UID && latest.Generation == read.Generation &&
+	sameObject := latest != nil && latest.UID == read.UID
+	sameSpec := sameObject && latest.Generation == read.Generation
+	return sameSpec &&
 		equality.Semantic.DeepEqual(latest.Status.Lock, read.Status.Lock) &&
 		equality.Semantic.DeepEqual(latest.Status.Upgrade, read.Status.Upgrade)
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
+// Two operations remove a machine from its cluster. Reset erases a machine that still answers. Replace removes one that is dead.
+
 const (
 	removing = "the machine leaves the cluster"
 	erasing  = "the machine erases its data and reboots into maintenance mode"
@@ -20,21 +22,26 @@ func leavesCluster(op *v1alpha1.MachineOperation) bool {
 }
 
 // remove takes a machine out of etcd, erases it if it is reset, deletes its Node and withdraws its approval, in this order.
+// Each reconcile does the first part that is still missing.
 func (d *decision) remove(m *member) {
 	op := m.operation()
 	effects := d.effectsOf(m, op.Type)
-	erased := m.inMaintenance() || (!m.answers() && isBackInMaintenance(m.TalosMachine))
+	foundByDiscovery := !m.answers() && isBackInMaintenance(m.TalosMachine)
+	erased := m.inMaintenance() || foundByDiscovery
+	alive := m.answers() || m.nodeReady()
+	lostOutage := d.cluster.Outage() == nil && d.outageOf(m, op.Type) != nil
+	stuck := len(op.Blockers) > 0 && d.stepLasts(m, returnTime)
 	switch {
-	case op.Type == v1alpha1.OperationReplace && (m.answers() || m.nodeReady()):
+	case op.Type == v1alpha1.OperationReplace && alive:
 		d.fail(m, "the machine runs again. Switch it off and replace it again, or erase it: "+d.command("machine erase "+m.title()))
-	case m.isUp() && d.cluster.Outage() == nil && d.outageOf(m, op.Type) != nil:
-		// A long pause has ended the outage, so the last check of the Units is repeated.
+	case m.isUp() && lostOutage:
+		// The outage keeps Units from starting, but a long pause has ended it. So the Units must be checked again.
 		d.step(m, v1alpha1.StepDraining, draining)
 	case m.isUp() && len(effects.FinalBlockers()) > 0:
-		// HOLD and STOP make a Unit active too, and no outage refuses them.
+		// A Unit needs the machine again. The outage refuses only START, but HOLD and STOP also make a Unit active.
 		d.waitToErase(m, effects.FinalBlockers()...)
-	case !m.answers() && len(op.Blockers) > 0 && d.stepLasts(m, returnTime):
-		// The repair of etcd or of the Kubernetes API needs the lock.
+	case !m.answers() && stuck:
+		// Free the cluster's lock, because the repair of etcd or of the Kubernetes API needs it.
 		d.fail(m, fmt.Sprintf("the removal has not ended after %s: %s", returnTime, op.Message))
 	case d.mayBeInEtcd(m):
 		d.leaveEtcd(m)
@@ -62,9 +69,12 @@ func (d *decision) waitToErase(m *member, blockers ...v1alpha1.Blocker) {
 	d.wait(m, blockers...)
 }
 
-// mayBeInEtcd reports whether no other control plane confirms that a machine has no member of etcd.
+// mayBeInEtcd reports whether a machine is a member of etcd, or no other control plane can be asked about that.
 func (s *observedState) mayBeInEtcd(m *member) bool {
-	return m.controlPlane() && s.bootstrapped() && (s.etcdPeer(m) == nil || s.isInEtcd(m))
+	if !m.controlPlane() || !s.bootstrapped() {
+		return false
+	}
+	return s.etcdPeer(m) == nil || s.isInEtcd(m)
 }
 
 // isInEtcd reports whether another control plane lists the member of a machine.
@@ -79,7 +89,8 @@ func (s *observedState) isInEtcd(m *member) bool {
 
 // hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
 func (s *observedState) hasLeft(m *member) bool {
-	return !m.answers() && !m.hasNode() && !s.isInEtcd(m)
+	inCluster := m.hasNode() || s.isInEtcd(m)
+	return !m.answers() && !inCluster
 }
 
 // leaveEtcd removes a member through a peer, because the machine's own etcd may be broken.

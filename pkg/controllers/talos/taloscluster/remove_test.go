@@ -136,7 +136,7 @@ func TestRemovalKeepsAQuorumInEveryCluster(t *testing.T) {
 	}
 }
 
-// omni#1995
+// Another control plane removes the member if the machine's own etcd does not answer (omni#1995).
 //
 // Req: L-06
 func TestMemberWithBrokenEtcdLeavesThroughAPeer(t *testing.T) {

@@ -10,12 +10,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// observeSources identifies the values that a cluster gives to configurations, whichever machines it has.
+// A bad configuration must break at most one machine. So the cluster's status records a change as unverified until the first machine is
+// healthy with it. Meanwhile no other machine gets it. This file keeps that record, and has the blockers that stop the rollout.
+
+// observeSources sets sourceHash, which changes when a user edits the cluster's part of the configurations, or a Secret with a patch.
 func (o Options) observeSources(ctx context.Context, s *observedState) error {
 	changes := s.first(func(m *member) bool { return m.operation().Is(v1alpha1.OperationConfigure) || m.hasOpenChange() }) != nil
 	if !changes && s.cluster.Status.UnverifiedChange == nil {
 		return nil
 	}
+	// The hash must not depend on which machines exist, so compute it for a blank machine that gets every patch.
 	unselective := s.cluster.DeepCopy()
 	for i := range unselective.Spec.ConfigPatches {
 		unselective.Spec.ConfigPatches[i].Role = ""
@@ -38,8 +42,11 @@ func (o Options) observeSources(ctx context.Context, s *observedState) error {
 // does not show that the change is harmless.
 func (d *decision) trackChange() {
 	status := &d.cluster.Status
-	if previous := status.UnverifiedChange; previous != nil && (previous.SourceHash != d.sourceHash || d.hasRecovered(previous)) {
-		status.UnverifiedChange = nil
+	if previous := status.UnverifiedChange; previous != nil {
+		edited := previous.SourceHash != d.sourceHash
+		if edited || d.hasRecovered(previous) {
+			status.UnverifiedChange = nil
+		}
 	}
 	for _, m := range d.managed() {
 		if sentAt, unverified := d.unverifiedSince(m); unverified && status.UnverifiedChange == nil {
@@ -51,11 +58,12 @@ func (d *decision) trackChange() {
 	}
 }
 
-// unverifiedSince reports whether a machine has got a change that may be harmful, and that no user has corrected or repeated.
+// unverifiedSince returns when a machine got a change that may be harmful. It returns false if there is no such change, or if a user has
+// corrected it or resumed the rollout.
 func (d *decision) unverifiedSince(m *member) (metav1.Time, bool) {
 	switch trial := m.Status.Trial; {
 	case trial != nil && trial.RolledBackAt == nil:
-		// The trial of a dead machine never ends.
+		// The trial of a dead machine stays in its status. After its timeout, a corrected configuration must be able to go on.
 		corrected := m.desired.hash != "" && m.desired.sourceHash != trial.SourceHash
 		return trial.StartedAt, d.inTrial(m) || !corrected
 	case m.triesChange() && !hasRolledBack(m):
@@ -70,13 +78,17 @@ func (m *member) hasOpenChange() bool { return m.Status.Trial != nil || m.Status
 func (m *member) triesChange() bool {
 	op := m.operation()
 	failedWithIt := op.In(v1alpha1.StepFailed) && !m.runsOtherConfig()
-	return op.Is(v1alpha1.OperationConfigure) && (op.Step == v1alpha1.StepApplying || failedWithIt)
+	mayRunIt := op.In(v1alpha1.StepApplying) || failedWithIt
+	return op.Is(v1alpha1.OperationConfigure) && mayRunIt
 }
 
 // hasRecovered reports whether the machine of a change is healthy with a configuration from the server, without a new installation.
 func (s *observedState) hasRecovered(change *v1alpha1.UnverifiedChange) bool {
 	m := s.first(func(m *member) bool { return m.Name == change.MachineName })
-	if m == nil || !m.managed() || change.SentAt.Before(m.Status.Configuration.AppliedAt) {
+	if m == nil || !m.managed() {
+		return false
+	}
+	if reinstalled := change.SentAt.Before(m.Status.Configuration.AppliedAt); reinstalled {
 		return false
 	}
 	runsAsSent := m.running.hash != "" && m.Status.Drift == ""
@@ -87,23 +99,34 @@ func (s *observedState) hasRecovered(change *v1alpha1.UnverifiedChange) bool {
 	return !busy && s.fault(m) == ""
 }
 
-// failedChangeBlocker stops the rollout after a change has broken a machine. Only the repair of a control plane may pass a worker.
+// failedChangeBlocker stops the rollout after a change has broken a machine. A broken worker does not block the repair of a control plane.
 func (s *observedState) failedChangeBlocker(target *member) *v1alpha1.Blocker {
 	repairsControlPlane := target.controlPlane() && s.needsRepair(target)
 	broken := s.first(func(m *member) bool {
-		op := m.operation()
-		taken := m.hasTakenChange() || m.isTrialOf(op.ConfigHash())
-		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && taken
-		// A machine that was broken before shows nothing about the change, unless it has a fault that the target does not have yet.
-		mayCrashTarget := m.hasCrashedAPIServer() && target.controlPlane() && !target.hasCrashedAPIServer()
-		suspect := failed && (!op.Change.Repair || mayCrashTarget)
-		return suspect && (m.controlPlane() || !repairsControlPlane)
+		blocksTarget := m.controlPlane() || !repairsControlPlane
+		return blocksTarget && m.showsHarmTo(target)
 	})
 	if broken == nil {
 		return nil
 	}
 	return new(newBlocker(v1alpha1.ReasonWaitingForHealth, broken.BlockerObject(),
 		"the rollout has stopped, because a change has failed: "+broken.operation().Message))
+}
+
+// showsHarmTo reports whether a machine has failed with a change in a way that could break the target too.
+func (m *member) showsHarmTo(target *member) bool {
+	op := m.operation()
+	failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed
+	taken := m.hasTakenChange() || m.isTrialOf(op.ConfigHash())
+	if !failed || !taken {
+		return false
+	}
+	if !op.Change.Repair {
+		return true
+	}
+	// A machine that was broken before shows nothing about the change, unless it has a fault that the target does not have yet.
+	targetHasAPIServer := target.controlPlane() && !target.hasCrashedAPIServer()
+	return m.hasCrashedAPIServer() && targetHasAPIServer
 }
 
 // unverifiedChangeBlocker keeps the rollout stopped when the operation of an unverified change is gone.

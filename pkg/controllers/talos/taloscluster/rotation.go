@@ -8,9 +8,12 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
+// The bundle is the Secret with the CAs and keys of a cluster. Users rotate them on the machines, and then store the new bundle. While a
+// machine has other secrets than the bundle, the server sends it no configuration, because that would replace its keys.
+
 // recordBundle accepts the current bundle for a machine that runs with its secrets, as it does after talosctl rotate-ca.
 func (d *decision) recordBundle(m *member) {
-	// A worker has only a part of the secrets, so it cannot confirm a bundle that a control plane refutes.
+	// A worker has only a part of the secrets. So its match does not count while a control plane has other secrets than the bundle.
 	refuted := !m.controlPlane() && slices.ContainsFunc(d.controlPlanes(), d.hasOtherBundle)
 	if m.running.fromBundle && !refuted {
 		m.Status.Configuration.BundleHash = d.bundleHash
@@ -27,6 +30,7 @@ func (s *observedState) hasOtherBundle(m *member) bool {
 	return last != "" && last != s.bundleHash
 }
 
+// hasCurrentBundle is a changeCheck: it returns why the machine gets no configuration, or "".
 func hasCurrentBundle(s *observedState, m *member) string {
 	return unless(!s.hasOtherBundle(m),
 		"the machine has other secrets than Secret %s, so it gets nothing. Store the bundle that the machine has",

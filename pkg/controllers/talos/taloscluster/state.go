@@ -54,7 +54,8 @@ type observedState struct {
 	// servers are the pods of fieldplane's server.
 	servers     []corev1.Pod
 	activeUnits []types.NamespacedName
-	// settledOutage is the stored outage, if activeUnits and the usage of the machines include each START from before it.
+	// settledOutage is the outage of the lock, which refuses new START commands. It is nil until activeUnits and the usage of the machines
+	// show the effect of all earlier ones.
 	settledOutage *v1alpha1.Outage
 
 	// results has the calls of earlier plans.
@@ -72,7 +73,7 @@ type member struct {
 	desired desiredConfig
 	// hostNodeNames are the Nodes of the host cluster with the machine's UUID.
 	hostNodeNames []string
-	// usage is empty unless the machine may be drained.
+	// usage has the Units and pods that need the machine's Node. It is empty unless the machine may be drained.
 	usage evacuation.Usage
 
 	// The plan sets the following fields.
@@ -110,8 +111,9 @@ func (m *member) managed() bool {
 
 // hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.
 func (m *member) hasRun() bool {
-	// The Node may be that of a previous installation.
-	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != "" && m.Status.Components != nil
+	// A Node is no proof without the components, because it may be that of a previous installation.
+	ranKubernetes := m.Status.NodeName != "" && m.Status.Components != nil
+	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && ranKubernetes
 	return m.Status.Phase == v1alpha1.MachineRunning || failedAsNode
 }
 
@@ -137,7 +139,7 @@ func (m *member) version() string { return cmp.Or(m.reported.TalosVersion, m.Sta
 
 // needs reports whether a machine is known to run another Talos version than target.
 func (m *member) needs(target string) bool {
-	return target != "" && m.managed() && m.version() != "" && m.version() != target
+	return m.managed() && knownToDiffer(m.version(), target)
 }
 
 func isBackInMaintenance(m *v1alpha1.TalosMachine) bool {
@@ -163,7 +165,7 @@ func (s *observedState) managed() []*member { return s.where((*member).managed) 
 
 // controlPlanes returns the managed control planes that have run. Each should be a member of etcd.
 func (s *observedState) controlPlanes() []*member {
-	return s.where(func(m *member) bool { return m.managed() && m.controlPlane() && m.hasRun() })
+	return slices.DeleteFunc(s.managed(), func(m *member) bool { return !m.controlPlane() || !m.hasRun() })
 }
 
 // holder returns the machine whose operation has the lock and is underway, or nil.
@@ -173,7 +175,8 @@ func (s *observedState) holder() *member {
 		return nil
 	}
 	return s.first(func(m *member) bool {
-		return m.Name == lock.MachineName && m.operation().Underway() && m.operation().ID == lock.OperationID
+		ownsLock := isUnderway(m) && m.operation().ID == lock.OperationID
+		return m.Name == lock.MachineName && ownsLock
 	})
 }
 

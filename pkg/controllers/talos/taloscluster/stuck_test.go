@@ -67,7 +67,7 @@ func TestDrainWaitsForTerminatingPod(t *testing.T) {
 	})
 }
 
-// cluster-api#6894
+// A drain ends although the successor of an evicted pod returns to the Node (cluster-api#6894).
 func TestPodThatToleratesTheCordonIsEvictedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 1, 1, midTalos)
@@ -211,7 +211,7 @@ func TestLostKubernetesAPIFreesTheLock(t *testing.T) {
 	}
 }
 
-// kured#63
+// The server undoes its cordon even if no operation records it (kured#63).
 func TestNodeIsUncordonedAfterItsOperationIsGone(t *testing.T) {
 	t.Parallel()
 	for name, forget := range map[string]func(*site){

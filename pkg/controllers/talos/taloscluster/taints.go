@@ -26,12 +26,14 @@ func (d *decision) keepTaints(m *member) {
 		status, reason, message := d.changeTaints(m)
 		d.setCondition(m, v1alpha1.ConditionTaintsApplied, status, reason, message)
 	}
+	// Check again, because changeTaints may have removed the last key.
 	if !hasTaints() {
 		meta.RemoveStatusCondition(&m.Status.Conditions, v1alpha1.ConditionTaintsApplied)
 	}
 }
 
-// changeTaints returns the condition TaintsApplied. The status has each key before the Node gets it.
+// changeTaints plans the change of a Node's taints, and returns the condition TaintsApplied. status.managedTaints lists the keys that the
+// server owns. A key is stored there before the Node gets it, so that a crash leaves no taint without an owner.
 func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reason, message string) {
 	switch {
 	case d.nodesProblem != "":
@@ -46,7 +48,7 @@ func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reaso
 	planned := call{callKey: callKey{kind: callTaint, machine: m.Name}, target: m, inputs: fmt.Sprint(m.Generation)}
 	last := d.results[planned.callKey]
 	if last.unchanged && !last.running {
-		// Give the new keys back, because an administrator may use them meanwhile.
+		// The Node did not get the new keys. Give them up, because an administrator may use them meanwhile.
 		m.Status.ManagedTaints = last.previousKeys
 	}
 	wanted := planTaints(m.Spec.NodeTaints, m.Status.ManagedTaints, m.node.Spec.Taints)
@@ -59,7 +61,7 @@ func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reaso
 	planned.previousKeys = m.Status.ManagedTaints
 	before := len(d.calls)
 	d.repeat(planned)
-	if len(d.calls) > before {
+	if started := len(d.calls) > before; started {
 		m.Status.ManagedTaints = union(m.Status.ManagedTaints, wanted.owned)
 	}
 	if last.refused {
@@ -77,7 +79,8 @@ func (s *observedState) patchTaints(ctx context.Context, planned call) result {
 	var answer apierrors.APIStatus
 	if errors.As(err, &answer) {
 		r.unchanged = answer.Status().Code >= http.StatusBadRequest && answer.Status().Code < http.StatusInternalServerError
-		r.refused = r.unchanged && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err)
+		nodeChanged := apierrors.IsConflict(err) || apierrors.IsNotFound(err)
+		r.refused = r.unchanged && !nodeChanged
 	}
 	if r.refused {
 		r.pause = refusalPause

@@ -32,7 +32,7 @@ func timeoutOf(trial *v1alpha1.ConfigTrial) time.Duration {
 func (d *decision) beginTrial(m *member) (begun bool) {
 	change := m.operation().Change
 	unhealthy := change.Repair || d.trialProblem(m) != ""
-	// The server could not observe the rollback or the confirmation.
+	// If the machine already has this configuration, the server could observe neither the rollback nor the confirmation.
 	hasChange := change.ConfigHash == m.running.hash || change.ConfigHash == m.nextBootHash()
 	if unhealthy || hasChange {
 		return false
@@ -78,7 +78,7 @@ func (s *observedState) inTrial(m *member) bool {
 func (d *decision) recordTrial(m *member) {
 	trial := m.Status.Trial
 	switch {
-	case trial == nil || m.running.hash == "":
+	case trial == nil || m.running.hash == "": // There is nothing to compare.
 	case m.running.hash == trial.ConfigHash && d.keepsChange(m):
 		m.Status.ConfigHash = trial.ConfigHash
 		m.Status.Trial = nil
@@ -86,7 +86,8 @@ func (d *decision) recordTrial(m *member) {
 		trial.Applied = true
 	case m.running.hash != trial.PreviousHash:
 		m.Status.Trial = nil // Another configuration has cancelled the timer.
-	case trial.RolledBackAt != nil:
+	// In the remaining cases, the machine runs its previous configuration.
+	case trial.RolledBackAt != nil: // The rollback is already recorded.
 	case trial.Applied || d.mayHaveMissedTrial(m):
 		d.recordRollback(m)
 	case m.bootID != "" && m.observedAt.Sub(trial.StartedAt.Time) >= settleTime:
@@ -163,7 +164,7 @@ func (d *decision) cancelChange(m *member) {
 
 // trialProblem returns why a machine is not known to be healthy, or "". Consent to another operation does not count.
 func (d *decision) trialProblem(m *member) string {
-	// The change may have enabled the bootstrap, like a time server. The machine was not ready without it either.
+	// A change such as a new time server may have made the bootstrap possible. Keep it, although the machine is not ready yet.
 	if d.bootstrappedInTrial(m) && m.isUp() {
 		return ""
 	}
@@ -239,9 +240,10 @@ func describeTrial(trial *v1alpha1.ConfigTrial) string {
 	return withDetail("the machine tries a change, and rolls it back at "+expiry+" unless it is healthy", trial.Message)
 }
 
+// hasNoTrial is a changeCheck: it returns why a trial keeps the machine from getting a configuration, or "".
 func hasNoTrial(s *observedState, m *member) string {
 	trial := m.Status.Trial
-	// Without its rollback, an unhealthy machine can get a correction as a repair.
+	// An overdue trial blocks only its own configuration, so that an unhealthy machine can still get a correction.
 	awaitsHealth := m.isTrialOf(m.desired.hash) && m.answers()
 	if s.inTrial(m) || awaitsHealth {
 		return describeTrial(trial)
@@ -249,6 +251,7 @@ func hasNoTrial(s *observedState, m *member) string {
 	return ""
 }
 
+// hasNoRollback is a changeCheck: it returns why a rollback keeps the machine from getting a configuration, or "".
 func hasNoRollback(s *observedState, m *member) string {
 	if m.Status.Rollback == nil {
 		return ""

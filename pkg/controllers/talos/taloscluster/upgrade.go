@@ -80,13 +80,15 @@ func (d *decision) install(m *member) {
 	planned := disturbing(callInstall, m)
 	last := d.resultOf(planned.callKey)
 	op.BootID = cmp.Or(last.bootID, op.BootID)
+	justInstalled := last.bootID != ""
+	installedInThisBoot := m.bootID != "" && m.bootID == op.BootID
 	switch {
 	case m.hasStartedUpgrade() && last.running:
 		d.show(m, installing(op)) // The installer may still report a failure.
 	case m.hasStartedUpgrade() && last.class != nodeerror.Rejected:
 		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
 	// A second installation could overwrite the running Talos, to which the machine falls back.
-	case last.bootID != "" || (m.bootID != "" && m.bootID == op.BootID):
+	case justInstalled || installedInThisBoot:
 		d.step(m, v1alpha1.StepDraining, draining)
 	case last.class == nodeerror.Rejected || d.stepLasts(m, upgradeTime):
 		d.fail(m, withDetail("the installation failed", last.failure)+
@@ -108,8 +110,9 @@ func (m *member) hasStartedUpgrade() bool {
 func (d *decision) wrongTalos(m *member) string {
 	const advice = "Read its console, remove its install medium, and check its boot order"
 	upgrade := m.operation().Upgrade
-	// Talos reports its schematic only after a while.
-	otherSchematic := upgrade.Schematic != "" && m.reported.Schematic != upgrade.Schematic && d.fault(m) == ""
+	// The schematic identifies the extensions of an image. Talos reports it late in its boot, so compare it only on a healthy machine.
+	lacksSchematic := upgrade.Schematic != "" && m.reported.Schematic != upgrade.Schematic
+	otherSchematic := lacksSchematic && d.fault(m) == ""
 	switch running := m.reported.TalosVersion; {
 	case running == "":
 		return ""

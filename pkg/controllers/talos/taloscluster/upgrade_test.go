@@ -395,7 +395,7 @@ func TestOnlyBrokenMachineIsUpgradedFirst(t *testing.T) {
 	}
 }
 
-// omni#3360
+// An upgrade goes by the version that a machine reports, not by the stored one (omni#3360).
 func TestMachineDecidesWhichVersionItRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 3, 0, oldTalos)
@@ -408,7 +408,7 @@ func TestMachineDecidesWhichVersionItRuns(t *testing.T) {
 	})
 }
 
-// turing-rk1-cluster#45
+// No upgrade begins with an installer that would drop the machine's extensions (turing-rk1-cluster#45).
 func TestInstallerWithoutTheSchematicIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 3, 0, oldTalos)

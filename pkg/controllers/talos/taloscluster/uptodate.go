@@ -20,10 +20,11 @@ func (d *decision) setUpToDate(m *member) {
 	set := func(reason, message string) { d.setCondition(m, v1alpha1.ConditionUpToDate, no, reason, message) }
 	op := m.operation()
 	changes := op.ConfigHash() != ""
+	changeFailed := changes && op.Step == v1alpha1.StepFailed
 	switch {
 	case hasRolledBack(m):
 		set(v1alpha1.ReasonRolledBack, m.Status.Rollback.Message+d.adviceAfterRollback())
-	case changes && op.Step == v1alpha1.StepFailed && !m.runsOtherConfig():
+	case changeFailed && !m.runsOtherConfig():
 		set(v1alpha1.ReasonOperationFailed, op.Message)
 	case changes && op.Step == v1alpha1.StepRebooting:
 		set(v1alpha1.ReasonUpdating, op.Message)
@@ -60,7 +61,9 @@ func reasonOfChange(op *v1alpha1.MachineOperation) string {
 func (d *decision) compareSoftware(m *member) {
 	const kind = v1alpha1.ConditionUpToDate
 	manifests := d.checkManifests(m)
-	switch awaited, difference := d.awaitedComponent(m), d.talosDifference(m); {
+	awaited := d.awaitedComponent(m)
+	difference := d.talosDifference(m)
+	switch {
 	case awaited != "":
 		d.setCondition(m, kind, no, v1alpha1.ReasonUpdating, awaited)
 	case difference != "" && d.cluster.Spec.Upgrade.TalosVersion != "":
@@ -80,25 +83,26 @@ func (d *decision) compareSoftware(m *member) {
 // talosDifference returns how the running Talos differs from the one that a user has chosen, and what to do, or "". A new installer image
 // has no effect on an installed machine.
 func (s *observedState) talosDifference(m *member) string {
-	differ := func(running, wanted string) bool { return running != "" && wanted != "" && running != wanted }
 	image := m.desired.summary.InstallImage
 	spec := &s.cluster.Spec
 	target := spec.Upgrade.TalosVersion
 	switch {
-	case differ(m.reported.TalosVersion, target):
+	case knownToDiffer(m.reported.TalosVersion, target):
 		return fmt.Sprintf("the machine runs Talos %s, not %s yet. See status.operation", m.reported.TalosVersion, target)
-	case target != "", spec.InstallImage == "" && image == render.InstallerOf(spec, render.MediumOf(m.TalosMachine)):
+	case target != "":
 		return ""
-	case differ(m.reported.TalosVersion, render.ImageVersion(image)):
+	case spec.InstallImage == "" && image == render.InstallerOf(spec, render.MediumOf(m.TalosMachine)):
+		return "" // The image is the default, and no choice of a user.
+	case knownToDiffer(m.reported.TalosVersion, render.ImageVersion(image)):
 		return fmt.Sprintf("the machine runs Talos %s, but its installer image has %s. Set spec.upgrade.talosVersion, or correct the image",
 			m.reported.TalosVersion, render.ImageVersion(image))
-	case differ(m.reported.Schematic, render.ImageSchematic(image)):
+	case knownToDiffer(m.reported.Schematic, render.ImageSchematic(image)):
 		return "the machine runs another schematic of Talos than its installer image has. Use talosctl upgrade, or correct the image"
 	}
 	return ""
 }
 
-// withdrawObservations withdraws the results of earlier observations, because the server does not ask the machine.
+// withdrawObservations sets UpToDate and Drifted to Unknown, because the server does not ask the machine during a pause.
 func (d *decision) withdrawObservations(m *member) {
 	if meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate) {
 		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, d.pausedBy.Message)

@@ -15,6 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// The response to a request does not prove its effect, and may be lost. So an operation ends only when the server observes its goal: the
+// machine runs the new configuration or version, and is healthy. Each reconcile calls these functions until then, or until a time limit.
+
 const (
 	// settleTime is the time in which a machine shows that it got a configuration.
 	settleTime = 30 * time.Second
@@ -63,7 +66,7 @@ func (d *decision) check(m *member) {
 // verifyChange waits until a change is in effect.
 func (d *decision) verifyChange(m *member) {
 	sent := d.resultOf(callOfStep(callApply, m).callKey)
-	cannotArrive := !sent.running && m.running.hash != "" && d.stepAge(m) >= settleTime
+	cannotArrive := !sent.running && d.stepAge(m) >= settleTime
 	// After another error than a rejection, the machine may have the configuration.
 	failed := isRefusal(sent.class) && m.runsOtherConfig()
 	onTrial := m.isTrialOf(m.operation().ConfigHash())
@@ -77,7 +80,7 @@ func (d *decision) verifyChange(m *member) {
 		d.fail(m, "the machine refuses the configuration: "+sent.failure)
 	case onTrial:
 		d.awaitTrial(m)
-	case cannotArrive:
+	case cannotArrive && m.running.hash != "":
 		d.step(m, v1alpha1.StepWaiting, "the machine has not taken the configuration")
 	case m.running.hash == "":
 		d.awaitEffect(m, changeTime)
@@ -88,20 +91,25 @@ func (d *decision) verifyChange(m *member) {
 
 // hasTakenChange reports whether the machine was seen to run the configuration of its operation.
 func (m *member) hasTakenChange() bool {
-	return m.operation().ConfigHash() != "" && m.operation().ConfigHash() == m.Status.ConfigHash && !m.runsOtherConfig()
+	hash := m.operation().ConfigHash()
+	recorded := hash != "" && hash == m.Status.ConfigHash
+	return recorded && !m.runsOtherConfig()
 }
 
 // runsOtherConfig reports whether the machine is known to run another configuration than that of its operation.
 func (m *member) runsOtherConfig() bool {
-	return m.operation().Change != nil && m.running.hash != "" && m.running.hash != m.operation().ConfigHash()
+	canCompare := m.operation().Change != nil && m.running.hash != ""
+	return canCompare && m.running.hash != m.operation().ConfigHash()
 }
 
-// verifyReboot waits until a machine is back, and compares what it runs. The boot id separates a lost request from a fallback.
+// verifyReboot waits until a machine is back, and compares what it runs. The boot id shows whether a machine with the old software has
+// missed the request, or has rebooted and fallen back.
 func (d *decision) verifyReboot(m *member) {
 	op := m.operation()
 	sent := d.resultOf(callOfStep(callReboot, m).callKey)
 	sameBoot := m.bootID != "" && m.bootID == op.BootID
-	lost := sameBoot && !sent.running && d.stepLasts(m, reactionTime)
+	overdue := !sent.running && d.stepLasts(m, reactionTime)
+	lost := sameBoot && overdue
 	switch {
 	case sameBoot && isRefusal(sent.class):
 		d.fail(m, "the machine refuses to reboot: "+sent.failure)
@@ -123,7 +131,7 @@ func (d *decision) verifyReboot(m *member) {
 
 // isRefusal reports whether a machine has answered a request with an error that a repetition would not remove.
 func isRefusal(class nodeerror.Class) bool {
-	return class == nodeerror.Rejected || class == nodeerror.Denied || class == nodeerror.NodeError
+	return slices.Contains([]nodeerror.Class{nodeerror.Rejected, nodeerror.Denied, nodeerror.NodeError}, class)
 }
 
 func rebooting(op *v1alpha1.MachineOperation) string {
@@ -168,7 +176,7 @@ func (d *decision) notInEffect(m *member) string {
 	return "TalosMachine " + m.title() + ": " + missing
 }
 
-// unseenControlPlane returns the part of a control plane that an operation must see even with consent, and does not see, or "".
+// unseenControlPlane returns why a machine's etcd or static pods are not seen to work after an operation, or "". No consent skips this.
 func (d *decision) unseenControlPlane(m *member) string {
 	var missing string
 	switch change := m.operation().Change; {
@@ -202,7 +210,9 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 	healthy := d.staysHealthy(m)
 	cause := d.notInEffect(m)
 	crashed := m.failures() != "" && !d.mayAwaitAPIServer(m)
-	corrected := m.change.needed && m.change.prepared && m.desired.hash != op.ConfigHash() && d.stepLasts(m, stuckTime)
+	keepsCrashing := crashed && d.stepLasts(m, crashTime)
+	corrected := m.hasCorrection() && d.stepLasts(m, stuckTime)
+	configurationSuspected := crashed || op.Change != nil
 	switch {
 	case healthy && m.mark() == unmarked:
 		d.complete(m)
@@ -214,9 +224,9 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 		d.show(m, "the machine runs the new configuration, and the server checks that it stays healthy")
 	case corrected && op.Type == v1alpha1.OperationConfigure:
 		d.cancel(m)
-	case corrected && (crashed || op.Change != nil):
+	case corrected && configurationSuspected:
 		d.fail(m, cause+". A new configuration supersedes this operation")
-	case crashed && op.Type == v1alpha1.OperationConfigure && d.stepLasts(m, crashTime):
+	case keepsCrashing && op.Type == v1alpha1.OperationConfigure:
 		d.fail(m, cause)
 	case d.stepLasts(m, limit):
 		d.fail(m, fmt.Sprintf("%s, %s after the request. Read its console", cause, limit))
@@ -225,13 +235,20 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 	}
 }
 
+// hasCorrection reports whether a newer configuration than that of the machine's operation is ready to be sent.
+func (m *member) hasCorrection() bool {
+	readyToSend := m.change.needed && m.change.prepared
+	return readyToSend && m.desired.hash != m.operation().ConfigHash()
+}
+
 // mayAwaitAPIServer reports whether the crashes of a machine may end by themselves. After each start of the only API server, the
 // scheduler and the controller manager crash several times, and the kubelet then waits for minutes.
 func (d *decision) mayAwaitAPIServer(m *member) bool {
 	hasOtherFailure := slices.ContainsFunc(m.programs.Failures, func(failure machine.Failure) bool {
 		return failure.Program != string(render.Scheduler) && failure.Program != string(render.ControllerManager)
 	})
-	return !hasOtherFailure && !d.hasOtherAPIServer(m) && !d.stepLasts(m, changeTime)
+	causedByRestart := !hasOtherFailure && !d.hasOtherAPIServer(m)
+	return causedByRestart && !d.stepLasts(m, changeTime)
 }
 
 // complete removes an operation that has reached its goal.

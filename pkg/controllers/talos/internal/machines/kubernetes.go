@@ -34,7 +34,7 @@ func KubernetesAPI(
 	if err != nil {
 		return nil, errors.New(notice.Redacted(err.Error(), bundle))
 	}
-	// Callers send one request at a time.
+	// Switch off the client's rate limit. Callers send only one request at a time.
 	config.QPS = -1
 	endpoints := []string{config.Host}
 	for _, member := range members {

@@ -26,7 +26,7 @@ const (
 func NodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.NamespacedName][]string {
 	byUUID := make(map[string][]string, len(nodes))
 	for _, node := range nodes {
-		// Many machines have the same placeholder.
+		// identity.UUID returns "" for the placeholders that some firmware reports on every machine.
 		if uuid := identity.UUID(node.Status.NodeInfo.SystemUUID); uuid != "" {
 			byUUID[uuid] = append(byUUID[uuid], node.Name)
 		}

@@ -34,7 +34,7 @@ func EarlierSharers(machine *v1alpha1.TalosMachine, namespace []*v1alpha1.TalosM
 	slices.SortFunc(earlier, CompareRegistration)
 	var out []Sharing
 	for _, other := range earlier {
-		if sharing := share(machine.Spec.Identity, other.Spec.Identity); sharing.any() {
+		if sharing := share(machine.Spec.Identity, other.Spec.Identity); sharing.exists() {
 			sharing.Machine = other.Name
 			out = append(out, sharing)
 		}
@@ -77,14 +77,19 @@ func share(a, b v1alpha1.MachineIdentity) Sharing {
 	out.MACs = xslices.Filter(xslices.Map(a.MACAddresses, strings.ToLower), otherMACs.Has)
 	slices.Sort(out.MACs)
 	out.MACs = slices.Compact(out.MACs)
-	out.Swapped = a.UUID != b.UUID && identity.SwappedUUID(a.UUID) == b.UUID && b.UUID != ""
+	otherUUID := b.UUID != "" && b.UUID != a.UUID
+	out.Swapped = otherUUID && identity.SwappedUUID(a.UUID) == b.UUID
 	return out
 }
 
-func (s Sharing) any() bool { return s.Serial != "" || len(s.MACs) > 0 || s.Swapped }
+func (s Sharing) exists() bool {
+	commonPart := s.Serial != "" || len(s.MACs) > 0
+	return commonPart || s.Swapped
+}
 
 // String returns, for example, `the serial number "S" of machine M`.
 func (s Sharing) String() string {
+	const maxListedMACs = 4
 	var parts []string
 	if s.Serial != "" {
 		parts = append(parts, fmt.Sprintf("the serial number %q", s.Serial))
@@ -92,9 +97,9 @@ func (s Sharing) String() string {
 	switch n := len(s.MACs); {
 	case n == 1:
 		parts = append(parts, "the MAC address "+s.MACs[0])
-	case n > 1 && n <= 4:
+	case n > 1 && n <= maxListedMACs:
 		parts = append(parts, "the MAC addresses "+strings.Join(s.MACs, ", "))
-	case n > 4:
+	case n > maxListedMACs:
 		parts = append(parts, fmt.Sprintf("%d MAC addresses, such as %s,", n, s.MACs[0]))
 	}
 	if s.Swapped {

@@ -19,7 +19,8 @@ import (
 
 // Approved reports whether the controllers may act on a machine.
 func Approved(machine *v1alpha1.TalosMachine) bool {
-	return ptr.Deref(machine.Spec.Approved, false) && machine.Spec.Rejected == nil && machine.DeletionTimestamp.IsZero()
+	excluded := machine.Spec.Rejected != nil || !machine.DeletionTimestamp.IsZero()
+	return ptr.Deref(machine.Spec.Approved, false) && !excluded
 }
 
 // Bootstrapped reports whether a cluster has an etcd.
@@ -60,8 +61,11 @@ func UpdateStatus[T object[T]](
 	var none T
 	for {
 		desired := current.DeepCopy()
-		if ok, err := change(desired); err != nil || !ok || equality.Semantic.DeepEqual(current, desired) {
+		if ok, err := change(desired); err != nil || !ok {
 			return none, err
+		}
+		if equality.Semantic.DeepEqual(current, desired) {
+			return none, nil
 		}
 		_, err := client.UpdateStatus(ctx, desired, metav1.UpdateOptions{FieldManager: manager})
 		if err == nil {

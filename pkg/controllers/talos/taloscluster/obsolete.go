@@ -1,0 +1,114 @@
+package taloscluster
+
+import "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+
+// An operation is the work in status.operation of a machine, such as a reboot. It usually ends when it reaches its goal. This file has the
+// rules for removing it earlier, and for removing one that has failed.
+
+// isObsolete reports whether an operation is no longer needed, or must yield to a change that may be a repair.
+func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
+	if m.isReinstalledSince(op) {
+		return true
+	}
+	if op.Is(v1alpha1.OperationConfigure) && hasRolledBack(m) {
+		return false // The operation shows the rollback until a user acts.
+	}
+	if !m.managed() && d.endsWithApproval(m, op) {
+		return true
+	}
+	if d.whyExpired(m, op) != "" {
+		return true
+	}
+	switch op.Type {
+	case v1alpha1.OperationConfigure:
+		return d.isChangeObsolete(m, op)
+	case v1alpha1.OperationReboot:
+		return d.isRebootObsolete(m, op)
+	case v1alpha1.OperationUpgrade:
+		return d.isUpgradeObsolete(m, op)
+	case v1alpha1.OperationReplace:
+		// The machine is back. If the request stayed, the next power cut would remove the machine.
+		return op.In(v1alpha1.StepWaiting) && m.answers()
+	}
+	return false
+}
+
+// isReinstalledSince reports whether an operation belongs to a previous installation of the machine.
+func (m *member) isReinstalledSince(op *v1alpha1.MachineOperation) bool {
+	if !v1alpha1.IsConfigured(m.TalosMachine) {
+		return true
+	}
+	return op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt)
+}
+
+// isBeforeStop reports whether an operation has neither failed nor interrupted its machine yet.
+func isBeforeStop(op *v1alpha1.MachineOperation) bool {
+	return op.In(v1alpha1.StepWaiting, v1alpha1.StepChecking, v1alpha1.StepInstalling, v1alpha1.StepDraining)
+}
+
+// endsWithApproval reports whether an operation ends when its machine loses the approval.
+func (d *decision) endsWithApproval(m *member, op *v1alpha1.MachineOperation) bool {
+	if leavesCluster(op) {
+		// The server withdraws the approval after the machine has left. Before that, a user has done it to stop the removal.
+		return !d.hasLeft(m)
+	}
+	// The step Rebooting goes on: the machine goes down anyway, so it keeps the cluster's lock until it is back.
+	return isBeforeStop(op) || op.In(v1alpha1.StepApplying, v1alpha1.StepFailed)
+}
+
+// isChangeObsolete decides for a change of the configuration without a reboot, which is called a live change.
+func (d *decision) isChangeObsolete(m *member, op *v1alpha1.MachineOperation) bool {
+	corrected := m.desired.hash != "" && m.desired.hash != op.ConfigHash()
+	switch {
+	case !isBeforeStop(op) && !op.In(v1alpha1.StepFailed):
+		return false
+	case op.Change == nil:
+		return true
+	case isBeforeStop(op):
+		return corrected || !m.change.mayBeLive()
+	// In the remaining cases, the change has failed.
+	case corrected && m.running.hash != "":
+		// A silent machine keeps its operation. Otherwise the failed configuration would count as drift when the machine returns.
+		return true
+	case m.runsOtherConfig() && d.hasShownFailure(m):
+		return true // The machine has refused the change, or a user has repaired it with talosctl.
+	}
+	return d.staysHealthy(m)
+}
+
+func (d *decision) isRebootObsolete(m *member, op *v1alpha1.MachineOperation) bool {
+	if op.In(v1alpha1.StepFailed) {
+		recovered := d.unhealthy(m) == "" && d.hasShownFailure(m)
+		return recovered || m.change.isLive()
+	}
+	if !isBeforeStop(op) {
+		return false
+	}
+	approvedAgain := m.Status.Approval != nil && op.CreatedAt.Before(&m.Status.Approval.ApprovedAt)
+	otherChangePending := op.Change != nil && op.ConfigHash() != m.Status.PendingConfigHash
+	if approvedAgain || otherChangePending {
+		return true
+	}
+	// A live change comes first if it may repair the machine, or replaces an unwanted configuration for the next boot.
+	delaysChange := op.In(v1alpha1.StepWaiting) && m.change.isLive()
+	changeIsUrgent := d.fault(m) != "" || m.foreignStagedHash() != ""
+	return delaysChange && changeIsUrgent
+}
+
+func (d *decision) isUpgradeObsolete(m *member, op *v1alpha1.MachineOperation) bool {
+	target := d.cluster.Spec.Upgrade.TalosVersion
+	switch {
+	case op.Upgrade == nil || op.Upgrade.TalosVersion != target:
+		return isBeforeStop(op) || op.In(v1alpha1.StepFailed)
+	case op.In(v1alpha1.StepWaiting):
+		return !m.needs(target) || m.change.mayBeLive()
+	case op.In(v1alpha1.StepFailed):
+		// The cluster's status must have the failure first, so that the upgrade stays stopped while the change runs.
+		yieldsToChange := m.change.isLive() && failedUpgrade(d.cluster) != nil
+		return isResumed(d.cluster) || yieldsToChange
+	}
+	return false
+}
+
+// hasShownFailure reports whether a failed operation has stayed long enough for users to see it.
+func (d *decision) hasShownFailure(m *member) bool { return d.stepLasts(m, refusalPause) }

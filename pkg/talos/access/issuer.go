@@ -109,10 +109,9 @@ func controlPlaneAddresses(cluster *v1alpha1.TalosCluster, machines []v1alpha1.T
 	var out []string
 	for i := range machines {
 		machine := &machines[i]
-		spec := &machine.Spec
-		sent := machine.Status.Configuration
-		if spec.ClusterRef.Name != cluster.Name || spec.Role != v1alpha1.RoleControlPlane || !ptr.Deref(spec.Approved, false) ||
-			sent == nil || sent.AppliedAt == nil {
+		isControlPlane := machine.Spec.ClusterRef.Name == cluster.Name && machine.Spec.Role == v1alpha1.RoleControlPlane
+		inService := ptr.Deref(machine.Spec.Approved, false) && v1alpha1.IsConfigured(machine)
+		if !isControlPlane || !inService {
 			continue
 		}
 		for _, address := range addresses.Of(machine) {

@@ -15,6 +15,14 @@ import (
 
 const publicKeyType = "PUBLIC KEY"
 
+// The limits of the keys that the server signs.
+const (
+	minECDSABits   = 256
+	minRSABits     = 2048
+	maxRSABits     = 8192 // Go's TLS servers refuse longer keys.
+	minRSAExponent = 65537
+)
+
 var (
 	errNotAKey = errors.New("must be one PEM block of the type " + publicKeyType)
 	errWeakKey = errors.New("must be Ed25519, ECDSA with at least 256 bits, or RSA with 2048 to 8192 bits")
@@ -51,7 +59,8 @@ func NewKey() (Key, error) {
 // ParsePublicKey parses a key in PEM that Sign accepts. Its errors do not quote the text, which may be a private key.
 func ParsePublicKey(text []byte) (crypto.PublicKey, error) {
 	block, rest := pem.Decode(text)
-	if block == nil || block.Type != publicKeyType || len(bytes.TrimSpace(rest)) > 0 {
+	isOneBlock := block != nil && len(bytes.TrimSpace(rest)) == 0
+	if !isOneBlock || block.Type != publicKeyType {
 		return nil, errNotAKey
 	}
 	key, err := x509.ParsePKIXPublicKey(block.Bytes)
@@ -67,10 +76,10 @@ func checkKey(key crypto.PublicKey) error {
 	case ed25519.PublicKey:
 		strong = true
 	case *ecdsa.PublicKey:
-		strong = key.Params().BitSize >= 256
+		strong = key.Params().BitSize >= minECDSABits
 	case *rsa.PublicKey:
-		// Go's TLS servers refuse longer keys.
-		strong = key.N.BitLen() >= 2048 && key.N.BitLen() <= 8192 && key.E >= 65537
+		validLength := key.N.BitLen() >= minRSABits && key.N.BitLen() <= maxRSABits
+		strong = validLength && key.E >= minRSAExponent
 	}
 	if !strong {
 		return errWeakKey

@@ -16,7 +16,10 @@ const Max = 4
 func Of(machine *v1alpha1.TalosMachine) []netip.Addr {
 	var out []netip.Addr
 	add := func(addr netip.Addr, err error) {
-		if err == nil && addr.Is4() && len(out) < Max && !slices.Contains(out, addr) {
+		if err != nil || !addr.Is4() {
+			return
+		}
+		if len(out) < Max && !slices.Contains(out, addr) {
 			out = append(out, addr)
 		}
 	}

@@ -15,6 +15,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
+// To adopt a machine, the server generates the configuration that it would send, and compares it with the one that the machine runs. This
+// file turns the differences into patches. A configuration is YAML: one main document without a kind, and further documents with kinds.
+
+// mainKind is the key of the main document in the result of documentsByKind.
+const mainKind = ""
+
 // errUnreadable has no cause, because the cause may quote a configuration.
 var errUnreadable = errors.New("the configuration is not readable")
 
@@ -38,7 +44,8 @@ type change struct {
 
 func (c change) name() string { return strings.Join(c.path, ".") }
 
-// public is false for all parts of the encryption, because they are valid only together.
+// public reports whether a change may be in an inline patch, which all viewers can read. Other changes go into a Secret. So do all parts
+// of etcd's encryption, because they are valid only together.
 func (c change) public() bool { return setting.AllPublic(c.settings) && !c.isEncryption() }
 
 func (c change) isEncryption() bool {
@@ -52,14 +59,17 @@ func changesBetween(generated, running []byte) ([]change, error) {
 		return nil, err
 	}
 	to, err := documentsByKind(running)
-	if err != nil || len(from[""]) != 1 || len(to[""]) != 1 {
+	if err != nil {
+		return nil, err
+	}
+	if len(from[mainKind]) != 1 || len(to[mainKind]) != 1 {
 		return nil, errUnreadable
 	}
-	changes := fieldChanges(nil, nil, from[""][0], to[""][0])
+	changes := fieldChanges(nil, nil, from[mainKind][0], to[mainKind][0])
 	kinds := maps.Clone(from)
 	maps.Copy(kinds, to)
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
-		if kind != "" && !slices.EqualFunc(from[kind], to[kind], equal) {
+		if kind != mainKind && !slices.EqualFunc(from[kind], to[kind], equal) {
 			changes = append(changes, kindChanges(kind, from[kind], to[kind])...)
 		}
 	}
@@ -76,7 +86,8 @@ func changesBetween(generated, running []byte) ([]change, error) {
 	return changes, nil
 }
 
-// kindChanges compares the documents of one kind. It changes only fields where it can, so that the other fields follow the objects.
+// kindChanges compares the documents of one kind. Where possible, it changes single fields instead of whole documents. Then later edits
+// of the TalosCluster and the TalosMachine still reach the other fields.
 func kindChanges(kind string, from, to []*yaml.Node) []change {
 	var changes []change
 	var deletions []*yaml.Node
@@ -116,7 +127,8 @@ func headerOf(document *yaml.Node) *yaml.Node {
 	return header
 }
 
-// fieldDepth is the depth of fields such as machine.network.interfaces. Their parts are often valid only together.
+// fieldDepth is the depth of fields such as machine.network.interfaces. A new value at this depth is not split into several changes,
+// because its parts are often valid only together.
 const fieldDepth = 3
 
 var (
@@ -136,21 +148,28 @@ func fieldChanges(document *yaml.Node, path []string, from, to *yaml.Node) []cha
 		to = cmp.Or(to, mapping())
 	}
 	replaced := replacedField.MatchString(name)
-	newSection := document == nil && from == nil && len(path) < fieldDepth && !isEmpty(to)
+	merged := isMapping(to) && !replaced
+	isSection := document == nil && len(path) < fieldDepth
+	added := from == nil && !isEmpty(to)
+	newSection := isSection && added
+	divisible := isMapping(from) || newSection
+	emptied := isEmpty(to) && !isEmpty(from)
 	switch {
 	case equal(from, to):
 		return nil
-	case isMapping(to) && !replaced && (isMapping(from) || newSection):
+	case merged && divisible:
 		var changes []change
 		for _, key := range keysOf(from, to) {
 			changes = append(changes, fieldChanges(document, append(slices.Clip(path), key), valueOf(from, key), valueOf(to, key))...)
 		}
 		return changes
-	case to == nil, isEmpty(to) && !isEmpty(from):
+	case to == nil || emptied:
 		// A merge ignores empty values.
 		return []change{{document: document, path: path, remove: true}}
 	}
-	return []change{{document: document, path: path, remove: !replaced && from != nil && len(from.Content) > 0, value: to}}
+	// A merge would keep the generated items, so they must be deleted first.
+	hasItems := from != nil && len(from.Content) > 0
+	return []change{{document: document, path: path, remove: hasItems && !replaced, value: to}}
 }
 
 // patchOf returns the patch that makes changes. The deletions in the main document come first, in a document of their own.
@@ -181,7 +200,7 @@ func patchOf(changes []change) ([]byte, error) {
 	return plainyaml.Encode(slices.DeleteFunc(documents, isEmpty), 2)
 }
 
-// documentsByKind returns the documents of a configuration. The main document has the kind "".
+// documentsByKind returns the documents of a configuration.
 func documentsByKind(config []byte) (map[string][]*yaml.Node, error) {
 	documents, err := plainyaml.Decode[yaml.Node](config)
 	if err != nil {
@@ -190,7 +209,7 @@ func documentsByKind(config []byte) (map[string][]*yaml.Node, error) {
 	out := map[string][]*yaml.Node{}
 	for _, document := range documents {
 		for _, root := range document.Content {
-			kind := cmp.Or(valueOf(root, "kind"), scalar("")).Value
+			kind := cmp.Or(valueOf(root, "kind"), scalar(mainKind)).Value
 			out[kind] = append(out[kind], root)
 		}
 	}
@@ -201,13 +220,20 @@ func equal(a, b *yaml.Node) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return a.Kind == b.Kind && a.ShortTag() == b.ShortTag() && a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, equal)
+	if a.Kind != b.Kind || a.ShortTag() != b.ShortTag() {
+		return false
+	}
+	return a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, equal)
 }
 
 func isMapping(node *yaml.Node) bool { return node != nil && node.Kind == yaml.MappingNode }
 
 func isEmpty(node *yaml.Node) bool {
-	return node == nil || (len(node.Content) == 0 && (node.Value == "" || node.ShortTag() == "!!null"))
+	if node == nil {
+		return true
+	}
+	noValue := node.Value == "" || node.ShortTag() == "!!null"
+	return noValue && len(node.Content) == 0
 }
 
 // keysOf returns the keys of mappings, sorted and without repetitions.

@@ -28,7 +28,7 @@ const (
 	adviceSameEncryption = "Give all control planes the same encryption. Keep all keys and their names, or data become unreadable."
 )
 
-// member is a machine during planning.
+// member is a running machine that is to be adopted, with the TalosMachine that the plan creates for it.
 type member struct {
 	Machine
 	// running is its normalised configuration.
@@ -80,8 +80,15 @@ func newMember(machine Machine, options Options) (*member, error) {
 
 func isComplete(provider config.Provider) bool {
 	raw := provider.RawV1Alpha1()
-	return raw != nil && raw.MachineConfig != nil && raw.ClusterConfig != nil &&
-		provider.K8sClusterConfig() != nil && provider.K8sClusterConfig().ClusterEndpoint() != nil
+	if raw == nil {
+		return false
+	}
+	hasSections := raw.MachineConfig != nil && raw.ClusterConfig != nil
+	if !hasSections {
+		return false
+	}
+	cluster := provider.K8sClusterConfig()
+	return cluster != nil && cluster.ClusterEndpoint() != nil
 }
 
 // oldestTalos returns the minor version of the oldest Talos that knows all documents of the machine.
@@ -103,7 +110,7 @@ var (
 	installField = regexp.MustCompile(`^(machine\.install|UnattendedInstallConfig)`)
 )
 
-// install returns nil if spec.install cannot express the disk in the format of the machine. Then a patch keeps what the machine has.
+// install returns spec.install for the machine's install disk. It is nil if that field cannot express the disk. Then a patch keeps it.
 func (m *member) install() *v1alpha1.MachineInstall {
 	if !m.hasNewFormat() {
 		return installOf(m.provider.RawV1Alpha1().MachineConfig.MachineInstall)
@@ -121,7 +128,10 @@ func (m *member) install() *v1alpha1.MachineInstall {
 
 // installOf converts the section of the older format. If it has both a selector and a path, the path becomes a patch.
 func installOf(section *talosv1alpha1.InstallConfig) *v1alpha1.MachineInstall {
-	if section == nil || (section.InstallDisk == "" && section.InstallDiskSelector == nil) {
+	if section == nil {
+		return nil
+	}
+	if section.InstallDisk == "" && section.InstallDiskSelector == nil {
 		return nil
 	}
 	install := &v1alpha1.MachineInstall{Wipe: ptr.Deref(section.InstallWipe, false)}
@@ -144,7 +154,7 @@ func installOf(section *talosv1alpha1.InstallConfig) *v1alpha1.MachineInstall {
 	return install
 }
 
-// takeLabels moves the labels that spec.nodeLabels accepts out of the changes.
+// takeLabels moves the labels of the Node from the patches to spec.nodeLabels, as far as that field accepts them.
 func (m *member) takeLabels() {
 	spec := &m.object.Spec
 	section := "machine.nodeLabels."
@@ -154,7 +164,9 @@ func (m *member) takeLabels() {
 	m.changes = slices.DeleteFunc(m.changes, func(c change) bool {
 		key, isLabel := strings.CutPrefix(c.name(), section)
 		inKubeletFlag := bytes.Contains(m.running, []byte(key+"="))
-		if !isLabel || c.remove || !c.public() || inKubeletFlag {
+		setsLabel := isLabel && !c.remove
+		needsPatch := !c.public() || inKubeletFlag
+		if !setsLabel || needsPatch {
 			return false
 		}
 		value := c.value.Value
@@ -170,20 +182,23 @@ func (m *member) takeLabels() {
 	})
 }
 
-// takeInstall gives the install section of a machine without spec.install a patch of its own, which is removed before an installation.
+// takeInstall moves the install settings of a machine without spec.install into a separate patch. So a user can remove only that patch
+// before the machine is installed again.
 func (m *member) takeInstall() {
-	stays := func(c change) bool {
-		return m.object.Spec.Install != nil || !c.public() || !installField.MatchString(c.name())
+	if m.object.Spec.Install != nil {
+		return
 	}
-	install := slices.DeleteFunc(slices.Clone(m.changes), stays)
-	m.changes = slices.DeleteFunc(m.changes, func(c change) bool { return !stays(c) })
+	isInstall := func(c change) bool { return c.public() && installField.MatchString(c.name()) }
+	install := slices.DeleteFunc(slices.Clone(m.changes), func(c change) bool { return !isInstall(c) })
+	m.changes = slices.DeleteFunc(m.changes, isInstall)
 	if len(install) > 0 {
 		text, _ := patchOf(install) // changesBetween has encoded each of them.
 		m.object.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: string(text)}}
 	}
 }
 
-// adviceForProtected returns "" unless the secrets or the endpoint of the cluster decide a setting.
+// adviceForProtected returns what a user must do if a machine differs in a setting that no patch may change: a secret or the cluster's
+// endpoint. It returns "" for other settings.
 func adviceForProtected(s setting.Setting) string {
 	switch source := s.Field().Decisions().DecidedBy; {
 	case source == kinds.Endpoint:
@@ -213,5 +228,6 @@ func (m *member) encryption() string {
 func (m *member) sharesHardware(other *member) bool {
 	sameMAC := slices.ContainsFunc(m.Identity.MACs, func(mac string) bool { return slices.Contains(other.Identity.MACs, mac) })
 	sameSerial := m.Identity.Serial != "" && m.Identity.Serial == other.Identity.Serial
-	return m != other && (sameMAC || sameSerial)
+	shares := sameMAC || sameSerial
+	return m != other && shares
 }

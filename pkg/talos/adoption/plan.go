@@ -189,10 +189,11 @@ func (p *planner) changesOf(m *member) ([]change, error) {
 		return nil, cannotRender(m, err)
 	}
 	if m.hasNewFormat() {
-		// A component gets the image of the cluster's version anyway after the deletion of its document.
+		// If a patch deletes the document of a component, rendering sets its default image in the main document. That needs no patch.
 		for component := range render.Summarize(m.running).Components {
 			changes = slices.DeleteFunc(changes, func(c change) bool {
-				return c.document == nil && c.value != nil && c.value.Value == component.Image(p.cluster.Spec.KubernetesVersion)
+				setsMainField := c.document == nil && c.value != nil
+				return setsMainField && c.value.Value == component.Image(p.cluster.Spec.KubernetesVersion)
 			})
 		}
 	}

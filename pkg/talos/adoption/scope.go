@@ -12,6 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
+// Adoption turns each difference between the generated and the running configuration into a patch. This file decides where the patch goes:
+// into the TalosCluster, from which new machines get it too, or into one TalosMachine.
+
 var (
 	// ownField matches changes that would be wrong for a new machine, or would overwrite the values of its approval.
 	ownField = regexp.MustCompile(`^(HostnameConfig.*|machine\.network(\.hostname)?|machine\.install\.disk|` +
@@ -57,25 +60,37 @@ func scopeOf(c change, owner *member, all []*member, kubernetesVersion string) s
 	lacks := func(m *member) bool {
 		return !slices.ContainsFunc(m.changes, func(other change) bool { return other.text == c.text })
 	}
-	has := func(match func(setting.Setting) bool) bool { return slices.ContainsFunc(c.settings, match) }
-	// If only one machine has the change, its content decides whether new machines get it.
 	unique := !slices.ContainsFunc(all, func(m *member) bool { return m != owner && !lacks(m) })
-	forCluster := controlPlaneField.MatchString(c.name()) || generalField.MatchString(c.name())
-	// The deletion of the default taint lets a control plane run workloads.
-	schedulable := c.remove && c.name() == "KubeNodeConfig.taints."+constants.LabelNodeRoleControlPlane
-	image, pinned := c.pinnedImage()
+	onlyOneRole := len(sameRole) == len(all)
 	switch {
-	case slices.ContainsFunc(sameRole, lacks),
-		ownField.MatchString(c.name()) && !schedulable,
-		has(func(s setting.Setting) bool { return addressField.MatchString(s.Path) }),
-		unique && has(func(s setting.Setting) bool { return macAddress.MatchString(s.Value) }),
-		// It may be a key of this machine.
-		unique && !c.public() && !forCluster,
-		// New machines must get the versions of the cluster.
-		pinned && render.ImageVersion(image.Value) != kubernetesVersion:
+	case slices.ContainsFunc(sameRole, lacks) || c.isWrongForNewMachines(kubernetesVersion):
 		return own
-	case slices.ContainsFunc(all, lacks), len(sameRole) == len(all) && !generalField.MatchString(c.name()):
+	case unique && c.mayBelongToOneMachine():
+		return own
+	case slices.ContainsFunc(all, lacks):
 		return scope{role: role}
+	case onlyOneRole && !generalField.MatchString(c.name()):
+		return scope{role: role} // No worker shows whether workers need the change.
 	}
 	return scope{}
+}
+
+// isWrongForNewMachines reports whether a change must not reach new machines, even if all present ones have it.
+func (c change) isWrongForNewMachines(kubernetesVersion string) bool {
+	// The deletion of the default taint lets a control plane run workloads. New control planes should do that too.
+	schedulable := c.remove && c.name() == "KubeNodeConfig.taints."+constants.LabelNodeRoleControlPlane
+	if ownField.MatchString(c.name()) && !schedulable {
+		return true
+	}
+	if image, pinned := c.pinnedImage(); pinned && render.ImageVersion(image.Value) != kubernetesVersion {
+		return true // New machines must get the versions of the cluster.
+	}
+	return slices.ContainsFunc(c.settings, func(s setting.Setting) bool { return addressField.MatchString(s.Path) })
+}
+
+// mayBelongToOneMachine reports whether a change has a MAC address, or a secret that may be a key of its machine.
+func (c change) mayBelongToOneMachine() bool {
+	forCluster := controlPlaneField.MatchString(c.name()) || generalField.MatchString(c.name())
+	mayBeKey := !c.public() && !forCluster
+	return mayBeKey || slices.ContainsFunc(c.settings, func(s setting.Setting) bool { return macAddress.MatchString(s.Value) })
 }

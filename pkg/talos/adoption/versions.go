@@ -42,7 +42,7 @@ func (p *planner) chooseVersions() error {
 	switch {
 	case !declared:
 		spec.InstallImage = render.DefaultInstaller(talosVersion)
-	case tag == "":
+	case tag == "": // The version of the image is unknown, so keep it.
 	case needsNewer || render.ValidateVersions("v1.0", spec.InstallImage, spec.KubernetesVersion) != nil:
 		current, _ := render.UpgradeImage(spec.InstallImage, v1alpha1.BootMedium{}, talosVersion)
 		spec.InstallImage = cmp.Or(current, render.DefaultInstaller(talosVersion))
@@ -55,7 +55,8 @@ func (p *planner) chooseVersions() error {
 	return err
 }
 
-// chooseContract sets the version contract that needs the smallest patches. It prefers the newest one that all machines know.
+// chooseContract sets spec.versionContract: the Talos version whose format and defaults the generated configurations have. It chooses the
+// one that needs the smallest patches, and among equals the newest one that all machines know.
 func (p *planner) chooseContract(talosVersion *version.Version) error {
 	var (
 		best     string
@@ -74,7 +75,8 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 		// A control plane has all defaults that depend on the contract.
 		size, err := p.patchSize(p.members[0])
 		firstErr = cmp.Or(firstErr, err)
-		if err == nil && (best == "" || size < smallest) {
+		isBetter := best == "" || size < smallest
+		if err == nil && isBetter {
 			best = contract
 			smallest = size
 		}
@@ -100,7 +102,11 @@ func (p *planner) patchSize(m *member) (int, error) {
 func oldest(texts []string) string {
 	var lowest *version.Version
 	for _, text := range texts {
-		if parsed, err := version.ParseSemantic(text); err == nil && (lowest == nil || parsed.LessThan(lowest)) {
+		parsed, err := version.ParseSemantic(text)
+		if err != nil {
+			continue
+		}
+		if lowest == nil || parsed.LessThan(lowest) {
 			lowest = parsed
 		}
 	}

@@ -13,9 +13,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// configChange is the effect of a write on the configuration of one machine.
+// configChange is the effect that an edit of a TalosCluster or a TalosMachine has on the configuration of one machine.
 type configChange struct {
 	Checker
+	// previous and in are the objects before and after the edit.
 	previous, in render.Input
 	// before is empty if the machine had no configuration.
 	before, after       render.PreviewResult
@@ -42,14 +43,14 @@ func (c configChange) checkRendering() *field.Error {
 	return nil
 }
 
-// checkExample checks what all machines of a role get.
+// checkExample checks the configuration of an invented machine without settings of its own. It shows what all machines of a role get.
 func (c configChange) checkExample() *field.Error {
 	claims := render.NewClaims(c.after.Claims, c.before.Claims)
 	switch i := slices.IndexFunc(claims, render.Claim.Exclusive); {
 	case c.afterErr != nil:
 		invalid := c.checkRendering()
 		if invalid != nil && c.in.Machine.Spec.Role == v1alpha1.RoleWorker {
-			// The control plane was checked first.
+			// The same patches have passed for a control plane, so the role is the cause.
 			invalid.Detail += ". If a patch is only for control planes, give it role: controlplane"
 		}
 		if c.in.Secrets == nil {
@@ -82,7 +83,7 @@ func (c configChange) checkApproved() *field.Error {
 			return invalid
 		}
 	}
-	// A machine that is adopted keeps what it has.
+	// A machine that was neither discovered nor configured is being adopted, and keeps its taints.
 	if status := c.in.Machine.Status; status.Hardware == nil && status.Configuration == nil {
 		return nil
 	}

@@ -60,7 +60,8 @@ func (c Checker) CheckCluster(stored, cluster *v1alpha1.TalosCluster) (field.Err
 	}
 	previous := render.Input{Cluster: stored}
 	if len(machines) == 0 {
-		after.Secrets = nil // The write may come from an editor.
+		// Without approved machines, any editor may write the cluster. The response must reveal nothing about Secrets to them.
+		after.Secrets = nil
 	} else if stored != nil {
 		if previous.Secrets, err = c.Secrets(stored, all...); err != nil {
 			return nil, err
@@ -87,9 +88,12 @@ func (c Checker) CheckCluster(stored, cluster *v1alpha1.TalosCluster) (field.Err
 
 // warnOfSelectedMachines names the approved machines that each new patch with a selector reaches.
 func (c Checker) warnOfSelectedMachines(stored []v1alpha1.ConfigPatch, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine) {
+	if len(machines) == 0 {
+		return
+	}
 	for i, patch := range cluster.Spec.ConfigPatches {
 		known := slices.ContainsFunc(stored, func(p v1alpha1.ConfigPatch) bool { return equality.Semantic.DeepEqual(p, patch) })
-		if known || patch.MachineSelector == nil || len(machines) == 0 {
+		if known || patch.MachineSelector == nil {
 			continue
 		}
 		selected := xslices.Filter(machines, func(machine *v1alpha1.TalosMachine) bool { return render.Selects(patch, machine) })

@@ -10,7 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// checkContract checks that each machine runs a Talos that can read the configurations, and that new machines install one.
+// checkContract checks spec.versionContract, the Talos version whose format the configurations have. Each machine must run a Talos that
+// can read that format, and new machines must install one.
 func (c Checker) checkContract(before *v1alpha1.TalosClusterSpec, cluster *v1alpha1.TalosCluster) (*field.Error, error) {
 	contract := cluster.Spec.VersionContract
 	refuse := func(format string, args ...any) (*field.Error, error) {
@@ -28,7 +29,7 @@ func (c Checker) checkContract(before *v1alpha1.TalosClusterSpec, cluster *v1alp
 		}
 		for _, machine := range machines {
 			switch running := machine.Status.TalosVersion; {
-			case !v1alpha1.KeepsConfiguration(machine):
+			case !v1alpha1.KeepsConfiguration(machine): // It is installed later, with the installer that is checked below.
 			case running == "":
 				return refuse("TalosMachine %s has not reported its Talos version. Wait until it runs", machinename.Of(machine))
 			case render.IsOlder(running, contract):

@@ -13,10 +13,13 @@ import (
 func checkInstallDisk(stored, machine *v1alpha1.TalosMachine) *field.Error {
 	install := machine.Spec.Install
 	hardware := machine.Status.Hardware
+	if !v1alpha1.IsApproved(machine) || hardware == nil {
+		return nil
+	}
 	running := v1alpha1.KeepsConfiguration(machine) || machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
 	sameInstall := equality.Semantic.DeepEqual(stored.Spec.Install, install)
-	checkedBefore := sameInstall && (running || v1alpha1.IsApproved(stored))
-	if !v1alpha1.IsApproved(machine) || checkedBefore || hardware == nil {
+	checkedBefore := running || v1alpha1.IsApproved(stored)
+	if sameInstall && checkedBefore {
 		return nil
 	}
 	path := field.NewPath("spec", "install")

@@ -16,7 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// checkEffect refuses changes of the class Refused, and warns of those that wait for an upgrade.
+// checkEffect refuses changes that a running machine must never get, such as a new host name. It warns of changes that take effect only
+// with the next upgrade of Kubernetes.
 func (c configChange) checkEffect() *field.Error {
 	if !c.previousIsOnMachine() || bytes.Equal(c.before.Config, c.after.Config) {
 		return nil
@@ -28,11 +29,13 @@ func (c configChange) checkEffect() *field.Error {
 	if result.Class == kinds.Refused {
 		return c.refuse(slices.DeleteFunc(result.Changes, func(found effect.Change) bool { return found.Class != kinds.Refused }))
 	}
-	isUpgrade := c.previous.Cluster.Spec.KubernetesVersion != c.in.Cluster.Spec.KubernetesVersion
+	if isUpgrade := c.previous.Cluster.Spec.KubernetesVersion != c.in.Cluster.Spec.KubernetesVersion; isUpgrade {
+		return nil
+	}
 	warned := ""
 	for _, found := range result.Changes {
 		// The warning about a whole document also covers its fields.
-		if found.Delayed && !isUpgrade && !strings.HasPrefix(found.Path, warned+".") {
+		if found.Delayed && !strings.HasPrefix(found.Path, warned+".") {
 			c.Warn(found.String())
 			warned = found.Path
 		}
@@ -40,11 +43,12 @@ func (c configChange) checkEffect() *field.Error {
 	return nil
 }
 
-// previousIsOnMachine reports whether the previous configuration has the values that the machine must keep. Otherwise the write may be a
-// repair, and only the controller can tell, which reads the machine.
+// previousIsOnMachine reports whether the machine is known to have the configuration from before the edit. Otherwise the edit may restore
+// what the machine really runs. Only the controller can decide that, because it reads the machine.
 func (c configChange) previousIsOnMachine() bool {
 	machine := c.in.Machine
-	if c.before.Config == nil || !v1alpha1.KeepsConfiguration(machine) || machine.Status.Drift != "" {
+	runsAsSent := v1alpha1.KeepsConfiguration(machine) && machine.Status.Drift == ""
+	if c.before.Config == nil || !runsAsSent {
 		return false
 	}
 	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
@@ -70,7 +74,7 @@ func (c configChange) refuse(refused []effect.Change) *field.Error {
 	for _, source := range []struct {
 		field         *field.Path
 		before, after any
-		// paths begin the paths that the field decides.
+		// paths are the prefixes of the settings that are rendered from the field.
 		paths []string
 	}{
 		{spec.Child("role"), before.Role, after.Role, []string{"machine.type"}},

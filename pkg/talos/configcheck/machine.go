@@ -109,11 +109,14 @@ func (c configChange) checkLinks() *field.Error {
 // mayHave reports whether a machine has a MAC address, or whether that is unknown.
 func mayHave(machine *v1alpha1.TalosMachine, mac string) bool {
 	known := knownMACs(machine)
+	if len(known) == 0 || slices.Contains(known, mac) {
+		return true
+	}
 	// An identity leaves out locally administered addresses. Only discovery reports all links.
-	const local = 0x02
+	const localBit = 0x02
 	parsed, err := net.ParseMAC(mac)
-	mayBeVirtual := machine.Status.Hardware == nil && err == nil && parsed[0]&local != 0
-	return len(known) == 0 || slices.Contains(known, mac) || mayBeVirtual
+	isLocal := err == nil && parsed[0]&localBit != 0
+	return isLocal && machine.Status.Hardware == nil
 }
 
 func knownMACs(machine *v1alpha1.TalosMachine) []string {

@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
+// Many settings of Talos have two spellings: an old field in the main document, and a field in a document of its own kind. A comparison
+// treats both as one field. "The machinery" is Talos's library for configurations.
+
 // errUnreadable has no cause, because the cause may quote the configuration.
 var errUnreadable = errors.New("the configuration is not readable")
 
@@ -21,7 +24,7 @@ var errUnreadable = errors.New("the configuration is not readable")
 type comparison struct {
 	running, desired *configuration
 	changed          []setting.Setting
-	// facts has the conditions that do not depend on a setting.
+	// facts has the results of the rules' conditions that depend on the whole configurations, such as "the host name changes".
 	facts map[kinds.Condition]bool
 }
 
@@ -33,7 +36,7 @@ type configuration struct {
 	known, text []byte
 	// values has the values of each field. Only fields in lists have several.
 	values map[kinds.Field][]value
-	// keys is the result of keysOf.
+	// keys has the cryptographic keys and CAs, by the kind of their document.
 	keys map[string]any
 	// claims are the host name and the addresses.
 	claims []render.Claim
@@ -41,7 +44,7 @@ type configuration struct {
 	hasGateway bool
 }
 
-// value is a value with its place in lists.
+// value is the text of a setting, with its indexes if it is in lists.
 type value struct{ indexes, text string }
 
 func compare(runningText, desiredText []byte) (*comparison, error) {
@@ -63,7 +66,7 @@ func compare(runningText, desiredText []byte) (*comparison, error) {
 	if c.desired, err = newConfiguration(desiredKnown, desiredUnknown); err != nil {
 		return nil, err
 	}
-	// The accessors expect a valid configuration, but the running one comes from the network.
+	// The accessors may panic on an invalid configuration, and the running one comes from the network.
 	readMeaning := func() {
 		c.running.keys = keysOf(c.running)
 		c.desired.keys = keysOf(c.desired)

@@ -13,7 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// holds reports whether a condition holds for a changed field.
+// holds evaluates the condition of a rule for a field that differs between the running and the desired configuration. Package kinds has
+// the rules, which decide whether a change is live, needs a reboot, or is refused.
 func (c *comparison) holds(condition kinds.Condition, field kinds.Field) bool {
 	keepsDocument := c.running.hasDocumentOf(field) && c.desired.hasDocumentOf(field)
 	switch condition {
@@ -73,6 +74,7 @@ func (c *configuration) hostname() string {
 	return "auto: " + c.NetworkHostnameConfig().AutoHostname().String()
 }
 
+// registration returns the settings that decide whether the kubelet registers a Node, and with which name.
 func (c *configuration) registration() [2]bool {
 	return [2]bool{c.K8sNodeConfig().SkipNodeRegistration(), c.K8sNodeConfig().RegisterWithFQDN()}
 }
@@ -94,7 +96,8 @@ func (c *configuration) modules() map[string][]string {
 	return modules
 }
 
-// onlyAddsModules is false for a module with parameters, because the kernel may have loaded it without them.
+// onlyAddsModules reports whether the only change of kernel modules is new ones without parameters. Parameters need a reboot, because the
+// kernel may already have loaded the module without them.
 func onlyAddsModules(running, desired map[string][]string) bool {
 	kept := maps.Clone(desired)
 	maps.DeleteFunc(kept, func(name string, parameters []string) bool {
@@ -118,18 +121,24 @@ func (c *configuration) hasAddress(address netip.Addr) bool {
 	return address.IsValid() && slices.ContainsFunc(c.claims, func(claim render.Claim) bool { return claim.Prefix.Addr() == address })
 }
 
+// mayReachEndpoint reports whether the machine can have a route to the cluster's Kubernetes API.
 func (c *configuration) mayReachEndpoint() bool {
-	if c.hasGateway || c.mayUseDHCP() || len(c.NetworkBGPInstanceConfigs()) > 0 {
+	learnsRoutes := c.mayUseDHCP() || len(c.NetworkBGPInstanceConfigs()) > 0
+	if c.hasGateway || learnsRoutes {
 		return true
 	}
 	endpoint := c.endpoint()
 	return slices.ContainsFunc(c.claims, func(claim render.Claim) bool {
-		return claim.Prefix.Contains(endpoint) || (claim.Prefix.IsValid() && !endpoint.IsValid())
+		if !endpoint.IsValid() {
+			return claim.Prefix.IsValid() // A DNS name may be in any network of the machine.
+		}
+		return claim.Prefix.Contains(endpoint)
 	})
 }
 
 // mayUseDHCP reports whether a link may get its address by DHCP. Talos does that for all links until a document configures one.
 func (c *configuration) mayUseDHCP() bool {
 	inMainDocument := c.has(kinds.Of(kinds.Main, "", "machine.network.interfaces[].dhcp"), func(text string) bool { return text == "true" })
-	return inMainDocument || c.RunDefaultDHCPOperators() || len(c.NetworkDHCPConfigs()) > 0
+	requested := inMainDocument || len(c.NetworkDHCPConfigs()) > 0
+	return requested || c.RunDefaultDHCPOperators()
 }

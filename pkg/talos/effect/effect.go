@@ -62,7 +62,8 @@ func Of(running, desired []byte, controlPlane bool) (Effect, error) {
 		if rule.Class == kinds.RestartsControlPlane && !controlPlane {
 			rule = kinds.Rule{Class: kinds.Live, Reason: "a worker has no static pods of the control plane"}
 		}
-		if controlPlane && rule.Class != kinds.Live && !rule.KeepsAPIServer {
+		stopsAPIServer := rule.Class != kinds.Live && !rule.KeepsAPIServer
+		if controlPlane && stopsAPIServer {
 			effect.RestartsAPIServer = true
 		}
 		if controlPlane && rule.ChangesManifests {
@@ -85,7 +86,8 @@ func (c *comparison) ruleFor(changed setting.Setting) (kinds.Rule, bool) {
 		if !c.holds(rule.When, field) {
 			continue
 		}
-		// A condition can refuse a value that only moves, because it can have another meaning in the new document.
+		// A value that only moves to another document has its own rule. But it can mean something else there, so a refusal stays if its
+		// condition has found a real difference.
 		isForbidden := rule.Class == kinds.Refused && rule.When != kinds.Always
 		if c.isMoved(field) && !isForbidden {
 			return kinds.Moved[0], true

@@ -10,7 +10,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 )
 
-// keysOf returns the keys and CAs that have two spellings, by their kind. Their form is equal for both spellings.
+// keysOf returns the keys and CAs of a configuration, by the kind of their document. Talos accepts them in the main document or in
+// separate ones. The result is equal for both, so a change of the format does not look like a change of keys.
 func keysOf(provider config.Provider) map[string]any {
 	keys := map[string]any{k8s.KubeEtcdEncryptionConfig: encryptionOf(provider)}
 	if identity := provider.DiscoveryIdentityConfig(); identity != nil {

@@ -70,7 +70,8 @@ func (i Identity) Strong() bool { return len(i.Missing()) == 0 }
 // Same reports whether two identities belong to the same machine: UUID, serial number and MAC addresses are equal. It
 // returns false for weak identities.
 func Same(a, b Identity) bool {
-	return a.Strong() && b.Strong() && Compare(a, b) == Match{UUID: true, Serial: true, MACs: MACsEqual}
+	bothStrong := a.Strong() && b.Strong()
+	return bothStrong && Compare(a, b) == Match{UUID: true, Serial: true, MACs: MACsEqual}
 }
 
 // MACRelation is the relation of two sets of MAC addresses.
@@ -174,7 +175,8 @@ func Serial(text string) string {
 func MACs(links []Link) []string {
 	var universal, local []string
 	for _, link := range links {
-		if !link.Physical || hostInterfaceDriver(link.Driver) || !unicastMAC(link.PermanentAddr) {
+		isNetworkCard := link.Physical && !hostInterfaceDriver(link.Driver)
+		if !isNetworkCard || !unicastMAC(link.PermanentAddr) {
 			continue
 		}
 		// The second lowest bit of the first byte marks a locally administered address (IEEE 802, clause 8.2). Those of libvirt
@@ -194,7 +196,12 @@ func MACs(links []Link) []string {
 }
 
 func unicastMAC(mac net.HardwareAddr) bool {
-	return len(mac) == 6 && !bytes.Equal(mac, make([]byte, 6)) && mac[0]&0x01 == 0
+	const (
+		length       = 6
+		multicastBit = 0x01
+	)
+	assigned := len(mac) == length && !bytes.Equal(mac, make([]byte, length))
+	return assigned && mac[0]&multicastBit == 0
 }
 
 var uuidForm = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)

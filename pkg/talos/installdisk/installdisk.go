@@ -50,7 +50,7 @@ func Only(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) *v1alp
 	return &disks[slices.Index(choice.Chosen, true)]
 }
 
-// HowToWipe completes a sentence. Neither a reset nor the API of the maintenance mode erases Talos itself.
+// HowToWipe is the advice in messages for removing Talos from a disk. Neither a reset nor the API of the maintenance mode can do that.
 const HowToWipe = "boot the machine once with the kernel argument talos.experimental.wipe=system"
 
 // System returns the disk on which Talos is already installed, or nil.
@@ -88,7 +88,8 @@ func Same(a, b v1alpha1.MachineDisk) bool {
 	case a.Serial != "" || b.Serial != "":
 		return a.Serial == b.Serial
 	default:
-		return a.Path == b.Path && a.Model == b.Model && a.SizeBytes == b.SizeBytes
+		sameProduct := a.Model == b.Model && a.SizeBytes == b.SizeBytes
+		return a.Path == b.Path && sameProduct
 	}
 }
 

@@ -24,7 +24,7 @@ const MaxListed = 64
 // minDiskSize is less than the boot partitions of Talos need.
 const minDiskSize = 2 << 30
 
-// Identity returns the classified identity from a reading. If a machine has too many MAC addresses, the first ones in order count.
+// Identity returns the identity of a machine without vendors' placeholders. If it has too many MAC addresses, the lowest ones count.
 func Identity(read maintenance.Hardware) identity.Identity {
 	id := read.Identity()
 	id.MACs = id.MACs[:min(len(id.MACs), maxMACs)]
@@ -56,8 +56,8 @@ func FromStored(stored v1alpha1.MachineIdentity) identity.Identity {
 // machine without a serial number if a user registered it so. The UUID and one more part are always required.
 func Equal(stored v1alpha1.MachineIdentity, read identity.Identity) bool {
 	have := FromStored(stored)
-	return identity.ValidUUID(read.UUID) && len(read.Missing()) <= 1 &&
-		identity.Compare(have, read) == identity.Match{UUID: true, Serial: true, MACs: identity.MACsEqual}
+	identifiable := identity.ValidUUID(read.UUID) && len(read.Missing()) <= 1
+	return identifiable && identity.Compare(have, read) == identity.Match{UUID: true, Serial: true, MACs: identity.MACsEqual}
 }
 
 // Describe returns the hardware that an approver checks, in a fixed order.
@@ -90,10 +90,12 @@ func Describe(read maintenance.Hardware) *v1alpha1.MachineHardware {
 func Disks(read maintenance.Hardware) []v1alpha1.MachineDisk { return disksThat(canHoldTalos, read) }
 
 func canHoldTalos(disk maintenance.Disk) bool {
-	// Loop devices, device mappers and RAM disks have no place on a bus, so no firmware boots from them.
+	// Loop devices, device mappers and RAM disks are on no bus, so no firmware boots from them.
 	virtual := disk.BusPath == "/virtual"
 	tooSmall := disk.SizeBytes != 0 && disk.SizeBytes < minDiskSize
-	usable := isWritable(disk) && !disk.InstallMedium && !virtual && !tooSmall
+	erasable := isWritable(disk) && !disk.InstallMedium
+	bootable := !virtual && !tooSmall
+	usable := erasable && bootable
 	return usable || disk.System
 }
 

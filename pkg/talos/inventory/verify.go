@@ -121,12 +121,12 @@ func verifyInstallDisk(machine *v1alpha1.TalosMachine, disks []v1alpha1.MachineD
 	if err := installdisk.CheckSystemDisk(machine.Spec.Install, disks); err != nil {
 		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, err.Error()}
 	}
-	approval := machine.Status.Approval
-	if approval == nil || approval.InstallDisk == nil || installdisk.Same(*approval.InstallDisk, *disk) {
+	approved := ptr.Deref(machine.Status.Approval, v1alpha1.MachineApproval{}).InstallDisk
+	if approved == nil || installdisk.Same(*approved, *disk) {
 		return nil
 	}
 	return &Mismatch{v1alpha1.ReasonInstallDiskChanged, fmt.Sprintf("spec.install matches another disk than at the approval: %s, not %s",
-		describeDisk(*disk), describeDisk(*approval.InstallDisk))}
+		describeDisk(*disk), describeDisk(*approved))}
 }
 
 func verifyMedium(machine *v1alpha1.TalosMachine, booted *v1alpha1.BootMedium) *Mismatch {

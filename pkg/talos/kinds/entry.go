@@ -17,15 +17,18 @@ type Entry struct {
 	// Ordered is true if the order of the kind's documents has an effect.
 	Ordered bool
 
-	Rules     Rules
-	Mark      Mark
-	Values    Values
+	// Rules decide what a change does to a running machine.
+	Rules Rules
+	// Mark warns approvers of settings that can run code, give access or erase data.
+	Mark   Mark
+	Values Values
+	// DecidedBy is set if no patch may change the fields.
 	DecidedBy Source
 	// Except has other decisions for some fields. For each decision, the first row that sets it applies.
 	Except []Row
 }
 
-// Alias translates a part of the main document. The alias with the longest Old applies.
+// Alias maps a path of the main document, Old, to the field that replaces it. If several aliases match, the longest Old applies.
 type Alias struct {
 	Old string
 	// New is a field of the kind, or "" for the whole document. It begins with /NAME if it is in one named document.

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Field is a field of a document. Two spellings of one field differ only in Old.
+// Field is a field of a document in a Talos configuration. Talos has moved many fields from its main document to documents of their own
+// kinds, and accepts both spellings. A Field always has the new spelling, so that the table needs only one entry for both.
 type Field struct {
 	Kind, Name string
 	// Path has dots as its only separator, and no brackets.
@@ -30,6 +31,7 @@ func Of(kind, name, path string) Field {
 	return field
 }
 
+// translate returns the new spelling of a field of the main document, or the field itself if it has none. The longest alias wins.
 func translate(old Field) Field {
 	field := old
 	longest := 0
@@ -80,10 +82,12 @@ func EntryOf(kind string) *Entry {
 	return &Entry{}
 }
 
-// Decisions returns all decisions about a field in one row. Its Since is 0 for a field of the main document.
+// Decisions returns what the table says about a field: the defaults of its kind, overridden by the exceptions that cover the field.
+// Since is 0 for a field of the main document.
 func (f Field) Decisions() Row {
 	entry := EntryOf(f.Kind)
 	out := Row{Rules: entry.Rules, Mark: entry.Mark, Values: entry.Values, DecidedBy: entry.DecidedBy, Since: entry.Since}
+	// Go backward, so that the first matching exception wins.
 	for _, row := range slices.Backward(entry.Except) {
 		if !row.covers(f) {
 			continue

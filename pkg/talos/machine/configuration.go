@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/resource"
@@ -132,11 +133,12 @@ func (s *session) ApplyOnTrial(ctx context.Context, config []byte, timeout time.
 func (s *session) applyError(ctx context.Context, op Op, config []byte, err error) error {
 	code := client.StatusCode(err)
 	failure := s.codeError(ctx, op, errorRules{changes: op == OpApply}, err)
-	// Talos up to 1.12 uses this code if it cannot parse the configuration. After that it can have any cause.
+	// Talos up to 1.12 uses this code if it cannot parse the configuration. Outside a dry run, the code can have other causes too.
 	if code == codes.Unknown && op == OpTry {
 		failure.Class = nodeerror.Rejected
 	}
-	if failure.Class != nodeerror.Rejected && failure.Class != nodeerror.Busy && failure.Class != nodeerror.NodeError {
+	explainedByNode := []nodeerror.Class{nodeerror.Rejected, nodeerror.Busy, nodeerror.NodeError}
+	if !slices.Contains(explainedByNode, failure.Class) {
 		return failure
 	}
 	// The message may also contain the running configuration, which may have other secrets.

@@ -26,7 +26,9 @@ func Connect(ctx context.Context, dial Factory, address, uuid string, access Acc
 		return nil, err
 	}
 	read, err := session.Identity(ctx)
-	if found := identity.UUID(read.UUID); err == nil && (found == "" || found != uuid) {
+	found := identity.UUID(read.UUID)
+	isExpected := found != "" && found == uuid
+	if err == nil && !isExpected {
 		err = &OtherMachineError{Address: address, UUID: found}
 	}
 	if err != nil {

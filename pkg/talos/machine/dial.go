@@ -96,7 +96,7 @@ var (
 	errNoLeaf = errors.New("the TLS server has no certificate")
 	// errNotRequested: for about 100 ms after its configuration, a node has the cluster's certificate but requests none.
 	errNotRequested = errors.New("the node is starting its API and does not request a client certificate yet")
-	// errClocksDiffer: a control plane signs the certificate of a worker, so that is valid although the worker's clock is wrong.
+	// errClocksDiffer: the node finds the client certificate not valid now. Its own may still be valid, because a control plane signed it.
 	errClocksDiffer = errors.New("the clocks of node and server differ by more than " + clockSkew.String() + clockAdvice)
 )
 
@@ -171,7 +171,8 @@ var (
 
 // newCredentials issues a client certificate. Its errors contain no part of the bundle.
 func newCredentials(access Access) (*credentials, error) {
-	if access.Bundle == nil || access.Bundle.Certs == nil || access.Bundle.Certs.OS == nil {
+	hasCertificates := access.Bundle != nil && access.Bundle.Certs != nil
+	if !hasCertificates || access.Bundle.Certs.OS == nil {
 		return nil, errNoBundle
 	}
 	if access.Role.rank() == 0 {
@@ -204,6 +205,11 @@ func newCredentials(access Access) (*credentials, error) {
 	return &credentials{roots: roots, authority: authority, certificate: certificate, now: clock.Now}, nil
 }
 
+// issuedToServer reports whether the cluster's CA has signed a certificate for a server, regardless of its dates.
+func (c *credentials) issuedToServer(leaf *x509.Certificate) bool {
+	return leaf.CheckSignatureFrom(c.authority) == nil && slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+}
+
 // verify accepts only server certificates of the cluster's OS CA.
 func (c *credentials) verify(cs tls.ConnectionState) error {
 	if len(cs.PeerCertificates) == 0 {
@@ -226,13 +232,13 @@ func (c *credentials) verify(cs tls.ConnectionState) error {
 		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	})
 
+	outsideValidity := at.Before(leaf.NotBefore) || at.After(leaf.NotAfter)
 	switch {
 	case err == nil:
 		return nil
 	case leaf.Subject.CommonName == constants.MaintenanceServiceCommonName:
 		return maintenanceError{fingerprint: talosx509.SPKIFingerprint(leaf).String()}
-	case (at.Before(leaf.NotBefore) || at.After(leaf.NotAfter)) && leaf.CheckSignatureFrom(c.authority) == nil &&
-		slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth):
+	case outsideValidity && c.issuedToServer(leaf):
 		return clockError{notBefore: leaf.NotBefore, notAfter: leaf.NotAfter, now: at}
 	default:
 		return untrustedError{cause: err}

@@ -46,7 +46,7 @@ func (s *session) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 	resp, err := client.FilterMessages(s.machine.EtcdMemberList(askCtx, &machineapi.EtcdMemberListRequest{QueryLocal: true}))
 	if err != nil {
 		failure := s.readError(ctx, OpEtcdMembers, err)
-		if failure.Class == nodeerror.Unreachable && s.channel.ReadError() == nil && ctx.Err() == nil {
+		if failure.Class == nodeerror.Unreachable && s.isConnected(ctx) {
 			// The node has just responded, so etcd must be down.
 			failure.Class = nodeerror.NodeError
 			failure.Detail = "etcd has data on this node but does not respond"

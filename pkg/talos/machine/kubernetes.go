@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
@@ -101,8 +102,9 @@ func (s *session) controlPlaneImages(ctx context.Context) (map[string]string, er
 			name, _ := container["name"].(string)
 			ready, _ := container["ready"].(bool)
 			image, _ := container["image"].(string)
-			known := name == k8s.APIServerID || name == k8s.ControllerManagerID || name == k8s.SchedulerID
-			if !known || !ready || !strings.HasPrefix(pod.Metadata().ID(), "kube-system/"+name+"-") {
+			inOwnPod := strings.HasPrefix(pod.Metadata().ID(), "kube-system/"+name+"-")
+			ofControlPlane := inOwnPod && slices.Contains(controlPlanePrograms(), name)
+			if !ofControlPlane || !ready {
 				continue
 			}
 			if images == nil {

@@ -144,8 +144,9 @@ func (s *session) failedServices(ctx context.Context) ([]Failure, error) {
 func causeOfService(service *machineapi.ServiceInfo) string {
 	events := service.GetEvents().GetEvents()
 	running := service.GetState() == "Running"
-	works := service.GetHealth().GetHealthy() || service.GetHealth().GetUnknown()
-	if len(events) == 0 || (running && works) {
+	passesCheck := service.GetHealth().GetHealthy() || service.GetHealth().GetUnknown()
+	works := running && passesCheck
+	if len(events) == 0 || works {
 		return ""
 	}
 	for _, event := range slices.Backward(events[max(0, len(events)-eventsPerStart):]) {

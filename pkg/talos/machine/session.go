@@ -89,16 +89,20 @@ type errorRules struct {
 	alreadyExists nodeerror.Class
 }
 
+// isConnected reports whether the connection still works, and the caller still waits.
+func (s *session) isConnected(ctx context.Context) bool {
+	return s.channel.ReadError() == nil && ctx.Err() == nil
+}
+
 // class returns the class of a failed call.
 func (s *session) class(ctx context.Context, err error, rules errorRules) nodeerror.Class {
 	code := client.StatusCode(err)
-	broken := s.channel.ReadError()
 	switch code {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		switch {
 		case rules.changes:
 			return nodeerror.OutcomeUnknown
-		case code == codes.Unavailable && broken == nil && ctx.Err() == nil:
+		case code == codes.Unavailable && s.isConnected(ctx):
 			// The connection works, but the node cannot reach the service behind its API.
 			return nodeerror.NodeError
 		default:

@@ -15,11 +15,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 )
 
-// settingVersions has the versions of the resources from which Talos renders the control plane, by their type. After Talos 1.13, a program
-// has two resources, and its pod follows one of them.
+// Talos turns the configuration of a control plane into internal resources with settings, and renders the static pods from those. If that
+// fails, it reports no error and keeps the previous pod. This file detects such an unrendered pod: its annotations have older versions
+// than the resources.
+
+// settingVersions has the versions of the resources with settings, by their type. After Talos 1.13, a program has two resources: the
+// requested settings and the final ones. Its pod has the version of one of them.
 type settingVersions map[resource.Type][]string
 
-// unrenderedPods compares the annotations of the static pods with the versions of their settings.
+// unrenderedPods returns the programs whose static pod lacks the current settings. annotations are those of the pods, by program.
 func (s *session) unrenderedPods(ctx context.Context, annotations map[string]map[string]string) ([]string, error) {
 	settings, err := s.settingVersions(ctx)
 	if err != nil || settings == nil {
@@ -49,8 +53,9 @@ func (s *session) unrenderedPods(ctx context.Context, annotations map[string]map
 	return unrendered, nil
 }
 
-// matchFiles reports whether the version of the API server's files is current. It begins with the versions of admission and of the audit
-// policy. Up to Talos 1.13, it ends with that of the scheduler, and the part in between depends on the release.
+// matchFiles reports whether the API server has the current configuration files. Talos builds their version by joining the versions of
+// several resources. Admission and the audit policy come first. Up to Talos 1.13, the scheduler comes last, and the middle part depends on
+// the release.
 func (v settingVersions) matchFiles(version string) bool {
 	first := strings.Join(slices.Concat(v[k8s.AdmissionControlConfigType], v[k8s.AuditPolicyConfigType]), "")
 	if v.hasFinal() {
@@ -60,10 +65,11 @@ func (v settingVersions) matchFiles(version string) bool {
 	return strings.HasPrefix(version, first) && strings.HasSuffix(version, strings.Join(v[k8s.SchedulerConfigType], ""))
 }
 
+// hasFinal reports whether the node has resources with final settings, as it does after Talos 1.13.
 func (v settingVersions) hasFinal() bool { return len(v[k8s.APIServerConfigType]) > 1 }
 
-// schedulerIsStale reports whether the final resource of the scheduler lacks its configuration file. Talos keeps the previous resource if
-// the file has a wrong type.
+// schedulerIsStale reports whether the final settings of the scheduler lack values of the requested ones. Talos keeps the previous final
+// settings if a requested value has a wrong type.
 func (s *session) schedulerIsStale(ctx context.Context) (bool, error) {
 	wanted, err := safe.StateGetByID[*k8s.SchedulerConfig](ctx, s.cosi, k8s.SchedulerConfigID)
 	if err != nil || !wanted.TypedSpec().Enabled {

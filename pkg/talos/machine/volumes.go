@@ -13,8 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// dedicatedPartitions returns the system volumes that are partitions instead of directories of EPHEMERAL. Talos refuses a reset with a
-// volume that it does not know, and up to 1.13 also with a directory.
+// dedicatedPartitions returns the system volumes that a reset must erase separately. By default they are directories in the data partition
+// EPHEMERAL, and are erased with it. Talos refuses a reset that names an unknown volume, and up to 1.13 also one that names a directory.
 func (s *session) dedicatedPartitions(ctx context.Context) ([]string, error) {
 	var labels []string
 	for _, label := range []string{

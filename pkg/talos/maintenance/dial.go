@@ -157,5 +157,8 @@ func (p *leafPin) fingerprint() x509.Fingerprint {
 func SameFingerprint(a, b string) bool {
 	fa, errA := x509.ParseFingerprint(a)
 	fb, errB := x509.ParseFingerprint(b)
-	return errA == nil && errB == nil && len(fa) > 0 && fa.Equal(fb)
+	if errA != nil || errB != nil {
+		return false
+	}
+	return len(fa) > 0 && fa.Equal(fb)
 }

@@ -224,10 +224,12 @@ func (s *session) readError(ctx context.Context, err error) error {
 // configured.
 func (s *session) lostClass() nodeerror.Class {
 	broken := s.channel.ReadError()
+	closed := apid.IsEOF(broken) || errors.Is(broken, net.ErrClosed)
+	disconnected := closed || errors.Is(broken, syscall.ECONNRESET)
 	switch {
 	case apid.WantsCertificate(broken), s.pin.certificateRequested.Load():
 		return nodeerror.NotInMaintenance
-	case broken == nil, apid.IsEOF(broken), errors.Is(broken, syscall.ECONNRESET), errors.Is(broken, net.ErrClosed):
+	case broken == nil || disconnected:
 		return nodeerror.Unreachable
 	default:
 		return nodeerror.NotTalos

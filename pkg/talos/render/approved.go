@@ -14,8 +14,8 @@ import (
 // machine are applied later and must not change them, so that the spec shows what the machine has.
 type approvedSettings map[string]document
 
-// approvedIn extracts the values that the approval decided from a configuration, in the encoding of the
-// machinery.
+// approvedIn returns the values of a configuration that come from generatedPatch, which has the settings of the machine's spec. It takes
+// them from the configuration, because Talos's library may write a value differently than the patch does.
 func approvedIn(config, generatedPatch []byte) (approvedSettings, error) {
 	chosen, err := documents(generatedPatch)
 	if err != nil {
@@ -42,7 +42,7 @@ func (a approvedSettings) changed(config []byte) (path, decidedBy string, err er
 	}
 	for _, name := range slices.Sorted(maps.Keys(a)) {
 		if path := firstChange(name, a[name], now[name]); path != "" {
-			return path, memberOf(path), nil
+			return path, specFieldOf(path), nil
 		}
 	}
 	return "", "", nil
@@ -64,6 +64,7 @@ func chosenOf(rendered, chosen any) any {
 	return out
 }
 
+// firstChange returns the path of the first value of before that after lacks or changes, or "". Added keys do not count.
 func firstChange(path string, before, after any) string {
 	from, ok := before.(document)
 	if !ok {
@@ -84,9 +85,9 @@ func firstChange(path string, before, after any) string {
 	return ""
 }
 
-// memberOf returns the field of a machine's spec from which a part of the configuration was rendered.
-func memberOf(path string) string {
-	for _, from := range []struct{ prefix, member string }{
+// specFieldOf returns the field of a machine's spec from which a part of the configuration was rendered.
+func specFieldOf(path string) string {
+	for _, from := range []struct{ prefix, field string }{
 		{"machine.install", "spec.install"},
 		{"UnattendedInstallConfig", "spec.install"},
 		{"machine.nodeLabels", "spec.nodeLabels"},
@@ -96,7 +97,7 @@ func memberOf(path string) string {
 		{"UserVolumeConfig", "spec.diskRoles"},
 	} {
 		if strings.HasPrefix(path, from.prefix) {
-			return from.member
+			return from.field
 		}
 	}
 	return "spec.network"

@@ -18,6 +18,14 @@ import (
 
 const redacted = "***"
 
+const (
+	// minSecretLength is the length below which a value is not redacted, because it may be an ordinary word.
+	minSecretLength = 6
+	// A token has the form ID.SECRET, with these lengths.
+	tokenIDLength        = 6
+	minTokenSecretLength = 8
+)
+
 var errNotABundle = errorf("the secrets bundle must be the YAML output of `talosctl gen secrets`")
 
 // ParseBundle parses a secrets bundle, the YAML output of `talosctl gen secrets`, and checks that it is complete. Its errors
@@ -85,13 +93,13 @@ func BundleMaterial(bundle *secrets.Bundle) []string {
 		}
 	}
 
-	// The halves of a token are secrets too, because Talos only checks the second one.
+	// The second half of a token is a secret by itself, because Talos checks only that half.
 	for _, value := range slices.Clone(values) {
-		if id, secret, isToken := strings.Cut(value, "."); isToken && len(id) == 6 && len(secret) >= 8 {
+		if id, secret, _ := strings.Cut(value, "."); len(id) == tokenIDLength && len(secret) >= minTokenSecretLength {
 			values = append(values, secret)
 		}
 	}
-	values = slices.DeleteFunc(values, func(v string) bool { return len(v) < 6 })
+	values = slices.DeleteFunc(values, func(v string) bool { return len(v) < minSecretLength })
 	// Sort the longest values first, because one value may contain another.
 	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) })
 	return slices.Compact(values)
@@ -109,12 +117,22 @@ func pemForms(data []byte) []string {
 
 // HasKeys reports whether a configuration contains the key of the cluster's OS CA. Only control plane machines have it.
 func HasKeys(config []byte, bundle *secrets.Bundle) bool {
+	if !hasOSCA(bundle) || len(bundle.Certs.OS.Key) == 0 {
+		return false
+	}
 	provider, _, _, err := multidoc.Load(config)
-	if err != nil || bundle == nil || bundle.Certs == nil || bundle.Certs.OS == nil || len(bundle.Certs.OS.Key) == 0 {
+	if err != nil {
 		return false
 	}
 	machine := rawOf(provider).MachineConfig
-	return machine != nil && machine.MachineCA != nil && bytes.Equal(machine.MachineCA.Key, bundle.Certs.OS.Key)
+	hasCA := machine != nil && machine.MachineCA != nil
+	return hasCA && bytes.Equal(machine.MachineCA.Key, bundle.Certs.OS.Key)
+}
+
+// hasOSCA reports whether a bundle, which may be nil, has the CA of the Talos API.
+func hasOSCA(bundle *secrets.Bundle) bool {
+	hasCertificates := bundle != nil && bundle.Certs != nil
+	return hasCertificates && bundle.Certs.OS != nil
 }
 
 // Redact removes all values of a bundle from a text. It also removes the beginning of a value at the end of the text, because

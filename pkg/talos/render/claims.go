@@ -23,9 +23,17 @@ type Claim struct {
 	Shared bool
 }
 
+// The values of Claim.Shared.
+const (
+	ownAddress    = false
+	sharedAddress = true
+)
+
+func (c Claim) sameValue(other Claim) bool { return c.What == other.What && c.Value == other.Value }
+
 // Same reports whether two claims are for the same value, and of the same type.
 func (c Claim) Same(other Claim) bool {
-	return c.What == other.What && c.Value == other.Value && c.Shared == other.Shared
+	return c.sameValue(other) && c.Shared == other.Shared
 }
 
 // Exclusive reports whether only one machine may make the claim.
@@ -39,7 +47,7 @@ func (c Claim) FieldIn(spec *v1alpha1.TalosMachineSpec) string {
 		}
 		for i, link := range network.Links {
 			for j, address := range link.Addresses {
-				if slices.ContainsFunc(appendAddress(nil, address, false), c.Same) {
+				if slices.ContainsFunc(appendAddress(nil, address, ownAddress), c.Same) {
 					return fmt.Sprintf("spec.network.links[%d].addresses[%d]", i, j)
 				}
 			}
@@ -63,7 +71,7 @@ func ClaimsOf(config []byte) []Claim {
 		case kinds.Hostname:
 			out = appendHostname(out, s.Value)
 		case kinds.VirtualAddress, kinds.AnycastAddress:
-			out = appendAddress(out, s.Value, true)
+			out = appendAddress(out, s.Value, sharedAddress)
 		case kinds.Address:
 			isOnLink := func(link string) bool { return strings.HasPrefix(s.Location, link) }
 			out = appendAddress(out, s.Value, slices.ContainsFunc(anycast, isOnLink))

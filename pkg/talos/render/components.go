@@ -79,10 +79,18 @@ func AfterUpgrade(cluster *v1alpha1.TalosCluster, version string) *v1alpha1.Talo
 	return &after
 }
 
-// setImages gives the enabled components of a machine their images. It replaces an image only if overwrite is set.
-func setImages(provider config.Provider, versions v1alpha1.KubernetesComponents, overwrite bool) {
+// imageScope selects the images that setImages sets.
+type imageScope int
+
+const (
+	allImages imageScope = iota
+	missingImages
+)
+
+// setImages gives the enabled components of a machine the images of their versions.
+func setImages(provider config.Provider, versions v1alpha1.KubernetesComponents, scope imageScope) {
 	for component := range componentImages(provider) {
-		if field := component.imageField(provider); overwrite || *field == "" {
+		if field := component.imageField(provider); scope == allImages || *field == "" {
 			*field = component.Image(*component.In(&versions))
 		}
 	}
@@ -182,10 +190,11 @@ func ValidateRetarget(cluster *v1alpha1.TalosCluster, to string, machines []*v1a
 	case MinorOf(to) >= MinorOf(versions.APIServer) || UpgradeFailed(cluster):
 		return nil
 	}
-	// The status of such a machine does not show the new API server yet.
+	// A control plane that is being changed may already run the new API server, although its status does not show that yet.
 	for _, machine := range machines {
 		operation := machine.Status.Operation
-		if machine.Spec.Role == v1alpha1.RoleControlPlane && operation.Underway() && operation.Change != nil {
+		isChanging := operation.Underway() && operation.Change != nil
+		if machine.Spec.Role == v1alpha1.RoleControlPlane && isChanging {
 			return fmt.Errorf("must not have a lower minor version than %s while TalosMachine %s starts that API server. "+
 				"You can go back if this step fails", versions.APIServer, machinename.Of(machine))
 		}
@@ -195,6 +204,6 @@ func ValidateRetarget(cluster *v1alpha1.TalosCluster, to string, machines []*v1a
 
 // UpgradeFailed reports whether an upgrade of Kubernetes has stopped at a failed step.
 func UpgradeFailed(cluster *v1alpha1.TalosCluster) bool {
-	return Upgrading(cluster) && cluster.Status.Upgrade.Kubernetes != nil &&
-		cluster.Status.Upgrade.Kubernetes.Phase == v1alpha1.UpgradeFailed
+	hasProgress := Upgrading(cluster) && cluster.Status.Upgrade.Kubernetes != nil
+	return hasProgress && cluster.Status.Upgrade.Kubernetes.Phase == v1alpha1.UpgradeFailed
 }

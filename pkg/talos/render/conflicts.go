@@ -13,8 +13,11 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 )
 
-// conflictAfter returns an error if the main document sets a field that another document replaces. Talos's own error does not name that
-// document. generated is the configuration without patches. origins records, by kind, the first patch that has caused a conflict.
+// conflictAfter checks the configuration provider after a patch was applied. Talos has moved many settings from its main document to
+// separate documents, and refuses a configuration that uses both. Unlike Talos's error, the result names the patch and the document.
+//
+// generated is the configuration without patches. origins is kept between calls: for each kind of document, it records the first patch
+// that has caused a conflict.
 func conflictAfter(patch Patch, provider, generated config.Provider, origins map[string]string) error {
 	raw := rawOf(provider)
 	var kinds []string
@@ -31,15 +34,17 @@ func conflictAfter(patch Patch, provider, generated config.Provider, origins map
 	if cause == nil {
 		return nil
 	}
+	// Report only the conflicts of one patch.
 	origin := origins[kinds[0]]
 	kinds = slices.DeleteFunc(slices.Compact(kinds), func(kind string) bool { return origins[kind] != origin })
 	advice := "Move the setting to that document. If it has no such field, delete the document with $patch: delete"
+	schedulesOnControlPlanes := raw.ClusterConfig != nil && raw.ClusterConfig.ScheduleOnControlPlanes()
 	switch {
 	case !slices.ContainsFunc(kinds, generated.Has):
 		advice = "Use only one of the two. If the server generates the field, raise spec.versionContract"
 	case kinds[0] == runtime.UnattendedInstallConfigKind:
 		advice = "Name the installer in its installer.image. Kernel arguments and extensions belong in the installer's schematic"
-	case kinds[0] == k8s.KubeNodeConfig && raw.ClusterConfig != nil && raw.ClusterConfig.ScheduleOnControlPlanes():
+	case kinds[0] == k8s.KubeNodeConfig && schedulesOnControlPlanes:
 		advice = "Delete the taint " + constants.LabelNodeRoleControlPlane + " there, in a patch for the role controlplane"
 	}
 	return unquotedError{fmt.Errorf("%s: conflict with the document %s (%w). %s", origin, strings.Join(kinds, " or "), cause, advice)}

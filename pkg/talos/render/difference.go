@@ -72,7 +72,8 @@ func newView(in Input) (*view, error) {
 	fromBundle := BundleMaterial(in.Bundle)
 	v := &view{config: result.config, visible: map[setting.Setting]bool{}, hiddenPaths: map[string]bool{}}
 	for _, s := range rendered {
-		v.visible[s] = !fromSecrets.Has(s) && !s.IsSecret() && !slices.Contains(fromBundle, s.Value)
+		hasSecretSource := fromSecrets.Has(s) || slices.Contains(fromBundle, s.Value)
+		v.visible[s] = !hasSecretSource && !s.IsSecret()
 		if !v.visible[s] {
 			v.hiddenPaths[s.Path] = true
 		}
@@ -83,8 +84,9 @@ func newView(in Input) (*view, error) {
 // replacement returns the text that replaces a value, or "" if users may see it.
 func (v *view) replacement(s setting.Setting) string {
 	visible, rendered := v.visible[s]
+	revealsNothing := s.Value == "" || s.NamesDocument()
 	switch {
-	case visible, s.Value == "", s.NamesDocument():
+	case visible || revealsNothing:
 		return ""
 	case rendered:
 		return redacted

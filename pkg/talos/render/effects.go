@@ -58,8 +58,8 @@ func EffectsOf(in Input) (Effects, error) {
 	return effects, nil
 }
 
-// hideSecrets replaces the values that come from Secrets, and adds them to hidden. An inline patch has such values if it removes an item
-// of a list, which moves the later ones.
+// hideSecrets replaces the values that come from Secrets, and adds them to hidden. The effect of an inline patch can have such values too:
+// if it removes an item of a list, the later items get new indexes, and count as set by this patch.
 func hideSecrets(set []setting.Located, patch Patch, hidden map[setting.Setting]bool) error {
 	written, err := setting.List([]byte(patch.Inline))
 	if err != nil {
@@ -98,11 +98,12 @@ func removedSettings(before, after []setting.Located) []setting.Located {
 		i, _ := slices.BinarySearch(remaining, prefix)
 		return i < len(remaining) && strings.HasPrefix(remaining[i], prefix)
 	}
+	hasItems := func(location string) bool { return hasPrefix(location+".") || hasPrefix(location+"[") }
 	var removed []setting.Located
 	for _, s := range before {
 		_, stays := slices.BinarySearch(remaining, s.Location)
 		// An empty list or mapping is no longer a setting when it gets an item.
-		isFilled := s.Value == "" && (hasPrefix(s.Location+".") || hasPrefix(s.Location+"["))
+		isFilled := s.Value == "" && hasItems(s.Location)
 		if !stays && !isFilled {
 			s.Value = ""
 			removed = append(removed, s)

@@ -14,7 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// The bundle has only the key that encrypts Secrets. The name of that key, older keys and other resources are a choice of the cluster.
+// Kubernetes encrypts Secrets in etcd, as the document KubeEtcdEncryptionConfig defines. The cluster's bundle decides the key, so patches
+// must not change it. But they may change the name of the key, add older keys, and encrypt other resources. This file checks that.
 
 // EncryptionKeyOf returns the key with which a KubeEtcdEncryptionConfig writes Secrets. It is empty unless a bundle can hold that key.
 func EncryptionKeyOf(provider config.Provider) (secretbox, aescbc string) {
@@ -47,7 +48,7 @@ func EncryptionKeyOf(provider config.Provider) (secretbox, aescbc string) {
 }
 
 // encryptsWithBundle reports whether a configuration has a KubeEtcdEncryptionConfig that writes Secrets with the key of a bundle. A preview
-// does not know that key.
+// has only a placeholder for the bundle, so it accepts any key.
 func encryptsWithBundle(text []byte, bundle *secrets.Bundle) bool {
 	provider, _, _, err := multidoc.Load(text)
 	if err != nil {
@@ -71,8 +72,9 @@ func splitEncryption(settings []setting.Located) (encryption, others []setting.L
 	return encryption, others
 }
 
-// checkProtectedStep is checkProtected for the result of the first patches. It accepts another encryption with the key of the bundle, if
-// all control planes get it. Otherwise they could not read each other's data.
+// checkProtectedStep checks that the given number of patches has changed no protected setting. generated are the settings before the
+// patches, and settings those after them. The encryption may change if it keeps the key of the bundle, and if all control planes get the
+// change. Otherwise they could not read each other's data.
 func (r *rendering) checkProtectedStep(in Input, generated, settings []setting.Located, patches int) error {
 	machine := &in.Machine.Spec
 	if err := checkProtected(generated, settings, machine); err == nil || !encryptsWithBundle(r.steps[patches], in.Bundle) {

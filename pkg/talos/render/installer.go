@@ -13,6 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
+// An installer is the container image from which a machine installs Talos. An image factory builds one for each schematic, which is the
+// hash of a set of extensions and board files (the overlay). The name is FACTORY/PLATFORM-installer[-secureboot]/SCHEMATIC:VERSION.
+
 const (
 	// plainInstaller ends the name of the installer without extensions and overlay, on ghcr.io and on its mirrors.
 	plainInstaller = "/siderolabs/installer"
@@ -25,7 +28,8 @@ const (
 func DefaultInstaller(talosVersion string) string {
 	full := "v" + strings.TrimPrefix(talosVersion, "v")
 	if strings.Count(full, ".") < 2 {
-		full += cmp.Or(map[string]string{"v1.13": ".9", "v1.14": ".1"}[full], ".0")
+		patchVersions := map[string]string{"v1.13": ".9", "v1.14": ".1"}
+		full += cmp.Or(patchVersions[full], ".0")
 	}
 	return publicFactory + "/metal-installer/" + vanillaSchematic + ":" + full
 }
@@ -105,7 +109,8 @@ func UpgradeImage(configured string, running v1alpha1.BootMedium, target string)
 	case schematicOf(repository) == vanillaSchematic && IsCustomized(running):
 		return "", fmt.Errorf("installer %s lacks the machine's extensions or overlay. %s", repository, advice)
 	}
-	if named != "" && ptr.Deref(running.SecureBoot, false) && !strings.Contains(repository, secureBootSuffix+"/") {
+	lacksSecureBoot := ptr.Deref(running.SecureBoot, false) && !strings.Contains(repository, secureBootSuffix+"/")
+	if named != "" && lacksSecureBoot {
 		last := strings.LastIndex(repository, "/")
 		repository = repository[:last] + secureBootSuffix + repository[last:]
 	}

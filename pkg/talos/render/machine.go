@@ -52,13 +52,17 @@ func patchesDecideInstall(machine *v1alpha1.TalosMachineSpec) bool {
 	return machine.Install == nil && machine.Trust.HasMode(v1alpha1.TrustAdopt)
 }
 
+func namesNoDisk(install *v1alpha1.MachineInstall) bool {
+	return install.Disk == "" && install.DiskSelector == nil
+}
+
 // installDocuments configures the installation. Since Talos 1.14 it is a separate document, before that it is in the machine section.
 func installDocuments(main document, machine *v1alpha1.TalosMachineSpec, contract *config.VersionContract) ([]document, error) {
 	install := machine.Install
 	switch {
 	case patchesDecideInstall(machine):
 		return nil, nil
-	case install == nil || (install.Disk == "" && install.DiskSelector == nil):
+	case install == nil || namesNoDisk(install):
 		// Without a disk, the installation would fail on the node. A guess could erase data.
 		return nil, errors.New("machine spec.install: neither disk nor diskSelector is set")
 	case install.Disk != "" && install.DiskSelector != nil:
@@ -132,9 +136,11 @@ func nodeDocuments(main document, machine *v1alpha1.TalosMachineSpec, contract *
 		return nil, err
 	}
 	node := document{}
-	section, labelsKey, taintsKey := main, "nodeLabels", "nodeTaints"
+	section := main
+	labelsKey, taintsKey := "nodeLabels", "nodeTaints"
 	if contract.MultidocKubernetesConfigSupported() {
-		section, labelsKey, taintsKey = node, "labels", "taints"
+		section = node
+		labelsKey, taintsKey = "labels", "taints"
 	}
 	if len(machine.NodeLabels) > 0 {
 		section[labelsKey] = machine.NodeLabels

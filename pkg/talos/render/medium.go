@@ -13,6 +13,10 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
+// The boot medium is the Talos that a new machine has booted, for example from a USB stick. By default the machine installs the same build:
+// the same version, platform, Secure Boot state and schematic, which identifies the extensions. This file finds that installer image, and
+// checks an image that a user has declared instead.
+
 const (
 	publicFactory    = "factory.talos.dev"
 	publicFactoryURL = "https://" + publicFactory
@@ -28,8 +32,8 @@ var (
 // factoryInstaller matches the default installers.
 var factoryInstaller = regexp.MustCompile(`^factory\.talos\.dev/([a-z-]{1,33})-installer(-secureboot)?/([0-9a-f]{64}):([\w.-]{1,32})$`)
 
-// MediumOf returns the boot medium that a machine's default installer follows, or nil. Nothing that answers in maintenance mode changes
-// it for a configured machine.
+// MediumOf returns the boot medium that a machine's default installer follows, or nil. A configured machine keeps the medium of its first
+// configuration, because any device can claim its identity in maintenance mode.
 func MediumOf(machine *v1alpha1.TalosMachine) *v1alpha1.BootMedium {
 	status := &machine.Status
 	sent := ptr.Deref(status.Configuration, v1alpha1.MachineConfiguration{}).BootMedium
@@ -191,17 +195,22 @@ func checkTalos(talosVersion string, cluster *v1alpha1.TalosClusterSpec, subject
 func differenceOf(image string, medium v1alpha1.BootMedium) string {
 	repository := repositoryOf(image)
 	var parts []string
-	if tag := ImageVersion(image); tag != "" && medium.TalosVersion != "" && tag != medium.TalosVersion {
+	tag := ImageVersion(image)
+	versionsKnown := tag != "" && medium.TalosVersion != ""
+	if versionsKnown && tag != medium.TalosVersion {
 		parts = append(parts, "another version")
 	}
 	ownBuild := medium.Schematic == "" && len(medium.Extensions) > 0
-	if id := schematicOf(repository); id != "" && (ownBuild || id != cmp.Or(medium.Schematic, vanillaSchematic)) {
+	id := schematicOf(repository)
+	otherBuild := ownBuild || id != cmp.Or(medium.Schematic, vanillaSchematic)
+	if id != "" && otherBuild {
 		parts = append(parts, "another schematic")
 	}
 	if strings.Contains(repository, "secureboot") != ptr.Deref(medium.SecureBoot, false) {
 		parts = append(parts, "another Secure Boot state")
 	}
-	if medium.Platform != "metal" && medium.Platform != "container" && !strings.Contains(repository, medium.Platform) {
+	needsOwnInstaller := medium.Platform != "metal" && medium.Platform != "container"
+	if needsOwnInstaller && !strings.Contains(repository, medium.Platform) {
 		parts = append(parts, "another platform")
 	}
 	if len(parts) == 0 {

@@ -53,17 +53,22 @@ func normalise(provider config.Provider) (config.Provider, error) {
 	slices.SortStableFunc(documents, func(a, b configdocument.Document) int { return cmp.Compare(a.Kind(), b.Kind()) })
 	for _, document := range documents {
 		dropRepeatedItems(reflect.ValueOf(document), document.Kind(), "")
-		// A rendered configuration always has this field, and no patch may remove it.
-		if main, ok := document.(*talosv1alpha1.Config); ok && main.MachineConfig != nil && main.MachineConfig.MachineInstall != nil {
-			install := main.MachineConfig.MachineInstall
-			install.InstallWipe = cmp.Or(install.InstallWipe, new(false))
+		if main, ok := document.(*talosv1alpha1.Config); ok {
+			defaultWipe(main.MachineConfig)
 		}
 	}
 	return container.New(documents...)
 }
 
+// defaultWipe sets machine.install.wipe if it is missing. A rendered configuration always has this field, and no patch may remove it.
+func defaultWipe(section *talosv1alpha1.MachineConfig) {
+	if section != nil && section.MachineInstall != nil {
+		section.MachineInstall.InstallWipe = cmp.Or(section.MachineInstall.InstallWipe, new(false))
+	}
+}
+
 // dropRepeatedItems removes the later copies of an item from each set. A merge appends lists, so two patches with the same item repeat it.
-// The path of the value has no keys of maps.
+// A set is a list in which a repeated item has no effect. path leads to the value in its document, without the keys of maps.
 func dropRepeatedItems(value reflect.Value, kind, path string) {
 	switch value.Kind() {
 	case reflect.Pointer:
@@ -80,8 +85,10 @@ func dropRepeatedItems(value reflect.Value, kind, path string) {
 			name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
 			memberPath := strings.Trim(path+"."+name, ".")
 			dropRepeatedItems(member, kind, memberPath)
-			hasItems := member.Kind() == reflect.Slice && member.Len() > 1
-			if hasItems && member.CanSet() && kinds.Of(kind, "", memberPath).Decisions().IsSet {
+			if member.Kind() != reflect.Slice || !member.CanSet() {
+				continue
+			}
+			if member.Len() > 1 && kinds.Of(kind, "", memberPath).Decisions().IsSet {
 				member.Set(uniqueItems(member))
 			}
 		}

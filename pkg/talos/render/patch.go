@@ -199,11 +199,14 @@ func nullItem(node *yaml.Node) *yaml.Node {
 	return nil
 }
 
+// merge applies a patch with the strategic merge of Talos's library, the machinery. It corrects two faults of that merge: see
+// checkDeletion and copyUnset.
 func merge(provider config.Provider, patch []byte) (config.Provider, error) {
 	loaded, err := loadPatch(patch)
 	if err != nil {
 		return nil, err
 	}
+	// latest has each document as it is before the next part of the patch.
 	latest := map[string]configdocument.Document{}
 	for _, document := range provider.Clone().Documents() {
 		latest[documentName(document)] = document
@@ -220,15 +223,23 @@ func merge(provider config.Provider, patch []byte) (config.Provider, error) {
 			}
 			continue
 		}
-		// Running clusters with an older format must keep their result. A user volume without its disk was never valid.
-		volume, isVolume := document.(*block.UserVolumeConfigV1Alpha1)
-		lacksDisk := isVolume && volume.VolumeType == nil && volume.ProvisioningSpec.IsZero()
-		if latest[name] != nil && (newFormat || lacksDisk) {
+		// In an older format, the correction would change the configurations of running machines. So it applies there only to a user volume
+		// without its disk, which was never valid.
+		needsCorrection := newFormat || isVolumeWithoutDisk(document)
+		if latest[name] != nil && needsCorrection {
 			copyUnset(reflect.ValueOf(latest[name]), reflect.ValueOf(document))
 		}
 		latest[name] = document.Clone()
 	}
 	return configpatcher.StrategicMerge(provider, loaded)
+}
+
+func isVolumeWithoutDisk(document configdocument.Document) bool {
+	volume, ok := document.(*block.UserVolumeConfigV1Alpha1)
+	if !ok {
+		return false
+	}
+	return volume.VolumeType == nil && volume.ProvisioningSpec.IsZero()
 }
 
 // copyUnset adds to a patch the selectors and sizes that it does not set. The machinery's merge would erase them.
@@ -238,8 +249,10 @@ func copyUnset(from, to reflect.Value) {
 		if to.CanSet() && to.IsZero() {
 			to.Set(from)
 		}
-	case to.Kind() == reflect.Pointer && !to.IsNil() && !from.IsNil():
-		copyUnset(from.Elem(), to.Elem())
+	case to.Kind() == reflect.Pointer:
+		if !to.IsNil() && !from.IsNil() {
+			copyUnset(from.Elem(), to.Elem())
+		}
 	case to.Kind() == reflect.Struct:
 		for i := range to.NumField() {
 			copyUnset(from.Field(i), to.Field(i))

@@ -24,9 +24,13 @@ func protectedIn(settings []setting.Located, machine *v1alpha1.TalosMachineSpec)
 		return strings.HasPrefix(s.Path, "machine.install.diskSelector.")
 	})
 	return slices.DeleteFunc(slices.Clone(settings), func(s setting.Located) bool {
-		isIgnored := s.Null || (hasSelector && s.Path == "machine.install.disk")
+		isIgnoredDisk := hasSelector && s.Path == "machine.install.disk"
+		if s.Null || isIgnoredDisk {
+			return true
+		}
 		source := s.Field().Decisions().DecidedBy
-		return isIgnored || source == "" || (source == kinds.Install && patchesDecideInstall(machine))
+		leftToPatches := source == kinds.Install && patchesDecideInstall(machine)
+		return source == "" || leftToPatches
 	})
 }
 
@@ -55,15 +59,18 @@ func checkKubelet(settings []setting.Located, machine *v1alpha1.TalosMachineSpec
 		isFlag := func(name string) bool {
 			return field.Kind == k8s.KubeletConfig && strings.HasPrefix(field.Path+".", "extraArgs."+name+".")
 		}
-		// The name of a flag can contain the beginning of its value.
+		// A key such as "node-labels=a" hides the beginning of the flag's value in its name.
 		_, inName, _ := strings.Cut(s.Path, "=")
 		isTaintKey := field.Kind == k8s.KubeletConfig && field.Path == "config.registerWithTaints.key"
+		setsApprovedTaint := isTaintKey &&
+			slices.ContainsFunc(machine.NodeTaints, func(taint v1alpha1.NodeTaint) bool { return taint.Key == s.Value })
+		replacesTaints := isFlag("register-with-taints") && len(machine.NodeTaints) > 0
+		otherHostname := hostname != "" && inName+s.Value != hostname
 		var member string
 		switch {
-		case isFlag("hostname-override") && hostname != "" && inName+s.Value != hostname:
+		case isFlag("hostname-override") && otherHostname:
 			member = "spec.network"
-		case isFlag("register-with-taints") && len(machine.NodeTaints) > 0,
-			isTaintKey && slices.ContainsFunc(machine.NodeTaints, func(taint v1alpha1.NodeTaint) bool { return taint.Key == s.Value }):
+		case replacesTaints || setsApprovedTaint:
 			member = "spec.nodeTaints"
 		case isFlag("node-labels") && slices.ContainsFunc(strings.Split(inName+","+s.Value, ","), isApprovedLabel):
 			member = "spec.nodeLabels"
@@ -126,7 +133,8 @@ func oldestTalos(in Input, contract *config.VersionContract) int {
 	medium := MediumOf(in.Machine)
 	running := in.Machine.Status.TalosVersion
 	// An adopted machine installs nothing. It gets no configuration before it has reported its version.
-	if in.Machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && (running != "" || medium == nil) {
+	onlyMediumKnown := running == "" && medium != nil
+	if in.Machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !onlyMediumKnown {
 		return minorOf(cmp.Or(running, newestContract.String()))
 	}
 	minor := minorOf(talosOf(&in.Cluster.Spec, in.Machine))

@@ -1,5 +1,7 @@
 // Package render renders a machine's Talos configuration from its cluster, its approval and the cluster's secrets
 // bundle. It contains only pure functions: the same input gives the same bytes.
+//
+// Talos's Go library, the machinery, generates the base. The version contract is the Talos version whose format and defaults it uses.
 package render
 
 import (
@@ -108,6 +110,7 @@ func tryBuild(in Input, patches []Patch) (result *rendering, err error) {
 	return result, err
 }
 
+// build generates the base configuration, adds the settings of the machine's spec, applies the patches, and validates the result.
 func build(in Input, patches []Patch) (*rendering, error) {
 	machine := &in.Machine.Spec
 	role, err := parseRole(machine.Role)
@@ -168,7 +171,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	}
 	if contract.MultidocKubernetesConfigSupported() {
 		// If a patch deletes the document of a component, Talos would run its own default version.
-		setImages(provider, VersionsOf(in.Cluster), false)
+		setImages(provider, VersionsOf(in.Cluster), missingImages)
 	}
 	// Without WithLocal, the machinery would compare the Kubernetes version with its own Talos, not with that of the machine.
 	if _, err := provider.ValidateAsClient(metalMode{}, validation.WithLocal()); err != nil {
@@ -259,15 +262,23 @@ func parseRole(role v1alpha1.MachineRole) (machine.Type, error) {
 	}
 }
 
+// isEndpoint reports whether a text has the form https://HOST[:PORT].
+func isEndpoint(text string) bool {
+	endpoint, err := url.Parse(text)
+	if err != nil || endpoint.Scheme != "https" {
+		return false
+	}
+	hasOtherParts := endpoint.User != nil || strings.Trim(endpoint.Path, "/") != ""
+	return endpoint.Hostname() != "" && !hasOtherParts
+}
+
 func generateConfig(in Input, contract *config.VersionContract, role machine.Type) (config.Provider, error) {
 	cluster := &in.Cluster.Spec
 	// Without a bundle, the machinery would generate the secrets of a new cluster.
 	if in.Bundle == nil {
 		return nil, errors.New("no secrets bundle")
 	}
-	endpoint, err := url.Parse(cluster.ControlPlaneEndpoint)
-	if err != nil || endpoint.Scheme != "https" || endpoint.Hostname() == "" || endpoint.User != nil ||
-		strings.Trim(endpoint.Path, "/") != "" {
+	if !isEndpoint(cluster.ControlPlaneEndpoint) {
 		return nil, fmt.Errorf("cluster spec.controlPlaneEndpoint %q: must be https://HOST[:PORT]", cluster.ControlPlaneEndpoint)
 	}
 
@@ -297,7 +308,7 @@ func generateConfig(in Input, contract *config.VersionContract, role machine.Typ
 	if withoutInstall {
 		generated.RawV1Alpha1().MachineConfig.MachineInstall = nil
 	}
-	setImages(generated, VersionsOf(in.Cluster), true)
+	setImages(generated, VersionsOf(in.Cluster), allImages)
 	keepAESCBC(generated, in.Bundle)
 	return generated, nil
 }

@@ -18,7 +18,8 @@ func IsFromBundle(text []byte, bundle *secrets.Bundle) bool {
 		return false
 	}
 	raw := rawOf(provider)
-	if raw.MachineConfig == nil || raw.MachineConfig.MachineCA == nil || raw.ClusterConfig == nil {
+	hasCA := raw.MachineConfig != nil && raw.MachineConfig.MachineCA != nil
+	if !hasCA || raw.ClusterConfig == nil {
 		return false
 	}
 	own, err := secrets.NewBundleFromConfig(bundle.Clock, provider)
@@ -27,7 +28,11 @@ func IsFromBundle(text []byte, bundle *secrets.Bundle) bool {
 	}
 
 	same := true
-	compare := func(own, ofBundle []byte) { same = same && (len(own) == 0 || bytes.Equal(own, ofBundle)) }
+	compare := func(own, ofBundle []byte) {
+		if len(own) > 0 && !bytes.Equal(own, ofBundle) {
+			same = false
+		}
+	}
 	compareText := func(own, ofBundle string) { compare([]byte(own), []byte(ofBundle)) }
 	compareCA := func(own, ofBundle *x509.PEMEncodedCertificateAndKey) {
 		if own != nil {

@@ -37,7 +37,7 @@ type installSource struct {
 // SourceHash identifies the values from which Render computes a configuration. It does not depend on the version of fieldplane. It is
 // keyed with a secret of the bundle, so that viewers cannot test guesses of a patch. It is "" without a bundle.
 func SourceHash(in Input) string {
-	if in.Bundle == nil || in.Bundle.Certs == nil || in.Bundle.Certs.OS == nil {
+	if !hasOSCA(in.Bundle) {
 		return ""
 	}
 	cluster := &in.Cluster.Spec

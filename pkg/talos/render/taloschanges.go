@@ -41,43 +41,47 @@ func talosChangesOf(c config.Config, summary Summary) []TalosChange {
 	if apiServer := c.K8sAPIServerConfig(); controlPlane && apiServer != nil {
 		apiServerFlags = apiServer.ExtraArgs()
 	}
-	time := c.NetworkTimeSyncConfig()
 	isOpen := func(port int) bool {
 		return summary.Firewall.Admits(netip.PrefixFrom(netip.IPv4Unspecified(), 0), port)
 	}
+	exposesEtcd := !isOpen(constants.EtcdClientPort) && isOpen(constants.EtcdClientHTTPPort)
 	hasCache := c.ImageCacheConfig() != nil && c.ImageCacheConfig().LocalEnabled()
 	isMultipath := func(service config.ExtensionServiceConfig) bool { return service.Name() == "multipathd" }
 
+	const (
+		warning = false
+		fatal   = true
+	)
 	var changes []TalosChange
 	for _, row := range []struct {
 		minor       uint
 		used, fatal bool
 		text        string
 	}{
-		{14, time == nil || (!time.Disabled() && len(time.Servers()) == 0), false,
+		{14, usesDefaultTimeServer(c), warning,
 			"Talos 1.14 uses NTS for time.cloudflare.com, unless DHCP names a time server. Without time, etcd and the kubelet " +
 				"do not start. Open TCP port 4460 to it, or set spec.network.timeServers of the machines"},
-		{14, strings.HasSuffix(repositoryOf(summary.InstallImage), plainInstaller), false,
+		{14, strings.HasSuffix(repositoryOf(summary.InstallImage), plainInstaller), warning,
 			"The installer of Talos 1.14 is on factory.talos.dev, and no longer on ghcr.io. Allow that registry, or copy the image"},
-		{14, hasCache || len(c.RegistryMirrorConfigs()) > 0, false,
+		{14, hasCache || len(c.RegistryMirrorConfigs()) > 0, warning,
 			"Talos 1.14 pulls new images of etcd and pause after the reboot. Without internet, first copy them to your mirror. " +
 				"Its talosctl lists them: talosctl image k8s-bundle"},
-		{14, controlPlane && !hasFlag(etcdFlags, "listen-metrics-urls"), false,
+		{14, controlPlane && !hasFlag(etcdFlags, "listen-metrics-urls"), warning,
 			"Talos 1.14 moves /metrics and /health of etcd from port 2379 to 2383. If you monitor etcd, use and allow the new port"},
-		{14, controlPlane && !isOpen(constants.EtcdClientPort) && isOpen(constants.EtcdClientHTTPPort), false,
+		{14, controlPlane && exposesEtcd, warning,
 			"Talos 1.14 also serves etcd on port 2383, but the firewall has a rule only for port 2379. Add the new port to it"},
-		{14, hasFlag(apiServerFlags, "tls-cipher-suites"), false,
+		{14, hasFlag(apiServerFlags, "tls-cipher-suites"), warning,
 			"Talos 1.14 requires TLS 1.3 for kube-apiserver, so tls-cipher-suites has no effect. Check old clients, and remove the flag"},
-		{14, hasFlag(apiServerFlags, "tls-min-version"), true,
+		{14, hasFlag(apiServerFlags, "tls-min-version"), fatal,
 			"Talos 1.14 does not start kube-apiserver with the flag tls-min-version. Remove it from the patches"},
-		{14, hasFlag(etcdFlags, "tls-min-version", "cipher-suites", "feature-gates", "listen-client-http-urls", "watch-progress-"), true,
+		{14, hasFlag(etcdFlags, "tls-min-version", "cipher-suites", "feature-gates", "listen-client-http-urls", "watch-progress-"), fatal,
 			"Talos 1.14 does not start etcd with tls-min-version, cipher-suites, feature-gates, listen-client-http-urls or " +
 				"watch-progress-notify-interval. Remove these flags from the patches, and reboot the machine"},
-		{14, etcdMinor > 6 && hasFlag(etcdFlags, "experimental-"), true,
+		{14, etcdMinor > 6 && hasFlag(etcdFlags, "experimental-"), fatal,
 			"Talos 1.14 has etcd 3.7, which has no experimental flags. Remove them from the patches, and reboot the machine"},
-		{14, etcdMinor > 0 && etcdMinor < 6, true,
+		{14, etcdMinor > 0 && etcdMinor < 6, fatal,
 			"Talos 1.14 needs etcd 3.6 or later. Set cluster.etcd.image to a release of 3.6, and reboot the machine"},
-		{14, slices.ContainsFunc(c.ExtensionServiceConfigs(), isMultipath), false,
+		{14, slices.ContainsFunc(c.ExtensionServiceConfigs(), isMultipath), warning,
 			"multipathd of Talos 1.14 waits for /etc/multipath.conf. After the upgrade, replace its ExtensionServiceConfig " +
 				"with an EtcFileConfig"},
 	} {
@@ -86,6 +90,14 @@ func talosChangesOf(c config.Config, summary Summary) []TalosChange {
 		}
 	}
 	return changes
+}
+
+func usesDefaultTimeServer(c config.Config) bool {
+	timeSync := c.NetworkTimeSyncConfig()
+	if timeSync == nil {
+		return true
+	}
+	return !timeSync.Disabled() && len(timeSync.Servers()) == 0
 }
 
 // hasFlag reports whether the name of a flag begins with one of the prefixes.

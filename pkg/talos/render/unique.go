@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// claimant is a machine with all its claims.
+// claimant is a machine with its claims: the host name and the addresses that other machines of its cluster must not have too.
 type claimant struct {
 	claims []Claim
 	// clusterNetworks are the networks of its own addresses that contain its endpoint. A machine with DHCP has none.
@@ -35,15 +35,19 @@ func (c claimant) inClusterNetwork(claim Claim) bool {
 // conflicts reports whether a claim of c collides with one of another machine.
 func (c claimant) conflicts(claim Claim, other claimant) bool {
 	collides := func(theirs Claim) bool {
-		return claim.What == theirs.What && claim.Value == theirs.Value && (claim.Exclusive() || theirs.Exclusive())
+		bothShared := claim.Shared && theirs.Shared
+		return claim.sameValue(theirs) && !bothShared
 	}
 	switch {
 	case !slices.ContainsFunc(other.claims, collides):
 		return false
-	case !claim.Prefix.IsValid(), c.inClusterNetwork(claim), other.inClusterNetwork(claim):
+	case !claim.Prefix.IsValid():
+		return true // A host name must always be unique.
+	case c.inClusterNetwork(claim) || other.inClusterNetwork(claim):
 		return true
 	default:
-		// The PLC port of each machine may have the same address, if that is known to be outside of the cluster's network.
+		// Machines may have the same address in separate networks, such as the link to their PLC. That is only certain if the cluster's
+		// network is known for one of them.
 		return len(c.clusterNetworks) == 0 && len(other.clusterNetworks) == 0
 	}
 }
@@ -57,7 +61,8 @@ func Duplicate(claims, before []Claim, in Input) (*Claim, *v1alpha1.TalosMachine
 		return nil, nil
 	}
 	for _, machine := range in.Machines {
-		if machine.Name == in.Machine.Name || machine.Spec.ClusterRef.Name != in.Cluster.Name || !v1alpha1.IsApproved(machine) {
+		isPeer := machine.Name != in.Machine.Name && machine.Spec.ClusterRef.Name == in.Cluster.Name
+		if !isPeer || !v1alpha1.IsApproved(machine) {
 			continue
 		}
 		other := claimantOf(Input{Cluster: in.Cluster, Machine: machine, Secrets: in.Secrets})
@@ -75,7 +80,8 @@ func NewClaims(claims, before []Claim) []Claim {
 	return slices.DeleteFunc(slices.Clone(claims), func(claim Claim) bool { return slices.ContainsFunc(before, claim.Same) })
 }
 
-// claimantOf renders a machine. It also claims its endpoint, unless it has a static address in that network.
+// claimantOf returns the claims in a machine's configuration. A machine without a static address in the cluster's network uses DHCP, so its
+// spec.endpoint counts as a claim too.
 func claimantOf(in Input) claimant {
 	preview, err := Preview(in)
 	if err != nil {
@@ -85,7 +91,7 @@ func claimantOf(in Input) claimant {
 	}
 	c := newClaimant(preview.Claims, in.Machine)
 	if len(c.clusterNetworks) == 0 {
-		c.claims = appendAddress(c.claims, c.endpoint, false)
+		c.claims = appendAddress(c.claims, c.endpoint, ownAddress)
 	}
 	return c
 }

@@ -40,7 +40,8 @@ func parseContract(talosVersion string) (*config.VersionContract, error) {
 func IsOlder(talosVersion, than string) bool {
 	have, err := config.ParseContractFromVersion(talosVersion)
 	limit, limitErr := config.ParseContractFromVersion(than)
-	return err == nil && limitErr == nil && limit.Greater(have)
+	bothKnown := err == nil && limitErr == nil
+	return bothKnown && limit.Greater(have)
 }
 
 // NewerTalosWarning returns a warning if a version of Talos is newer than this release knows, and otherwise "". It quotes no version,
@@ -111,6 +112,7 @@ func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine)
 	return cmp.Or(cluster.Upgrade.TalosVersion, ImageVersion(cluster.InstallImage), booted, cluster.VersionContract)
 }
 
+// checkPairing checks that a version of Talos supports a version of Kubernetes.
 func checkPairing(talosVersion, kubernetesVersion string) error {
 	contract, err := config.ParseContractFromVersion(talosVersion)
 	if err != nil {
@@ -122,7 +124,7 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 	}
 
 	// Each Talos minor version supports one newer Kubernetes minor version and drops the oldest. The machinery lists them up to
-	// its own version.
+	// its own version. For a later Talos, shift both versions back by the same number.
 	later := 0
 	if contract.Greater(&newestContract) {
 		later = contract.Minor - newestContract.Minor

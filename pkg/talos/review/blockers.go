@@ -18,12 +18,13 @@ func blockersOf(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 	}
 	var blockers []v1alpha1.ReviewWarning
 	shared := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionSharesHardware)
-	if shared != nil && shared.Status == metav1.ConditionTrue && !machine.Spec.AcceptSharedHardware {
+	sharesHardware := shared != nil && shared.Status == metav1.ConditionTrue
+	if sharesHardware && !machine.Spec.AcceptSharedHardware {
 		blockers = append(blockers,
 			warning(v1alpha1.ReasonSharedHardwareNotAccepted, "the machine shares hardware with another machine: %s", shared.Message))
 	}
 	for _, mismatch := range inventory.Predict(machine) {
-		// A renewal approves the new disk or medium.
+		// A changed disk or medium blocks only the previous approval. The approval under review covers the new one.
 		if mismatch.Reason != v1alpha1.ReasonInstallDiskChanged && mismatch.Reason != v1alpha1.ReasonBootMediumChanged {
 			blockers = append(blockers, warning(mismatch.Reason, "%s", mismatch.Message))
 		}
@@ -42,7 +43,8 @@ func checkInstaller(review *v1alpha1.MachineReview, in render.Input) {
 	if fit.Blocker != "" && !fit.Declared {
 		review.Installer = ""
 	}
-	if fit.Blocker != "" && (reported || fit.Declared) {
+	installerKnown := reported || fit.Declared
+	if fit.Blocker != "" && installerKnown {
 		review.Blockers = append(review.Blockers, warning(v1alpha1.ReasonNoFittingInstaller, "%s", fit.Blocker))
 	}
 	if fit.NewerTalos != "" {
@@ -53,7 +55,7 @@ func checkInstaller(review *v1alpha1.MachineReview, in render.Input) {
 	}
 }
 
-// RenewalOf returns why a stored machine needs a renewed approval to get the values of machine, or nil.
+// RenewalOf returns why an approver must explicitly renew the approval of a stored machine, or nil. machine has the requested values.
 func RenewalOf(stored, machine *v1alpha1.TalosMachine) *v1alpha1.ReviewWarning {
 	if meta.IsStatusConditionTrue(stored.Status.Conditions, v1alpha1.ConditionBackInMaintenance) {
 		return new(warning(v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"))
@@ -61,7 +63,7 @@ func RenewalOf(stored, machine *v1alpha1.TalosMachine) *v1alpha1.ReviewWarning {
 	if v1alpha1.KeepsConfiguration(stored) {
 		return nil
 	}
-	// Another spec.install is a normal change.
+	// If the approver chooses another disk in spec.install, that edit needs no renewal.
 	sameInstall := equality.Semantic.DeepEqual(stored.Spec.Install, machine.Spec.Install)
 	for _, mismatch := range inventory.Predict(stored) {
 		otherDisk := sameInstall && mismatch.Reason == v1alpha1.ReasonInstallDiskChanged

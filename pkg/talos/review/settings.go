@@ -15,7 +15,7 @@ func Settings(spec *v1alpha1.TalosMachineSpec) []v1alpha1.ReviewedSetting {
 	return flattenSpec("spec", spec, "approved", "clusterRef", "identity", "endpoint", "configPatches")
 }
 
-// clusterSettings is like Settings, for a cluster. An editor may have set them, and the first approval protects them.
+// clusterSettings is like Settings, for a cluster. Approvers must see them, because any editor can set them until the first approval.
 func clusterSettings(spec *v1alpha1.TalosClusterSpec) []v1alpha1.ReviewedSetting {
 	return flattenSpec("cluster spec", spec, "controlPlaneEndpoint", "kubernetesVersion", "installImage", "configPatches")
 }

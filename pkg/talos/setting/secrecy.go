@@ -63,7 +63,9 @@ func (s Setting) IsPublic() bool {
 	switch {
 	case s.IsSecret():
 		return false
-	case s.NamesDocument(), noSecret.MatchString(s.Value), isAddress(s.Value), strings.HasSuffix(s.Path, ".$patch"):
+	case s.NamesDocument() || strings.HasSuffix(s.Path, ".$patch"):
+		return true // It belongs to the structure of the document.
+	case noSecret.MatchString(s.Value) || isAddress(s.Value):
 		return true
 	case strings.Contains(s.Value, "://") && strings.ContainsAny(s.Value, "?@"):
 		return false // The user or the query of a URL can be a token.
@@ -81,7 +83,10 @@ func (s Setting) NamesDocument() bool {
 	document, field := s.split()
 	kind, _, _ := strings.Cut(document, "/")
 	header := map[string]string{"apiVersion": "v1alpha1", "kind": kind, "name": s.Name}
-	return document != "" && s.Value != "" && header[field] == s.Value
+	if document == "" || s.Value == "" {
+		return false
+	}
+	return header[field] == s.Value
 }
 
 func isAddress(text string) bool {

@@ -30,9 +30,12 @@ type Setting struct {
 	Name string
 }
 
+// isCapital reports whether a letter can begin a kind. The keys of the main document are in lower case.
+func isCapital(letter byte) bool { return letter >= 'A' && letter <= 'Z' }
+
 // split returns the part of the path that names the document, like LinkConfig/eth0, and the rest. In the main document, the first is "".
 func (s Setting) split() (document, rest string) {
-	if s.Path == "" || s.Path[0] < 'A' || s.Path[0] > 'Z' {
+	if s.Path == "" || !isCapital(s.Path[0]) {
 		return "", s.Path
 	}
 	end := strings.IndexAny(s.Path+".", "./")
@@ -58,7 +61,7 @@ func (s Setting) Shown() string {
 	return s.upToList()
 }
 
-// Located is a setting with its place in lists.
+// Located is a setting with its position in lists.
 type Located struct {
 	Setting
 	// Location is the path with indexes, like machine.files[0].content. A document has an index if its order has an effect.

@@ -25,6 +25,8 @@ const (
 	// maxSessionBytes limits the bytes that a session reads, compressed and uncompressed. A real node sends some tens of
 	// kilobytes, but the peer may be hostile.
 	maxSessionBytes = 16 << 20
+	// maxMessageBytes limits one gRPC message.
+	maxMessageBytes = 4 << 20
 	// maxItems limits the length of a list of resources. It is more than any machine has disks or links, and few enough
 	// to keep the lists of all candidates of a sweep in memory.
 	maxItems = 1024
@@ -59,7 +61,7 @@ func Open(address string, conn *tls.Conn) (*Channel, error) {
 		grpc.WithStatsHandler(unpackCounter{watched}),
 		grpc.WithUnaryInterceptor(typedGets),
 		grpc.WithStreamInterceptor(typedLists),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(4<<20)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageBytes)),
 	)
 	if err != nil {
 		watched.Close()
@@ -78,7 +80,7 @@ var errSessionOver = errors.New("the connection of the session has ended")
 // TLS alert with the reason would be lost.
 func (c *Channel) Accepted(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() {
-		_ = c.conn.SetReadDeadline(time.Unix(1, 0)) // a closed connection ends the read too
+		_ = c.conn.SetReadDeadline(time.Unix(1, 0)) // A deadline in the past ends the read. This fails only if the connection is closed.
 	})
 	defer stop()
 	head := make([]byte, 9) // a frame's header: RFC 9113, section 4.1
@@ -201,7 +203,10 @@ func typedGets(
 	}
 	asked, isGet := req.(*cosiv1alpha1.GetRequest)
 	got, isAnswer := reply.(*cosiv1alpha1.GetResponse)
-	if isGet && isAnswer && got.GetResource().GetMetadata().GetType() != asked.GetType() {
+	if !isGet || !isAnswer {
+		return nil
+	}
+	if got.GetResource().GetMetadata().GetType() != asked.GetType() {
 		return errOtherType
 	}
 	return nil

@@ -56,7 +56,7 @@ func Handshake(
 		NextProtos: []string{"h2"},
 		// Safe, because verify decides in every handshake instead of the standard verification, which refuses nodes behind NAT and
 		// in maintenance mode: their certificates do not have the address that we dial.
-		InsecureSkipVerify: true,
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection checks the certificate.
 		VerifyConnection:   verify,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return certificate(), nil
@@ -92,12 +92,16 @@ const (
 
 // FailureOf returns the kind of a handshake error.
 func FailureOf(err error) Failure {
-	switch _, isAlert := alertCode(err); {
+	_, isAlert := alertCode(err)
+	otherProtocol := errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, errNoHTTP2)
+	contextEnded := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	connectionBroke := errors.As(err, new(net.Error)) || IsEOF(err)
+	switch {
 	case WantsCertificate(err):
 		return CertificateWanted
-	case isAlert, errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, errNoHTTP2):
+	case isAlert || otherProtocol:
 		return Foreign
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.As(err, new(net.Error)), IsEOF(err):
+	case contextEnded || connectionBroke:
 		return Silent
 	default:
 		return Foreign
@@ -113,8 +117,8 @@ func WantsCertificate(err error) bool {
 		badCertificate      = 42
 		certificateRequired = 116
 	) // RFC 8446, section 6
-	code, ok := alertCode(err)
-	return ok && (code == certificateRequired || code == badCertificate)
+	code, _ := alertCode(err)
+	return code == certificateRequired || code == badCertificate
 }
 
 // RefusesCertificate reports whether the peer ended TLS because it does not accept the client certificate.
@@ -125,7 +129,7 @@ func RefusesCertificate(err error) bool {
 		unknown      = 46
 		unknownCA    = 48
 		accessDenied = 49
-	) // ibid.
+	) // RFC 8446, section 6
 	if WantsCertificate(err) {
 		return true
 	}

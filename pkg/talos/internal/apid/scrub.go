@@ -12,6 +12,9 @@ import (
 
 const redacted = "***"
 
+// minSecretLength is the length below which a value is not removed, because it may be an ordinary word.
+const minSecretLength = 6
+
 // keyMaterial matches texts that look like keys, certificates and tokens, or parts of them.
 var keyMaterial = regexp.MustCompile(`-----BEGIN[\s\S]*?(-----END[^-]*-----|$)|[a-z0-9]{6}\.[a-z0-9]{8,}|[A-Za-z0-9+/_-]{24,}={0,2}`)
 
@@ -57,8 +60,7 @@ func secretValues(config []byte) ([]string, bool) {
 			continue
 		}
 		for line := range strings.Lines(s.Value) {
-			// Ignore short values. They may be ordinary words.
-			if line = strings.TrimSpace(line); len(line) >= 6 {
+			if line = strings.TrimSpace(line); len(line) >= minSecretLength {
 				secrets = append(secrets, line)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Load parses the documents that the machinery knows. It returns the others unchanged, with their kinds.
+// Load parses the documents that Talos's library, the machinery, knows. It returns the others unchanged, with their kinds.
 func Load(text []byte) (known config.Provider, unknown []byte, kinds []string, err error) {
 	if known, err = configloader.NewFromBytes(text); err == nil {
 		return known, nil, nil, nil
@@ -36,8 +36,9 @@ func split(text []byte) (known, unknown []byte, kinds []string) {
 		if err != nil {
 			return text, nil, nil
 		}
-		// The main document has no kind. The machinery must parse it.
-		if _, err := configloader.NewFromBytes(document); err == nil || node.Decode(&header) != nil || header.Kind == "" {
+		// The main document has no kind. It always counts as known, so that Load returns its errors.
+		hasKind := func() bool { return node.Decode(&header) == nil && header.Kind != "" }
+		if _, err := configloader.NewFromBytes(document); err == nil || !hasKind() {
 			known = Join(known, document)
 			continue
 		}

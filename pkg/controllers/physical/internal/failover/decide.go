@@ -3,6 +3,9 @@
 //
 // Both ask the same Owner, which calls the pure function decide. Its table has a row for every state, also for those that only a race or a
 // crash can cause. So a Unit always gets an active runtime again.
+//
+// The active runtime may start equipment only while it has a lease, which the server renews. In a failover, a standby runtime replaces a
+// lost one. In a switchover, it replaces one that still works, without a gap. Fencing is the wait for the end of the previous lease.
 package failover
 
 import (
@@ -23,8 +26,8 @@ import (
 const (
 	// StartGrace is the time in which a new leader connects to all runtimes. It outlasts the leases that the previous leader has granted.
 	StartGrace = runtimeapi.ContactTimeout
-	// quiet is how long a runtime may be silent without any effect.
-	quiet = wire.StaleAfter
+	// toleratedSilence is how long a runtime may be silent without any effect.
+	toleratedSilence = wire.StaleAfter
 	// minRecheck is the shortest time until the next decision.
 	minRecheck = 20 * time.Millisecond
 )
@@ -40,6 +43,7 @@ type Plan struct {
 
 	situation situation
 	phase     runtimeapi.Phase
+	// unwatched is true if the run had a time without the server and without a runtime. See isWatched.
 	unwatched bool
 	pods      PodPlan
 }
@@ -81,7 +85,8 @@ const (
 	switchingOver situation = "SwitchingOver"
 	// doubled: a previous runtime may have sent stop commands, or may still do so.
 	doubled situation = "Doubled"
-	steady  situation = "Steady"
+	// steady: nothing needs to change.
+	steady situation = "Steady"
 )
 
 // rule is a row of the table in decide.
@@ -94,47 +99,141 @@ type rule struct {
 
 // decide returns the plan for a Unit. The first row of the table that applies is the situation.
 func decide(f facts) Plan {
-	named, others := f.split()
-	// A runtime that has stepped down never operates again.
-	ended := named.Gone || named.Reported.SteppedDown
-	// Neither a new leader nor one that has stalled blames a runtime for its own silence. Contact.Silent leaves out stalls.
-	mayJudge := f.uptime >= StartGrace || named.UID == ""
-	lost := mayJudge && (ended || (!named.InContact && named.Silent > quiet))
-
-	successor := f.successor(named, func(runtimelink.Contact) bool { return true })
-	ready := f.successor(named, func(c runtimelink.Contact) bool { return f.canSwitchOver(named, c) })
-	otherLease := f.leaseLeft(others, named)
-	anyLease := f.leaseLeft(f.contacts, named)
-	echo := named.Reported.Desired
-	accepted := echo != nil && echo.ActiveRuntime == string(named.UID)
-	isNew := !accepted && named.Reported.Runtime.UID != ""
-	previousRuns := slices.ContainsFunc(others, func(c runtimelink.Contact) bool { return !c.Gone && mayBePrevious(c, named) })
-
+	s := f.survey()
 	table := []rule{
-		{revoking, lost && (ended || successor.UID != "") && anyLease > 0, named, runtimeapi.PhaseFencing},
-		{failingOver, lost && successor.UID != "", successor, runtimeapi.PhaseFailover},
-		{vacant, lost && ended, runtimelink.Contact{}, runtimeapi.PhaseSteady},
-		{movingIn, f.switchedTo == named.UID && !ended && (!accepted || otherLease > 0), named, runtimeapi.PhaseSwitchover},
-		{fencing, otherLease > 0 || named.Gone, named, runtimeapi.PhaseFencing},
-		{switchingOver, named.InContact && !ended && accepted && ready.UID != "", ready, runtimeapi.PhaseSwitchover},
-		{doubled, isNew || previousRuns, named, runtimeapi.PhaseFailover},
-		{steady, true, named, runtimeapi.PhaseSteady},
+		{revoking, s.mustReplace() && s.anyLease > 0, s.named, runtimeapi.PhaseFencing},
+		{failingOver, s.lost() && s.hasSuccessor(), s.successor, runtimeapi.PhaseFailover},
+		{vacant, s.lost() && s.health == hasEnded, runtimelink.Contact{}, runtimeapi.PhaseSteady},
+		{movingIn, f.switchedTo == s.named.UID && s.takeoverPending(), s.named, runtimeapi.PhaseSwitchover},
+		{fencing, s.otherLease > 0 || s.named.Gone, s.named, runtimeapi.PhaseFencing},
+		{switchingOver, s.operates() && s.readyStandby.UID != "", s.readyStandby, runtimeapi.PhaseSwitchover},
+		{doubled, s.isNew() || s.previousRuns(), s.named, runtimeapi.PhaseFailover},
+		{steady, true, s.named, runtimeapi.PhaseSteady},
 	}
 	row := table[slices.IndexFunc(table, func(r rule) bool { return r.applies })]
-
-	plan := Plan{Active: row.active, Contacts: f.contacts, situation: row.situation, phase: row.phase, unwatched: !f.isWatched()}
-	switch {
-	case row.situation == revoking:
-		plan.Recheck = anyLease
-	case otherLease > 0:
-		plan.Recheck = otherLease
-	case !mayJudge && (ended || !named.InContact):
-		plan.Recheck = StartGrace - f.uptime
-	case !lost && !named.InContact && successor.UID != "":
-		plan.Recheck = quiet - named.Silent + minRecheck
+	return Plan{
+		Active:    row.active,
+		Contacts:  f.contacts,
+		Recheck:   f.recheck(s, row.situation),
+		situation: row.situation,
+		phase:     row.phase,
+		unwatched: !f.isWatched(),
+		pods:      f.planPods(row.active.UID),
 	}
-	plan.pods = f.planPods(plan.Active.UID)
-	return plan
+}
+
+// recheck returns the time after which another row of the table can apply without an event, or 0.
+func (f facts) recheck(s survey, current situation) time.Duration {
+	switch {
+	case current == revoking:
+		return s.anyLease
+	case s.otherLease > 0:
+		return s.otherLease
+	case s.inStartGrace && s.health != answering:
+		return StartGrace - f.uptime
+	case s.health == brieflySilent && s.hasSuccessor():
+		return toleratedSilence - s.named.Silent + minRecheck
+	default:
+		return 0
+	}
+}
+
+// health is the state of the contact with one runtime.
+type health int
+
+const (
+	answering health = iota
+	brieflySilent
+	silentTooLong
+	// hasEnded: the pod is gone, or the runtime has stepped down. It never operates again.
+	hasEnded
+)
+
+func healthOf(c runtimelink.Contact) health {
+	switch {
+	case c.Gone || c.Reported.SteppedDown:
+		return hasEnded
+	case c.InContact:
+		return answering
+	case c.Silent > toleratedSilence:
+		// Silent leaves out the time in which the server itself has stalled.
+		return silentTooLong
+	default:
+		return brieflySilent
+	}
+}
+
+// survey has what the table in decide asks about the runtimes of a Unit. Its methods describe the named runtime.
+type survey struct {
+	// named is the runtime that the status names as the active one, and health is its health.
+	named  runtimelink.Contact
+	health health
+	others []runtimelink.Contact
+	// inStartGrace is true while a new leader may not have connected to the named runtime yet.
+	inStartGrace bool
+	// successor can take over in a failover, and readyStandby in a switchover. Each has no UID if there is none.
+	successor, readyStandby runtimelink.Contact
+	// anyLease is the time until all leases have ended. otherLease leaves out the lease of the named runtime.
+	anyLease, otherLease time.Duration
+}
+
+func (f facts) survey() survey {
+	named, others := f.split()
+	return survey{
+		named:        named,
+		health:       healthOf(named),
+		others:       others,
+		inStartGrace: f.uptime < StartGrace && named.UID != "",
+		successor:    f.successor(named, func(runtimelink.Contact) bool { return true }),
+		readyStandby: f.successor(named, func(c runtimelink.Contact) bool { return f.canSwitchOver(named, c) }),
+		anyLease:     f.leaseLeft(f.contacts, named),
+		otherLease:   f.leaseLeft(others, named),
+	}
+}
+
+func (s survey) hasSuccessor() bool { return s.successor.UID != "" }
+
+// lost reports whether the server no longer counts on the runtime.
+func (s survey) lost() bool {
+	if s.inStartGrace {
+		return false
+	}
+	return s.health == hasEnded || s.health == silentTooLong
+}
+
+// mustReplace reports whether the runtime loses its role. A silent one keeps it while there is no successor, because it may return.
+func (s survey) mustReplace() bool {
+	if !s.lost() {
+		return false
+	}
+	return s.health == hasEnded || s.hasSuccessor()
+}
+
+// accepted reports whether the runtime knows that it is the active one.
+func (s survey) accepted() bool { return knowsActive(s.named, s.named.UID) }
+
+// operates reports whether the runtime answers, and acts as the active one.
+func (s survey) operates() bool { return s.health == answering && s.accepted() }
+
+// isNew reports whether the runtime has loaded its configuration, but does not know yet that it is the active one.
+func (s survey) isNew() bool { return !s.accepted() && s.named.Reported.Runtime.UID != "" }
+
+// takeoverPending reports whether the runtime still waits for its role, or for the end of another runtime's lease.
+func (s survey) takeoverPending() bool {
+	if s.health == hasEnded {
+		return false
+	}
+	return !s.accepted() || s.otherLease > 0
+}
+
+// previousRuns reports whether an older runtime still has a pod, and may act as the active one.
+func (s survey) previousRuns() bool {
+	return slices.ContainsFunc(s.others, func(c runtimelink.Contact) bool { return !c.Gone && mayBePrevious(c, s.named) })
+}
+
+// knowsActive reports whether a runtime has accepted a desired state that names this active runtime.
+func knowsActive(c runtimelink.Contact, active types.UID) bool {
+	return c.Reported.Desired != nil && c.Reported.Desired.ActiveRuntime == string(active)
 }
 
 // split returns the named runtime and all others. If the named one has no contact, it has only its name and UID, and is Gone.
@@ -154,14 +253,29 @@ func (f facts) split() (named runtimelink.Contact, others []runtimelink.Contact)
 func (f facts) successor(named runtimelink.Contact, fits func(runtimelink.Contact) bool) runtimelink.Contact {
 	var best runtimelink.Contact
 	for _, c := range f.contacts {
-		operable := c.InContact && !c.Gone && !c.Reported.SteppedDown && c.Reported.Runtime.UID == string(f.unit.UID)
-		follows := c.UID != named.UID && !isOlder(c, named) && !f.ending.Has(c.UID)
-		better := best.UID == "" || (best.Terminating && !c.Terminating)
-		if operable && follows && better && fits(c) {
+		if !f.mayFollow(c, named) || !fits(c) {
+			continue
+		}
+		staysLonger := best.Terminating && !c.Terminating
+		if best.UID == "" || staysLonger {
 			best = c
 		}
 	}
 	return best
+}
+
+// mayFollow reports whether a runtime may become the active one after the named one.
+func (f facts) mayFollow(c, named runtimelink.Contact) bool {
+	if c.UID == named.UID || isOlder(c, named) {
+		return false
+	}
+	canOperate := healthOf(c) == answering && f.reportsOnUnit(c)
+	return canOperate && !f.ending.Has(c.UID)
+}
+
+// reportsOnUnit reports whether a runtime has the configuration of this Unit, not of a deleted one with the same name.
+func (f facts) reportsOnUnit(c runtimelink.Contact) bool {
+	return c.Reported.Runtime.UID == string(f.unit.UID)
 }
 
 // isOlder reports whether a runtime was created before the named one, which has replaced it.
@@ -169,9 +283,8 @@ func isOlder(c, named runtimelink.Contact) bool { return !named.Gone && c.Compar
 
 // mayBePrevious reports whether a runtime may still act as the active one.
 func mayBePrevious(c, named runtimelink.Contact) bool {
-	echo := c.Reported.Desired
-	knowsSuccessor := echo != nil && echo.ActiveRuntime == string(named.UID)
-	return isOlder(c, named) && !c.Reported.SteppedDown && !knowsSuccessor
+	retired := c.Reported.SteppedDown || knowsActive(c, named.UID)
+	return isOlder(c, named) && !retired
 }
 
 // leaseLeft returns the minimum time until none of the runtimes has a lease, or 0 if none has one now.
@@ -204,22 +317,35 @@ func (f facts) canSwitchOver(active, standby runtimelink.Contact) bool {
 	}
 	state := stateOf(f.unit)
 	knowsState := func(r runtimeapi.ReportedState) bool { return r.Desired != nil && r.Desired.State == state }
-	if !knowsState(active.Reported) || !knowsState(standby.Reported) || active.Reported.Latch != nil {
+	bothKnowState := knowsState(active.Reported) && knowsState(standby.Reported)
+	if !bothKnowState || active.Reported.Latch != nil {
 		return false
 	}
-	sequence := f.unit.Status.Sequence
-	hasResult := sequence != nil && sequence.Name == f.unit.Status.State.Sequence() && sequence.Phase != v1alpha1.SequenceRunning
-	return len(plantconfig.StepsIn(f.unit, state)) == 0 || (isa88.Holds(state) && hasResult)
+	if len(plantconfig.StepsIn(f.unit, state)) == 0 {
+		return true
+	}
+	return isa88.Holds(state) && hasSequenceResult(&f.unit.Status)
+}
+
+// hasSequenceResult reports whether the status shows that the sequence of its state has ended.
+func hasSequenceResult(status *v1alpha1.UnitStatus) bool {
+	if status.Sequence == nil {
+		return false
+	}
+	return status.Sequence.Name == status.State.Sequence() && status.Sequence.Phase != v1alpha1.SequenceRunning
 }
 
 // isWatched reports whether the server or a runtime has watched the run all the time. If both were lost, as in a power cut, the devices may
 // have restarted unnoticed. Each records this only in memory, so a wrong clock or an old file cannot hide such a gap.
 func (f facts) isWatched() bool {
-	// A runtime that has found a gap is active too, but has a latch.
-	hasWatched := func(c runtimelink.Contact) bool {
-		return c.Reported.Runtime.UID == string(f.unit.UID) && c.Reported.IsActiveRuntime && c.Reported.Latch == nil
+	if f.watched || !isa88.Holdable(stateOf(f.unit)) {
+		return true
 	}
-	return f.watched || !isa88.Holdable(stateOf(f.unit)) || slices.ContainsFunc(f.contacts, hasWatched)
+	return slices.ContainsFunc(f.contacts, func(c runtimelink.Contact) bool {
+		active := f.reportsOnUnit(c) && c.Reported.IsActiveRuntime
+		// A runtime that has found a gap is active too, but has a latch: it has held the Unit by itself.
+		return active && c.Reported.Latch == nil
+	})
 }
 
 // contactOf returns the contact of a pod that exists, or false.

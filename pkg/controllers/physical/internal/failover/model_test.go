@@ -301,7 +301,7 @@ func (m *model) grants(pod types.UID) bool {
 func (m *model) contacts() (all []runtimelink.Contact) {
 	for _, s := range m.server.sessions {
 		c := s.contact
-		c.InContact = m.now-s.heardAt <= quiet && (m.server.told == nil || m.now-s.acceptedAt <= runtimeapi.ContactTimeout)
+		c.InContact = m.now-s.heardAt <= toleratedSilence && (m.server.told == nil || m.now-s.acceptedAt <= runtimeapi.ContactTimeout)
 		c.Silent = m.server.listened - s.answered
 		c.Renewing = m.grants(c.UID)
 		c.LeaseLeft = max(s.leaseEnd-m.now, 0)

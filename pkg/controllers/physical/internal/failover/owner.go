@@ -45,19 +45,21 @@ type memory struct {
 	boundAt map[types.UID]time.Duration
 }
 
+// record is all that the Owner keeps about one Unit.
 type record struct {
 	memory
 	uid types.UID
-	// unit is that of the last Choose, or nil. It can be newer than the caches.
+	// unit is the argument of the last Choose, or nil. It can be newer than the caches.
 	unit *v1alpha1.Unit
-	// trouble is that of the last Choose.
+	// trouble is what the last Choose has found. New trouble is published in Changes.
 	trouble trouble
 }
 
 // trouble describes a Unit whose active runtime does not operate. For other Units it is the zero value.
 type trouble struct {
 	situation situation
-	patience  time.Duration
+	// patience is the result of patienceOf.
+	patience time.Duration
 }
 
 // NewOwner returns an Owner. uptime returns the time since the controllers started.
@@ -89,8 +91,9 @@ func (o *Owner) choose(unit *v1alpha1.Unit) (plan Plan, changed bool) {
 	}
 	before := r.trouble
 	r.trouble = trouble{}
-	// A new leader does not render the configuration of each Unit a second time.
-	if o.uptime() >= StartGrace && (!plan.Active.InContact || plan.Active.Reported.SteppedDown) {
+	operates := plan.Active.InContact && !plan.Active.Reported.SteppedDown
+	// At first, a new leader has no contact with any runtime. Reporting that would reconcile the pods of each Unit a second time.
+	if !operates && o.uptime() >= StartGrace {
 		r.trouble = trouble{plan.situation, patienceOf(unit)}
 	}
 	return plan, r.trouble != before && r.trouble != trouble{}

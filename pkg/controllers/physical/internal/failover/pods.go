@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -72,61 +73,26 @@ type PodPlan struct {
 	Recheck time.Duration
 }
 
-// planPods checks the pods from the active runtime on, until one needs no standby runtime. Older ones are replaced already.
+// planPods decides which pods of a Unit stay, and whether a new one starts.
+//
+// The pods form a chain, oldest first: each is the standby runtime of the one before. Those before the active runtime are replaced already.
+// planPods follows the chain from the active runtime to the first pod that needs no standby runtime.
 func (f facts) planPods(active types.UID) PodPlan {
-	var plan PodPlan
 	first := max(slices.IndexFunc(f.pods, func(pod Pod) bool { return pod.UID == active }), 0)
-	patience := patienceOf(f.unit)
-	// urgent is true while no pod so far can do the work that the Unit needs at once.
-	urgent := patience > 0 && f.uptime >= StartGrace
-	for i := first; i < len(f.pods) && plan.Next == ""; i++ {
-		pod := f.pods[i]
-		silent := f.silenceOf(pod)
-		overdue := urgent && silent > patience
-		hasStandby := i < len(f.pods)-1
-		contact, _ := f.contactOf(pod.UID)
-		limit := candidateLimit
-		if pod.UID == active {
-			limit = SilentLimit
-		}
-		leaves := pod.Terminating || f.ending.Has(pod.UID)
+	chain := f.pods[first:]
 
-		var cause Cause
-		switch {
-		case contact.Reported.SteppedDown, pod.Ended && hasStandby && !leaves:
-			cause = CauseUnusable
-		case pod.NodeLost && silent >= hostpods.NodeLostAfter:
-			cause = CauseNodeLost
-		case contact.UID != "" && silent >= limit:
-			cause = CauseSilent
-		case pod.MustMove, leaves && !pod.OfDeletedUnit:
-			cause = CauseMove
-		case leaves && (hasStandby || isa88.Holds(stateOf(f.unit))):
-			// The runtime of a deleted Unit may take runtimeapi.EndLimit to end. Hold values do not wait for that.
-			cause = CauseMove
-		case pod.Excluded && plan.Slow == "":
-			// The slow standby runtime is gone, and its node may be the only one.
-			cause = CauseUnusable
-		case overdue && plan.Slow == "" && (hasStandby || f.mayStartEarly):
-			cause = CauseOverdue
-			if pod.UID != active {
-				plan.Slow = pod.UID
-			}
-		default:
+	var plan PodPlan
+	for _, pod := range f.candidates(chain, active) {
+		if cause := f.standbyCause(pod, plan); cause != "" {
+			plan.replace(pod, cause)
+		} else {
 			plan.Next = pod.UID
 		}
-		if cause != "" {
-			plan.Replaced = pod.UID
-			plan.Cause = cause
-			plan.CanWait = cause == CauseMove && !leaves && silent <= quiet
-			if overdue || cause == CauseNodeLost || cause == CauseSilent {
-				plan.Silent = append(plan.Silent, pod.UID)
-			}
+		if plan.Replaced != "" || pod.awaitsContact() {
+			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(patienceOf(f.unit)-pod.silence))
 		}
-		urgent = overdue || (urgent && (pod.Ended || contact.Reported.SteppedDown))
-		// Events report the end of the wait for a node.
-		if plan.Replaced != "" || (pod.Bound && !pod.Ended && !contact.InContact) {
-			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(patience-silent))
+		if plan.Next != "" {
+			break
 		}
 	}
 	for _, pod := range f.pods {
@@ -134,11 +100,128 @@ func (f facts) planPods(active types.UID) PodPlan {
 			plan.End = append(plan.End, pod.UID)
 		}
 	}
-	if len(f.pods)-first > 1 || plan.Next == "" {
+	if len(chain) > 1 || plan.Next == "" {
 		// No event reports that the controller unit has given up a choice, or that a new pod has come and gone while a watch was broken.
 		plan.Recheck = hostpods.Earliest(plan.Recheck, PodCheck)
 	}
 	return plan
+}
+
+// candidate is a pod that is the active runtime or comes after it.
+type candidate struct {
+	Pod
+	// contact has no UID if the server has no session with the pod.
+	contact runtimelink.Contact
+	silence time.Duration
+	active  bool
+	// hasStandby is true if a newer pod exists.
+	hasStandby bool
+	// leaving is true if the pod is being deleted, or a plan has ended it.
+	leaving bool
+	// overdue is true if the Unit needs this pod at once, and the pod has been silent for longer than the Unit can wait.
+	overdue bool
+}
+
+// candidates adds to each pod of a chain what the server knows about it.
+func (f facts) candidates(chain []Pod, active types.UID) []candidate {
+	patience := patienceOf(f.unit)
+	// urgent is true while no pod so far can do the work that the Unit needs at once.
+	urgent := patience > 0 && f.uptime >= StartGrace
+	all := make([]candidate, len(chain))
+	for i, pod := range chain {
+		contact, _ := f.contactOf(pod.UID)
+		silence := f.silenceOf(pod)
+		all[i] = candidate{
+			Pod:        pod,
+			contact:    contact,
+			silence:    silence,
+			active:     pod.UID == active,
+			hasStandby: i < len(chain)-1,
+			leaving:    pod.Terminating || f.ending.Has(pod.UID),
+			overdue:    urgent && silence > patience,
+		}
+		ended := pod.Ended || contact.Reported.SteppedDown
+		if !ended && !all[i].overdue {
+			urgent = false
+		}
+	}
+	return all
+}
+
+// standbyCause returns why a pod needs a standby runtime, or "". The plan covers the pods before it.
+func (f facts) standbyCause(pod candidate, plan PodPlan) Cause {
+	mayHaveStandby := pod.hasStandby || f.mayStartEarly
+	switch {
+	case pod.unusable():
+		return CauseUnusable
+	case pod.NodeLost && pod.silence >= hostpods.NodeLostAfter:
+		return CauseNodeLost
+	case pod.contact.UID != "" && pod.silence >= pod.silenceLimit():
+		return CauseSilent
+	case pod.MustMove || f.replacesWhileLeaving(pod):
+		return CauseMove
+	case plan.Slow != "":
+		// This pod already competes with a slow standby runtime. No third one starts.
+		return ""
+	case pod.Excluded:
+		// The slow standby runtime is gone, and its node may be the only one.
+		return CauseUnusable
+	case pod.overdue && mayHaveStandby:
+		return CauseOverdue
+	default:
+		return ""
+	}
+}
+
+// unusable reports whether the plan passes over a pod that will never operate the Unit.
+func (c candidate) unusable() bool {
+	if c.contact.Reported.SteppedDown {
+		return true
+	}
+	// The caller restarts an ended pod that has no standby runtime.
+	crashed := c.Ended && !c.leaving
+	return crashed && c.hasStandby
+}
+
+func (c candidate) silenceLimit() time.Duration {
+	if c.active {
+		return SilentLimit
+	}
+	return candidateLimit
+}
+
+// awaitsContact reports whether a pod should answer, and does not. A pod without a node needs no timer: an event reports its node.
+func (c candidate) awaitsContact() bool {
+	shouldAnswer := c.Bound && !c.Ended
+	return shouldAnswer && !c.contact.InContact
+}
+
+// replacesWhileLeaving reports whether a pod is being deleted, and the next one must not wait for its end.
+func (f facts) replacesWhileLeaving(pod candidate) bool {
+	switch {
+	case !pod.leaving:
+		return false
+	case pod.OfDeletedUnit:
+		// The runtime of a deleted Unit may take runtimeapi.EndLimit to end. Hold values do not wait for that.
+		return pod.hasStandby || isa88.Holds(stateOf(f.unit))
+	default:
+		return true
+	}
+}
+
+// replace records that a pod needs a standby runtime.
+func (p *PodPlan) replace(pod candidate, cause Cause) {
+	p.Replaced = pod.UID
+	p.Cause = cause
+	keepsOperating := !pod.leaving && pod.silence <= toleratedSilence
+	p.CanWait = cause == CauseMove && keepsOperating
+	if cause == CauseOverdue && !pod.active {
+		p.Slow = pod.UID
+	}
+	lost := cause == CauseNodeLost || cause == CauseSilent
+	if lost || pod.overdue {
+		p.Silent = append(p.Silent, pod.UID)
+	}
 }
 
 // keeps reports whether a pod is the active runtime or may still become it.
@@ -147,11 +230,19 @@ func (f facts) keeps(pod, active types.UID, plan PodPlan) bool {
 		// The next pod may need its room.
 		return false
 	}
-	if pod == active || pod == f.unit.Status.RuntimePodUID || pod == f.chosen {
+	// The status names the pod, or may do so at any moment.
+	named := pod == f.unit.Status.RuntimePodUID || pod == f.chosen
+	switch {
+	case pod == active || named:
 		return true
+	case f.ending.Has(pod):
+		return false
+	case pod == plan.Next || pod == plan.Slow:
+		return true
+	default:
+		// A pod that moves runs until the switchover.
+		return pod == plan.Replaced && plan.Cause == CauseMove
 	}
-	switchesOver := pod == plan.Replaced && plan.Cause == CauseMove
-	return !f.ending.Has(pod) && (pod == plan.Next || pod == plan.Slow || switchesOver)
 }
 
 // nextCheck returns the time until the next decision about a pod that becomes overdue after a time.
@@ -162,7 +253,7 @@ func (f facts) nextCheck(untilOverdue time.Duration) time.Duration {
 	return PodCheck
 }
 
-// silenceOf returns how long a pod has been silent. A pod that waits for a node is not.
+// silenceOf returns how long a pod has been silent. The wait for a node does not count.
 func (f facts) silenceOf(pod Pod) time.Duration {
 	if contact, ok := f.contactOf(pod.UID); ok {
 		return contact.Silent
@@ -175,10 +266,11 @@ func (f facts) silenceOf(pod Pod) time.Duration {
 
 // patienceOf returns the silence after which a Unit gets an early standby runtime, or 0 if it gets none.
 func patienceOf(unit *v1alpha1.Unit) time.Duration {
+	watchesConditions := len(unit.Spec.Interlocks) > 0 || unit.Spec.CompleteWhen != nil
 	switch state := stateOf(unit); {
 	case isa88.Holds(state):
-		return quiet
-	case isa88.Active(state) && (len(unit.Spec.Interlocks) > 0 || unit.Spec.CompleteWhen != nil):
+		return toleratedSilence
+	case isa88.Active(state) && watchesConditions:
 		return maxBlindTime
 	default:
 		return 0

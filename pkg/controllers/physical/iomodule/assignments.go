@@ -68,7 +68,7 @@ func (a *assignments) set(probe types.NamespacedName, content assignment) []type
 	return concerned
 }
 
-// shortestFirst sorts the first shard before the others, because two may list an IOModule for a moment.
+// shortestFirst sorts the first shard of a probe before the others. Two shards may list the same IOModule for a moment.
 func shortestFirst(x, y types.NamespacedName) int {
 	return cmp.Or(cmp.Compare(len(x.Name), len(y.Name)), cmp.Compare(x.Name, y.Name))
 }

@@ -14,8 +14,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
+// The baseline of an IOModule is the identity and the OPC UA namespaces that its device reported first. A later difference shows that the
+// device was exchanged or programmed again.
+
 // compareWithBaseline completes the baseline in a new status, and sets the conditions that show differences from it.
-func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOModule, v assessment, now metav1.Time) {
+func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOModule, result assessment, now metav1.Time) {
 	set := func(conditionType, reason, message string) {
 		if reason == "" {
 			meta.RemoveStatusCondition(&status.Conditions, conditionType)
@@ -26,14 +29,14 @@ func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOMod
 			ObservedGeneration: module.Generation, LastTransitionTime: now,
 		})
 	}
-	if v.state == v1alpha1.ModuleOnline {
-		identity := ptr.Deref(v.identity, v1alpha1.DeviceIdentity{})
-		status.Baseline = plantconfig.NextBaseline(&module.Spec, status.Baseline, identity, v.namespaces)
+	if result.state == v1alpha1.ModuleOnline {
+		identity := ptr.Deref(result.identity, v1alpha1.DeviceIdentity{})
+		status.Baseline = plantconfig.NextBaseline(&module.Spec, status.Baseline, identity, result.namespaces)
 	}
 	reason, message := identityDifference(module, status)
 	set(v1alpha1.ConditionDeviceExchanged, reason, message)
-	if len(v.namespaces) > 0 && status.Baseline != nil {
-		reason, message = namespaceDifference(status.Baseline.Namespaces, v.namespaces)
+	if len(result.namespaces) > 0 && status.Baseline != nil {
+		reason, message = namespaceDifference(status.Baseline.Namespaces, result.namespaces)
 		set(v1alpha1.ConditionNamespacesChanged, reason, message)
 	}
 }
@@ -52,7 +55,9 @@ func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStat
 // namespaceDifference explains a namespace that is gone, or else one that has moved. Without either, the reason is empty.
 func namespaceDifference(bound, current []string) (reason, message string) {
 	for index, uri := range bound {
-		if index == 0 || uri == "" || uri == address.URIAt(current, index) {
+		// Index 0 is always the namespace of the OPC UA standard.
+		hasBaseline := index > 0 && uri != ""
+		if !hasBaseline || uri == address.URIAt(current, index) {
 			continue
 		}
 		moved := slices.Index(current, uri)
@@ -74,7 +79,10 @@ func (c *Controller) reportDifferences(module *v1alpha1.IOModule, stored *v1alph
 	for _, conditionType := range []string{v1alpha1.ConditionDeviceExchanged, v1alpha1.ConditionNamespacesChanged} {
 		before := meta.FindStatusCondition(module.Status.Conditions, conditionType)
 		after := meta.FindStatusCondition(stored.Conditions, conditionType)
-		if after != nil && (before == nil || before.Message != after.Message) {
+		if after == nil {
+			continue
+		}
+		if before == nil || before.Message != after.Message {
 			c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "IOModule", module), conditionType, after.Message)
 		}
 	}

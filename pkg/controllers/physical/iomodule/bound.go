@@ -9,12 +9,14 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
+// An IOModule is bound if it refers to a Controller, the object for the computer that reaches its device. The state of such an IOModule
+// depends first on that Controller, and then on the Controller's probe or, in a simulation, on its heartbeat.
+
 // lifePeriod is the time after which a simulation Controller without heartbeat counts as dead.
 const lifePeriod = 30 * time.Second
 
-// assessBound returns the assessment of an IOModule with a Controller, the time until the next check, and whether the status stays
-// unchanged.
-func (c *Controller) assessBound(module *v1alpha1.IOModule) (v assessment, keep bool, after time.Duration) {
+// assessBound is assess for an IOModule with a Controller.
+func (c *Controller) assessBound(module *v1alpha1.IOModule) (result assessment, keep bool, after time.Duration) {
 	name := ""
 	if module.Spec.ControllerRef != nil {
 		name = module.Spec.ControllerRef.Name
@@ -27,19 +29,19 @@ func (c *Controller) assessBound(module *v1alpha1.IOModule) (v assessment, keep 
 		e = weighController(controller)
 	}
 	if e == controllerReady {
-		v, keep = c.assessProbed(module, controller)
+		result, keep = c.assessProbed(module, controller)
 	} else {
-		v = conclude(e, nil)
-		v.observedGeneration = module.Generation
-		v.message = explainController(e, name)
-		v.confirmed = e == heartbeatRecent && c.heartbeats.heard(controller)
+		result = conclude(e, nil)
+		result.observedGeneration = module.Generation
+		result.message = explainController(e, name)
+		result.confirmed = e == heartbeatRecent && c.heartbeats.heard(controller)
 	}
-	v.controllerFound = found(e, name, module.Namespace)
-	return v, keep, after
+	result.controllerFound = controllerFoundCondition(e, name, module.Namespace)
+	return result, keep, after
 }
 
-// found returns the condition ControllerFound.
-func found(e evidence, name, namespace string) *metav1.Condition {
+// controllerFoundCondition returns the condition ControllerFound.
+func controllerFoundCondition(e evidence, name, namespace string) *metav1.Condition {
 	if e == controllerNotFound {
 		return &metav1.Condition{
 			Type: v1alpha1.ConditionControllerFound, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonControllerNotFound,

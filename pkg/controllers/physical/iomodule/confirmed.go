@@ -13,6 +13,9 @@ func (c *Controller) Confirmed(key types.NamespacedName, uid types.UID) bool {
 	if module == nil || module.UID != uid {
 		return false
 	}
-	v, keep, _ := c.assess(module)
-	return !keep && v.confirmed && v.state == v1alpha1.ModuleOnline
+	result, keep, _ := c.assess(module)
+	if keep {
+		return false
+	}
+	return result.confirmed && result.state == v1alpha1.ModuleOnline
 }

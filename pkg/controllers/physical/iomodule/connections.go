@@ -18,9 +18,10 @@ type connections struct {
 }
 
 type connection struct {
-	uid   types.UID
+	uid types.UID
+	// since is the first generation with the current connection settings.
 	since int64
-	// spec is that of the generation since.
+	// spec is the spec of that generation.
 	spec *v1alpha1.IOModuleSpec
 }
 
@@ -37,7 +38,9 @@ func (c *connections) observe(before, after *v1alpha1.IOModule) {
 		return
 	}
 	known, ok := c.modules[work.Key(after)]
-	if ok && before != nil && known.uid == after.UID && plantconfig.SameDevice(&before.Spec, &after.Spec) {
+	sameObject := ok && known.uid == after.UID
+	updated := sameObject && before != nil
+	if updated && plantconfig.SameDevice(&before.Spec, &after.Spec) {
 		return
 	}
 	c.modules[work.Key(after)] = connection{after.UID, after.Generation, &after.Spec}
@@ -48,8 +51,11 @@ func (c *connections) since(module *v1alpha1.IOModule) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known, ok := c.modules[work.Key(module)]
+	if !ok || known.uid != module.UID {
+		return module.Generation
+	}
 	// The cache has a new version before its event arrives.
-	if !ok || known.uid != module.UID || (module.Generation > known.since && !plantconfig.SameDevice(known.spec, &module.Spec)) {
+	if module.Generation > known.since && !plantconfig.SameDevice(known.spec, &module.Spec) {
 		return module.Generation
 	}
 	return known.since

@@ -199,7 +199,8 @@ func (c *Controller) controllerChanged(before, after *v1alpha1.Controller) {
 }
 
 func (c *Controller) podChanged(before, after *corev1.Pod) {
-	if before != nil && after != nil && factsOfPod(before) == factsOfPod(after) {
+	updated := before != nil && after != nil
+	if updated && factsOfPod(before) == factsOfPod(after) {
 		return
 	}
 	probe := work.Key(cmp.Or(after, before))
@@ -209,7 +210,8 @@ func (c *Controller) podChanged(before, after *corev1.Pod) {
 
 // nodeChanged enqueues the IOModules whose probes are on a node that became healthy or unhealthy.
 func (c *Controller) nodeChanged(before, after *corev1.Node) {
-	if before == nil || after == nil || hostpods.HealthOf(before).Reason == hostpods.HealthOf(after).Reason {
+	updated := before != nil && after != nil
+	if !updated || hostpods.HealthOf(before).Reason == hostpods.HealthOf(after).Reason {
 		return
 	}
 	for _, pod := range c.Pods.All() {

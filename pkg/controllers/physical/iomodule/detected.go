@@ -8,14 +8,15 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// detections has when the server learned of the present failure of each device. The latency of holds counts from then.
+// detections records when the server learned of the present failure of each device. The metric for the latency of holds counts from that
+// time, so it includes the wait in the queue.
 type detections struct {
 	clock clock.PassiveClock
 
 	mu sync.Mutex
-	// pending is when the oldest change came that no reconcile has seen yet.
+	// pending has the arrival time of the oldest change that no reconcile has seen yet.
 	pending map[types.NamespacedName]time.Time
-	// failures is when the failure came that is stored now.
+	// failures has the arrival time of the failure that the status shows now.
 	failures map[types.NamespacedName]time.Time
 }
 
@@ -33,7 +34,7 @@ func (d *detections) arrived(module types.NamespacedName) {
 	}
 }
 
-// take begins a reconcile. It returns when its oldest change came. repeat undoes it after an error.
+// take removes and returns the arrival time of the oldest pending change. A reconcile that fails calls repeat, which puts the time back.
 func (d *detections) take(module types.NamespacedName) (since time.Time, repeat func()) {
 	now := d.clock.Now()
 	d.mu.Lock()

@@ -65,6 +65,7 @@ const (
 	heartbeatRecent
 	heartbeatStopped
 
+	// evidences is the number of values.
 	evidences
 )
 
@@ -106,7 +107,7 @@ var consequences = [evidences]consequence{
 	heartbeatStopped:       {state: v1alpha1.ModuleOffline, reason: v1alpha1.ReasonControllerSilent, health: v1alpha1.HealthFailure},
 }
 
-// probeReason returns the reason of the probe if it is valid, or otherwise.
+// probeReason returns the reason that the probe reports. If that is invalid or preliminary, it returns the argument otherwise.
 func probeReason(entry *probeapi.ModuleState, otherwise string) string {
 	measuring := !entry.Found && entry.Reason == probeapi.ReasonMeasuring
 	if measuring || !reasonPattern.MatchString(entry.Reason) {
@@ -141,7 +142,8 @@ func probeCertificate(c *driver.Certificate) *v1alpha1.ServerCertificate {
 	if c == nil || !thumbprintPattern.MatchString(c.Thumbprint) {
 		return nil
 	}
-	certificate := &v1alpha1.ServerCertificate{Thumbprint: c.Thumbprint, Subject: notice.Printable(c.Subject, 256)}
+	const maxSubject = 256
+	certificate := &v1alpha1.ServerCertificate{Thumbprint: c.Thumbprint, Subject: notice.Printable(c.Subject, maxSubject)}
 	if !c.ExpiresAt.IsZero() {
 		certificate.ExpiresAt = &metav1.Time{Time: c.ExpiresAt}
 	}
@@ -164,7 +166,7 @@ func probeChannels(c probeapi.ChannelSummary) *int32 {
 	return ptr.To(int32(min(max(c.Count, 0), driver.MaxChannels)))
 }
 
-// health returns the NE 107 signal of the probe if it is valid.
+// health returns the NAMUR NE 107 signal that the probe reports. If that is invalid, it returns the argument otherwise.
 func health(signal driver.Health, otherwise v1alpha1.ModuleHealth) v1alpha1.ModuleHealth {
 	switch h := v1alpha1.ModuleHealth(signal); h {
 	case v1alpha1.HealthNormal, v1alpha1.HealthFailure, v1alpha1.HealthFunctionCheck,

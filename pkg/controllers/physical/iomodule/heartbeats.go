@@ -24,9 +24,9 @@ type lastHeartbeat struct {
 	uid types.UID
 	// beat is the last lastAlive, or zero.
 	beat time.Time
-	// seen is the time at which it was first seen.
+	// seen is the time at which this process first saw beat.
 	seen time.Time
-	// heard is true if it arrived while this process ran.
+	// heard is true if beat arrived while this process ran, and false if it was already stored.
 	heard bool
 }
 
@@ -64,7 +64,7 @@ func (h *heartbeats) heard(controller *v1alpha1.Controller) bool {
 	return h.see(controller).heard
 }
 
-// see records a new heartbeat.
+// see records the heartbeat of a Controller if it is new, and returns the record. The caller holds mu.
 func (h *heartbeats) see(controller *v1alpha1.Controller) lastHeartbeat {
 	key := work.Key(controller)
 	var beat time.Time
@@ -72,10 +72,11 @@ func (h *heartbeats) see(controller *v1alpha1.Controller) lastHeartbeat {
 		beat = controller.Status.LastAlive.Time
 	}
 	previous, known := h.controllers[key]
-	if known && previous.uid == controller.UID && previous.beat.Equal(beat) {
+	sameController := known && previous.uid == controller.UID
+	if sameController && previous.beat.Equal(beat) {
 		return previous
 	}
-	last := lastHeartbeat{uid: controller.UID, beat: beat, seen: h.clock.Now(), heard: known && previous.uid == controller.UID}
+	last := lastHeartbeat{uid: controller.UID, beat: beat, seen: h.clock.Now(), heard: sameController}
 	h.controllers[key] = last
 	return last
 }

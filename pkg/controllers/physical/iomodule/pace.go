@@ -10,13 +10,15 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// The limits of the status writes of one IOModule: a number at once, then one in each interval. Otherwise a device with changing errors
+// The rate limits for the status of one IOModule: a burst of writes, then one in each interval. Otherwise a device with changing errors
 // would cause a write every second, and a compromised probe could overload the store.
 const (
+	// Chatter is a change within one state, such as a new message.
 	chatterBurst    = 5
 	chatterInterval = 10 * time.Second
-	returnBurst     = 10
-	returnInterval  = time.Second
+	// A return is a change of the state to Online.
+	returnBurst    = 10
+	returnInterval = time.Second
 )
 
 // paces delays the writes of IOModules that change too often.
@@ -34,12 +36,13 @@ func newPaces(c clock.PassiveClock) *paces {
 	return &paces{clock: c, modules: map[types.NamespacedName]*pace{}}
 }
 
-// wait returns the delay of a write. Zero counts as written. These never wait: a change to Fault, changes by users, and results of
-// this server.
+// wait returns how long a write of the status must wait. If it returns 0, it has counted the write. These writes never wait: a change to
+// Fault, the first result after an edit, and the states Unknown and Offline, which no probe controls.
 func (p *paces) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleStatus) time.Duration {
 	measured := after.State == v1alpha1.ModuleOnline || after.State == v1alpha1.ModuleFault
 	newFault := before.State != after.State && after.State == v1alpha1.ModuleFault
-	if !measured || before.ObservedGeneration != after.ObservedGeneration || newFault {
+	urgent := newFault || before.ObservedGeneration != after.ObservedGeneration
+	if !measured || urgent {
 		return 0
 	}
 	p.mu.Lock()
@@ -66,7 +69,7 @@ func (p *paces) forget(key types.NamespacedName) {
 type bucket struct {
 	burst    int
 	interval time.Duration
-	// full is the time at which it is full again.
+	// full is the time at which the bucket is full again.
 	full time.Time
 }
 

@@ -2,6 +2,7 @@ package iomodule
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -58,7 +59,7 @@ const (
 	responding
 	// silent: the probe has not answered for three heartbeats.
 	silent
-	// distrusted: the same, after a certificate was refused.
+	// distrusted: the probe is silent, and the last attempt to connect failed because of a certificate.
 	distrusted
 )
 
@@ -67,6 +68,8 @@ const (
 // A change of the spec takes a moment to reach the probe. Until then its result is for the previous generation. It counts if the connection
 // settings are the same, because the device is the same.
 func weigh(f facts) evidence {
+	awaitsFirstAnswer := f.pod.running && f.heard == awaiting
+	answers := f.pod.running && f.heard == responding
 	switch {
 	case f.tooLarge:
 		return tooLarge
@@ -80,9 +83,9 @@ func weigh(f facts) evidence {
 		return probeEvicted
 	case f.pod.ended:
 		return probeEnded
-	case f.pod.running && f.heard == awaiting && f.carried:
+	case awaitsFirstAnswer && f.carried:
 		return carriedOver
-	case f.nodeLost != "" && (!f.pod.running || f.heard != responding):
+	case f.nodeLost != "" && !answers:
 		return probeNodeLost
 	case !f.pod.running || f.heard == awaiting:
 		return probeStarting
@@ -90,7 +93,7 @@ func weigh(f facts) evidence {
 		return probeSilent
 	case f.heard == distrusted:
 		return probeDistrusted
-	case f.entry == nil || f.entry.UID != string(f.uid) || f.entry.Generation < f.connectionSince:
+	case !f.hasResultForDevice():
 		return notLoaded
 	case !f.entry.Found:
 		return notMeasured
@@ -103,16 +106,25 @@ func weigh(f facts) evidence {
 	}
 }
 
+// hasResultForDevice reports whether the probe has a result for this IOModule with its current connection settings.
+func (f facts) hasResultForDevice() bool {
+	if f.entry == nil {
+		return false
+	}
+	return f.entry.UID == string(f.uid) && f.entry.Generation >= f.connectionSince
+}
+
 // carries reports whether the status has a result of this probe for the current device.
 func carries(module *v1alpha1.IOModule, probe string, connectionSince int64) bool {
 	s := module.Status
-	return s.ProbePodName == probe && s.ObservedGeneration >= connectionSince &&
-		(s.State == v1alpha1.ModuleOnline || s.State == v1alpha1.ModuleFault)
+	sameProbeAndDevice := s.ProbePodName == probe && s.ObservedGeneration >= connectionSince
+	measured := s.State == v1alpha1.ModuleOnline || s.State == v1alpha1.ModuleFault
+	return sameProbeAndDevice && measured
 }
 
 // assessProbed returns the assessment of a network IOModule from the probe of its Controller, or from the shared probe if controller is
 // nil. keep is true if the status stays unchanged: after a restart of the server each probe has three heartbeats to report again.
-func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha1.Controller) (v assessment, keep bool) {
+func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha1.Controller) (result assessment, keep bool) {
 	owner := ""
 	if controller != nil {
 		owner = controller.Name
@@ -121,7 +133,8 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 	var probe types.NamespacedName
 	if probe, f.listed = c.assignments.probeOf(work.Key(module), owner); f.listed {
 		f.pod = c.podOf(probe)
-		if controller != nil && f.pod.node != "" && f.pod.node != networkprobe.NodeOf(controller) {
+		scheduledForController := controller != nil && f.pod.node != ""
+		if scheduledForController && f.pod.node != networkprobe.NodeOf(controller) {
 			// The Controller has another node now, and its probe is not there yet.
 			f.pod = podFacts{}
 		}
@@ -137,30 +150,33 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 	if e == carriedOver {
 		return assessment{}, true
 	}
-	if controller != nil && controller.Status.Phase == v1alpha1.ControllerNotReady && f.heard != responding {
+	nodeNotReady := controller != nil && controller.Status.Phase == v1alpha1.ControllerNotReady
+	if nodeNotReady && f.heard != responding {
 		e = controllerNotReady
 	}
-	v = conclude(e, f.entry)
-	v.observedGeneration = module.Generation
-	v.otherDevice = e == notLoaded && f.entry != nil
-	v.confirmed = e == connected
+	result = conclude(e, f.entry)
+	result.observedGeneration = module.Generation
+	result.otherDevice = e == notLoaded && f.entry != nil
+	result.confirmed = e == connected
 	if f.pod.uid != "" {
-		v.probePod = probe.Name
+		result.probePod = probe.Name
 	}
-	if (e == connected || e == disconnected || e == notMeasured) && f.entry.Generation < module.Generation {
-		v.observedGeneration = f.entry.Generation
+	if consequences[e].fromProbe && f.entry.Generation < module.Generation {
+		result.observedGeneration = f.entry.Generation
 	}
-	if v.message == "" {
-		v.message = c.explain(e, f, module, controller, probe)
+	if result.message == "" {
+		result.message = c.explain(e, f, module, controller, probe)
 	}
-	return v, false
+	return result, false
 }
 
 // explain returns the message for evidence that does not come from the probe.
 func (c *Controller) explain(
 	e evidence, f facts, module *v1alpha1.IOModule, controller *v1alpha1.Controller, probe types.NamespacedName,
 ) string {
-	if problem := c.Problems.Of(probe); problem != "" && (e == probeAbsent || e == probeSilent || e == probeEnded) {
+	// The controller networkprobe may know why the pod does not run.
+	podMayBeMissing := slices.Contains([]evidence{probeAbsent, probeSilent, probeEnded}, e)
+	if problem := c.Problems.Of(probe); problem != "" && podMayBeMissing {
 		return problem
 	}
 	switch e {
@@ -178,13 +194,7 @@ func (c *Controller) explain(
 		}
 		return fmt.Sprintf("probe %s has no pod yet", probe.Name)
 	case probeUnschedulable:
-		if controller != nil {
-			return fmt.Sprintf("node %s does not take probe %s", networkprobe.NodeOf(controller), probe.Name)
-		}
-		if placement := module.Spec.ProbePlacement; placement != nil && len(placement.NodeSelector) > 0 {
-			return fmt.Sprintf("no node with %s takes probe %s", labels.Set(placement.NodeSelector), probe.Name)
-		}
-		return fmt.Sprintf("no node takes probe %s", probe.Name)
+		return explainUnschedulable(module, controller, probe.Name)
 	case probeStarting:
 		return fmt.Sprintf("probe %s is starting", probe.Name)
 	case probeSilent:
@@ -213,6 +223,17 @@ func (c *Controller) explain(
 	default:
 		return ""
 	}
+}
+
+// explainUnschedulable names the nodes on which the probe of an IOModule must run. The Controller may be nil.
+func explainUnschedulable(module *v1alpha1.IOModule, controller *v1alpha1.Controller, probe string) string {
+	if controller != nil {
+		return fmt.Sprintf("node %s does not take probe %s", networkprobe.NodeOf(controller), probe)
+	}
+	if placement := module.Spec.ProbePlacement; placement != nil && len(placement.NodeSelector) > 0 {
+		return fmt.Sprintf("no node with %s takes probe %s", labels.Set(placement.NodeSelector), probe)
+	}
+	return fmt.Sprintf("no node takes probe %s", probe)
 }
 
 // lostNode returns why a node is lost, or "". An unknown node may be new.

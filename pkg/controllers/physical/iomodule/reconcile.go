@@ -16,41 +16,41 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 )
 
-// reconcile stores the status of an IOModule. If it cannot store a failure, it reports the IOModule to unstored.
+// reconcile stores the status of an IOModule. If it cannot store a failure of the device, Unstored reports that to the controller unit.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	detected, repeat := c.detections.take(key)
-	after, failed, err := c.settle(ctx, key, detected)
+	after, failed, err := c.updateStatus(ctx, key, detected)
 	if err != nil {
 		repeat()
 	}
-	// After a conflict the cache is behind. The next reconcile follows at once, while the store reserves the IOModule.
+	// A conflict only means that the cache is behind. The retry follows at once, and the store keeps other writers away until then.
 	if !apierrors.IsConflict(err) {
 		c.unstored.set(key, failed && err != nil)
 	}
 	return work.After(after), err
 }
 
-// settle stores the status of an IOModule if it changed since the time detected. It returns the time until the next reconcile, and whether
-// the IOModule failed: its new state is not Online.
-func (c *Controller) settle(
+// updateStatus stores the status of an IOModule if it has changed. detected is when the server learned of the change.
+// It returns the time until the next reconcile, and whether the device has failed: its state has changed, and is not Online.
+func (c *Controller) updateStatus(
 	ctx context.Context, key types.NamespacedName, detected time.Time,
 ) (after time.Duration, failed bool, err error) {
 	module := c.Modules.ByKey(key)
 	if module == nil {
 		return 0, false, nil
 	}
-	v, keep, after := c.assess(module)
+	result, keep, after := c.assess(module)
 	if keep {
 		return 0, false, nil
 	}
 	now := c.Clock.Now()
 	if out := module.OutOfServiceAt(now); out != nil {
-		// No event reports its end.
+		// No event reports the end of the out-of-service period.
 		if remaining := out.Until.Sub(now); after == 0 || remaining < after {
 			after = remaining
 		}
 	}
-	status := nextStatus(module, v, metav1.NewTime(now))
+	status := nextStatus(module, result, metav1.NewTime(now))
 	if equality.Semantic.DeepEqual(status, module.Status) {
 		return after, false, nil
 	}
@@ -74,10 +74,10 @@ func (c *Controller) settle(
 }
 
 // assess returns the assessment of an IOModule, whether the status stays as it is, and the time until the next check.
-func (c *Controller) assess(module *v1alpha1.IOModule) (v assessment, keep bool, after time.Duration) {
+func (c *Controller) assess(module *v1alpha1.IOModule) (result assessment, keep bool, after time.Duration) {
 	if !networkprobe.Monitors(module) {
 		return c.assessBound(module)
 	}
-	v, keep = c.assessProbed(module, nil)
-	return v, keep, 0
+	result, keep = c.assessProbed(module, nil)
+	return result, keep, 0
 }

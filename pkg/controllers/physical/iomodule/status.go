@@ -14,14 +14,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
-// assessment is the input of nextStatus.
+// assessment is what the controller has concluded about a device. nextStatus turns it into the status of the IOModule.
 type assessment struct {
 	state    v1alpha1.ModuleState
 	reason   string
 	message  string
 	health   v1alpha1.ModuleHealth
 	identity *v1alpha1.DeviceIdentity
-	// reportsMode is valid only while the IOModule is Online.
+	// reportsMode is true if the device reports whether its program runs. It is valid only while the IOModule is Online.
 	reportsMode bool
 	// namespaces are those that the OPC UA server last reported, or nil.
 	namespaces []string
@@ -42,54 +42,54 @@ type assessment struct {
 // conclude returns the assessment for an evidence. entry is the result of the probe, or nil.
 func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 	c := consequences[e]
-	v := assessment{state: c.state, reason: c.reason, health: c.health}
+	result := assessment{state: c.state, reason: c.reason, health: c.health}
 	if !c.fromProbe {
-		return v
+		return result
 	}
-	v.reason = probeReason(entry, c.reason)
-	v.message = probeMessage(entry)
+	result.reason = probeReason(entry, c.reason)
+	result.message = probeMessage(entry)
 	if c.health != "" {
-		v.health = health(entry.Health, c.health)
+		result.health = health(entry.Health, c.health)
 	}
 	if c.state == v1alpha1.ModuleFault {
 		// A device that does not answer has no valid outputs.
-		v.health = v1alpha1.HealthFailure
+		result.health = v1alpha1.HealthFailure
 	}
-	v.identity = probeIdentity(entry.Identity)
-	v.reportsMode = entry.ReportsMode
-	v.namespaces = plantconfig.StorableNamespaces(entry.NamespaceURIs())
-	v.certificate = probeCertificate(entry.Certificate)
-	v.channels = probeChannels(entry.Channels)
-	return v
+	result.identity = probeIdentity(entry.Identity)
+	result.reportsMode = entry.ReportsMode
+	result.namespaces = plantconfig.StorableNamespaces(entry.NamespaceURIs())
+	result.certificate = probeCertificate(entry.Certificate)
+	result.channels = probeChannels(entry.Channels)
+	return result
 }
 
 // nextStatus returns the status for an assessment. It equals the previous one if nothing changed.
-func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alpha1.IOModuleStatus {
-	v.message = notice.Stable(v.message)
+func nextStatus(module *v1alpha1.IOModule, result assessment, now metav1.Time) v1alpha1.IOModuleStatus {
+	result.message = notice.Stable(result.message)
 	status := *module.Status.DeepCopy()
 	if status.LastTransitionTime == nil {
 		// An IOModule begins as Unknown. This time shows that it was never measured.
 		status.LastTransitionTime = new(cmp.Or(module.CreationTimestamp, now))
 	}
-	if status.State != v.state {
+	if status.State != result.state {
 		status.LastTransitionTime = &now
 	}
-	status.State = v.state
-	status.Reason = v.reason
-	status.Message = v.message
-	status.Health = v.health
-	status.ChannelCount = channelCount(module, v)
-	status.ObservedGeneration = v.observedGeneration
-	status.ProbePodName = v.probePod
+	status.State = result.state
+	status.Reason = result.reason
+	status.Message = result.message
+	status.Health = result.health
+	status.ChannelCount = channelCount(module, result)
+	status.ObservedGeneration = result.observedGeneration
+	status.ProbePodName = result.probePod
 	// Keep the nameplate while the device is silent.
-	if v.identity != nil || v.otherDevice {
-		status.Identity = v.identity
+	if result.identity != nil || result.otherDevice {
+		status.Identity = result.identity
 	}
-	if v.state == v1alpha1.ModuleOnline || v.otherDevice {
-		status.ReportsMode = v.reportsMode
+	if result.state == v1alpha1.ModuleOnline || result.otherDevice {
+		status.ReportsMode = result.reportsMode
 	}
-	if v.certificate != nil || v.otherDevice {
-		status.ServerCertificate = v.certificate
+	if result.certificate != nil || result.otherDevice {
+		status.ServerCertificate = result.certificate
 	}
 
 	if module.OutOfServiceAt(now.Time) != nil {
@@ -99,19 +99,19 @@ func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alph
 	}
 
 	ready := metav1.Condition{
-		Type: v1alpha1.ConditionReady, Status: readiness(v.state), Reason: v.reason, Message: v.message,
-		ObservedGeneration: v.observedGeneration, LastTransitionTime: now,
+		Type: v1alpha1.ConditionReady, Status: readiness(result.state), Reason: result.reason, Message: result.message,
+		ObservedGeneration: result.observedGeneration, LastTransitionTime: now,
 	}
 	meta.SetStatusCondition(&status.Conditions, ready)
-	if v.controllerFound == nil {
+	if result.controllerFound == nil {
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionControllerFound)
 	} else {
-		condition := *v.controllerFound
-		condition.ObservedGeneration = v.observedGeneration
+		condition := *result.controllerFound
+		condition.ObservedGeneration = result.observedGeneration
 		condition.LastTransitionTime = now
 		meta.SetStatusCondition(&status.Conditions, condition)
 	}
-	compareWithBaseline(&status, module, v, now)
+	compareWithBaseline(&status, module, result, now)
 	return status
 }
 
@@ -128,15 +128,16 @@ func readiness(state v1alpha1.ModuleState) metav1.ConditionStatus {
 
 // channelCount returns the number of channels. With a protocol that can be browsed, or with a profile, it is the number that the probe
 // found last, or unknown before the first time. Otherwise it is the number of declared channels.
-func channelCount(module *v1alpha1.IOModule, v assessment) *int32 {
+func channelCount(module *v1alpha1.IOModule, result assessment) *int32 {
 	declared := ptr.To(int32(len(module.Spec.Channels)))
 	if !protocol.Of(&module.Spec).ReportsChannels && module.Spec.ProfileRef == nil {
 		return declared
 	}
+	storedIsCurrent := module.Status.ObservedGeneration == result.observedGeneration && !result.otherDevice
 	switch {
-	case v.channels != nil:
-		return v.channels
-	case module.Status.ChannelCount != nil && module.Status.ObservedGeneration == v.observedGeneration && !v.otherDevice:
+	case result.channels != nil:
+		return result.channels
+	case module.Status.ChannelCount != nil && storedIsCurrent:
 		return module.Status.ChannelCount
 	case *declared > 0:
 		return declared

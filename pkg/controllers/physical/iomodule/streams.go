@@ -25,6 +25,7 @@ const (
 	// silenceCheck is the interval of the checks for silent probes.
 	silenceCheck = 500 * time.Millisecond
 
+	// lastReconnect is the longest delay between two attempts to connect.
 	lastReconnect = 3 * time.Second
 )
 
@@ -62,6 +63,12 @@ type stream struct {
 	last time.Time
 }
 
+// follows reports whether the stream is connected to this pod, and the pod still runs.
+func (st *stream) follows(pod podFacts) bool {
+	samePod := st.uid == pod.uid && st.address == pod.address
+	return samePod && pod.running
+}
+
 func newStreams(
 	follow Follow, c clock.WithTicker, changed, changedAll func(types.NamespacedName), distrusted func(namespace string),
 ) *streams {
@@ -76,7 +83,7 @@ func (s *streams) ensure(ctx context.Context, probe types.NamespacedName, pod po
 	s.mu.Lock()
 	old := s.byPod[probe]
 	s.mu.Unlock()
-	if old != nil && pod.running && old.uid == pod.uid && old.address == pod.address {
+	if old != nil && old.follows(pod) {
 		return
 	}
 	if old != nil {
@@ -141,15 +148,17 @@ func (s *streams) run(ctx context.Context, probe types.NamespacedName, st *strea
 
 // failed handles the end of a stream. It has an effect only if the stream does not come back in time.
 func (s *streams) failed(probe types.NamespacedName, st *stream, err error) {
-	now := silent
+	next := silent
 	if wire.IsCertificateError(err) {
-		now = distrusted
+		next = distrusted
 		s.distrusted(probe.Namespace)
 	}
 	s.mu.Lock()
-	changes := st.heard != now && (now == distrusted || st.heard == distrusted) && s.clock.Since(st.last) > silence
+	// checkSilence handles the other changes.
+	trustChanges := (next == distrusted) != (st.heard == distrusted)
+	changes := trustChanges && s.clock.Since(st.last) > silence
 	if changes {
-		st.heard = now
+		st.heard = next
 		st.modules = nil
 	}
 	s.mu.Unlock()
@@ -187,7 +196,7 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	if len(update.Changed) < len(update.Modules) || len(before) == 0 {
 		return
 	}
-	// IOModules that are missing in such an update changed too.
+	// This update lists all IOModules of the probe. Those that it lacks were removed while the stream was broken.
 	for name := range before {
 		if _, ok := update.Modules[name]; !ok {
 			s.changed(types.NamespacedName{Namespace: probe.Namespace, Name: name})
@@ -201,7 +210,8 @@ func (s *streams) checkSilence() {
 	var fell []types.NamespacedName
 	s.mu.Lock()
 	for probe, st := range s.byPod {
-		if st.heard != silent && st.heard != distrusted && now.Sub(st.last) > silence {
+		alreadySilent := st.heard == silent || st.heard == distrusted
+		if !alreadySilent && now.Sub(st.last) > silence {
 			st.heard = silent
 			st.modules = nil
 			fell = append(fell, probe)

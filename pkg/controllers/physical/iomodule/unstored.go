@@ -6,7 +6,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// unstored has the IOModules whose failure could not be stored. Clients that read the store do not hold Units for them.
+// unstored has the IOModules whose failure could not be stored. The controller unit reads the store, so it would miss these failures.
+// It asks Unstored, and then leaves the hold to the runtimes of the affected Units.
 type unstored struct {
 	mu      sync.Mutex
 	modules map[types.NamespacedName]bool

@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
+// status.advice shows the operator the next steps towards a running Unit, and a fallback for the case that they are impossible.
+// This file chooses the rule that gives the advice. The rules are in the files advice_*.go.
+
 // adviceRule returns the steps and the fallback for one situation, or nil if the Unit is in another.
 type adviceRule func(advisor) *v1alpha1.UnitAdvice
 
@@ -56,7 +59,7 @@ type advisor struct {
 	// command is the result of nextCommand, and blocked has the blockers of its automatic form.
 	command v1alpha1.UnitCommandName
 	blocked []v1alpha1.UnitBlocker
-	// available is UnitAdvice.Commands.
+	// available has the commands that the server would accept now.
 	available []v1alpha1.AvailableCommand
 }
 
@@ -64,12 +67,12 @@ type advisor struct {
 func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 	a := advisor{draft: d, command: nextCommand(d.state())}
 	if a.command != "" {
-		a.blocked = d.standingBlockers(a.command, false)
-		a.offer(a.command, false, a.blocked)
-		a.offer(a.command, true, d.standingBlockers(a.command, true))
+		a.blocked = d.standingBlockers(a.command, automaticForm)
+		a.offer(a.command, automaticForm, a.blocked)
+		a.offer(a.command, manualForm, d.standingBlockers(a.command, manualForm))
 	}
 	if a.command == v1alpha1.CommandReset {
-		a.offer(v1alpha1.CommandStart, true, d.standingBlockers(v1alpha1.CommandStart, true))
+		a.offer(v1alpha1.CommandStart, manualForm, d.standingBlockers(v1alpha1.CommandStart, manualForm))
 	}
 	monitoring := d.monitorOnly && d.state() == isa88.Idle
 	if monitoring || d.unit.DeletionTimestamp != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// These rules of the advice remove what would refuse the next command, or let it fail.
+// These rules of status.advice show the operator how to remove what would refuse the next command, or let it fail.
+// Each rule returns nil if it does not apply. advice.go has their order.
 
 // repairDevice applies if the command needs a device that has failed.
 func (a advisor) repairDevice() *v1alpha1.UnitAdvice {
@@ -48,7 +49,7 @@ func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
 	}
 }
 
-// blockingInterlocks returns the interlocks that refuse the command, because they are true or blind.
+// blockingInterlocks returns the interlocks that refuse the command, because they are true or blind: a tag has no good value.
 func (a advisor) blockingInterlocks() []*v1alpha1.Interlock {
 	var all []*v1alpha1.Interlock
 	for _, blocker := range a.blocked {
@@ -183,7 +184,7 @@ func (a advisor) interlockFallback(interlock *v1alpha1.Interlock) *v1alpha1.Advi
 	return bypassStep(interlock.Name)
 }
 
-// clearInterlock applies to a tripped interlock without allows.
+// clearInterlock applies to a tripped interlock that no manual run can clear, because its list allows is empty.
 func (a advisor) clearInterlock() *v1alpha1.UnitAdvice {
 	for _, interlock := range a.blockingInterlocks() {
 		if len(interlock.Allows) == 0 {

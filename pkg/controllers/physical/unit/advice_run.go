@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// These rules of the advice decide whether a run goes on, and how the next one begins.
+// These rules of status.advice show the operator whether a run can go on, and how the next one begins.
+// Each rule returns nil if it does not apply. advice.go has their order.
 
 // restartFailsWithin is the time after RESTART in which a hold counts as its failure. The delay of an interlock adds to it.
 const restartFailsWithin = 10 * time.Second
@@ -20,7 +21,7 @@ const restartFailsWithin = 10 * time.Second
 // endManualRun leads back to the automatic run if that can continue.
 func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
 	finish := checkStep("", "Finish the work by hand.")
-	blockers := a.standingBlockers(v1alpha1.CommandRestart, false)
+	blockers := a.standingBlockers(v1alpha1.CommandRestart, automaticForm)
 	lasting := findBlocker(blockers, v1alpha1.ReasonNoRunToContinue, v1alpha1.ReasonModuleOutOfService)
 	if lasting != nil || a.blindTagOfCommand(v1alpha1.CommandRestart) != "" {
 		return a.newRun(a.resetStep(), finish)
@@ -70,6 +71,7 @@ func (a advisor) resetFailed() bool {
 	case v1alpha1.HoldCauseSequence:
 		return true
 	case v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseOutput:
+		// The last command was the RESET that is held now. Look for an attempt before it.
 		last := a.lastStarts()
 		return len(last) > 1 && last[1].Command == v1alpha1.CommandReset
 	default:
@@ -179,7 +181,8 @@ func (a advisor) restartFailed() bool {
 	}
 	restarted := last[0].Command == v1alpha1.CommandRestart && !last[0].Manual
 	after := time.Duration(seconds(a.status.Hold.StartedAt)-seconds(last[0].RequestedAt)) * time.Second
-	return restarted && (after <= limit || a.heldIn(v1alpha1.UnitRestarting))
+	heldAtOnce := after <= limit || a.heldIn(v1alpha1.UnitRestarting)
+	return restarted && heldAtOnce
 }
 
 // unverifiedInterlock returns the first cause of the hold if it is an interlock that may trip again, or nil.

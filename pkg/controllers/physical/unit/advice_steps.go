@@ -11,7 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// This file has the steps that several rules of the advice use.
+// This file builds the steps of status.advice that several rules use. A step is one instruction for the operator. A fallback is the step
+// for the case that the others are impossible.
 
 // namedTags is the number of tags that the message of a step names.
 const namedTags = 4
@@ -105,6 +106,7 @@ func (a advisor) newRun(reset v1alpha1.AdviceStep, checks ...v1alpha1.AdviceStep
 	steps := checks
 	switch {
 	case a.command == v1alpha1.CommandReset:
+		// The Unit needs no STOP before RESET.
 	case a.state() == isa88.Idle, a.heldInReset():
 		steps = append(steps, commandStep(v1alpha1.CommandStop, ""))
 	default:
@@ -113,7 +115,7 @@ func (a advisor) newRun(reset v1alpha1.AdviceStep, checks ...v1alpha1.AdviceStep
 	return adviceOf(append(steps, reset, commandStep(v1alpha1.CommandStart, ""))...)
 }
 
-// finishMessages makes each message a sentence that a status can store. The runtime may be compromised.
+// finishMessages makes each message a sentence that a status can store. Parts come from the runtime, which may be compromised.
 func finishMessages(advice *v1alpha1.UnitAdvice) {
 	finish := func(step *v1alpha1.AdviceStep) {
 		step.Object = notice.Printable(step.Object, maxReportedText)

@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// These rules of the advice lead to equipment that has stopped.
+// These rules of status.advice show the operator how to get the equipment stopped. Each rule returns nil if it does not apply.
+// advice.go has their order, and failedstop.go explains latched stops and the command CLEAR.
 
 // awaitRuntime applies while no runtime observes the equipment.
 func (a advisor) awaitRuntime() *v1alpha1.UnitAdvice {
@@ -41,7 +42,7 @@ func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
 	}
 }
 
-// restoreFeedback applies if a failed device or a blind tag hides the result of a stop. CLEAR could not prove that stop.
+// restoreFeedback applies if a failed device or a tag without a good value hides the result of a stop. CLEAR could not prove that stop.
 func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 	if !a.stopUnfinished() {
 		return nil
@@ -63,7 +64,7 @@ func (a advisor) clearAcceptance() v1alpha1.ClearAcceptance {
 	return ptr.Deref(a.status.Stop, v1alpha1.UnitStop{}).Clear
 }
 
-// clearStop applies to a latch, and to a device that may refuse its stop because its watchdog pauses.
+// clearStop applies to a failed stop that is latched, and to a device that may refuse its stop because its watchdog pauses.
 func (a advisor) clearStop() *v1alpha1.UnitAdvice {
 	if a.clearAcceptance() != v1alpha1.ClearAllowed || !a.notSafe() {
 		return nil

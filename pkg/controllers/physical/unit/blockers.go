@@ -16,6 +16,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// A blocker is a problem that refuses START, RESTART or RESET. A command with override ignores the blockers that are overridable.
+// The same code checks a pending command and fills status.blockers, so the status predicts the answer to a command.
+
+// The values of the parameter manual. The manual form of a command executes no sequence.
+const (
+	automaticForm = false
+	manualForm    = true
+)
+
 // blockerPause is the least time between two writes that change only the blockers or the advice. Flapping must not flood the store.
 const blockerPause = time.Second
 
@@ -33,10 +42,11 @@ func nextCommand(state isa88.State) v1alpha1.UnitCommandName {
 // Commands and the status both use it. The caller passes the blockers that come from measurements, because a command checks more of them.
 func (d *draft) blockers(c *v1alpha1.UnitCommandRecord, measured []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	all := d.failedStopBlockers()
+	endsStop := c.Command != v1alpha1.CommandRestart && isa88.Holds(d.state())
 	switch {
 	case c.Command == v1alpha1.CommandRestart && c.ManualFor == nil:
 		all = append(all, d.runBlockers()...)
-	case c.Command != v1alpha1.CommandRestart && isa88.Holds(d.state()) && !d.status.FailedStop.Latched():
+	case endsStop && !d.status.FailedStop.Latched():
 		all = append(all, d.safeStateBlockers()...)
 	}
 	if setsInMotion(d.unit, c) {
@@ -81,7 +91,7 @@ func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) 
 	if manual && beginsRun(command) {
 		c.ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
 	}
-	// The messages of the stored trips do not follow the value of their tag. But these trips can stay after their end.
+	// Use the stored trips, because their messages do not change with each value. Leave out those that have ended but are still stored.
 	current := d.tripped()
 	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
 		excused := manual && d.excusedInManual(trip.Name)
@@ -105,7 +115,7 @@ func (d *draft) excusedInManual(name string) bool {
 
 // setBlockers sets status.blockers and status.advice. Call it last.
 func (d *draft) setBlockers() {
-	incomplete := d.missing || d.keepsUntilReported(v1alpha1.ConditionRuntimeReady)
+	incomplete := d.moduleNotCached || d.keepsUntilReported(v1alpha1.ConditionRuntimeReady)
 	deferred := incomplete || d.stopPending()
 	if deferred && !d.stateChanged {
 		return // a later decision knows more
@@ -146,7 +156,8 @@ func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
 
 // safeStateBlockers returns a blocker unless the equipment is safe. After RESET or a manual START, nothing keeps it safe.
 func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
-	atGoal := d.runtime.inContact && d.reportsOnHold() && d.runtime.reported.AtGoal()
+	hasCurrentReport := d.runtime.inContact && d.reportsOnHold()
+	atGoal := hasCurrentReport && d.runtime.reported.AtGoal()
 	if atGoal || d.holdPlan == "" {
 		return nil
 	}
@@ -231,7 +242,9 @@ func (d *draft) unconfirmedModules() []v1alpha1.UnitBlocker {
 	}
 	var all []v1alpha1.UnitBlocker
 	for _, m := range d.modules {
-		if reason, _ := m.problem(); reason == "" && !m.confirmed && !d.outOfService(m) {
+		reason, _ := m.problem()
+		onlyUnconfirmed := reason == "" && !m.confirmed
+		if onlyUnconfirmed && !d.outOfService(m) {
 			all = append(all, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonModuleNotMeasured, Object: m.name, Overridable: true,
 				Message: m.name + " was not measured after the server started",

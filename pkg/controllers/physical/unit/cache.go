@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// objectCache has the objects that are newer than those of the informers.
+// objectCache has what the controller keeps between reconciles: objects that are newer than those of the informers, and earlier results.
 type objectCache struct {
 	newestUnits   *newest[*v1alpha1.Unit]
 	newestModules *newest[*v1alpha1.IOModule]
@@ -68,8 +68,12 @@ func (n *newest[T]) forget(key types.NamespacedName) {
 	delete(n.objects, key)
 }
 
+// newer reports whether a has a higher resourceVersion than b.
 func newer(a, b metav1.Object) bool {
 	x, errX := strconv.ParseUint(a.GetResourceVersion(), 10, 64)
 	y, errY := strconv.ParseUint(b.GetResourceVersion(), 10, 64)
-	return errX == nil && errY == nil && x > y
+	if errX != nil || errY != nil {
+		return false
+	}
+	return x > y
 }

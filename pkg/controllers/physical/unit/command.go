@@ -14,13 +14,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
+// The API stores a user's command in status.lastCommand with the outcome Accepted. This file executes or refuses that command, and sets
+// its final outcome.
+
 // commandLifetime is the time in which a command that moves equipment must be executed. A later start would surprise people at the
 // equipment. It is also the longest time that a command may come from the future, when clocks differ.
 const commandLifetime = 10 * time.Second
 
 // pending returns the command that is not executed yet, or nil.
-func (d *draft) pending() *v1alpha1.UnitCommandRecord {
-	if c := d.status.LastCommand; c != nil && c.Outcome == v1alpha1.CommandAccepted {
+func (d *draft) pending() *v1alpha1.UnitCommandRecord { return pendingCommand(&d.status) }
+
+// pendingCommand returns the command of a status that is accepted and not executed yet, or nil.
+func pendingCommand(status *v1alpha1.UnitStatus) *v1alpha1.UnitCommandRecord {
+	if c := status.LastCommand; c != nil && c.Outcome == v1alpha1.CommandAccepted {
 		return c
 	}
 	return nil
@@ -36,12 +42,14 @@ func (d *draft) executeAlways() {
 	next, ok := d.nextState(c)
 	switch {
 	case !ok:
+		// nextState has finished the command.
 	case c.Command == v1alpha1.CommandClear && d.expired(c):
 		d.expire(c)
 	case c.Command == v1alpha1.CommandClear:
-		d.clear(c)
+		d.executeClear(c)
 	case c.Command == v1alpha1.CommandReset:
-		if overridden, ok := d.checkBlockers(c, false); ok {
+		const runtimeBusy = false // this RESET has no steps, so it needs nothing of the runtime
+		if overridden, ok := d.checkBlockers(c, runtimeBusy); ok {
 			d.execute(c, next, overridden)
 		}
 	case before == isa88.Idle:
@@ -123,7 +131,9 @@ func (d *draft) executeIfReady() {
 // checkBlockers reports whether a command may be executed now, and returns the blockers that its override ignores. Otherwise it refuses the
 // command, or lets it wait. runtimeBusy is true if the runtime needs a moment; its readings for conditions do not count until then.
 func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (overridden []v1alpha1.UnitBlocker, ok bool) {
-	runtimeBusy = runtimeBusy || (d.awaitsClear() && !d.expired(c))
+	if d.awaitsClear() && !d.expired(c) {
+		runtimeBusy = true
+	}
 	var refusing []v1alpha1.UnitBlocker
 	for _, blocker := range d.commandBlockers(c) {
 		if c.Override && blocker.Overridable {
@@ -132,6 +142,7 @@ func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (
 			refusing = append(refusing, blocker)
 		}
 	}
+	// A blocker is certain if waiting for the runtime's next report cannot remove it.
 	certain := func(blocker v1alpha1.UnitBlocker) bool {
 		switch blocker.Reason {
 		case v1alpha1.ReasonSafeStateUnknown:
@@ -182,7 +193,7 @@ func (d *draft) overrides() []v1alpha1.OverriddenObject {
 		}
 		o := v1alpha1.OverriddenObject{Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since)}
 		if m.state == v1alpha1.ModuleOnline && m.connection.failed() {
-			// See overrideApplies.
+			// An override without a time lasts until the runtime reaches the device. See overrideApplies.
 			o.LastTransitionTime = nil
 		}
 		all = append(all, o)

@@ -16,17 +16,21 @@ const confirmationPause = 500 * time.Millisecond
 // completeState ends a transient state when the runtime reports that its work is done. Nothing else ends such a state, except a command
 // or a fault.
 func (d *draft) completeState() {
-	if d.stateChanged || !isa88.Transient(d.state()) || !d.runtime.applied(d.unit) {
+	if d.stateChanged || !isa88.Transient(d.state()) {
+		return
+	}
+	if !d.runtime.applied(d.unit) {
 		return
 	}
 	next, ok := isa88.Completed(d.state())
 	if !ok {
 		return
 	}
-	// A runtime that never gets its plan must not keep the Unit from coming to rest. SafeState stays False.
+	// A runtime that never gets the current hold values must not keep the Unit from coming to rest. SafeState stays False.
 	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
 	waitsForPlan := d.awaitsPlan() && !overdue
-	if isa88.Holds(next) && (waitsForPlan || !d.reportsOnHold()) {
+	holdUnconfirmed := waitsForPlan || !d.reportsOnHold()
+	if isa88.Holds(next) && holdUnconfirmed {
 		return
 	}
 	if next == isa88.Running && !d.mayRun() {
@@ -43,11 +47,14 @@ func (d *draft) mayRun() bool {
 		return false
 	}
 	inDoubt := func(m module) bool {
-		ignored := d.overridden(m) || d.outOfService(m)
+		if d.overridden(m) || d.outOfService(m) {
+			return false
+		}
 		unconfirmed := m.state == v1alpha1.ModuleOnline && !m.ready()
-		return !ignored && (unconfirmed || m.connection.failed())
+		return unconfirmed || m.connection.failed()
 	}
-	wait := !d.runtime.inContact || d.awaitsPlan() || slices.ContainsFunc(d.modules, inDoubt)
+	runtimeReady := d.runtime.inContact && !d.awaitsPlan()
+	wait := !runtimeReady || slices.ContainsFunc(d.modules, inDoubt)
 	if wait {
 		d.recheckIn(confirmationPause)
 	}

@@ -27,13 +27,16 @@ func (d *draft) setCondition(
 		Type: condition, Status: status, Reason: reason, Message: notice.Bounded(message),
 		ObservedGeneration: d.unit.Generation, LastTransitionTime: d.now,
 	})
-	return previous, previous == nil || previous.Status != status || previous.Reason != reason
+	if previous == nil {
+		return nil, true
+	}
+	return previous, previous.Status != status || previous.Reason != reason
 }
 
-// setEquipmentHealthy sets the condition and sends its alarms.
+// setEquipmentHealthy sets the condition EquipmentHealthy, and adds an Event if it changes during a run.
 // The condition shows the states of the devices, whether they hold the Unit or not.
 func (d *draft) setEquipmentHealthy() {
-	if d.missing {
+	if d.moduleNotCached {
 		return // the next decision reads the store
 	}
 	status, reason, message := d.equipmentHealth()
@@ -43,18 +46,21 @@ func (d *draft) setEquipmentHealthy() {
 	previous, changed := d.setCondition(v1alpha1.ConditionEquipmentHealthy, status, reason, message)
 	state := d.state()
 	held := state == isa88.Holding || state == isa88.Held
-	concerned := isa88.Holdable(state) || state == isa88.Completing || held
-	// The Event of a hold already names the devices.
-	heldNow := held && d.stateChanged
-	if !changed || !concerned || heldNow {
+	operating := isa88.Holdable(state) || state == isa88.Completing
+	// The Event of a new hold already names the devices.
+	heldEarlier := held && !d.stateChanged
+	needsEvent := operating || heldEarlier
+	if !changed || !needsEvent {
 		return
 	}
-	switch wasUnhealthy := previous != nil && previous.Status != metav1.ConditionTrue; {
+	wasUnhealthy := previous != nil && previous.Status != metav1.ConditionTrue
+	hadDeviceProblem := wasUnhealthy && previous.Reason != v1alpha1.ReasonRuntimeUnreachable
+	switch {
 	case reason == v1alpha1.ReasonRuntimeUnreachable:
 		// RuntimeReady has the Event.
 	case status == metav1.ConditionUnknown, status == metav1.ConditionFalse && !held:
 		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, state)
-	case status == metav1.ConditionTrue && wasUnhealthy && previous.Reason != v1alpha1.ReasonRuntimeUnreachable:
+	case status == metav1.ConditionTrue && hadDeviceProblem:
 		d.event(corev1.EventTypeNormal, v1alpha1.ReasonEquipmentRecovered, "%s; the Unit stays %s", message, state)
 	}
 }
@@ -68,6 +74,7 @@ func (d *draft) keepsUntilReported(condition string) bool {
 	return true
 }
 
+// equipmentHealth returns the status, reason and message of the condition EquipmentHealthy.
 func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 	texts := map[string][]string{}
 	var unreliable []string
@@ -254,10 +261,11 @@ func (d *draft) setReady() {
 		v1alpha1.ConditionEquipmentHealthy,
 	} {
 		c := meta.FindStatusCondition(d.status.Conditions, kind)
-		if c == nil || c.Reason == v1alpha1.ReasonModuleOutOfService || c.Reason == v1alpha1.ReasonValuesTooOld {
+		if c == nil {
 			continue
 		}
-		if c.Status != metav1.ConditionTrue {
+		unitCanRun := c.Reason == v1alpha1.ReasonModuleOutOfService || c.Reason == v1alpha1.ReasonValuesTooOld
+		if c.Status != metav1.ConditionTrue && !unitCanRun {
 			d.setCondition(v1alpha1.ConditionReady, c.Status, c.Reason, c.Message)
 			return
 		}
@@ -286,16 +294,17 @@ func (d *draft) checkTimeout() {
 	if isa88.Holds(state) {
 		limit += plantconfig.LogicOf(&d.unit.Spec).TimeToStop()
 	}
-	if d.status.Sequence == nil && plantconfig.HasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
-		// The desired state must expire on time.
+	mayStillBegin := d.status.Sequence == nil && !d.runtime.stepsExpired
+	if hasStartingSteps(d.unit, state) && mayStillBegin {
+		// The runtime must learn on time that it is too late to begin the sequence.
 		d.recheckIn(confirmationPause)
 	}
 	if d.stateChanged {
 		d.recheckIn(limit)
 		return
 	}
-	if meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout) != nil ||
-		!d.elapsed(limit, d.inState, d.status.LastTransitionTime) {
+	alreadySet := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout) != nil
+	if alreadySet || !d.elapsed(limit, d.inState, d.status.LastTransitionTime) {
 		return
 	}
 	message := fmt.Sprintf("the Unit has been %s for longer than %s", state, limit)

@@ -154,7 +154,7 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 	if previous, _ := before.(*v1alpha1.Unit); wasStarted(unit) && !wasStarted(previous) {
 		c.recheckSkipped(unit.Namespace)
 	}
-	if command := unit.Status.LastCommand; command != nil && command.Outcome == v1alpha1.CommandAccepted {
+	if pendingCommand(&unit.Status) != nil {
 		c.queue.AddUrgent(work.Key(unit))
 		return
 	}
@@ -225,7 +225,8 @@ func (c *Controller) moduleChanged(before, after metav1.Object) {
 	previous, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
 	otherKind := previous == nil && current == nil
-	if otherKind || (work.SameSpec(previous, current) && moduleOf(previous).equal(moduleOf(current))) {
+	unchanged := work.SameSpec(previous, current) && moduleOf(previous).equal(moduleOf(current))
+	if otherKind || unchanged {
 		return
 	}
 	module := current

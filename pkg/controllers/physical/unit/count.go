@@ -11,17 +11,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// spec.completeWhen can end a run after a counter, such as a flow meter, has risen by an amount. The runtime counts. The server stores the
+// count in status.run, so that it outlives the runtime.
+
 // setCount stores what the active runtime has counted in the run.
 func (d *draft) setCount() {
 	reported := &d.runtime.reported
 	sameRun := d.status.Run != nil && d.status.Run.ID == reported.Count.RunID
-	active := d.runtimeReports() && reported.IsActiveRuntime
-	if active && sameRun {
+	if d.activeRuntimeReports() && sameRun {
 		d.storeCount(d.status.Run, reported.Count)
 	}
 }
 
-// storeCount gives a run a reported count, if that is valid and newer. The runtime may be compromised.
+// storeCount copies a reported count into a run, if the count is newer. It validates the count, because the runtime may be compromised.
 func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	phases := []v1alpha1.CountPhase{v1alpha1.CountCounting, v1alpha1.CountPaused, v1alpha1.CountFinal}
 	when := d.unit.Spec.CompleteWhen
@@ -35,7 +37,8 @@ func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	}
 }
 
-// countCauses returns a further cause of a hold if the counter has fallen. So restart --held-by-devices skips the Unit.
+// countCauses adds a cause to a hold if the counter has fallen or jumped. The operator must then measure the batch, and this cause keeps
+// the command "restart --held-by-devices" from restarting the Unit.
 func (d *draft) countCauses() []v1alpha1.UnitHoldCause {
 	count := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Count
 	if count == nil || d.holdable() {

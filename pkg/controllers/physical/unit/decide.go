@@ -36,8 +36,10 @@ type draft struct {
 	status  v1alpha1.UnitStatus
 	events  []event
 	recheck time.Duration
-	// readLive is the same as in decision. missing: the cache lacks a required IOModule.
-	readLive, missing bool
+	// readLive asks for another decision with facts from the store.
+	readLive bool
+	// moduleNotCached: the cache lacks a required IOModule.
+	moduleNotCached bool
 	// stateChanged: this decision has changed the state.
 	stateChanged bool
 }
@@ -80,11 +82,16 @@ func decide(f facts) decision {
 	d.checkTimeout()
 	d.setBlockers()
 
-	return decision{
-		status: d.status, events: d.events, recheck: d.recheck,
-		// A hold does not wait for the store.
-		readLive: !f.live && !d.stateChanged && (d.readLive || d.missing),
+	return decision{status: d.status, events: d.events, recheck: d.recheck, readLive: d.needsLiveFacts()}
+}
+
+// needsLiveFacts reports whether the decision must be repeated with facts from the store.
+func (d *draft) needsLiveFacts() bool {
+	// A change of state, such as a hold, does not wait for the store.
+	if d.live || d.stateChanged {
+		return false
 	}
+	return d.readLive || d.moduleNotCached
 }
 
 func (d *draft) state() isa88.State { return isa88.State(d.status.State) }

@@ -880,10 +880,10 @@ func TestSafeStateCondition(t *testing.T) {
 		return runtimeapi.HoldWrite{ControlModule: "dosing", Name: name, IOModule: "valve", Unreachable: unreachable, Reason: reason}
 	}
 	for _, tc := range []struct {
-		name        string
-		applied     bool
-		outstanding []runtimeapi.HoldWrite
-		want, tells string
+		name           string
+		applied        bool
+		outstanding    []runtimeapi.HoldWrite
+		want, mentions string
 	}{
 		{"all hold values written", true, nil, "True " + v1alpha1.ReasonHoldValuesConfirmed, "outputs have their hold values"},
 		{"hold values pending", false, []runtimeapi.HoldWrite{write("open", false, "")}, "Unknown " + v1alpha1.ReasonPending, ""},
@@ -921,7 +921,7 @@ func TestSafeStateCondition(t *testing.T) {
 			}
 			assert.Equal(t, want, condition(d, v1alpha1.ConditionSafeState), "%s in %s", tc.name, state)
 			if c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState); want != "" {
-				assert.Contains(t, c.Message, tc.tells, tc.name)
+				assert.Contains(t, c.Message, tc.mentions, tc.name)
 			}
 		}
 	}

@@ -59,8 +59,8 @@ type desiredStates struct {
 	last map[types.NamespacedName]runtimeapi.DesiredState
 }
 
-// next returns the desired state to send. If only the revision is new, that is the last one: otherwise a runtime would never catch up with
-// a Unit that is edited all the time. accepted is the one that the runtime has, perhaps from another leader, or nil.
+// next returns the desired state to send. If only the revision is new, it keeps the last revision: otherwise a runtime would never catch
+// up with a Unit that is edited all the time. accepted is the desired state that the runtime has, perhaps from another leader, or nil.
 func (s *desiredStates) next(
 	unit types.NamespacedName, desired runtimeapi.DesiredState, accepted *runtimeapi.DesiredState,
 ) runtimeapi.DesiredState {
@@ -69,7 +69,8 @@ func (s *desiredStates) next(
 	last := s.last[unit]
 	kept := desired
 	kept.Revision = last.Revision
-	if reflect.DeepEqual(kept, last) && (accepted == nil || accepted.Revision <= last.Revision) {
+	runtimeIsAhead := accepted != nil && accepted.Revision > last.Revision
+	if reflect.DeepEqual(kept, last) && !runtimeIsAhead {
 		return kept
 	}
 	s.last[unit] = desired
@@ -82,7 +83,8 @@ func (s *desiredStates) forget(unit types.NamespacedName) {
 	delete(s.last, unit)
 }
 
-// storesLatch reports whether the status has all that a latch asks for, so that the runtime may release it.
+// storesLatch reports whether the status has all that a latch asks for. A latch is the runtime's own decision to hold or complete the
+// Unit. The runtime keeps it until the server acknowledges it.
 func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 	switch state := stateOf(unit); state {
 	case isa88.Holding, isa88.Held:

@@ -41,7 +41,10 @@ func (a *delayedEvents) add(unit *v1alpha1.Unit, events []event) {
 func (a *delayedEvents) sendUnlessUrgent() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.waiting) > 0 && (len(a.waiting) >= maxDelayedEvents || !a.urgent()) {
+	if len(a.waiting) == 0 {
+		return
+	}
+	if len(a.waiting) >= maxDelayedEvents || !a.urgent() {
 		a.send()
 	}
 }

@@ -60,7 +60,7 @@ type module struct {
 	reason string
 	// since is the time of the last change of state.
 	since *metav1.Time
-	// probed is the result of wasProbed.
+	// probed: a probe has measured the device at least once.
 	probed     bool
 	generation int64
 	// outdated: the device was not measured since its specification changed.
@@ -77,7 +77,7 @@ type module struct {
 
 // runtime has the facts of a Unit's runtime.
 type runtime struct {
-	// plan is the choice of this runtime.
+	// plan is the decision that has made this runtime the active one.
 	plan      failover.Plan
 	reported  runtimeapi.ReportedState
 	pod       string
@@ -137,6 +137,11 @@ func (r runtime) reportsOn(unit *v1alpha1.Unit) bool {
 // runtimeReports reports whether the runtime is in contact, and its reported state is about this Unit.
 func (f facts) runtimeReports() bool { return f.runtime.inContact && f.runtime.reportsOn(f.unit) }
 
+// activeRuntimeReports is like runtimeReports, but the runtime must also know that it is the active one.
+func (f facts) activeRuntimeReports() bool {
+	return f.runtimeReports() && f.runtime.reported.IsActiveRuntime
+}
+
 // latch returns the runtime's own decision to hold or complete, or nil. Users who may edit the namespace can replace the pod, so texts that
 // a status cannot store are dropped: they would block every other hold.
 func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
@@ -166,6 +171,9 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 // applied reports whether the runtime has done all work of the state that is stored now.
 func (r runtime) applied(unit *v1alpha1.Unit) bool {
 	desired := r.reported.Desired
-	return r.reported.Applied && desired != nil && desired.UID == string(unit.UID) && desired.State == stateOf(unit) &&
-		desired.Revision == cmp.Or(r.revision, runtimeclient.RevisionOf(unit))
+	if !r.reported.Applied || desired == nil {
+		return false
+	}
+	sameState := desired.UID == string(unit.UID) && desired.State == stateOf(unit)
+	return sameState && desired.Revision == cmp.Or(r.revision, runtimeclient.RevisionOf(unit))
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// The runtime latches a stop that has failed. The server stores the latch, so that it outlives the runtime, and ends it in two steps:
+// If equipment does not stop, the runtime latches that failure: it no longer feeds the watchdogs of the devices, until an operator sends
+// CLEAR. The server stores the latch, so that it outlives the runtime, and ends it in two steps:
 //
 //	none ── report ──► latched ── CLEAR ──► cleared ── the runtime proves the stop, or an override ──► none
 //	                      ▲                    │
@@ -37,28 +38,33 @@ func (d *draft) setFailedStop() {
 	reported := d.reportedFailedStop()
 	switch {
 	case stored.Latched():
+		// Only CLEAR changes a latched stop.
 	case reported != nil:
 		// A report with the stored id is older than the CLEAR.
 		if stored == nil || reported.ID != stored.ID {
 			d.status.FailedStop = reported
 		}
-	case stored != nil && d.runtimeReports() && d.runtime.reported.ProvenStop == stored.ID:
+	case stored != nil && d.runtimeProves(stored):
 		d.status.FailedStop = nil
 		d.event(corev1.EventTypeNormal, v1alpha1.ReasonStopProven, "the equipment has stayed stopped since CLEAR")
 	}
 }
 
-// setStop sets status.stop.
+// runtimeProves reports whether the runtime has seen the equipment stay stopped since the CLEAR of a failed stop.
+func (d *draft) runtimeProves(stop *v1alpha1.FailedStop) bool {
+	return d.runtimeReports() && d.runtime.reported.ProvenStop == stop.ID
+}
+
+// setStop sets status.stop, which shows whether the present stop is confirmed, and whether the server would accept CLEAR.
 func (d *draft) setStop() {
 	stop := ptr.Deref(d.status.Stop, v1alpha1.UnitStop{})
 	reported := d.runtime.reported.Stop
-	active := d.runtimeReports() && d.runtime.reported.IsActiveRuntime
 	newState := d.stateChanged && isa88.Transient(d.state())
 	newStop := newState || holdCommand(&d.status).ID != holdCommand(&d.unit.Status).ID
 	switch {
-	case active && d.reportsOnHold():
+	case d.activeRuntimeReports() && d.reportsOnHold():
 		stop.State = ""
-		// The runtime may be compromised.
+		// Accept only known values, because the runtime may be compromised.
 		if reported.State == v1alpha1.StopConfirmed || reported.State == v1alpha1.StopOverdue {
 			stop.State = reported.State
 		}
@@ -76,7 +82,7 @@ func (d *draft) setStop() {
 // clearAcceptance returns what CLEAR needs now, and why it needs override. The command and the status both use it.
 func (d *draft) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, message string) {
 	reported := d.runtime.reported.Stop
-	// A report from before the last CLEAR still shows the pause.
+	// A report from before the last CLEAR still shows that the watchdogs pause.
 	outdated := unconfirmed && !d.reportsOnHold()
 	paused := reported.Paused && !outdated
 	switch {
@@ -91,8 +97,8 @@ func (d *draft) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, m
 	}
 }
 
-// clear executes CLEAR.
-func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
+// executeClear executes or refuses CLEAR.
+func (d *draft) executeClear(c *v1alpha1.UnitCommandRecord) {
 	d.setStop()
 	stop := d.status.Stop
 	switch {
@@ -128,7 +134,8 @@ func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
 
 // awaitsClear reports whether the runtime has not received the last CLEAR yet. Until then, the status must keep the cleared stop.
 func (d *draft) awaitsClear() bool {
-	return d.status.FailedStop != nil && !d.status.FailedStop.Latched() && d.reportedFailedStop() != nil
+	cleared := d.status.FailedStop != nil && !d.status.FailedStop.Latched()
+	return cleared && d.reportedFailedStop() != nil
 }
 
 // failedStopBlockers returns the blocker of a stop that has failed, or that is not proven after its CLEAR.

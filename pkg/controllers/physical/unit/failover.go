@@ -14,14 +14,22 @@ import (
 func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 	active := plan.Active
 	r := runtime{
-		plan: plan, reported: active.Reported, pod: active.Pod, uid: active.UID, terminating: active.Terminating,
-		inContact: active.InContact && !active.Reported.SteppedDown, awaited: inGracePeriod && !active.InContact,
+		plan:        plan,
+		reported:    active.Reported,
+		pod:         active.Pod,
+		uid:         active.UID,
+		terminating: active.Terminating,
+		inContact:   active.InContact && !active.Reported.SteppedDown,
+		awaited:     inGracePeriod && !active.InContact,
 	}
+	// A latch is a runtime's own decision to hold the Unit. If the active runtime has none, that of any other runtime counts.
 	for _, other := range plan.Contacts {
-		if r.reported.Latch != nil || other.Reported.Latch == nil || other.Gone {
+		if r.reported.Latch != nil {
+			break
+		}
+		if other.Reported.Latch == nil || other.Gone {
 			continue
 		}
-		// The latch of any runtime holds the Unit.
 		if r.reported.Runtime.UID == "" {
 			r.reported.Runtime = other.Reported.Runtime
 		}
@@ -32,7 +40,7 @@ func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 	return r
 }
 
-// runtimeCauses returns the causes of a hold that come from the Unit's runtimes.
+// runtimeCauses returns a cause of a hold if no runtime has answered for spec.unknownHoldAfter.
 func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	if !d.holdable() || d.runtime.inContact {
 		return nil
@@ -42,6 +50,7 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 		return nil
 	}
 	limit := d.unknownHoldAfter()
+	// The time counts from the stored loss of the runtime, or from the last change of state if that is later.
 	since := d.status.LastTransitionTime
 	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady)
 	if c == nil || c.Reason != v1alpha1.ReasonRuntimeUnreachable {

@@ -39,8 +39,8 @@ func (d *draft) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
 
 // stopsFromIdle reports whether the Unit is about to leave Idle by STOP or ABORT.
 func stopsFromIdle(unit *v1alpha1.Unit) bool {
-	c := unit.Status.LastCommand
-	if stateOf(unit) != isa88.Idle || c == nil || c.Outcome != v1alpha1.CommandAccepted {
+	c := pendingCommand(&unit.Status)
+	if stateOf(unit) != isa88.Idle || c == nil {
 		return false
 	}
 	return c.Command == v1alpha1.CommandStop || c.Command == v1alpha1.CommandAbort
@@ -48,7 +48,10 @@ func stopsFromIdle(unit *v1alpha1.Unit) bool {
 
 // wasStarted reports whether the Unit has left Idle by START. The Unit may be nil.
 func wasStarted(unit *v1alpha1.Unit) bool {
-	return unit != nil && stateOf(unit) != isa88.Idle && !plantconfig.StoppedFromIdle(unit)
+	if unit == nil {
+		return false
+	}
+	return stateOf(unit) != isa88.Idle && !plantconfig.StoppedFromIdle(unit)
 }
 
 // skippedOf returns the tags that get no hold value.

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// maxOverridden keeps the status small: etcd refuses large objects, and a hold that is not stored has no effect.
+	// maxOverridden is the number of blockers that one override can ignore. It keeps the status small: etcd refuses large objects, and a
+	// hold that is not stored has no effect.
 	maxOverridden = 256
 	// defaultUnknownHoldAfter is the default of v1alpha1, for Units that were stored without it.
 	defaultUnknownHoldAfter = time.Minute
@@ -44,7 +45,7 @@ func (d *draft) checkHold() {
 	}
 }
 
-// hold begins a hold with a new episode.
+// hold begins a hold. The hold gets a new episode, which is the name by which Events and the journal refer to it.
 func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	d.status.Hold = &v1alpha1.UnitHold{StartedAt: new(d.now), PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode()}
 	if latch := d.runtime.latch(d.unit); latch.Holds() {
@@ -63,8 +64,8 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	d.setState(isa88.Holding)
 }
 
-// addCause adds a cause to the hold and reports whether it is new. A device that fails again and a user who repeats HOLD get
-// the new time. Only the user gets a new message: the others keep the one that explains the hold.
+// addCause adds a cause to the hold, and reports whether it is new. A known cause gets the new time, unless it is an interlock.
+// It keeps its first message, which explains the hold. Only a user's repeated HOLD replaces the message.
 func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
@@ -109,7 +110,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 			if d.live {
 				causes = append(causes, m.cause())
 			} else {
-				d.missing = true
+				d.moduleNotCached = true
 			}
 		case m.unknown():
 			if d.unknownTooLong(m) {
@@ -213,14 +214,17 @@ func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 	if m.measuredByRuntime() && m.connection.connected {
 		return false
 	}
+	if o.UID != m.uid || o.State != m.state {
+		return false
+	}
 	if o.State == v1alpha1.ModuleUnknown && o.LastTransitionTime == nil {
 		// A new IOModule gets its time with its first status, which is no change of state.
-		return o.UID == m.uid && o.State == m.state
+		return true
 	}
 	if o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil {
-		return o.UID == m.uid && o.State == m.state && !m.connection.connected
+		return !m.connection.connected
 	}
-	return o.UID == m.uid && o.State == m.state && storedTime(o.LastTransitionTime).Equal(storedTime(m.since))
+	return storedTime(o.LastTransitionTime).Equal(storedTime(m.since))
 }
 
 // dropOverridden removes the overrides of IOModules that have changed.

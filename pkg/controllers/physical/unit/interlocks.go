@@ -83,10 +83,11 @@ func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
 	return holdCause(runtimeapi.CauseOfTrip(trip), trip.TrippedAt)
 }
 
-// checkOf returns the command that needs the permissive of the runtime, or nil.
+// checkOf returns the request for a permissive, or nil if the pending command needs none. A permissive is the runtime's fresh reading of
+// the Unit's conditions and written values, just before START or RESTART.
 func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
-	c := unit.Status.LastCommand
-	if c == nil || c.Outcome != v1alpha1.CommandAccepted || !beginsRun(c.Command) {
+	c := pendingCommand(&unit.Status)
+	if c == nil || !beginsRun(c.Command) {
 		return nil
 	}
 	if !plantconfig.LogicOf(&unit.Spec).HasConditions() && len(unit.Status.Writes) == 0 {
@@ -100,7 +101,10 @@ func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 // permissive returns what the runtime has read for the pending command, or nil.
 func (d *draft) permissive() *runtimeapi.Permissive {
 	check := checkOf(d.unit)
-	if result := d.runtime.reported.Permissive; check != nil && result != nil && result.Check == check.ID {
+	if check == nil {
+		return nil
+	}
+	if result := d.runtime.reported.Permissive; result != nil && result.Check == check.ID {
 		return result
 	}
 	return nil
@@ -109,7 +113,8 @@ func (d *draft) permissive() *runtimeapi.Permissive {
 // awaitsPermissive reports whether the runtime still has to read tags for the pending command. A runtime that is not ready is a blocker,
 // which an override ignores only if the Unit has no conditions.
 func (d *draft) awaitsPermissive() bool {
-	return checkOf(d.unit) != nil && d.permissive() == nil && d.runtimeReports()
+	unanswered := checkOf(d.unit) != nil && d.permissive() == nil
+	return unanswered && d.runtimeReports()
 }
 
 // setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.
@@ -117,11 +122,16 @@ func (d *draft) setInterlocks() {
 	current := d.tripped()
 	var next []v1alpha1.TrippedInterlock
 	for _, stored := range d.status.Interlocks {
-		switch reported := indexOfTrip(current, stored.Name); {
+		index := indexOfTrip(current, stored.Name)
+		stillTripped := index >= 0
+		trippedByValue := stillTripped && current[index].BlindTag == ""
+		switch {
 		case d.interlock(stored.Name) == nil:
-		case reported >= 0 && stored.BlindTag != "" && current[reported].BlindTag == "":
-			next = append(next, current[reported])
-		case !d.runtime.inContact || reported >= 0:
+		// The spec no longer has the interlock.
+		case trippedByValue && stored.BlindTag != "":
+			// The stored trip blames a tag without a good value, but the tag has one now.
+			next = append(next, current[index])
+		case stillTripped || !d.runtime.inContact:
 			next = append(next, stored)
 		case d.inOffDelay(stored):
 			next = append(next, stored)

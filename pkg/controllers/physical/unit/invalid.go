@@ -15,25 +15,31 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// needsInvalid reports whether a decision can use facts.invalid: the state has blockers, or is about to end in one that has.
+// This file finds the errors in a Unit's configuration that refuse START, RESTART and RESET. The search is expensive, so it runs only in
+// states that allow one of these commands, and its result is cached.
+
+// needsInvalid reports whether a decision needs facts.invalid: the Unit is in such a state, or is about to arrive in one.
 func (f facts) needsInvalid() bool {
+	if f.stopPending() {
+		return false
+	}
 	state := stateOf(f.unit)
 	next, _ := isa88.Completed(state)
 	arrives := nextCommand(next) != "" && f.runtime.applied(f.unit)
-	return (nextCommand(state) != "" || arrives) && !f.stopPending()
+	return nextCommand(state) != "" || arrives
 }
 
 // stopPending reports whether this decision gets a HOLD, STOP or ABORT. Such a decision spends no time on blockers.
 func (f facts) stopPending() bool {
-	c := f.unit.Status.LastCommand
-	return c != nil && c.Outcome == v1alpha1.CommandAccepted && c.Command.Stops()
+	c := pendingCommand(&f.unit.Status)
+	return c != nil && c.Command.Stops()
 }
 
 // findInvalid returns a blocker for each tag, condition and step of a Unit that cannot work.
 func (c *Controller) findInvalid(
 	unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup,
 ) []v1alpha1.UnitBlocker {
-	// Cache and store must have the same result.
+	// Sort the ControlModules, so that those from the cache and those from the store give the same result.
 	members = slices.SortedFunc(slices.Values(members), func(a, b *v1alpha1.ControlModule) int { return strings.Compare(a.Name, b.Name) })
 	var all []v1alpha1.UnitBlocker
 	seen := map[plantconfig.Conflict]bool{}
@@ -83,11 +89,16 @@ type invalidResult struct {
 	find       func() []v1alpha1.UnitBlocker
 }
 
+// isFor reports whether the result belongs to this version of the Unit's spec.
+func (r *invalidResult) isFor(unit *v1alpha1.Unit) bool {
+	return r.uid == unit.UID && r.generation == unit.Generation
+}
+
 // get returns the known result for a Unit, or that of find. The entry exists before find reads objects, so no forget is lost.
 func (c *invalidCache) get(unit *v1alpha1.Unit, find func() []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	c.mu.Lock()
 	result := c.results[work.Key(unit)]
-	if result == nil || result.uid != unit.UID || result.generation != unit.Generation {
+	if result == nil || !result.isFor(unit) {
 		result = &invalidResult{uid: unit.UID, generation: unit.Generation, find: sync.OnceValue(find)}
 		c.results[work.Key(unit)] = result
 	}

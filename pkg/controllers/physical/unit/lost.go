@@ -11,7 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// connection is the state of the runtime's connection to the device of an IOModule.
+// connection is the state of the runtime's connection to the device of an IOModule. The status of the IOModule shows only what the probe
+// measures. The runtime can lose a device that the probe still reaches, and that holds the Unit too.
 type connection struct {
 	// connected and lost are the verdict of the runtime. Neither is set before the runtime has enough measurements.
 	connected, lost bool
@@ -96,8 +97,9 @@ func (m module) describeLoss() string {
 // connectionOf returns the connection that the runtime reported.
 func connectionOf(reported runtimeapi.ModuleConnection) connection {
 	reached := reported.Connected || reported.Answers
+	usable := reported.Connected && reported.Problem == ""
 	return connection{
-		connected:      reported.Known && reported.Connected && reported.Problem == "",
+		connected:      reported.Known && usable,
 		lost:           reported.Known && !reported.Connected,
 		reads:          reported.Known && reached,
 		answers:        reported.Answers,
@@ -134,8 +136,11 @@ func (f *facts) addConnections() {
 		i, required := slices.BinarySearchFunc(f.modules, reported.Name, func(m module, name string) int {
 			return strings.Compare(m.name, name)
 		})
-		if required && f.modules[i].found && string(f.modules[i].uid) == reported.UID {
-			f.modules[i].setConnection(reported)
+		if !required {
+			continue
+		}
+		if m := &f.modules[i]; m.found && string(m.uid) == reported.UID {
+			m.setConnection(reported)
 		}
 	}
 }
@@ -145,8 +150,12 @@ func (f *facts) addConnections() {
 func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
 	for _, m := range d.modules {
-		covered := d.lossOverridden(m) && !m.connection.exchanged()
-		if !m.connection.failed() || d.outOfService(m) || holdsOn(m.state) || covered {
+		if !m.connection.failed() || d.outOfService(m) {
+			continue
+		}
+		overridden := d.lossOverridden(m) && !m.connection.exchanged()
+		alreadyCause := holdsOn(m.state)
+		if overridden || alreadyCause {
 			continue
 		}
 		if m.connection.problem.Holds() || m.connection.unreachable() {
@@ -161,6 +170,9 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 // lossOverridden reports whether an override covers the loss of the device. An override of an Online IOModule for another reason does not.
 func (d *draft) lossOverridden(m module) bool {
 	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
-		return o.Name == m.name && overrideApplies(o, m) && (o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil)
+		if o.Name != m.name || !overrideApplies(o, m) {
+			return false
+		}
+		return o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil
 	})
 }

@@ -37,7 +37,7 @@ func NewMetrics(registry prometheus.Registerer) *Metrics {
 	return m
 }
 
-// failures has when the server learned of the failure that will hold a Unit.
+// failures records when the server learned of the failure that will hold a Unit. The latency of the hold counts from that time.
 type failures struct {
 	mu    sync.Mutex
 	since map[types.NamespacedName]time.Time
@@ -63,8 +63,8 @@ func (f *failures) take(unit types.NamespacedName) (since time.Time, found bool)
 func (c *Controller) noteFailure(previous, current *v1alpha1.IOModule) {
 	state := current.Status.State
 	unchanged := previous != nil && previous.Status.State == state
-	notFailed := state != v1alpha1.ModuleFault && state != v1alpha1.ModuleOffline
-	if unchanged || notFailed || current.OutOfServiceAt(c.timers.wall()) != nil {
+	newFailure := holdsOn(state) && !unchanged
+	if !newFailure || current.OutOfServiceAt(c.timers.wall()) != nil {
 		return
 	}
 	since := c.Evidence.Detected(work.Key(current))

@@ -8,8 +8,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// The runtime reads the permissive only for a command. This file predicts its result from the last readings, for the status.
-// All names come from the spec, because the runtime may be compromised.
+// Before START or RESTART, the runtime reads all conditions of the Unit again. The result is called the permissive. The status must show
+// blockers before any command, so this file predicts the permissive from the outlook: the runtime's summary of its last readings.
+// A tag is blind if it has no good value. Names in the results come from the spec, because the runtime may be compromised.
 
 func (d *draft) outlook() runtimeapi.Outlook {
 	if !d.runtimeReports() {
@@ -104,7 +105,9 @@ func (d *draft) expectedPermissive(manual bool) []v1alpha1.UnitBlocker {
 		reading := plantconfig.InterlockReading{Blind: blind != "", True: d.isTrue(name)}
 		switch {
 		case !d.inEffect(name), indexOfTrip(trips, name) >= 0:
+		// The interlock is bypassed, or its trip is already a blocker.
 		case !plantconfig.RefusesStart(&interlock, reading, manual):
+			// The interlock allows the command.
 		case reading.Blind:
 			add(name, "interlock "+name+": "+blind+noValue)
 		default:

@@ -9,12 +9,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// The runtime decides whether a device that leaves service is owed a stop. The server stores that, and refuses commands.
+// A user takes a device out of service to work on it. If the device has not taken its stop by then, the stop is owed. The runtime decides
+// that. The server stores it, and refuses commands that would start equipment at such a device.
 
 // setOutOfService sets status.outOfService. Call it before the state changes.
 func (d *draft) setOutOfService() {
 	known := d.status.OutOfService
-	reported := d.runtimeReports() && d.runtime.reported.IsActiveRuntime
+	reported := d.activeRuntimeReports()
 	if reported {
 		known = d.runtime.reported.OutOfService
 	}
@@ -25,12 +26,14 @@ func (d *draft) setOutOfService() {
 		entry, listed := findDevice(known, m.name)
 		switch {
 		case entry.OwedStop == v1alpha1.OwedStopOverdue:
+			// Keep the entry as it is.
 		case entry.OwedStop != "":
-			// The runtime may be compromised.
+			// Store no unknown value, because the runtime may be compromised.
 			entry.OwedStop = v1alpha1.OwedStopPending
 		case !d.outOfService(m):
 			continue
 		case listed:
+			// The device is out of service, and is owed no stop.
 		case unconfirmed && !reported:
 			entry.OwedStop = v1alpha1.OwedStopPending
 		default:
@@ -100,7 +103,7 @@ func sequencesOf(c *v1alpha1.UnitCommandRecord) []v1alpha1.SequenceName {
 	}
 }
 
-// startedBy returns the first tag of a device for which a sequence needs the lease, or "".
+// startedBy returns the first tag of a device with which a sequence can start equipment, or "".
 func (d *draft) startedBy(sequence v1alpha1.SequenceName, module string) string {
 	for _, step := range d.unit.Spec.Sequences.Declared(sequence) {
 		if step.Write == nil || d.tagOf(step.Write.Tag).IOModuleRef.Name != module {

@@ -22,6 +22,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
+// A patrol is a periodic read of the store that bypasses the informers. It is the safety net for a watch that has silently stopped.
+
 // patrolPeriod is the time between two checks of the store. It bounds the time until a fault holds a Unit if a watch does not deliver it.
 const patrolPeriod = 15 * time.Second
 

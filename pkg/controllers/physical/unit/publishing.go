@@ -19,7 +19,8 @@ func publishingFailures() []string {
 	}
 }
 
-// setPublishing sets or removes the condition. It affects no state and no command.
+// setPublishing sets or removes the condition Publishing, which shows the runtime's connection to the MQTT broker of spec.publish.
+// The condition affects no state and no command.
 func (d *draft) setPublishing() {
 	set := func(status metav1.ConditionStatus, reason, message string) {
 		d.setCondition(v1alpha1.ConditionPublishing, status, reason, message)
@@ -33,7 +34,7 @@ func (d *draft) setPublishing() {
 		// Keep the condition until the runtime has had time to report to the new controllers.
 	case !d.runtimeReports():
 		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer")
-	case reported == nil || (reported.Broker != "" && !namesBroker(d.unit.Spec.Publish, reported.Broker)):
+	case reported == nil || isOtherBroker(d.unit.Spec.Publish, reported.Broker):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonBrokerConnecting, "the runtime has not loaded spec.publish yet")
 	case reported.Reason == v1alpha1.ReasonBrokerConnected:
 		set(metav1.ConditionTrue, reported.Reason, reported.Message)
@@ -47,8 +48,11 @@ func (d *draft) setPublishing() {
 	}
 }
 
-// namesBroker reports whether the settings name the broker that a runtime reports.
-func namesBroker(settings *v1alpha1.UnitPublish, reported string) bool {
+// isOtherBroker reports whether a runtime reports a broker that differs from the one in the settings.
+func isOtherBroker(settings *v1alpha1.UnitPublish, reported string) bool {
+	if reported == "" {
+		return false
+	}
 	broker, err := protocol.ParseBroker(settings.Broker)
-	return err == nil && broker.String() == reported
+	return err != nil || broker.String() != reported
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
+// This file collects the facts for decide. Most decisions use the caches. One that can move equipment reads the store.
+
 // fewModules is the number of IOModules up to which each one is read. For more, one list of the namespace is faster.
 const fewModules = 64
 
@@ -91,7 +93,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	f.live = true
 	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: members})
 	specOf := plantconfig.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
-	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last) {
+	if command := pendingCommand(&unit.Status); command != nil && setsInMotion(unit, command) {
 		f.writtenElsewhere = c.Index.WrittenElsewhere(key)
 		if f.outages, err = c.Outages.LiveBlockers(ctx, key); err != nil {
 			return facts{}, fmt.Errorf("start of Unit %s: %w", key, err)
@@ -133,6 +135,7 @@ func (c *Controller) readModules(ctx context.Context, namespace string, names []
 	return modules, nil
 }
 
+// factsOf adds to a Unit and its IOModules the facts that are only in memory: those of the runtime, the timers and the index.
 func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	f := facts{
 		unit: unit, modules: modules, now: metav1.NewTime(c.timers.wall()), newEpisode: c.NewEpisode,

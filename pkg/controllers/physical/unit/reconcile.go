@@ -37,20 +37,22 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	var conflict error
 	for attempt := 0; attempt < attempts; attempt++ {
 		d := decide(f)
-		var unread error
+		// If the store cannot be read, the decision from the caches is still stored, and the error causes a retry.
+		var readErr error
 		if d.readLive {
 			live, err := c.liveFacts(ctx, key)
 			if apierrors.IsNotFound(err) {
 				return work.Again{}, nil // the cache will report the deletion
 			}
-			if unread = err; err == nil {
+			readErr = err
+			if err == nil {
 				f = live
 				d = decide(live)
 			}
 		}
 		stored, err := c.store(ctx, f.unit, d)
 		if apierrors.IsConflict(err) {
-			// The store has reserved the Unit for a moment. Decide again on its current version.
+			// After a conflict, the store keeps other writers away from the Unit for a moment. Decide again on its current version.
 			conflict = err
 			if stored, err = c.readUnit(ctx, key); err == nil {
 				f = c.cachedFacts(stored)
@@ -65,20 +67,24 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			return work.Again{}, work.IgnoreNotFound(err)
 		}
 		desired := c.cache.desired.next(key, desiredStateOf(stored, f.runtime), f.runtime.reported.Desired)
-		if isa88.Holdable(desired.State) && (f.unsupervised != "" || c.storeMayMissFault(f)) {
-			// The same: the server may not know of a fault.
+		if isa88.Holdable(desired.State) && c.mayMissFault(f) {
+			// Without a desired state, the runtime holds the Unit by itself if it loses a device.
 			c.Runtimes.Forget(key)
 		} else {
 			c.Runtimes.Tell(key, desired)
 		}
-		return work.After(d.recheck), unread
+		return work.After(d.recheck), readErr
 	}
 	return work.Again{}, conflict
 }
 
-// storeMayMissFault reports whether a fault of a required IOModule may not be stored, because the store does not answer or refuses it.
-func (c *Controller) storeMayMissFault(f facts) bool {
-	return c.unreadable.Load().has(f.unit.Namespace) || slices.ContainsFunc(f.modules, func(m module) bool {
+// mayMissFault reports whether the server may not learn of a fault of a required device: a controller has failed, or the store does not
+// answer or refuses the fault.
+func (c *Controller) mayMissFault(f facts) bool {
+	if f.unsupervised != "" || c.unreadable.Load().has(f.unit.Namespace) {
+		return true
+	}
+	return slices.ContainsFunc(f.modules, func(m module) bool {
 		return c.Evidence.Unstored(types.NamespacedName{Namespace: f.unit.Namespace, Name: m.name})
 	})
 }
@@ -86,7 +92,8 @@ func (c *Controller) storeMayMissFault(f facts) bool {
 // holds reports whether a decision holds, stops, aborts or completes the Unit.
 func (d decision) holds(unit *v1alpha1.Unit) bool {
 	next := isa88.State(d.status.State)
-	return isa88.State(unit.Status.State) != next && isa88.Holds(next) && isa88.Transient(next)
+	stopping := isa88.Holds(next) && isa88.Transient(next)
+	return stopping && next != isa88.State(unit.Status.State)
 }
 
 // store writes the status if it has changed. It returns a conflict if the Unit has changed since the decision.
@@ -94,7 +101,9 @@ func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision)
 	if d.status.State == unit.Status.State && equality.Semantic.DeepEqual(d.status, unit.Status) {
 		return unit, nil
 	}
-	if next := d.status.State; next != unit.Status.State && (isa88.Holdable(isa88.State(next)) || next == v1alpha1.UnitResetting) {
+	next := d.status.State
+	movesEquipment := isa88.Holdable(isa88.State(next)) || next == v1alpha1.UnitResetting
+	if movesEquipment && next != unit.Status.State {
 		// A write that hangs must not run the Unit later, on old facts.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, runTimeout)

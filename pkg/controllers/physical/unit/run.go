@@ -20,6 +20,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// This file keeps status.run. A run lasts from START until Complete, Stopped or Aborted. In a manual run, the operator moves the equipment
+// by hand for a limited time. Such a run tolerates some tripped interlocks, so that the operator can clear them.
+
 // beginsRun reports whether a command begins or continues a run.
 func beginsRun(c v1alpha1.UnitCommandName) bool {
 	return c == v1alpha1.CommandStart || c == v1alpha1.CommandRestart
@@ -40,7 +43,9 @@ func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 		// Stored times have no fractions of a second, and the operator gets the whole time.
 		until := d.now.Add(c.ManualFor.Duration + time.Second - 1).Truncate(time.Second)
 		run.Manual = &v1alpha1.ManualRun{CommandID: c.ID, Until: metav1.NewTime(until), Tolerated: d.toleratedBy(c)}
-		run.ManualOnly = run.ManualOnly || c.Command == v1alpha1.CommandStart || d.heldInReset()
+		if c.Command == v1alpha1.CommandStart || d.heldInReset() {
+			run.ManualOnly = true
+		}
 	}
 	return run
 }
@@ -122,10 +127,13 @@ func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []st
 func (d *draft) dropTolerated() {
 	manual := d.manual()
 	reported := &d.runtime.reported
-	if manual == nil || !d.runtimeReports() || !reported.IsActiveRuntime || reported.Desired == nil {
+	if manual == nil || !d.activeRuntimeReports() {
 		return
 	}
-	if executed := reported.Desired.Manual(); executed != nil && executed.CommandID == manual.CommandID && reported.Latch == nil {
+	if reported.Desired == nil || reported.Latch != nil {
+		return
+	}
+	if executed := reported.Desired.Manual(); executed != nil && executed.CommandID == manual.CommandID {
 		manual.Tolerated = slices.DeleteFunc(manual.Tolerated, func(name string) bool { return !slices.Contains(reported.Tolerated, name) })
 	}
 }

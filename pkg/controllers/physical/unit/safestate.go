@@ -18,15 +18,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// The condition SafeState shows whether the equipment of a held or stopped Unit has really stopped: the outputs have their hold values,
+// and the sensors of spec.safeWhen confirm the stop.
+
 // setSafeState sets the condition to what the runtime observes now, or removes it if the Unit neither holds nor has failed to stop.
 func (d *draft) setSafeState() {
 	if !isa88.Holds(d.state()) && !d.status.FailedStop.Latched() {
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionSafeState)
 		return
 	}
-	known := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState) != nil
-	sameHold := !d.stateChanged && holdCommand(&d.status).ID == holdCommand(&d.unit.Status).ID
-	if known && sameHold && d.runtime.awaited && !d.status.FailedStop.Latched() {
+	if d.runtime.awaited && d.storedSafeStateApplies() {
 		// Keep the condition until the runtime has had time to report to the new controllers.
 		d.recheckIn(awaitLimit)
 		return
@@ -38,6 +39,16 @@ func (d *draft) setSafeState() {
 	}
 }
 
+// storedSafeStateApplies reports whether the status has a condition SafeState that is about the present hold.
+func (d *draft) storedSafeStateApplies() bool {
+	if d.stateChanged || d.status.FailedStop.Latched() {
+		return false
+	}
+	sameCommand := holdCommand(&d.status).ID == holdCommand(&d.unit.Status).ID
+	return sameCommand && meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState) != nil
+}
+
+// safeState returns the content of the condition. The first case that applies decides.
 func (d *draft) safeState() (status metav1.ConditionStatus, reason, message string) {
 	reported := &d.runtime.reported
 	texts := map[string][]string{}
@@ -49,6 +60,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	equipment.Message = notice.Printable(equipment.Message, notice.Max)
 	// Wait until each output was tried, so that the first result names all failures.
 	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
+	conclusive := !trying || equipment.State == runtimeapi.EquipmentNotSafe
 	bypassed := plantconfig.BypassedSensors(d.unit, d.now.Time)
 	switch observed := reported.SafeState(); {
 	case d.status.FailedStop.Latched():
@@ -60,7 +72,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
 	case d.stepsDelayResult(observed):
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
-	case observed == metav1.ConditionFalse && (!trying || equipment.State == runtimeapi.EquipmentNotSafe):
+	case observed == metav1.ConditionFalse && conclusive:
 		reason, message = describeNotSafe(texts, equipment)
 		return metav1.ConditionFalse, reason, message
 	case !reported.Applied || reported.BeforeHoldValues:
@@ -149,10 +161,15 @@ func (d *draft) reportsOnHold() bool {
 		return false
 	}
 	wanted := isa88.HoldOf(d.state())
-	reported := isa88.HoldOf(desired.State)
+	if isa88.HoldOf(desired.State) != wanted {
+		return false
+	}
+	hasEpisode := wanted == isa88.Held && d.status.Hold != nil
+	if hasEpisode && desired.Episode != d.status.Hold.Episode {
+		return false
+	}
 	command := holdCommand(&d.status).ID
-	sameEpisode := wanted != isa88.Held || d.status.Hold == nil || desired.Episode == d.status.Hold.Episode
-	return reported == wanted && sameEpisode && (command == "" || desired.Command == command)
+	return command == "" || desired.Command == command
 }
 
 // holdCommand returns the last executed command if it is HOLD, STOP, ABORT or CLEAR, and otherwise an empty one.
@@ -163,6 +180,7 @@ func holdCommand(status *v1alpha1.UnitStatus) (none v1alpha1.UnitCommandRecord) 
 	for _, c := range append([]v1alpha1.UnitCommandRecord{*status.LastCommand}, status.RecentCommands...) {
 		switch {
 		case c.Outcome != v1alpha1.CommandDone:
+			continue
 		case c.Command.Stops(), c.Command == v1alpha1.CommandClear:
 			return c
 		default:

@@ -15,6 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// A sequence is a list of steps that the runtime executes in a transient state, such as Starting. This file decides whether the runtime
+// may begin one, and copies its progress into the status.
+
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
 func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
 	if c.Command == v1alpha1.CommandReset {
@@ -23,19 +26,27 @@ func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
 	return beginsRun(c.Command)
 }
 
-// holdable reports whether a fault holds the Unit now. In Completing and Resetting it only ends a sequence.
+// holdable reports whether a fault holds the Unit now. In Completing and Resetting, it does so only to interrupt a sequence.
 func (d *draft) holdable() bool {
 	state := d.state()
 	if state != isa88.Completing && state != isa88.Resetting {
 		return isa88.Holdable(state)
 	}
+	if !plantconfig.HasSteps(d.unit, state) {
+		return false
+	}
 	ended := d.status.Sequence != nil && d.status.Sequence.Phase != v1alpha1.SequenceRunning
-	return plantconfig.HasSteps(d.unit, state) && (!ended || d.runtime.latch(d.unit).Holds())
+	return !ended || d.runtime.latch(d.unit).Holds()
+}
+
+// hasStartingSteps reports whether the Unit executes a start, restart or reset sequence in a state.
+func hasStartingSteps(unit *v1alpha1.Unit, state isa88.State) bool {
+	return plantconfig.HasSteps(unit, state) && !isa88.Holds(state)
 }
 
 // awaitsSteps reports whether a start, restart or reset sequence has not begun yet, as far as the server knows.
 func awaitsSteps(unit *v1alpha1.Unit) bool {
-	return plantconfig.HasSteps(unit, stateOf(unit)) && !isa88.Holds(stateOf(unit)) && unit.Status.Sequence == nil
+	return hasStartingSteps(unit, stateOf(unit)) && unit.Status.Sequence == nil
 }
 
 // stepPolicyOf returns the limits for the sequence of the stored state.
@@ -53,11 +64,17 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	}
 }
 
-// stepsExpired reports whether it is too late to begin the sequence of a command. inState is as in facts.
+// stepsExpired reports whether it is too late to begin the sequence of a command. inState is how long this process has seen the state.
 func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) bool {
+	if !awaitsSteps(unit) {
+		return false
+	}
+	if inState >= commandLifetime {
+		return true
+	}
 	since := unit.Status.LastTransitionTime
 	// Stored times have no fractions of a second.
-	return awaitsSteps(unit) && (inState >= commandLifetime || since == nil || now.Sub(since.Time) >= commandLifetime+time.Second)
+	return since == nil || now.Sub(since.Time) >= commandLifetime+time.Second
 }
 
 // declaredWaits returns the waits of all sequences that can run in the present state.
@@ -85,20 +102,30 @@ func (d *draft) stepsDelayResult(observed metav1.ConditionStatus) bool {
 	return observed != metav1.ConditionFalse || d.unit.Spec.Sequences.TotalWait(sequence.Name) <= physicalrules.MaxStopTime
 }
 
-// setSequence copies the progress of the sequence from the reported state. Call it before the state changes.
-func (d *draft) setSequence() {
-	reported := d.runtime.reported
-	if !d.runtimeReports() || !reported.IsActiveRuntime || reported.Desired == nil {
-		return
+// reportsOnSequence reports whether the report of the active runtime is about the sequence of the present state.
+func (d *draft) reportsOnSequence() bool {
+	reported := &d.runtime.reported
+	if !d.activeRuntimeReports() || reported.Desired == nil {
+		return false
+	}
+	if reported.Desired.State == d.state() {
+		return true
 	}
 	// The runtime completes a run before it gets the desired state for that.
-	ahead := d.state() == isa88.Completing && reported.Sequence != nil && reported.Sequence.Name == v1alpha1.SequenceComplete
-	if reported.Desired.State != d.state() && !ahead {
+	completes := reported.Sequence != nil && reported.Sequence.Name == v1alpha1.SequenceComplete
+	return completes && d.state() == isa88.Completing
+}
+
+// setSequence copies the progress of the sequence from the reported state. Call it before the state changes.
+func (d *draft) setSequence() {
+	if !d.reportsOnSequence() {
 		return
 	}
 	stored := d.status.Sequence
-	next := storableSequence(reported.Sequence)
-	if next == nil && stored != nil && stored.Phase == v1alpha1.SequenceRunning && reported.Applied {
+	next := storableSequence(d.runtime.reported.Sequence)
+	wasRunning := stored != nil && stored.Phase == v1alpha1.SequenceRunning
+	doneWithoutSequence := next == nil && d.runtime.reported.Applied
+	if wasRunning && doneWithoutSequence {
 		next = &v1alpha1.SequenceStatus{
 			Name:    stored.Name,
 			Phase:   v1alpha1.SequenceFailed,
@@ -109,24 +136,29 @@ func (d *draft) setSequence() {
 	if next == nil {
 		return
 	}
-	if next.Step == 0 && stored != nil && stored.Name == next.Name {
+	sameSequence := stored != nil && stored.Name == next.Name
+	if sameSequence && next.Step == 0 {
 		// A new runtime knows less than the status.
-		if stored.Phase != v1alpha1.SequenceRunning {
+		if !wasRunning {
 			return
 		}
 		next.Step = stored.Step
 	}
 	d.status.Sequence = next
-	known := stored != nil && stored.Name == next.Name && stored.Phase == next.Phase
-	if next.Phase == v1alpha1.SequenceFailed && next.Name.EndsWithHoldValues() && !known {
+	known := sameSequence && stored.Phase == next.Phase
+	newFailure := next.Phase == v1alpha1.SequenceFailed && !known
+	if newFailure && next.Name.EndsWithHoldValues() {
 		d.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Hold values and stop commands follow at once", next.Describe())
 	}
 }
 
 // storableSequence returns a copy of the reported progress, or nil if a status cannot store it. The runtime may be compromised.
 func storableSequence(reported *v1alpha1.SequenceStatus) *v1alpha1.SequenceStatus {
+	if reported == nil {
+		return nil
+	}
 	phases := []v1alpha1.SequencePhase{v1alpha1.SequenceRunning, v1alpha1.SequenceDone, v1alpha1.SequenceFailed}
-	if reported == nil || !slices.Contains(v1alpha1.SequenceNames(), reported.Name) || !slices.Contains(phases, reported.Phase) {
+	if !slices.Contains(v1alpha1.SequenceNames(), reported.Name) || !slices.Contains(phases, reported.Phase) {
 		return nil
 	}
 	sequence := *reported
@@ -139,10 +171,12 @@ func storableSequence(reported *v1alpha1.SequenceStatus) *v1alpha1.SequenceStatu
 
 // checkCompletion ends the run if the runtime has found completeWhen true. A manual run is held instead.
 func (d *draft) checkCompletion() {
-	if d.manual() != nil {
+	if d.manual() != nil || d.stateChanged {
 		return
 	}
-	if latch := d.runtime.latch(d.unit); latch != nil && !latch.Holds() && !d.stateChanged && isa88.Holdable(d.state()) {
+	latch := d.runtime.latch(d.unit)
+	completed := latch != nil && !latch.Holds()
+	if completed && isa88.Holdable(d.state()) {
 		d.changeState(isa88.Completing, latch.Completion)
 	}
 }
@@ -152,9 +186,17 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	if !d.runtime.inContact {
 		return false
 	}
-	reported := d.runtime.reported
+	if plantconfig.HasSteps(d.unit, next) && !d.runtime.mayExecuteSteps() {
+		return true
+	}
+	return d.awaitsPlan() || slices.ContainsFunc(d.runtime.reported.UndecidedInterlocks, d.inEffect)
+}
+
+// mayExecuteSteps reports whether the runtime can begin and finish a sequence.
+func (r runtime) mayExecuteSteps() bool {
 	// A runtime whose pod is being deleted may end before the last step.
-	mayExecute := reported.IsActiveRuntime && reported.Desired != nil && reported.Desired.Phase.GrantsLease() && !d.runtime.terminating
-	stepsMustWait := plantconfig.HasSteps(d.unit, next) && !mayExecute
-	return d.awaitsPlan() || slices.ContainsFunc(reported.UndecidedInterlocks, d.inEffect) || stepsMustWait
+	if r.terminating || !r.reported.IsActiveRuntime {
+		return false
+	}
+	return r.reported.Desired != nil && r.reported.Desired.Phase.GrantsLease()
 }

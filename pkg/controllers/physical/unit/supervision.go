@@ -13,7 +13,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// dependenciesStep fails a Unit because an object that it needs has failed.
+// A Unit is supervised while the controllers can reconcile all objects from which they learn of its faults. If one of these reconciles
+// panics, the server may miss a fault. It then refuses to start the Unit, and leaves holds to the runtime.
+
+// dependenciesStep is the step under which the tracker records that an object that the Unit needs has failed.
 const dependenciesStep = "dependencies"
 
 // supervise reconciles a Unit. After a panic it stops sending the desired state, so that the runtime holds the Unit if it loses a device.
@@ -25,10 +28,12 @@ func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (a
 	return again, err
 }
 
-// endsSupervision reports whether the server may miss a fault because of a failure. The results of previous reconciles do not count.
+// endsSupervision reports whether the server may miss a fault because of a failure. The failures that previous reconciles of the Unit have
+// recorded do not count, or the Unit would never recover.
 func (c *Controller) endsSupervision(s failure.Source) bool {
 	// The step of a reconcile has the name of its queue.
-	ownResult := s.Controller == Name && (s.Step == Name || s.Step == dependenciesStep)
+	ofReconcile := s.Step == Name || s.Step == dependenciesStep
+	ownResult := s.Controller == Name && ofReconcile
 	return c.Tracker.Supervises(s.Controller) && !ownResult
 }
 
@@ -54,8 +59,10 @@ func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []module) str
 	// Take the first name, so that the message is stable.
 	var first string
 	for _, object := range c.dependencies(unit, modules) {
-		name := fmt.Sprintf("%s %s", object.Kind, object.Name)
-		if _, failed := c.Tracker.Find(object, c.endsSupervision); failed && (first == "" || name < first) {
+		if _, failed := c.Tracker.Find(object, c.endsSupervision); !failed {
+			continue
+		}
+		if name := fmt.Sprintf("%s %s", object.Kind, object.Name); first == "" || name < first {
 			first = name
 		}
 	}

@@ -16,6 +16,7 @@ type timers struct {
 	// startTime returns the time of its first call, which is when the workers start.
 	startTime func() time.Time
 
+	// unitAges has the age of the state of each Unit.
 	unitAges    *stateAges
 	unknownAges *unknownAges
 	// blockerAges has the age of the stored blockers of each Unit.
@@ -54,7 +55,7 @@ func (t *timers) forgetUnit(key types.NamespacedName) {
 // stateAges measures how long this process has seen each object in its state, by a monotonic clock.
 type stateAges struct {
 	clock clock.PassiveClock
-	// origin has a monotonic reading, so users cannot change times since then.
+	// origin is the zero point of stateAge.at. It has a monotonic reading, so a change of the wall clock has no effect.
 	origin time.Time
 
 	mu   sync.Mutex
@@ -66,6 +67,7 @@ type stateAge struct {
 	at       time.Duration
 }
 
+// observedState identifies a state. If any field changes, the age begins again at 0.
 type observedState struct {
 	uid   types.UID
 	state string

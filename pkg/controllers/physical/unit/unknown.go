@@ -12,6 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
+// An IOModule is Unknown while no probe measures its device. That holds a Unit after spec.unknownHoldAfter, unless the Unit's runtime
+// still reads the device.
+
 // wasProbed reports whether a probe has ever measured the device of an IOModule. Only then can a runtime replace the probe: it needs the
 // baseline to notice an exchange. A simulation has no device, so the readings of a runtime prove nothing.
 func wasProbed(m *v1alpha1.IOModule) bool {

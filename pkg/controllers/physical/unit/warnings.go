@@ -17,7 +17,7 @@ const maxWarningList = 80
 func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
 	var alarms []string
 	reported := d.runtime.reported.Alarms
-	// The list begins with the active alarms that are no consequence.
+	// The runtime lists the active alarms first, except those that follow from another problem. Only these first ones get a warning.
 	if end := slices.IndexFunc(reported, func(a runtimeapi.Alarm) bool { return !a.Active() || a.IsConsequence() }); end >= 0 {
 		reported = reported[:end]
 	}
@@ -31,7 +31,8 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 		}
 	}
 	heldInStart := d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitStarting
-	if heldInStart && c.Command == v1alpha1.CommandRestart && c.ManualFor == nil {
+	automaticRestart := c.Command == v1alpha1.CommandRestart && c.ManualFor == nil
+	if heldInStart && automaticRestart {
 		all = append(all, v1alpha1.CommandWarning{
 			Reason: v1alpha1.ReasonStartUnfinished, Message: "the start sequence did not end, and RESTART does not continue it",
 		})

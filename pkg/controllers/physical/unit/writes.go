@@ -14,7 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// The registry adds the writes of users to status.writes. This file adds those of steps, and removes what a new runtime must not expect.
+// status.writes has the last value that was written to each tag, so that a new runtime knows which values the devices should have.
+// The registry adds the writes of users. This file adds the writes of sequence steps, and removes the entries that no longer apply.
 
 // setWrites sets status.writes for the present state. Call it before and after a change of state.
 func (d *draft) setWrites() {
@@ -28,7 +29,7 @@ func (d *draft) setWrites() {
 			// The hold value follows even a write that is still in progress.
 			return outputsHaveNoValue
 		case v1alpha1.TagRoleCommand:
-			// Its device must not leave service during this run.
+			// Keep the entry during the run: it shows that the device may have been started, and so must not leave service.
 			return outputsHaveNoValue && write.Outcome != v1alpha1.WritePending
 		default:
 			return write.Outcome != v1alpha1.WritePending
@@ -41,8 +42,11 @@ func (d *draft) setWrites() {
 func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
 	name := d.status.State.Sequence()
 	sequence := d.status.Sequence
+	if name.Stops() || !plantconfig.HasSteps(d.unit, d.status.State) {
+		return writes
+	}
 	// A runtime that has held the Unit by itself already reports its next sequence.
-	if name.Stops() || !plantconfig.HasSteps(d.unit, d.status.State) || (sequence != nil && sequence.Name != name) {
+	if sequence != nil && sequence.Name != name {
 		return writes
 	}
 	parameters := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Parameters
@@ -52,8 +56,10 @@ func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteR
 			continue
 		}
 		ofTag := func(write v1alpha1.TagWriteRecord) bool { return write.Tag == step.Write.Tag }
-		ended := sequence != nil && (sequence.Phase == v1alpha1.SequenceDone || i+1 < int(sequence.Step))
-		if known := slices.IndexFunc(writes, ofTag); ended && known >= 0 && writes[known].Value == step.Write.Value {
+		ended := stepEnded(sequence, i)
+		known := slices.IndexFunc(writes, ofTag)
+		recorded := known >= 0 && writes[known].Value == step.Write.Value
+		if ended && recorded {
 			continue
 		}
 		writes = slices.DeleteFunc(writes, ofTag)
@@ -65,6 +71,14 @@ func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteR
 		}
 	}
 	return writes
+}
+
+// stepEnded reports whether a sequence, which may be nil, has passed the step with an index. sequence.Step counts from 1.
+func stepEnded(sequence *v1alpha1.SequenceStatus, index int) bool {
+	if sequence == nil {
+		return false
+	}
+	return sequence.Phase == v1alpha1.SequenceDone || index+1 < int(sequence.Step)
 }
 
 // unwrittenBlockers returns a blocker for each Setpoint that an interrupted start sequence may not have written, and that the restart
@@ -83,7 +97,8 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 		mustStay := tag.Role == v1alpha1.TagRoleSetpoint && policy == v1alpha1.DifferenceRewrite
 		written := slices.ContainsFunc(d.status.Writes, func(write v1alpha1.TagWriteRecord) bool { return write.Tag == path })
 		excused := slices.ContainsFunc(d.modules, func(m module) bool { return m.name == tag.IOModuleRef.Name && d.outOfService(m) })
-		if mustStay && !written && !excused {
+		missing := mustStay && !written
+		if missing && !excused {
 			all = append(all, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonValueLost, Object: path,
 				Message: "the start sequence may not have written " + path + ", and the restart sequence does not",
@@ -99,7 +114,8 @@ func writtenOf(unit *v1alpha1.Unit) []runtimeapi.WrittenValue {
 	seen := map[string]bool{}
 	for _, write := range unit.Status.Writes {
 		uncertain := write.Outcome == v1alpha1.WriteUncertain
-		if !seen[write.Tag] && (write.Outcome == v1alpha1.WriteDone || uncertain) {
+		finished := write.Outcome == v1alpha1.WriteDone || uncertain
+		if finished && !seen[write.Tag] {
 			value := runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value}
 			written = append(written, runtimeapi.WrittenValue{TagWrite: value, Uncertain: uncertain})
 		}

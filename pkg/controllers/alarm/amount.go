@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// addAmount adds the alarms of a batch that may be too large. They last until RESET.
+// addAmount adds the alarms of a batch that may be too large, according to the counter of spec.completeWhen. They last until RESET.
 func (s *survey) addAmount(unit *v1alpha1.Unit) {
 	run := unit.Status.Run
 	hasCount := run != nil && run.Count != nil

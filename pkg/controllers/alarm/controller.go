@@ -2,6 +2,10 @@
 //
 //	objects, reports of runtimes ─▶ rules ─▶ survey ─▶ tracks ─▶ problems within the budget ─▶ decide ─▶ Alarms
 //
+// A source is what an Alarm is about: an object, perhaps a tag, and a reason. A subject is an object with all its sources. Rules turn each
+// subject into findings, and a survey has the findings of a namespace at one time. A track follows one finding through the surveys.
+// A problem is a track together with the consequences that it suppresses. The budget limits the number of Alarms in a namespace.
+//
 // One reconcile handles a whole namespace, because a cause and its consequences belong to different objects. The worker is slow on
 // purpose: a flood of alarms must not delay a hold.
 //
@@ -97,7 +101,7 @@ type Controller struct {
 	limiter   flowcontrol.RateLimiter
 	events    *hostpods.Events
 	startedAt time.Time
-	// yieldingSince belongs to the worker.
+	// yieldingSince is when the worker began to wait for urgent Units, or zero. Only the worker uses it.
 	yieldingSince time.Time
 	// problems has the last results of Options.Problems, by namespace.
 	problems atomic.Pointer[map[string][]isa18.Problem]
@@ -118,8 +122,10 @@ type namespace struct {
 	seen map[v1alpha1.AlarmSpec]finding
 
 	// Only the worker uses the other fields.
-	tracks     tracks
-	written    write
+	tracks tracks
+	// written is the last write of an Alarm.
+	written write
+	// restsUntil is the earliest time of the next survey. See restFactor.
 	restsUntil time.Time
 }
 
@@ -142,11 +148,11 @@ func (c *Controller) Run(ctx context.Context) error {
 	sources := []work.Source{
 		work.OnChange(c.Alarms, func(before, after *v1alpha1.Alarm) { c.enqueue(cmp.Or(after, before).Namespace) }),
 		work.OnChange(c.Units, func(before, after *v1alpha1.Unit) { c.watchRuntime(work.Key(cmp.Or(after, before))) }),
-		source(c, c.Units, isa18.KindUnit, (*survey).addUnit),
-		source(c, c.Modules, isa18.KindIOModule, (*survey).addModule),
-		source(c, c.Controllers, isa18.KindController, (*survey).addController),
-		source(c, c.Machines, isa18.KindTalosMachine, (*survey).addMachine),
-		source(c, c.Clusters, isa18.KindTalosCluster, (*survey).addCluster),
+		watchKind(c, c.Units, isa18.KindUnit, (*survey).addUnit),
+		watchKind(c, c.Modules, isa18.KindIOModule, (*survey).addModule),
+		watchKind(c, c.Controllers, isa18.KindController, (*survey).addController),
+		watchKind(c, c.Machines, isa18.KindTalosMachine, (*survey).addMachine),
+		watchKind(c, c.Clusters, isa18.KindTalosCluster, (*survey).addCluster),
 	}
 	objectOf := func(key types.NamespacedName) failure.Object {
 		return failure.Object{Kind: "Alarm", Namespace: key.Namespace}
@@ -155,8 +161,8 @@ func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, c.queue, sources, workers, func(ctx context.Context) { work.Every(ctx, c.Clock, problemPeriod, c.pollProblems) })
 }
 
-// source watches the objects of a kind, unless they were and are without a result.
-func source[T interface {
+// watchKind applies the rules in add to each changed object of a kind. An object with a result becomes a watched subject.
+func watchKind[T interface {
 	comparable
 	metav1.Object
 }](c *Controller, objects caches.Cache[T], kind string, add func(*survey, T)) work.Source {
@@ -172,7 +178,9 @@ func source[T interface {
 		subject := sourceOf(kind, object.GetName(), "")
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if n := c.namespaces[s.namespace]; s.results == 0 && (n == nil || n.watched[subject] == nil) {
+		known := c.namespaces[s.namespace]
+		watched := known != nil && known.watched[subject] != nil
+		if s.results == 0 && !watched {
 			return
 		}
 		n := c.watchLocked(s.namespace, subject, apply)
@@ -238,7 +246,8 @@ func (c *Controller) namespaceLocked(name string) *namespace {
 func (c *Controller) forgetIfQuiet(n *namespace) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(n.watched) == 0 && len(n.tracks) == 0 && !c.awaitsCache(n) {
+	quiet := len(n.watched) == 0 && len(n.tracks) == 0
+	if quiet && !c.awaitsCache(n) {
 		delete(c.namespaces, n.name)
 	}
 }

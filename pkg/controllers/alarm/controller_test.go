@@ -81,7 +81,7 @@ func TestProblemsAreAlarmsAcrossRestart(t *testing.T) {
 		p.stop()
 		p.problems.Store(nil)
 		p.start()
-		p.wait(settle)
+		p.wait(settleTime)
 		p.problems.Store(&problems)
 		p.wait(time.Hour)
 		p.problems.Store(nil)

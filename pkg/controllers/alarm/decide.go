@@ -15,6 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
+// This file compares the problems of a namespace with its stored Alarms, and returns the writes that make them agree. Each source has one
+// Alarm. An occurrence is one period in which its problem lasts, and each occurrence needs its own acknowledgement.
+
 const (
 	// maxInstruction and maxDetails are lengths in characters.
 	maxInstruction, maxDetails = 512, 1024
@@ -22,6 +25,8 @@ const (
 	maxConsequences = 20
 	// maxNamedUnits is the number of held Units that an instruction names.
 	maxNamedUnits = 5
+	// maxJoinedTexts is the number of causes or alarms that one message lists.
+	maxJoinedTexts = 8
 	// If a namespace has more than maxAlarms, the ended Alarms of deleted Units need no acknowledgement.
 	maxAlarms = 2 * budgetHigh
 )
@@ -60,7 +65,8 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 			p.markHandled()
 			switch status := p.refresh(); {
 			case p.ended(), reflect.DeepEqual(status, p.stored.Status):
-			case starting > 0 && status.State == p.stored.Status.State && isMilder(&status, &p.stored.Status):
+			// The loop below ends the Alarm, or nothing has changed.
+			case starting > 0 && isOnlyMilder(&status, &p.stored.Status):
 				// A new leader finds consequences and Units again. That must not ask for a new acknowledgement.
 				s.recheckIn(starting)
 			default:
@@ -75,7 +81,8 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 	}
 	for _, source := range slices.SortedFunc(maps.Keys(others), compareSources) {
 		alarm := stored[source]
-		orphaned := source.Kind == isa18.KindUnit && !alarm.Active() && s.Units.Get(s.namespace, source.Name) == nil
+		ofDeletedUnit := source.Kind == isa18.KindUnit && s.Units.Get(s.namespace, source.Name) == nil
+		orphaned := ofDeletedUnit && !alarm.Active()
 		if status, changed := retire(alarm, all[source], s.now); changed {
 			add(change{source: source, stored: alarm, status: status})
 		} else if orphaned && len(stored) > maxAlarms {
@@ -87,7 +94,11 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 	return changes
 }
 
-func isMilder(a, b *v1alpha1.AlarmStatus) bool {
+// isOnlyMilder reports whether a has the state of b, but fewer consequences or a lower priority.
+func isOnlyMilder(a, b *v1alpha1.AlarmStatus) bool {
+	if a.State != b.State {
+		return false
+	}
 	return a.ConsequenceCount < b.ConsequenceCount || a.Priority.Rank() > b.Priority.Rank()
 }
 
@@ -96,7 +107,8 @@ func (p *problem) markHandled() {
 	p.handled = true
 	for _, t := range p.consequences {
 		t.handled = true
-		// The alarm appears at once when the budget has room again. So does the alarm for a lost value that its cause never listed.
+		// suppressedBy delays the own Alarm of a consequence after its cause has ended. Two get no delay: an alarm that has only waited
+		// for room in the budget, and a lost value that its cause has never listed.
 		unseenLoss := t.source.Reason == v1alpha1.ReasonValueLost && !t.ripe
 		if p.source.Reason != v1alpha1.ReasonTooManyAlarms && !unseenLoss {
 			t.suppressedBy = p.source
@@ -104,12 +116,13 @@ func (p *problem) markHandled() {
 	}
 }
 
-// needsBeginning reports whether no Alarm has the occurrence.
+// needsBeginning reports whether the stored Alarm does not show this occurrence yet.
 func (t *track) needsBeginning() bool {
 	if t.stored == nil || t.follows(t.stored.Status.OccurrenceID, timeOf(t.stored.Status.RaisedAt)) {
 		return true
 	}
-	return !t.listed() && (!t.ended() || t.id == "")
+	storedAsEnded := t.ended() && t.id != ""
+	return !t.listed() && !storedAsEnded
 }
 
 // begin returns the status of a new occurrence, which may have ended.
@@ -131,6 +144,7 @@ func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
 		}
 	}
 	status := p.describe(isa18.Begin(previous, id, at))
+	// The runtime numbers its occurrences. Count those that began and ended between two surveys.
 	unseen := runtimeapi.Alarm{Occurrence: p.id}.CountSince(previous.OccurrenceID) - 1
 	status.Count = min(status.Count+unseen, math.MaxInt32/2)
 	if p.ended() {
@@ -147,7 +161,8 @@ func (p *problem) refresh() v1alpha1.AlarmStatus {
 		status.Summary = previous.Summary
 	}
 	otherDanger := p.source.Reason == v1alpha1.ReasonNotSafe && status.Summary != previous.Summary
-	if otherDanger || status.Priority.Rank() < previous.Priority.Rank() || p.hidesNewProblem(status.ConsequenceCount) {
+	worse := otherDanger || status.Priority.Rank() < previous.Priority.Rank()
+	if worse || p.hidesNewProblem(status.ConsequenceCount) {
 		return isa18.Escalate(status)
 	}
 	return status
@@ -161,11 +176,12 @@ func (p *problem) hidesNewProblem(count int32) bool {
 	}
 	return slices.ContainsFunc(p.consequences, func(t *track) bool {
 		isStored := func(c v1alpha1.AlarmConsequence) bool { return c.Source == t.source }
-		return t.ripe && !t.onlyConsequence && !slices.ContainsFunc(stored.Consequences, isStored)
+		mayBeIndependent := t.ripe && !t.onlyConsequence
+		return mayBeIndependent && !slices.ContainsFunc(stored.Consequences, isStored)
 	})
 }
 
-// describe sets the texts of a status. They may come from a pod that a tenant has replaced.
+// describe sets the texts of a status. It limits them, because they may come from a pod that a tenant has replaced.
 func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 	status.Priority = p.urgency
 	status.Summary = notice.Printable(p.summary, v1alpha1.MaxSummary)

@@ -16,7 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// A device has one source for what its probe and all runtimes report. So the order of their reports does not matter.
+// These rules find the alarms of devices. An alarm is identified by its source: an object and a reason.
+
+// deviceOf returns the one source for all that the probe and the runtimes report about a device. So their order does not matter.
 
 func deviceOf(module string) v1alpha1.AlarmSpec {
 	return sourceOf(isa18.KindIOModule, module, isa18.ReasonNotOnline)
@@ -61,10 +63,10 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 	case status.State == v1alpha1.ModuleFault:
 		f.group = lineOf(module, status.Reason)
 	case status.Reason == string(driver.ReasonConfigurationError):
-		f.wait = settle
+		f.wait = settleTime
 	default:
 		if status.State != v1alpha1.ModuleOffline {
-			f.wait = settle
+			f.wait = settleTime
 			f.mayBeStarting = true
 		}
 		f.causes = []v1alpha1.AlarmSpec{probeOf(module)}
@@ -73,7 +75,8 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 	s.raise(deviceOf(module.Name), f)
 }
 
-// mayStillPass reports whether the probe of an IOModule still has time to start. No hold shows a probe that never starts.
+// mayStillPass reports whether the probe of an IOModule still has time to start. After that time it needs an alarm: a probe that never
+// starts may hold no Unit, and so would go unnoticed.
 func (s *survey) mayStillPass(module *v1alpha1.IOModule) bool {
 	since := module.Status.LastTransitionTime
 	if since == nil {
@@ -104,11 +107,15 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 	if module == nil || string(module.UID) != c.UID {
 		return
 	}
-	lost := c.Known && !c.Connected && !c.Answers
-	if !c.Known && !blind && !s.outOfService(module) {
+	reached := c.Connected || c.Answers
+	lost := c.Known && !reached
+	undecided := !c.Known && !blind
+	if undecided && !s.outOfService(module) {
 		s.keep(deviceOf(c.Name))
 	}
-	if failed := lost || blind || c.Problem.Holds(); !failed || s.outOfService(module) {
+	lacksValues := lost || blind
+	failed := lacksValues || c.Problem.Holds()
+	if !failed || s.outOfService(module) {
 		return
 	}
 	explanation := explain.Connection(module, c.Reason)
@@ -132,7 +139,7 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 		f.causes = append(f.causes, probeOf(module))
 		if module.Status.State == v1alpha1.ModuleUnknown {
 			// The device may be well.
-			f.wait = settle
+			f.wait = settleTime
 			f.mayBeStarting = true
 		}
 	}
@@ -154,7 +161,7 @@ func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Ex
 		f.details = strings.TrimSuffix(description, ".") + ". " + details
 	}
 	// The Units of an IOModule and their states change without an event of the IOModule.
-	s.recheckIn(settle)
+	s.recheckIn(settleTime)
 	units := s.Index.UnitsOf(types.NamespacedName{Namespace: s.namespace, Name: module.Name})
 	requiredInRun := func(key types.NamespacedName) bool {
 		unit := s.Units.ByKey(key)

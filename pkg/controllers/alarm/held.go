@@ -16,6 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// These rules find the alarm Held of a Unit. A trip is a tripped interlock. It is blind if its tag has no good value.
+
 // withHold is the time after the beginning of a hold in which a further trip is no new occurrence.
 const withHold = 2 * time.Second
 
@@ -25,6 +27,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	hold := ptr.Deref(unit.Status.Hold, v1alpha1.UnitHold{})
 	automatic := slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return c.Cause != v1alpha1.HoldCauseOperator })
 	held := unit.Status.State == v1alpha1.UnitHolding || unit.Status.State == v1alpha1.UnitHeld
+	beganAutomatically := automatic && hold.Cause() != v1alpha1.HoldCauseOperator
 	trips := s.tripsOf(unit)
 	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), details: describeCauses(hold.Causes)}
 	later := laterTrip(&hold, trips)
@@ -36,7 +39,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		}
 	}
 	switch {
-	case held && automatic && hold.Cause() != v1alpha1.HoldCauseOperator:
+	case held && beganAutomatically:
 		f.since = cmp.Or(f.since, timeOf(hold.StartedAt))
 		f.summary = summarizeHold(unit, trips, later.Name)
 		// After a repair, the status no longer shows that an interlock was blind.
@@ -121,7 +124,8 @@ func (s *survey) tripsOf(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
 
 // concernsRun reports whether an interlock has held the Unit, or its manual run tolerates it.
 func concernsRun(unit *v1alpha1.Unit, interlock string) bool {
-	if run := unit.Status.Run; run != nil && run.Manual != nil && slices.Contains(run.Manual.Tolerated, interlock) {
+	manual := ptr.Deref(unit.Status.Run, v1alpha1.UnitRun{}).Manual
+	if manual != nil && slices.Contains(manual.Tolerated, interlock) {
 		return true
 	}
 	return unit.Status.Hold != nil && slices.ContainsFunc(unit.Status.Hold.Causes, func(cause v1alpha1.UnitHoldCause) bool {
@@ -129,15 +133,18 @@ func concernsRun(unit *v1alpha1.Unit, interlock string) bool {
 	})
 }
 
-// awaitsInterlocks reports whether the status may lack a trip that concerns the run, because a new runtime has just decided it or has not.
+// awaitsInterlocks reports whether the status may lack a trip that concerns the run. A new runtime may not have evaluated the interlock
+// yet, or its report may not be stored yet.
 func (s *survey) awaitsInterlocks(unit *v1alpha1.Unit) bool {
 	return slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
 		mayBeTripped := func(c runtimelink.Contact) bool {
-			tripped := indexOfTrip(c.Reported.Interlocks, i.Name) >= 0
-			return c.InContact && (tripped || slices.Contains(c.Reported.UndecidedInterlocks, i.Name))
+			if !c.InContact {
+				return false
+			}
+			return indexOfTrip(c.Reported.Interlocks, i.Name) >= 0 || slices.Contains(c.Reported.UndecidedInterlocks, i.Name)
 		}
-		inEffect := unit.BypassAt(i.Name, s.now) == nil
-		return inEffect && concernsRun(unit, i.Name) && slices.ContainsFunc(s.Contacts(work.Key(unit)), mayBeTripped)
+		relevant := unit.BypassAt(i.Name, s.now) == nil && concernsRun(unit, i.Name)
+		return relevant && slices.ContainsFunc(s.Contacts(work.Key(unit)), mayBeTripped)
 	})
 }
 
@@ -150,8 +157,10 @@ func laterTrip(hold *v1alpha1.UnitHold, trips []v1alpha1.TrippedInterlock) v1alp
 	var last v1alpha1.TrippedInterlock
 	after := timeOf(hold.StartedAt).Add(withHold)
 	for _, trip := range trips {
-		if at := timeOf(trip.TrippedAt); at.After(after) && trip.BlindTag == "" && !trip.Simultaneous {
-			last, after = trip, at
+		byOwnCondition := trip.BlindTag == "" && !trip.Simultaneous
+		if at := timeOf(trip.TrippedAt); byOwnCondition && at.After(after) {
+			last = trip
+			after = at
 		}
 	}
 	return last
@@ -165,7 +174,7 @@ func describeCauses(causes []v1alpha1.UnitHoldCause) string {
 		}
 		texts = append(texts, cause.Message)
 	}
-	return shortlist.JoinWith(texts, 8, "; ")
+	return shortlist.JoinWith(texts, maxJoinedTexts, "; ")
 }
 
 // summarizeTrip describes a trip while the Unit has no automatic hold.

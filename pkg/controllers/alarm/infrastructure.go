@@ -14,6 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/machinename"
 )
 
+// These rules find the alarms of nodes, machines, clusters and the server. summarize puts the name of the object in place of NAME.
+
 func (s *survey) addController(controller *v1alpha1.Controller) {
 	if controller.Status.Phase != v1alpha1.ControllerNotReady {
 		return
@@ -21,7 +23,7 @@ func (s *survey) addController(controller *v1alpha1.Controller) {
 	f := finding{
 		priority: v1alpha1.AlarmMedium, summary: summarize(controller.Name, "The node of NAME is not ready"),
 		instruction: strings.TrimSpace("Check power and network of the node "+controller.Status.NodeName) + ".",
-		wait:        settle, mayBeStarting: true,
+		wait:        settleTime, mayBeStarting: true,
 	}
 	if ready := meta.FindStatusCondition(controller.Status.Conditions, v1alpha1.ConditionReady); ready != nil {
 		f.details = ready.Message
@@ -50,10 +52,11 @@ func (s *survey) addMachine(machine *talos.TalosMachine) {
 	}
 	ready := meta.FindStatusCondition(status.Conditions, talos.ConditionReady)
 	plannedOutage := status.Operation.In(talos.StepRebooting, talos.StepRemoving, talos.StepErasing)
-	if ready != nil && hasLostContact(status.Phase, ready.Reason) && !plannedOutage {
+	lostContact := ready != nil && hasLostContact(status.Phase, ready.Reason)
+	if lostContact && !plannedOutage {
 		raise(isa18.ReasonUnreachable, "The machine NAME does not answer", finding{
 			instruction: "Check power and network of the machine, and look at its own screen.", details: ready.Message,
-			since: ready.LastTransitionTime.Time, wait: settle, mayBeStarting: true,
+			since: ready.LastTransitionTime.Time, wait: settleTime, mayBeStarting: true,
 		})
 	}
 	if operation := status.Operation; operation.In(talos.StepFailed) {
@@ -112,7 +115,8 @@ func (s *survey) addCluster(cluster *talos.TalosCluster) {
 		addUpgrade("Kubernetes", upgrades.Kubernetes)
 	}
 	backup := meta.FindStatusCondition(cluster.Status.Conditions, talos.ConditionBackedUp)
-	if backup != nil && backup.Status == metav1.ConditionFalse && backup.Reason != talos.ReasonFirstBackup {
+	notBackedUp := backup != nil && backup.Status == metav1.ConditionFalse
+	if notBackedUp && backup.Reason != talos.ReasonFirstBackup {
 		s.raise(sourceOf(isa18.KindTalosCluster, cluster.Name, isa18.ReasonBackupFailed), finding{
 			priority: v1alpha1.AlarmLow, summary: summarize(cluster.Name, "The backup of the cluster NAME has failed"),
 			instruction: "Check the target of the backups, and etcd.", details: backup.Message, since: backup.LastTransitionTime.Time,

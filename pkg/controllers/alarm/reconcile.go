@@ -33,17 +33,18 @@ const (
 	restFactor = 4
 )
 
-// write is a write of an Alarm that had a resourceVersion, or that did not exist.
+// write records a write of an Alarm. previousVersion is the resourceVersion before it, or "" for a new Alarm.
 type write struct {
 	name, previousVersion string
 	at                    time.Time
 }
 
-// reconcile makes the next writes for a namespace.
+// reconcile finds the problems of a namespace, compares them with its Alarms, and makes one batch of writes.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	n := c.namespace(key.Namespace)
 	now := c.Clock.Now()
-	if c.yields() || now.Before(n.restsUntil) || c.awaitsCache(n) {
+	othersFirst := c.yields() || now.Before(n.restsUntil)
+	if othersFirst || c.awaitsCache(n) {
 		return work.After(pause), nil
 	}
 	s := c.survey(ctx, n, now)
@@ -55,6 +56,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		}
 	}
 	n.tracks.update(s, stored, c.startedAt)
+	// The alarm TooManyAlarms stands for all problems beyond the budget.
 	source, f := tooMany(n.name)
 	overflow := &track{finding: f, source: source, stored: stored[source], foundAt: now}
 	problems := withinBudget(problemsOf(n.tracks), overflow, len(stored))
@@ -97,7 +99,7 @@ func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *s
 		})
 		if err != nil {
 			s.keep(subject)
-			s.recheckIn(settle)
+			s.recheckIn(settleTime)
 		}
 		c.mu.Lock()
 		if s.results == before && n.watched[subject] == watched[subject] {
@@ -186,7 +188,10 @@ func (c *Controller) write(ctx context.Context, namespace, name string, next cha
 func (c *Controller) dismiss(n *namespace, units []string) {
 	dismissed := map[string][]string{}
 	for _, t := range n.tracks {
-		if t.id != "" && (t.handled || t.onlyConsequence) && !t.listed() {
+		if t.id == "" || t.listed() {
+			continue
+		}
+		if t.handled || t.onlyConsequence {
 			dismissed[t.source.Name] = append(dismissed[t.source.Name], t.id)
 		}
 	}
@@ -200,7 +205,11 @@ func (c *Controller) dismiss(n *namespace, units []string) {
 func (c *Controller) announce(n *namespace, changes []change) {
 	began := map[string][]string{}
 	for _, next := range changes {
-		if t := next.begins; t != nil && t.source.Tag != "" && !t.announced && !t.shelved() {
+		t := next.begins
+		if t == nil || t.source.Tag == "" {
+			continue
+		}
+		if !t.announced && !t.shelved() {
 			t.announced = true
 			began[t.source.Name] = append(began[t.source.Name], fmt.Sprintf("%s (%s)", next.status.Summary, t.source.Tag))
 		}
@@ -208,7 +217,7 @@ func (c *Controller) announce(n *namespace, changes []change) {
 	for name, texts := range began {
 		if unit := c.Units.Get(n.name, name); unit != nil {
 			c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), isa18.KindUnit, unit), v1alpha1.ReasonAlarmBegan,
-				notice.Bounded(shortlist.JoinWith(texts, 8, "; ")))
+				notice.Bounded(shortlist.JoinWith(texts, maxJoinedTexts, "; ")))
 		}
 	}
 }
@@ -217,7 +226,8 @@ func (c *Controller) announce(n *namespace, changes []change) {
 func (c *Controller) storeCounts(ctx context.Context, namespace string, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, s *survey) error {
 	counts := map[string]int32{}
 	for source, alarm := range stored {
-		if source.Tag != "" && alarm.Active() && alarm.Status.Shelf == nil {
+		shown := alarm.Active() && alarm.Status.Shelf == nil
+		if shown && source.Tag != "" {
 			counts[source.Name]++
 		}
 	}

@@ -202,7 +202,7 @@ func infrastructureCases() []ruleCase {
 	}
 	machine := func(phase talos.MachinePhase, ready string, step talos.OperationStep) func(string) *survey {
 		m := &talos.TalosMachine{Spec: talos.TalosMachineSpec{Approved: new(true)}}
-		m.Status = talos.TalosMachineStatus{Phase: phase, Conditions: conditions("Ready", "False", ready, settle)}
+		m.Status = talos.TalosMachineStatus{Phase: phase, Conditions: conditions("Ready", "False", ready, settleTime)}
 		if step != "" {
 			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationReboot, Step: step}
 		}
@@ -237,8 +237,8 @@ func infrastructureCases() []ruleCase {
 		{"other machine at the address", machine(talos.MachineRunning, talos.ReasonIdentityMismatch, ""), "x.unreachable Medium†"},
 		{"wrong answer during the installation", machine(talos.MachineInstalling, talos.ReasonNodeError, ""), ""},
 		{"wiped machine", apply((*survey).addMachine, &talos.TalosMachine{Status: talos.TalosMachineStatus{
-			Phase: talos.MachineFailed, Conditions: append(conditions("Ready", "False", talos.ReasonBackInMaintenance, settle),
-				conditions(talos.ConditionBackInMaintenance, "True", talos.ReasonBackInMaintenance, settle)...),
+			Phase: talos.MachineFailed, Conditions: append(conditions("Ready", "False", talos.ReasonBackInMaintenance, settleTime),
+				conditions(talos.ConditionBackInMaintenance, "True", talos.ReasonBackInMaintenance, settleTime)...),
 		}}), "x.unreachable Medium†"},
 		{"reboot", machine(talos.MachineRunning, talos.ReasonUnreachable, talos.StepRebooting), ""},
 		{"failed reboot", machine(talos.MachineRunning, "Other", talos.StepFailed), "x.operation-failed Medium"},
@@ -327,7 +327,7 @@ func TestAlarmsHaveTheAdviceWithoutItsFallback(t *testing.T) {
 // Req: S-22
 func TestMissingRuntimeIsAnAlarmAtRest(t *testing.T) {
 	for _, state := range []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete} {
-		for pod, wait := range map[types.UID]time.Duration{"silent": settle, "": startTime} {
+		for pod, wait := range map[types.UID]time.Duration{"silent": settleTime, "": startTime} {
 			inPlant(t, func(t *testing.T, p *plant) {
 				p.addUnit(site, "mixing")
 				p.wait(startTime)
@@ -346,7 +346,7 @@ func TestMissingRuntimeIsAnAlarmAtRest(t *testing.T) {
 func TestMonitoredDeviceHasAnAlarm(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.addUnit(site, "mixing", "meter")
-		p.wait(settle)
+		p.wait(settleTime)
 		require.Equal(t, []string{"meter.not-online"}, p.names(), "its IOModule is missing")
 		p.addModule("meter", "10.0.0.1", "")
 		p.setModule("meter", v1alpha1.ModuleFault, "Timeout")

@@ -11,10 +11,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
+// One fault often raises many alarms. This file arranges the tracks of a namespace as trees of causes and consequences. Only the root of
+// each tree gets an Alarm, which lists the consequences that it suppresses.
+
 const (
-	// The findings of a group are one problem if they begin within together.
-	together = 30 * time.Second
-	// maxFirsts bounds the search for the first of a group.
+	// The findings of a group are one problem if they begin within groupWindow. The first of them is the cause of the others.
+	groupWindow = 30 * time.Second
+	// maxFirsts is the number of such first findings that a group can have. It bounds the search.
 	maxFirsts = 100
 	// A namespace gets a new Alarm only while it has fewer Alarms than the budget for its priority.
 	budgetHigh, budgetMedium, budgetLow = 1000, 800, 500
@@ -41,8 +44,7 @@ func problemsOf(all tracks) []*problem {
 	causes := causesOf(sorted, all)
 	raised := map[*track]bool{}
 	for _, t := range sorted {
-		needsAlarm := t.listed() || all.standsAlone(t)
-		raised[t] = t.due && needsAlarm
+		raised[t] = t.due && all.needsAlarm(t)
 	}
 	for _, t := range sorted {
 		if t.immediate && !t.ended() {
@@ -78,8 +80,9 @@ func rootOf(t *track, causes map[*track]*track) *track {
 	return t
 }
 
-// visibleCause returns the cause whose Alarm shows an immediate track now, or nil. If the track is new, that cause stops waiting: it has
-// done harm. Later, a cause that waits may be about to end with a repair.
+// visibleCause returns the cause for a track that must be shown without a delay, or nil if the track needs its own Alarm. It prefers a
+// cause that already has an Alarm. A cause that still waits counts only for a new track, and the caller then raises it: it has done harm.
+// For an older track, such a cause may be about to end with a repair.
 func (all tracks) visibleCause(t *track, causes map[*track]*track, raised map[*track]bool) *track {
 	for _, source := range t.causes {
 		if cause := all[source]; cause.suppresses(t) && raised[rootOf(cause, causes)] {
@@ -91,6 +94,9 @@ func (all tracks) visibleCause(t *track, causes map[*track]*track, raised map[*t
 	}
 	return causes[t]
 }
+
+// needsAlarm reports whether a track has an Alarm, or needs one unless a cause suppresses it.
+func (all tracks) needsAlarm(t *track) bool { return t.listed() || all.standsAlone(t) }
 
 // standsAlone reports whether a track without a cause needs an Alarm.
 func (all tracks) standsAlone(t *track) bool {
@@ -113,13 +119,13 @@ func causesOf(sorted []*track, all tracks) map[*track]*track {
 	for _, t := range byAge {
 		explains := func(source v1alpha1.AlarmSpec) bool { return all[source].suppresses(t) }
 		beganWith := func(first *track) bool {
-			return first.suppresses(t) && first.beganAt().Sub(t.beganAt()).Abs() <= together
+			return first.suppresses(t) && first.beganAt().Sub(t.beganAt()).Abs() <= groupWindow
 		}
 		if i := slices.IndexFunc(t.causes, explains); i >= 0 {
 			causes[t] = all[t.causes[i]]
 			continue
 		}
-		if t.group == "" || !(t.listed() || all.standsAlone(t)) {
+		if t.group == "" || !all.needsAlarm(t) {
 			continue
 		}
 		if i := slices.IndexFunc(firsts[t.group], beganWith); i >= 0 {
@@ -140,15 +146,18 @@ func (t *track) suppresses(consequence *track) bool {
 		// A hold outlasts its cause, so it would sound a second time.
 		return false
 	case consequence.listed():
-		return t.ripe && !t.ended() && !consequence.ended()
+		bothActive := !t.ended() && !consequence.ended()
+		return bothActive && t.ripe
 	case consequence.ended():
-		return !consequence.handled && (!t.ended() || !t.handled)
+		causeCanShowIt := !t.ended() || !t.handled
+		return causeCanShowIt && !consequence.handled
 	default:
 		return !t.ended()
 	}
 }
 
-// withinBudget returns the problems that may have an Alarm. One more problem suppresses the others. stored is the number of Alarms.
+// withinBudget returns the problems that may have an Alarm. If there are more, it adds overflow as a problem that suppresses them.
+// stored is the number of Alarms.
 func withinBudget(problems []*problem, overflow *track, stored int) []*problem {
 	excess := &problem{track: overflow, urgency: overflow.priority}
 	var kept []*problem
@@ -178,7 +187,8 @@ func withinBudget(problems []*problem, overflow *track, stored int) []*problem {
 
 // exempt reports whether a source gets an Alarm whatever the budget. A Unit has one such source, and a namespace a few.
 func exempt(source v1alpha1.AlarmSpec) bool {
-	return source.Reason == v1alpha1.ReasonNotSafe || source.Kind == isa18.KindNamespace || source.Kind == isa18.KindServer
+	general := source.Kind == isa18.KindNamespace || source.Kind == isa18.KindServer
+	return general || source.Reason == v1alpha1.ReasonNotSafe
 }
 
 func budgetOf(priority v1alpha1.AlarmPriority) int {
@@ -195,7 +205,7 @@ func budgetOf(priority v1alpha1.AlarmPriority) int {
 // tooMany returns the alarm of a namespace that cannot show all its alarms.
 func tooMany(namespace string) (v1alpha1.AlarmSpec, finding) {
 	return sourceOf(isa18.KindNamespace, namespace, v1alpha1.ReasonTooManyAlarms), finding{
-		priority: v1alpha1.AlarmMedium, summary: "There are too many alarms to list them all", wait: settle,
+		priority: v1alpha1.AlarmMedium, summary: "There are too many alarms to list them all", wait: settleTime,
 		instruction: "Watch the equipment. Acknowledge the alarms that have ended, and remove the causes of the others.",
 		details:     "The missing alarms appear when there is room, the most urgent first. NOT SAFE always appears.",
 	}

@@ -31,7 +31,7 @@ func withFailedDevice(t *testing.T, test func(t *testing.T, p *plant, high, bad 
 		bad := p.bad("t1", "plc")
 		p.report(site, high, bad)
 		p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Reason: "Timeout"})
-		p.wait(settle)
+		p.wait(settleTime)
 		require.Equal(t, []string{level, device}, p.names())
 		test(t, p, high, bad)
 	})
@@ -53,7 +53,7 @@ func TestCauseShowsItsConsequencesAndTheirPriority(t *testing.T) {
 		assert.Equal(t, 1, p.listed(), "the consequence is dismissed")
 		p.act(device, acknowledge)
 		p.changeUnit(func(s *v1alpha1.UnitStatus) { s.State = v1alpha1.UnitResetting })
-		p.wait(settle)
+		p.wait(settleTime)
 		assert.Equal(t, v1alpha1.AlarmLow, p.alarm(device).Status.Priority)
 		assert.Equal(t, "Acknowledged", shownAs(p.alarm(device)))
 
@@ -92,7 +92,7 @@ func TestRestartsKeepTheAcknowledgementOfCause(t *testing.T) {
 				p.stop()
 				p.start()
 			}
-			p.wait(2 * settle)
+			p.wait(2 * settleTime)
 			p.changeRuntime(site, "mixing", func(c *runtimelink.Contact) { c.InContact = true })
 			p.wait(time.Hour)
 			assert.Equal(t, "Acknowledged", shownAs(p.alarm(device)))
@@ -107,7 +107,7 @@ func TestConsequenceThatOutlastsItsCauseAppears(t *testing.T) {
 		bad.Cause = runtimeapi.AlarmCause{}
 		p.connect("mixing", runtimeapi.ModuleConnection{Name: "plc", Connected: true})
 		p.report(site, high, bad)
-		p.wait(settle - time.Second)
+		p.wait(settleTime - time.Second)
 		assert.Nil(t, p.alarm(sensor))
 		p.wait(2 * time.Second)
 		assert.Equal(t, "Unacknowledged", shownAs(p.alarm(sensor)))
@@ -141,7 +141,7 @@ func TestOnlyFailuresThatBeginTogetherAreGrouped(t *testing.T) {
 			p.addModule(name, "gateway", "")
 		}
 		p.setModule("b", v1alpha1.ModuleFault, "Timeout")
-		p.wait(settle)
+		p.wait(settleTime)
 		p.setModule("a", v1alpha1.ModuleFault, "Timeout")
 		p.setModule("c", v1alpha1.ModuleFault, "UnitNotResponding")
 		p.wait(time.Hour)
@@ -292,10 +292,10 @@ func TestAcknowledgedAlarmHidesNoNewProblem(t *testing.T) {
 			inPlant(t, func(t *testing.T, p *plant) {
 				p.addUnit(site, "mixing")
 				tc.first(p)
-				p.wait(settle + time.Second)
+				p.wait(settleTime + time.Second)
 				p.act(tc.alarm, acknowledge)
 				tc.next(p)
-				p.wait(settle)
+				p.wait(settleTime)
 				assert.Equal(t, []string{tc.alarm}, p.names())
 				assert.Equal(t, "Unacknowledged", shownAs(p.alarm(tc.alarm)))
 
@@ -361,7 +361,7 @@ func TestLostValueAtTheEndOfAHoldIsNotHidden(t *testing.T) {
 		p.addUnit(site, "mixing")
 		before := p.unit().Status.DeepCopy()
 		p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "plc"))
-		p.wait(2 * settle)
+		p.wait(2 * settleTime)
 		lost := p.bad("t1", "")
 		lost.Reason = v1alpha1.ReasonValueLost
 		p.report(site, lost)

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// settle is how long a problem that often passes must last before it is an alarm. A restart of a program takes less time.
-	settle = 10 * time.Second
+	// settleTime is how long a problem that often passes must last before it is an alarm. A restart of a program takes less time.
+	settleTime = 10 * time.Second
 	// verdictTime is the time in which a probe or a runtime usually reports that a device has failed.
 	verdictTime = 5 * time.Second
 	// startTime is the time in which nodes and pods start.
@@ -25,7 +25,7 @@ const (
 	allTags = "*"
 )
 
-// finding is an occurrence of an alarm.
+// finding is a problem that a rule has found: one occurrence of an alarm. Its source, an AlarmSpec, names the object and the reason.
 type finding struct {
 	priority                      v1alpha1.AlarmPriority
 	summary, instruction, details string
@@ -97,7 +97,7 @@ func (s *survey) raise(source v1alpha1.AlarmSpec, f finding) {
 	s.findings[source] = f
 }
 
-// keep marks a source or a subject as unknown.
+// keep records that the rules cannot judge a source now, or any source of a subject. Their Alarms stay as they are.
 func (s *survey) keep(source v1alpha1.AlarmSpec) {
 	s.results++
 	s.unknown[source] = true

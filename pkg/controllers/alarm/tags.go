@@ -79,7 +79,8 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 	if !a.Active() {
 		f.until = cmp.Or(storable(a.Until), s.now)
 	}
-	valid := f.id != "" && notice.Printable(f.id, maxOccurrence) == f.id && notice.Printable(source.Tag, maxTagPath) == source.Tag
+	storableID := f.id != "" && notice.Printable(f.id, maxOccurrence) == f.id
+	valid := storableID && notice.Printable(source.Tag, maxTagPath) == source.Tag
 	switch a.Reason {
 	case v1alpha1.ReasonOutsideLimits:
 		source.Limit = a.Limit
@@ -102,6 +103,7 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 		f.causes = []v1alpha1.AlarmSpec{sourceOf(isa18.KindUnit, unit.Name, isa18.ReasonHeld)}
 		f.wait = verdictTime
 	case v1alpha1.ReasonAbnormalState:
+		// This alarm has no cause and no wait.
 	default:
 		valid = false
 	}
@@ -112,12 +114,16 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 
 // knowsAlarms reports whether a runtime is the active one, and knows the alarms of the previous one.
 func knowsAlarms(c *runtimelink.Contact, unit *v1alpha1.Unit) bool {
-	desired := c.Reported.Desired
-	active := c.UID == unit.Status.RuntimePodUID && desired != nil && desired.ActiveRuntime == string(c.UID)
-	return active && c.InContact && !c.Gone && c.Reported.AlarmsKnown && c.Reported.Runtime.UID == string(unit.UID)
+	if !c.InContact || c.Gone {
+		return false
+	}
+	chosen := c.UID == unit.Status.RuntimePodUID && c.Reported.Runtime.UID == string(unit.UID)
+	accepted := c.Reported.Desired != nil && c.Reported.Desired.ActiveRuntime == string(c.UID)
+	active := chosen && accepted
+	return active && c.Reported.AlarmsKnown
 }
 
-// outerLimit returns the source of the second limit on the side of a first one. valid is false if the source names no limit of the API.
+// outerLimit returns the source of HighHigh for High, and that of LowLow for Low. valid is false if the source names no limit of the API.
 func outerLimit(source v1alpha1.AlarmSpec) (outer []v1alpha1.AlarmSpec, valid bool) {
 	switch source.Limit {
 	case v1alpha1.LimitHigh:

@@ -9,19 +9,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// track follows the present occurrence of a source from one survey to the next.
+// track follows the present problem of an alarm's source from one survey to the next. A survey has no memory, so the track measures the
+// delays: how long the problem has lasted, and how long ago a cause has suppressed it.
 type track struct {
 	finding
 	source v1alpha1.AlarmSpec
 	// stored is the Alarm of the source, or nil.
 	stored *v1alpha1.Alarm
-	// foundAt is the time of the first survey with the occurrence. ripe is true once it has lasted for its wait.
+	// foundAt is the time of the first survey with the occurrence.
 	foundAt time.Time
-	ripe    bool
-	// suppressedBy is the source whose Alarm has suppressed it since the last survey. suppressedAt is when that was last so.
+	// ripe is true once the problem has lasted for finding.wait.
+	ripe bool
+	// suppressedBy is the source whose Alarm has suppressed the track since the last survey, or the zero value.
 	suppressedBy v1alpha1.AlarmSpec
+	// suppressedAt is the last time at which the track was suppressed.
 	suppressedAt time.Time
-	// due is true if it needs an Alarm unless it is suppressed.
+	// due is true if all delays have passed, so that the track needs an Alarm unless it is suppressed.
 	due bool
 	// handled is true once an Alarm has shown the occurrence, itself or as a consequence. announced is true after its Event.
 	handled, announced bool
@@ -51,9 +54,34 @@ func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alar
 	for source, f := range s.findings {
 		all.add(source, f, s.now)
 	}
+	all.resumeStored(stored, unknown, s.now)
+	for source, t := range all {
+		t.stored = stored[source]
+		_, found := s.findings[source]
+		neverShown := !t.handled && !t.onlyConsequence
+		switch {
+		case found:
+		// The problem continues.
+		case t.ripe && unknown(source):
+		// The rules cannot judge the source now.
+		case t.ripe && neverShown:
+			// The problem has ended before its Alarm was written. The operator must still see it.
+			t.until = cmp.Or(t.until, s.now)
+		default:
+			delete(all, source)
+		}
+	}
+	for _, t := range all {
+		all.recordSuppression(t, s.now)
+		t.setDue(s, startedAt)
+	}
+}
+
+// resumeStored begins a track for each active Alarm whose source the rules cannot judge yet, for example after a change of the leader.
+func (all tracks) resumeStored(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, unknown func(v1alpha1.AlarmSpec) bool, now time.Time) {
 	resume := func(source v1alpha1.AlarmSpec, f finding) {
 		if all[source] == nil && unknown(source) {
-			all.add(source, f, s.now)
+			all.add(source, f, now)
 		}
 	}
 	for source, alarm := range stored {
@@ -70,39 +98,36 @@ func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alar
 			}
 		}
 	}
-	for source, t := range all {
-		t.stored = stored[source]
-		switch _, found := s.findings[source]; {
-		case found, t.ripe && unknown(source):
-		case t.ripe && !t.handled && !t.onlyConsequence:
-			// It has ended before its turn.
-			t.until = cmp.Or(t.until, s.now)
-		default:
-			delete(all, source)
-		}
+}
+
+// recordSuppression sets suppressedAt if an Alarm has suppressed the track since the last survey.
+func (all tracks) recordSuppression(t *track, now time.Time) {
+	if t.suppressedBy.Kind == "" {
+		return
 	}
-	for _, t := range all {
-		if t.suppressedBy.Kind != "" {
-			t.suppressedAt = s.now
-			if cause := all[t.suppressedBy]; cause != nil && cause.shelved() {
-				t.suppressedAt = time.Time{}
-			}
-			t.suppressedBy = v1alpha1.AlarmSpec{}
-		}
-		t.setDue(s, startedAt)
+	t.suppressedAt = now
+	if cause := all[t.suppressedBy]; cause != nil && cause.shelved() {
+		// The operator no longer sees the cause, so the consequence appears without a delay.
+		t.suppressedAt = time.Time{}
 	}
+	t.suppressedBy = v1alpha1.AlarmSpec{}
 }
 
 // setDue applies the waits of a track. A consequence gets time to end with its cause, so that a repair raises no alarm.
 func (t *track) setDue(s *survey, startedAt time.Time) {
+	if t.ended() || t.listed() {
+		t.ripe = true
+		t.due = true
+		return
+	}
 	ripeAt := t.foundAt.Add(t.wait)
-	dueAt := t.suppressedAt.Add(settle)
+	dueAt := t.suppressedAt.Add(settleTime)
 	if t.mayBeStarting {
 		ripeAt = times.Later(ripeAt, startedAt.Add(startTime))
 		dueAt = t.suppressedAt.Add(startTime)
 	}
-	t.ripe = t.ended() || t.listed() || !s.now.Before(ripeAt)
-	t.due = t.ended() || t.listed() || (t.ripe && !s.now.Before(dueAt))
+	t.ripe = !s.now.Before(ripeAt)
+	t.due = t.ripe && !s.now.Before(dueAt)
 	switch {
 	case !t.ripe:
 		s.recheckIn(ripeAt.Sub(s.now))
@@ -116,7 +141,7 @@ func (s *survey) awaitsReports(source v1alpha1.AlarmSpec, startedAt time.Time) b
 	left := startedAt.Sub(s.now)
 	switch source.Kind {
 	case isa18.KindIOModule:
-		left += settle
+		left += settleTime
 	case isa18.KindServer, isa18.KindNamespace:
 		left += startTime / 2
 	}

@@ -18,6 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// These rules find the alarms in the status of a Unit. summarize puts the name of the Unit in place of NAME.
+
 const checkSteps = "The equipment may have missed steps. Check it."
 
 // addUnit adds the alarms that the status of a Unit shows.
@@ -44,9 +46,13 @@ func stateOf(unit *v1alpha1.Unit) isa88.State {
 // inUse reports whether a Unit is not at rest.
 func inUse(unit *v1alpha1.Unit) bool { return isa88.Active(stateOf(unit)) }
 
-// inRun reports whether a Unit, which may be nil, raises the priority of alarms. RESET must not ask for a new acknowledgement.
+// inRun reports whether a Unit, which may be nil, has a run. That raises the priority of some alarms. Resetting does not count, because a
+// higher priority asks for a new acknowledgement.
 func inRun(unit *v1alpha1.Unit) bool {
-	return unit != nil && inUse(unit) && stateOf(unit) != isa88.Resetting
+	if unit == nil {
+		return false
+	}
+	return inUse(unit) && stateOf(unit) != isa88.Resetting
 }
 
 // addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. Nothing suppresses it.
@@ -71,14 +77,14 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 		return
 	case safe.Status == metav1.ConditionUnknown:
 		form = "NAME is not observed"
-		f.wait = settle
+		f.wait = settleTime
 		f.mayBeStarting = true
 		// A danger that was observed before has not ended.
 		f.keepsSummary = true
 	case safe.Reason == v1alpha1.ReasonHoldPlanOutdated:
 		// After each edit, the runtime needs a moment to load the new plan.
 		form = "NAME has outdated hold values"
-		f.wait = settle
+		f.wait = settleTime
 	case safe.Reason == v1alpha1.ReasonStopFailed:
 		form = "NAME has not stopped"
 	case safe.Reason == v1alpha1.ReasonNotReached:
@@ -114,8 +120,10 @@ func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
 
 // failedSequence returns a sequence that has not brought the Unit to rest, or nil. Other sequences hold the Unit when they fail.
 func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
-	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceFailed && s.Name.EndsWithHoldValues() {
-		return s
+	sequence := unit.Status.Sequence
+	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
+	if failed && sequence.Name.EndsWithHoldValues() {
+		return sequence
 	}
 	return nil
 }
@@ -225,10 +233,13 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 		}
 		source := ofUnit(unit, rule.reason)
 		c := meta.FindStatusCondition(unit.Status.Conditions, rule.condition)
-		if c != nil && c.Status == metav1.ConditionUnknown {
+		if c == nil {
+			continue
+		}
+		if c.Status == metav1.ConditionUnknown {
 			s.keep(source)
 		}
-		if c == nil || c.Status != rule.status || c.Reason == v1alpha1.ReasonRuntimeMoving {
+		if c.Status != rule.status || c.Reason == v1alpha1.ReasonRuntimeMoving {
 			continue
 		}
 		if rule.condition == v1alpha1.ConditionEquipmentHealthy && c.Reason != rule.reason {
@@ -237,7 +248,7 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 		devices, probes, missing := s.sourcesOfDevices(unit)
 		f := finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), rule.summary), instruction: instructionFor(c.Reason),
-			details: notice.Sentence(c.Message), since: c.LastTransitionTime.Time, wait: settle,
+			details: notice.Sentence(c.Message), since: c.LastTransitionTime.Time, wait: settleTime,
 		}
 		switch rule.reason {
 		case isa18.ReasonReconcileFailed:

@@ -37,7 +37,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
-// shared has the values that exist before the first controller.
+// This file builds each controller from the Dependencies, and connects the controllers with each other.
+
+// shared has the caches and topics that several controllers use. An arrow leads from the controller that writes to the one that reads.
 type shared struct {
 	Dependencies
 	probes, runtimes hostpods.Dependencies

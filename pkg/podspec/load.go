@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// requestsPerRefresh counts the read and the write of a refreshed tag. It shares them with no other tag.
+// requestsPerRefresh counts the read and the write of a tag with a refreshPeriod. No other tag shares these requests.
 const requestsPerRefresh = 2
 
 // RuntimeLoad returns the load of a Unit's runtime. specs has the existing IOModules by name, with their profiles.
@@ -18,6 +18,7 @@ func RuntimeLoad(config plantconfig.Config, specs map[string]*v1alpha1.IOModuleS
 	if config.Unit != nil && config.Unit.Publish != nil {
 		load.QueueBytes = v1alpha1.PublishQueueBytes(config.Unit.Publish.QueueSize)
 	}
+	// The runtime reads all tags with the same device and period together.
 	type read struct {
 		module string
 		period time.Duration

@@ -78,6 +78,15 @@ const (
 	stateDir       = "/var/lib/fieldplane"
 )
 
+// nonRootID is the id of the user and the group in which the programs run.
+const nonRootID = 65532
+
+// The periods of the kubelet's checks.
+const (
+	livenessSeconds  = 5
+	readinessSeconds = 2
+)
+
 // runtimeGrace is the number of seconds in which a runtime writes its hold values and closes its connections.
 const runtimeGrace = int64(runtimeapi.EndLimit/time.Second) + 10
 
@@ -230,8 +239,8 @@ func spec(p Pod) corev1.PodSpec {
 		TerminationGracePeriodSeconds: ptr.To(runs.grace),
 		SecurityContext: &corev1.PodSecurityContext{
 			RunAsNonRoot:   ptr.To(true),
-			RunAsUser:      ptr.To[int64](65532),
-			RunAsGroup:     ptr.To[int64](65532),
+			RunAsUser:      ptr.To[int64](nonRootID),
+			RunAsGroup:     ptr.To[int64](nonRootID),
 			SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 		},
 		Containers: []corev1.Container{{
@@ -251,8 +260,8 @@ func spec(p Pod) corev1.PodSpec {
 					corev1.ResourceMemory: resource.MustParse(runs.memory),
 				},
 			},
-			LivenessProbe:  get("/livez", 5),
-			ReadinessProbe: get("/readyz", 2),
+			LivenessProbe:  healthCheck("/livez", livenessSeconds),
+			ReadinessProbe: healthCheck("/readyz", readinessSeconds),
 			SecurityContext: &corev1.SecurityContext{
 				AllowPrivilegeEscalation: ptr.To(false),
 				ReadOnlyRootFilesystem:   ptr.To(true),
@@ -318,7 +327,7 @@ func fromField(name, path string) corev1.EnvVar {
 	}}
 }
 
-func get(path string, periodSeconds int32) *corev1.Probe {
+func healthCheck(path string, periodSeconds int32) *corev1.Probe {
 	return &corev1.Probe{
 		ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
 			Path: path, Port: intstr.FromInt32(HealthPort), Scheme: corev1.URISchemeHTTP,

@@ -60,5 +60,6 @@ func isRuntimeName(name, unit string) bool {
 // UnitOf returns the name of the Unit that an object was created for, and false for other objects.
 func UnitOf(object metav1.Object) (unit string, ours bool) {
 	unit = object.GetAnnotations()[UnitAnnotation]
-	return unit, IsOurs(object, Unit) && unit != "" && isRuntimeName(object.GetName(), unit)
+	marked := IsOurs(object, Unit) && unit != ""
+	return unit, marked && isRuntimeName(object.GetName(), unit)
 }

@@ -37,6 +37,7 @@ func ParseTemplate(data []byte) (corev1.PodTemplateSpec, error) {
 			errs = append(errs, fmt.Errorf("template.metadata: %s cannot be set, because the server sets it", key))
 		}
 	}
+	// Clear all fields that can be set. Any field that remains is an error.
 	for i := range object.Template.Spec.Containers {
 		container := &object.Template.Spec.Containers[i]
 		if container.Name != ContainerName && container.Name != RuntimeContainerName {

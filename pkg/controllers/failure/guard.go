@@ -81,6 +81,7 @@ func GuardLoop(ctx context.Context, c clock.Clock, step string, object Object, l
 			return
 		case <-c.After(pause):
 		}
+		// The failure ends if the restarted loop runs for stableAfter.
 		ended := make(chan error)
 		go func() { ended <- run() }()
 		select {

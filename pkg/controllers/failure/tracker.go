@@ -134,7 +134,10 @@ func (t *Tracker) Find(object Object, matches func(Source) bool) (first Failure,
 	defer t.mu.Unlock()
 	for _, scope := range []Object{object, {Kind: object.Kind, Namespace: object.Namespace}, {Kind: object.Kind}} {
 		for source, f := range t.failures[scope] {
-			if matches(source) && (!found || f.Message < first.Message) {
+			if !matches(source) {
+				continue
+			}
+			if !found || f.Message < first.Message {
 				first = f
 				found = true
 			}

@@ -118,6 +118,7 @@ func (w *writer[T, C]) run(ctx context.Context) error {
 func (w *writer[T, C]) failureChanged(failed failure.Object, _ failure.Source) {
 	switch {
 	case failed.Kind != w.kind:
+		// The writer of that kind handles it.
 	case failed.Name != "":
 		w.queue.Add(types.NamespacedName{Namespace: failed.Namespace, Name: failed.Name})
 	default:

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// clusters pauses the upgrades that the snapshot could start or continue. It returns the number of changed clusters.
+// clusters pauses the upgrades that the restored state could start or continue. It returns the number of changed clusters.
 func (p *Processor) clusters(ctx context.Context, mark Mark) (int, error) {
 	names, err := listNames(ctx, p.Client.TalosV1alpha1().TalosClusters(metav1.NamespaceAll).List, mayUpgrade)
 	if err != nil {
@@ -24,7 +24,8 @@ func (p *Processor) clusters(ctx context.Context, mark Mark) (int, error) {
 // mayUpgrade reports whether the server could change the version of a machine. A complete upgrade of Talos counts too: if the machines got
 // a newer version after the snapshot, the server would install the old one again.
 func mayUpgrade(cluster *v1alpha1.TalosCluster) bool {
-	return !cluster.Spec.Upgrade.PauseBeforeNextMachine && (cluster.Spec.Upgrade.TalosVersion != "" || cluster.UpgradeUnfinished())
+	hasUpgrade := cluster.Spec.Upgrade.TalosVersion != "" || cluster.UpgradeUnfinished()
+	return hasUpgrade && !cluster.Spec.Upgrade.PauseBeforeNextMachine
 }
 
 func (p *Processor) pause(ctx context.Context, name types.NamespacedName, mark Mark) (bool, error) {

@@ -18,7 +18,7 @@ import (
 
 // machines withdraws the approvals and operations that the snapshot has not completed. It returns the number of changed machines.
 func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
-	incomplete := func(m *v1alpha1.TalosMachine) bool { return unacted(m, mark) || openOperation(m) }
+	incomplete := func(m *v1alpha1.TalosMachine) bool { return unusedApproval(m, mark) || openOperation(m) }
 	names, err := listNames(ctx, p.Client.TalosV1alpha1().TalosMachines(metav1.NamespaceAll).List, incomplete)
 	if err != nil {
 		return 0, fmt.Errorf("talosmachines: %w", err)
@@ -26,9 +26,9 @@ func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.machine(ctx, name, mark) })
 }
 
-// unacted reports whether the server would configure or update the machine because of an approval in the snapshot.
-func unacted(m *v1alpha1.TalosMachine, mark Mark) bool {
-	approvedSince := m.Status.Approval != nil && mark.since(m, &m.Status.Approval.ApprovedAt)
+// unusedApproval reports whether the server would configure or update the machine because of an approval in the snapshot.
+func unusedApproval(m *v1alpha1.TalosMachine, mark Mark) bool {
+	approvedSince := m.Status.Approval != nil && mark.precedes(m, &m.Status.Approval.ApprovedAt)
 	if !ptr.Deref(m.Spec.Approved, false) || approvedSince {
 		return false
 	}
@@ -42,7 +42,10 @@ func unacted(m *v1alpha1.TalosMachine, mark Mark) bool {
 // openOperation reports whether an operation waits or is underway, or has consent that another attempt could use.
 func openOperation(m *v1alpha1.TalosMachine) bool {
 	operation := m.Status.Operation
-	return operation != nil && (operation.Step != v1alpha1.StepFailed || operation.Consent != nil)
+	if operation == nil {
+		return false
+	}
+	return operation.Step != v1alpha1.StepFailed || operation.Consent != nil
 }
 
 // stopOperation removes an operation that waits, and all consent. One that is underway fails. It returns the message for users.
@@ -66,7 +69,7 @@ func stopOperation(status *v1alpha1.TalosMachineStatus, mark Mark, now metav1.Ti
 
 func (p *Processor) machine(ctx context.Context, name types.NamespacedName, mark Mark) (changed bool, err error) {
 	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		did, err := p.takeBack(ctx, name, mark)
+		did, err := p.withdraw(ctx, name, mark)
 		changed = changed || did
 		return work.IgnoreNotFound(err)
 	})
@@ -76,14 +79,15 @@ func (p *Processor) machine(ctx context.Context, name types.NamespacedName, mark
 	return changed, nil
 }
 
-// takeBack writes the reason before it withdraws the approval, so that users see both.
-func (p *Processor) takeBack(ctx context.Context, name types.NamespacedName, mark Mark) (bool, error) {
+// withdraw withdraws the unused approval and the open operation of a machine, and reports whether it had any. It writes the reason first,
+// so that users never see a withdrawn approval without it.
+func (p *Processor) withdraw(ctx context.Context, name types.NamespacedName, mark Mark) (bool, error) {
 	machines := p.Client.TalosV1alpha1().TalosMachines(name.Namespace)
 	stored, err := machines.Get(ctx, name.Name, metav1.GetOptions{})
 	if err != nil {
 		return false, err
 	}
-	lapsed := unacted(stored, mark)
+	lapsed := unusedApproval(stored, mark)
 	if !lapsed && !openOperation(stored) {
 		return false, nil
 	}
@@ -94,7 +98,7 @@ func (p *Processor) takeBack(ctx context.Context, name types.NamespacedName, mar
 		message = stopOperation(&desired.Status, mark, metav1.NewTime(p.Clock.Now()))
 	}
 	if lapsed {
-		message = lapse(stored, mark)
+		message = explainLapse(stored, mark)
 		meta.SetStatusCondition(&desired.Status.Conditions, metav1.Condition{
 			Type: v1alpha1.ConditionApprovalLapsed, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonRestored, Message: message,
 			ObservedGeneration: stored.Generation, LastTransitionTime: metav1.NewTime(p.Clock.Now()),
@@ -116,8 +120,8 @@ func (p *Processor) takeBack(ctx context.Context, name types.NamespacedName, mar
 	return true, nil
 }
 
-// lapse returns the message: what was approved, by whom, and what to do.
-func lapse(m *v1alpha1.TalosMachine, mark Mark) string {
+// explainLapse returns the message: what was approved, by whom, and what to do.
+func explainLapse(m *v1alpha1.TalosMachine, mark Mark) string {
 	what := "its configuration had not been sent"
 	if v1alpha1.IsConfigured(m) {
 		what = "a change of its configuration had not been sent"

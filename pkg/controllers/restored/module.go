@@ -11,7 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
-// modules puts each device into service again, because a user may have done that since the snapshot. It returns their number.
+// modules ends all out-of-service periods after a restore, because a user may have ended them since the snapshot.
+// It returns the number of changed IOModules.
 func (p *Processor) modules(ctx context.Context) (int, error) {
 	modules := p.Client.PhysicalV1alpha1().IOModules
 	names, err := listNames(ctx, modules(metav1.NamespaceAll).List, func(m *v1alpha1.IOModule) bool {

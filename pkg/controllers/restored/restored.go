@@ -37,6 +37,8 @@ const (
 	page = 500
 	// requestTimeout bounds each request.
 	requestTimeout = 30 * time.Second
+	// maxReportedErrors limits the errors that one step returns.
+	maxReportedErrors = 10
 
 	fieldManager = "fieldplane-restored"
 )
@@ -59,11 +61,14 @@ func (m Mark) String() string {
 	return fmt.Sprintf("the store was restored from a snapshot at %s (%s)", m.RestoredAt.UTC().Format(time.RFC3339), m.ID)
 }
 
-// since reports whether a change of an object came after the restore. It returns false if that is not certain.
-func (m Mark) since(object metav1.Object, at *metav1.Time) bool {
+// precedes reports whether the restore came before a change of an object. It returns false if that is not certain.
+func (m Mark) precedes(object metav1.Object, at *metav1.Time) bool {
 	// The two clocks may differ, so the resourceVersion decides. Times in objects have whole seconds.
 	revision, err := strconv.ParseInt(object.GetResourceVersion(), 10, 64)
-	return err == nil && revision > m.Revision && at != nil && !at.Time.Before(m.RestoredAt.Truncate(time.Second))
+	if err != nil || revision <= m.Revision {
+		return false
+	}
+	return at != nil && !at.Time.Before(m.RestoredAt.Truncate(time.Second))
 }
 
 // Marks reads and removes the mark in the store.
@@ -86,7 +91,7 @@ type Options struct {
 	NewID func() string
 }
 
-// Processor processes the mark.
+// Processor makes a restored store safe, and then removes the mark.
 type Processor struct {
 	Options
 }
@@ -193,5 +198,5 @@ func each(ctx context.Context, objects []types.NamespacedName, do func(context.C
 		})
 	}
 	_ = running.Wait() // The errors are in failed.
-	return changed, errors.Join(failed[:min(len(failed), 10)]...)
+	return changed, errors.Join(failed[:min(len(failed), maxReportedErrors)]...)
 }

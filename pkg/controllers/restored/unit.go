@@ -64,22 +64,26 @@ func (p *Processor) unitAfter(unit *v1alpha1.Unit, mark Mark) (message string, c
 	now := metav1.NewTime(p.Clock.Now())
 	previous := unit.Status.State
 	message, changed = hold(unit, mark, now, p.NewID)
-	// Do not join them with ||: each call has an effect.
-	commandVoid := voidCommand(unit, mark)
-	writesUncertain := closeWrites(unit, mark)
-	first := unit.Status.RestoreID != mark.ID
-	if first {
+	if voidCommand(unit, mark) {
+		changed = true
+	}
+	if closeWrites(unit, mark) {
+		changed = true
+	}
+	if unit.Status.RestoreID != mark.ID {
+		changed = true
 		unit.Status.RestoreID = mark.ID
 		unit.Status.TimedOverrides = nil
 		explain(unit, mark, previous, message, now)
 	}
-	return message, changed || commandVoid || writesUncertain || first
+	return message, changed
 }
 
 // explain adds the condition Restored.
 func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, message string, now metav1.Time) {
 	switch {
 	case message != "":
+		// The message of the hold explains the restore.
 	case previous != "" && isa88.Active(isa88.State(previous)):
 		message = fmt.Sprintf("%s. The Unit was %s and continues", mark, previous)
 	default:
@@ -107,8 +111,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, DetectedAt: &now, Message: mark.String()}
 
 	switch state := isa88.State(status.State); {
-	case status.State == "", !isa88.Active(state), state == isa88.Completing, state == isa88.Stopping, state == isa88.Aborting,
-		state == isa88.Resetting && !plantconfig.HasSteps(unit, state):
+	case comesToRest(unit):
 		return "", false
 	case state == isa88.Holding, state == isa88.Held:
 		if status.RestoreID == mark.ID {
@@ -136,10 +139,23 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 	return message, true
 }
 
+// comesToRest reports whether a Unit is at rest, or gets there without starting equipment.
+func comesToRest(unit *v1alpha1.Unit) bool {
+	switch state := isa88.State(unit.Status.State); state {
+	case "", isa88.Completing, isa88.Stopping, isa88.Aborting:
+		return true
+	case isa88.Resetting:
+		return !plantconfig.HasSteps(unit, state)
+	default:
+		return !isa88.Active(state)
+	}
+}
+
 // voidCommand voids a command that waited at the time of the snapshot. It keeps later commands.
 func voidCommand(unit *v1alpha1.Unit, mark Mark) bool {
 	command := unit.Status.LastCommand
-	if command == nil || command.Outcome != v1alpha1.CommandAccepted || mark.since(unit, command.RequestedAt) {
+	pending := command != nil && command.Outcome == v1alpha1.CommandAccepted
+	if !pending || mark.precedes(unit, command.RequestedAt) {
 		return false
 	}
 	command.Outcome = v1alpha1.CommandSuperseded
@@ -158,7 +174,7 @@ func closeWrites(unit *v1alpha1.Unit, mark Mark) (changed bool) {
 		if write.RequestedAt != nil {
 			at = &metav1.Time{Time: write.RequestedAt.Time}
 		}
-		if mark.since(unit, at) {
+		if mark.precedes(unit, at) {
 			continue
 		}
 		write.Outcome = v1alpha1.WriteUncertain

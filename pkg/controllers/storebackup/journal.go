@@ -41,7 +41,7 @@ func (c *Controller) journalJob(status *corev1.ConfigMap, installation string, n
 			return c.open(ctx, backup.JournalFolder(installation), journalKeep, member)
 		},
 		Record: func(ctx context.Context, result backuploop.Result) error {
-			// Each namespace shows these records. One for each successful run of the schedule is enough.
+			// Record only failures. Each namespace shows these records, and the backup of the store already records a success.
 			if result.Saved == nil {
 				c.record("journal", lastReason, result)
 			}

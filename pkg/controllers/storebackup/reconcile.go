@@ -98,11 +98,13 @@ func (c *Controller) status(ctx context.Context, installation string, now time.T
 			ObjectMeta: metav1.ObjectMeta{Name: ConfigMapName, Labels: map[string]string{"app.kubernetes.io/part-of": "fieldplane"}},
 			Data:       fresh,
 		}, metav1.CreateOptions{})
-	case err == nil && (status.Data[keyInstallation] != installation || timeIn(status, keyEnabledAt).After(now)):
+	case err != nil:
+		return nil, err
+	case status.Data[keyInstallation] != installation || timeIn(status, keyEnabledAt).After(now):
 		status.Data = fresh
 		return c.ConfigMaps.Update(ctx, status, metav1.UpdateOptions{})
 	}
-	return status, err
+	return status, nil
 }
 
 // update stores the ConfigMap, and gives it the new resourceVersion.

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// Source is an etcd, and the place for its backups.
+// Source is an etcd, and the destination of its backups.
 type Source struct {
 	// SecretName and SecretData belong to the Secret with the target and the recipients.
 	SecretName string

@@ -78,6 +78,7 @@ func Decide(have, want *corev1.Pod, node NodeHealth, silent time.Duration, now t
 		return decideOnNode(have, want, now)
 	}
 
+	// The pod is replaced when its node has been lost for long enough, the pod has been silent for as long, and it is not too young.
 	wait := NodeLostAfter - now.Sub(node.Since)
 	if remaining := NodeLostAfter - silent; remaining > 0 {
 		wait = max(wait, min(remaining, silenceCheck))
@@ -98,8 +99,9 @@ func Decide(have, want *corev1.Pod, node NodeHealth, silent time.Duration, now t
 
 // pinnedAsWanted reports whether a pod is the probe of a Controller on the wanted node. It cannot run on another node.
 func pinnedAsWanted(have, want *corev1.Pod) bool {
-	return podspec.IsOurs(want, podspec.Controller) && have.DeletionTimestamp == nil && SameOwner(have, want) &&
-		SameSpec(have, want)
+	pinned := podspec.IsOurs(want, podspec.Controller) && have.DeletionTimestamp == nil
+	asWanted := SameOwner(have, want) && SameSpec(have, want)
+	return pinned && asWanted
 }
 
 // SameOwner reports whether two pods have the same owner, or both have none. A new object with the name of a deleted one is another owner.
@@ -113,6 +115,7 @@ func SameOwner(a, b *corev1.Pod) bool {
 	return uid(a) == uid(b)
 }
 
+// decideOnNode is Decide for a pod that does not have to leave a lost node.
 func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 	switch {
 	case have.DeletionTimestamp != nil:
@@ -148,8 +151,14 @@ func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 func isOutOfMemory(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(container corev1.ContainerStatus) bool {
 		last := container.LastTerminationState.Terminated
-		return container.State.Waiting != nil && last != nil && last.Reason == "OOMKilled"
+		killed := last != nil && last.Reason == "OOMKilled"
+		return killed && container.State.Waiting != nil
 	})
+}
+
+// Running reports whether a pod runs and is not being deleted.
+func Running(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil
 }
 
 // Unschedulable reports whether the scheduler found no node for the pod.

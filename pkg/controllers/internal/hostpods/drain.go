@@ -30,11 +30,15 @@ func drainOf(node *corev1.Node) string {
 	switch {
 	case node.Spec.Unschedulable:
 		return fmt.Sprintf("node %s is cordoned", node.Name)
-	case metav1.HasLabel(node.ObjectMeta, talos.MaintenanceLabel):
+	case inMaintenance(node):
 		return fmt.Sprintf("node %s is in maintenance", node.Name)
 	default:
 		return ""
 	}
+}
+
+func inMaintenance(node *corev1.Node) bool {
+	return metav1.HasLabel(node.ObjectMeta, talos.MaintenanceLabel)
 }
 
 // Draining reports whether runtimes and probes must leave the node of a pod.
@@ -48,7 +52,7 @@ func HasDestination(nodes caches.Nodes, pod *corev1.Pod) bool {
 	return slices.ContainsFunc(nodes.All(), func(node *corev1.Node) bool { return takes(node, pod) })
 }
 
-// Destinations returns the names of all such nodes, sorted.
+// Destinations returns the sorted names of the ready nodes, other than its own, that would take a pod.
 func Destinations(nodes caches.Nodes, pod *corev1.Pod) []string {
 	var names []string
 	for _, node := range nodes.All() {
@@ -65,27 +69,39 @@ func takes(node *corev1.Node, pod *corev1.Pod) bool {
 		return false
 	}
 	repels := func(taint corev1.Taint) bool {
-		tolerates := func(t corev1.Toleration) bool { return t.ToleratesTaint(klog.Background(), &taint, true) }
+		const withComparisonOperators = true
+		tolerates := func(t corev1.Toleration) bool {
+			return t.ToleratesTaint(klog.Background(), &taint, withComparisonOperators)
+		}
 		return taint.Effect != corev1.TaintEffectPreferNoSchedule && !slices.ContainsFunc(pod.Spec.Tolerations, tolerates)
 	}
-	health := HealthOf(node)
+	if health := HealthOf(node); health.Lost || health.Drain != "" {
+		return false
+	}
 	selected := labels.SelectorFromSet(pod.Spec.NodeSelector).Matches(labels.Set(node.Labels))
-	return selected && !health.Lost && health.Drain == "" && !slices.ContainsFunc(node.Spec.Taints, repels)
+	return selected && !slices.ContainsFunc(node.Spec.Taints, repels)
 }
 
 // AvoidMaintenance keeps a new pod away from the nodes in maintenance. If no other node would take the pod, it may use them: a
-// program on such a node is better than none. This exception does not apply to a pod that only exists for a move away from such a node.
+// program on such a node is better than none.
+func AvoidMaintenance(nodes caches.Nodes, pod *corev1.Pod) {
+	if slices.ContainsFunc(nodes.All(), inMaintenance) && HasDestination(nodes, pod) {
+		ExcludeMaintenance(nodes, pod)
+	}
+}
+
+// ExcludeMaintenance forbids the nodes in maintenance without an exception. It is for a pod that only exists to leave such a node.
 //
 // The affinity names the nodes, and not the label. A kubelet checks the affinities of its pods again when it starts, and would end
 // those that had to stay.
-func AvoidMaintenance(nodes caches.Nodes, pod *corev1.Pod, leaves bool) {
+func ExcludeMaintenance(nodes caches.Nodes, pod *corev1.Pod) {
 	var names []string
 	for _, node := range nodes.All() {
-		if metav1.HasLabel(node.ObjectMeta, talos.MaintenanceLabel) {
+		if inMaintenance(node) {
 			names = append(names, node.Name)
 		}
 	}
-	if len(names) == 0 || (!leaves && !HasDestination(nodes, pod)) {
+	if len(names) == 0 {
 		return
 	}
 	slices.Sort(names)
@@ -96,7 +112,8 @@ func AvoidMaintenance(nodes caches.Nodes, pod *corev1.Pod, leaves bool) {
 // AvoidsOtherNodes reports whether a pod finds no node, and a new one would have other nodes to choose from.
 func AvoidsOtherNodes(have, want *corev1.Pod) bool {
 	differs := func(key string) bool { return have.Annotations[key] != want.Annotations[key] }
-	return Unschedulable(have) && (differs(AvoidedNodesAnnotation) || differs(AllowedNodesAnnotation))
+	otherNodes := differs(AvoidedNodesAnnotation) || differs(AllowedNodesAnnotation)
+	return Unschedulable(have) && otherNodes
 }
 
 // Restrict allows the scheduler to use only some nodes for a pod. Call it before Exclude.

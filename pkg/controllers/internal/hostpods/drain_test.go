@@ -89,7 +89,11 @@ func TestNewPodsAvoidMaintenanceIfTheyCan(t *testing.T) {
 		}
 		pod := runtimeForZone()
 		Exclude(pod, "slow")
-		AvoidMaintenance(nodesOf(t, kinds...), pod, leaves)
+		if leaves {
+			ExcludeMaintenance(nodesOf(t, kinds...), pod)
+		} else {
+			AvoidMaintenance(nodesOf(t, kinds...), pod)
+		}
 
 		// A kubelet that starts would end a pod whose affinity refuses a label of its node.
 		assert.Equal(t, []corev1.NodeSelectorTerm{NotOn(append([]string{"slow"}, want...)...)},

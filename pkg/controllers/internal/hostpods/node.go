@@ -48,24 +48,26 @@ func HealthOf(node *corev1.Node) NodeHealth {
 		health.Reason = fmt.Sprintf("node %s has not reported", node.Name)
 		return health
 	}
-	problem := "is not ready"
-	switch ready := node.Status.Conditions[i]; ready.Status {
-	case corev1.ConditionTrue:
+	ready := node.Status.Conditions[i]
+	if ready.Status == corev1.ConditionTrue {
 		return health
-	case corev1.ConditionUnknown:
-		problem = "is unreachable"
-		fallthrough
-	default:
-		health.Lost = true
-		health.Since = ready.LastTransitionTime.Time
-		health.Reason = fmt.Sprintf("node %s %s", node.Name, problem)
 	}
+	problem := "is not ready"
+	if ready.Status == corev1.ConditionUnknown {
+		problem = "is unreachable"
+	}
+	health.Lost = true
+	health.Since = ready.LastTransitionTime.Time
+	health.Reason = fmt.Sprintf("node %s %s", node.Name, problem)
 	return health
 }
 
 // NodeChanged reports whether the health or the labels of a node changed. Before or after is nil for a new or a deleted node.
 func NodeChanged(before, after *corev1.Node) bool {
-	return before == nil || after == nil || HealthOf(before) != HealthOf(after) || !maps.Equal(before.Labels, after.Labels)
+	if before == nil || after == nil {
+		return true
+	}
+	return HealthOf(before) != HealthOf(after) || !maps.Equal(before.Labels, after.Labels)
 }
 
 // AffectedPods returns the pods that run on a node or wait for one.
@@ -76,9 +78,9 @@ func AffectedPods(pods caches.Pods, node *corev1.Node) []*corev1.Pod {
 // maxNamedNodes is the number of nodes that a message names.
 const maxNamedNodes = 5
 
-// Places explains why the scheduler found no node for a pod: which nodes it needs, and why none of them takes it. A pod that is pinned
-// to one node has its name in pinned.
-func Places(cached caches.Nodes, selector map[string]string, pinned string) string {
+// WhyNoNode explains why the scheduler found no node for a pod: which nodes it needs, and why none of them takes it. pinned is the only
+// node on which the pod can run, or "".
+func WhyNoNode(cached caches.Nodes, selector map[string]string, pinned string) string {
 	wanted := labels.SelectorFromSet(selector)
 	nodes := slices.DeleteFunc(cached.All(), func(n *corev1.Node) bool { return !wanted.Matches(labels.Set(n.Labels)) })
 	where := "any node"

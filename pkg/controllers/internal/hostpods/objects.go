@@ -153,22 +153,35 @@ func (o Objects) Annotate(ctx context.Context, pod *corev1.Pod, key, value strin
 // RetirePod deletes a pod that is no longer needed. If its node is lost, it does not wait for the kubelet.
 func (o Objects) RetirePod(ctx context.Context, nodes caches.Nodes, pod *corev1.Pod, reason string) error {
 	node, err := NodeOf(ctx, o.Host, nodes, pod)
-	if err != nil || (!node.Lost && pod.DeletionTimestamp != nil) {
+	switch {
+	case err != nil:
 		return err
+	case node.Lost:
+		return o.ForceDeletePod(ctx, pod, reason)
+	case pod.DeletionTimestamp != nil:
+		return nil
+	default:
+		return o.DeletePod(ctx, pod, reason)
 	}
-	return o.DeletePod(ctx, pod, node.Lost, reason)
 }
 
-// DeletePod deletes a pod, but not a new one of the same name. With force it does not wait for the kubelet.
-func (o Objects) DeletePod(ctx context.Context, pod *corev1.Pod, force bool, reason string) error {
+// DeletePod deletes a pod, but not a new one of the same name.
+func (o Objects) DeletePod(ctx context.Context, pod *corev1.Pod, reason string) error {
+	return o.deletePod(ctx, pod, reason, metav1.DeleteOptions{})
+}
+
+// ForceDeletePod is like DeletePod, but does not wait for the kubelet.
+func (o Objects) ForceDeletePod(ctx context.Context, pod *corev1.Pod, reason string) error {
+	return o.deletePod(ctx, pod, reason, metav1.DeleteOptions{GracePeriodSeconds: ptr.To[int64](0)})
+}
+
+func (o Objects) deletePod(ctx context.Context, pod *corev1.Pod, reason string, options metav1.DeleteOptions) error {
 	if _, err := o.Installation(ctx); err != nil {
 		return err
 	}
+	force := options.GracePeriodSeconds != nil
 	klog.FromContext(ctx).Info("Deleting a pod", "for", o.Program, "pod", klog.KObj(pod), "reason", reason, "force", force)
-	options := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.UID}}
-	if force {
-		options.GracePeriodSeconds = new(int64)
-	}
+	options.Preconditions = &metav1.Preconditions{UID: &pod.UID}
 	err := o.Host.CoreV1().Pods(pod.Namespace).Delete(ctx, pod.Name, options)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("delete pod %s/%s: %w", pod.Namespace, pod.Name, err)

@@ -23,7 +23,7 @@ func TestLostStoreChangesNothing(t *testing.T) {
 	lost := errors.New("the store is another one")
 	for name, change := range map[string]func(context.Context, Objects) error{
 		"create a pod": func(ctx context.Context, o Objects) error { _, err := o.CreatePod(ctx, pod.DeepCopy()); return err },
-		"remove a pod": func(ctx context.Context, o Objects) error { return o.DeletePod(ctx, pod, true, "it has no devices") },
+		"remove a pod": func(ctx context.Context, o Objects) error { return o.ForceDeletePod(ctx, pod, "it has no devices") },
 		"change a pod": func(ctx context.Context, o Objects) error { return o.PatchConfigHash(ctx, pod, "hash") },
 		"create a ConfigMap": func(ctx context.Context, o Objects) error {
 			_, _, err := o.EnsureConfigMap(ctx, "site", "probe", nil, func(*corev1.ConfigMap) {})

@@ -14,7 +14,7 @@ import (
 const (
 	// maxReplacements is the number of probes and runtimes that are replaced at the same time.
 	maxReplacements = 10
-	// replacementTime is the time after which the next replacement does not wait for one any longer.
+	// replacementTime is the time after which an unfinished replacement loses its slot.
 	replacementTime = 2 * time.Minute
 	// SlotCheck is the time until the next attempt of a pod that waits for a slot of the Rollout.
 	SlotCheck = 2 * time.Second
@@ -72,7 +72,8 @@ func (r *Rollout) End(program string, name types.NamespacedName) {
 
 // Outdated reports whether a pod works, but has another spec than the wanted one.
 func Outdated(have, want *corev1.Pod) bool {
-	return have.DeletionTimestamp == nil && have.Status.Phase == corev1.PodRunning && SameOwner(have, want) && !SameSpec(have, want)
+	works := Running(have) && SameOwner(have, want)
+	return works && !SameSpec(have, want)
 }
 
 // Updated reports whether a pod is ready and has the wanted spec.

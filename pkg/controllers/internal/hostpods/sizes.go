@@ -43,7 +43,7 @@ func NewRoom(objects Objects, template corev1.PodTemplateSpec, c clock.PassiveCl
 	return &Room{objects: objects, template: template, clock: c, withdrawn: map[types.NamespacedName]withdrawal{}}
 }
 
-// Create is CreatePod, with a smaller size down to least if there is no room. It then returns why.
+// Create is like Objects.CreatePod. If there is no room, it tries smaller sizes down to least, and why explains that to users.
 func (r *Room) Create(
 	ctx context.Context, program types.NamespacedName, want *corev1.Pod, least podspec.Size,
 ) (foreign *corev1.Pod, why string, err error) {
@@ -65,7 +65,8 @@ func (r *Room) Create(
 		}
 		why = Refused(pod, err)
 	}
-	if foreign != nil || err != nil || size == wanted {
+	created := foreign == nil && err == nil
+	if !created || size == wanted {
 		return foreign, "", err
 	}
 	return nil, fmt.Sprintf("The pod starts with size %s. %s", size, why), nil
@@ -84,7 +85,7 @@ func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have,
 	r.mu.Lock()
 	r.withdrawn[program] = withdrawal{size: podspec.SizeOf(have), at: r.clock.Now()}
 	r.mu.Unlock()
-	return r.objects.DeletePod(ctx, have, false, NoRoom(have))
+	return r.objects.DeletePod(ctx, have, NoRoom(have))
 }
 
 // Outgrown reports whether the load of a running pod has grown beyond its size. A size that has found no room does not count, so a full
@@ -134,7 +135,8 @@ func NoRoom(pod *corev1.Pod) string {
 // IsRefusal reports whether the host cluster does not admit a pod. A quota returns Forbidden, and a webhook BadRequest. A policy returns
 // Invalid, and so does a request above the default limit of a LimitRange.
 func IsRefusal(err error) bool {
-	return apierrors.IsForbidden(err) || apierrors.IsBadRequest(err) || apierrors.IsInvalid(err)
+	rejected := apierrors.IsForbidden(err) || apierrors.IsBadRequest(err)
+	return rejected || apierrors.IsInvalid(err)
 }
 
 // Refused explains that the host cluster forbids a pod, for example because of a quota.

@@ -21,12 +21,15 @@ import (
 // patience is the time after which a step of a move counts as stuck.
 const patience = 2 * time.Minute
 
-// dependence is what one Unit needs of one node.
+// dependence is what one active Unit needs of one node: its runtime, or the probes of its devices. Before the node can be taken out of
+// service, these must move, or the Unit must be held.
 type dependence struct {
+	// exists is true if the Unit needs the node at all.
 	exists bool
 	// blocker is the first reason why the Unit cannot leave the node without a hold.
 	blocker string
-	pods    []*corev1.Pod
+	// pods must not be evicted from the node.
+	pods []*corev1.Pod
 }
 
 func (d *dependence) add(pod *corev1.Pod, blocker string) {
@@ -43,6 +46,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	for _, pod := range u.runtimes {
 		switch {
 		case pod.Spec.NodeName != name:
+			continue
 		case u.isActiveRuntime(pod):
 			d.add(pod, p.runtimeBlocker(u, pod))
 		default:
@@ -54,6 +58,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 		probe := p.Probes.Get(u.Namespace, module.Status.ProbePodName)
 		switch ref := module.Spec.ControllerRef; {
 		case p.cannotLeave(name, module, probe) && u.runsWithoutProbe(module):
+			// The probe goes down with its node, and the runtime supervises the device meanwhile.
 		case ref != nil:
 			if networkprobe.NodeOf(p.Controllers.Get(u.Namespace, ref.Name)) == name {
 				d.add(nil, fmt.Sprintf("IOModule %s belongs to Controller %s, and its probe runs only on this node", module.Name, ref.Name))
@@ -67,8 +72,8 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	return d
 }
 
-// cannotLeave reports whether the probe of an IOModule waits for its node. So it cannot start on one that misses the device.
-// The pod may be nil.
+// cannotLeave reports whether the probe of an IOModule has no other node to go to. It then cannot start on a node that does not reach the
+// device, and report a false Fault. The pod may be nil.
 func (p *Plant) cannotLeave(node string, module *v1alpha1.IOModule, probe *corev1.Pod) bool {
 	if module.Spec.ControllerRef != nil {
 		return true
@@ -86,14 +91,16 @@ func (u activeUnit) runsWithoutProbe(module *v1alpha1.IOModule) bool {
 // runtimeBlocker returns why the active runtime of a Unit cannot switch over to a runtime on another node, or "".
 func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 	elsewhere := func(pod *corev1.Pod) bool {
-		return pod.Spec.NodeName != "" && pod.Spec.NodeName != activeRuntime.Spec.NodeName && pod.DeletionTimestamp == nil
+		onOtherNode := pod.Spec.NodeName != "" && pod.Spec.NodeName != activeRuntime.Spec.NodeName
+		return onOtherNode && pod.DeletionTimestamp == nil
 	}
 	if !slices.ContainsFunc(u.runtimes, elsewhere) && !hostpods.HasDestination(p.Nodes, activeRuntime) {
 		return "its runtime " + noDestination(activeRuntime)
 	}
-	// The standby runtime then takes over through the probe. It finds out only afterwards whether its own node reaches the device.
+	// If a device has no connection left for the standby runtime, that runtime takes over through the probe. It finds out only afterwards
+	// whether its own node reaches the device.
 	for _, module := range u.modules {
-		unproven := u.lacksConnections(module.Name, true) && !u.lacksConnections(module.Name, false)
+		unproven := u.lacksConnections(module.Name, oneMoreClient) && !u.lacksConnections(module.Name, presentClients)
 		if unproven && len(u.Spec.NodeSelector) == 0 {
 			return module.Name + " has no free connection to test another node. Select nodes that reach it in spec.nodeSelector"
 		}
@@ -105,13 +112,14 @@ func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 func (p *Plant) switchoverBlocker(u activeUnit) string {
 	// A standby runtime that finds no room gets another try with a smaller size.
 	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
-	if deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable &&
-		p.lasts(deployed.LastTransitionTime, hostpods.RecreateInterval) {
+	unschedulable := deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable
+	if unschedulable && p.lasts(deployed.LastTransitionTime, hostpods.RecreateInterval) {
 		return "its next runtime cannot start: " + deployed.Message
 	}
 	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isActiveRuntime(pod) && pod.DeletionTimestamp == nil })
+	standbyOverdue := i >= 0 && p.lasts(u.runtimes[i].CreationTimestamp, patience)
 	// A switchover waits for the end of a sequence.
-	if i < 0 || !p.lasts(u.runtimes[i].CreationTimestamp, patience) || runsSequence(u.Unit) {
+	if !standbyOverdue || runsSequence(u.Unit) {
 		return ""
 	}
 	if standby := u.runtimes[i]; standby.Status.Phase == corev1.PodRunning {
@@ -139,7 +147,10 @@ func (p *Plant) probeBlocker(u activeUnit, module *v1alpha1.IOModule, probe *cor
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, blocker)
 	}
 	image := p.Probes.Get(probe.Namespace, networkprobe.ImagePodName(probe.Name))
-	if image != nil && hostpods.Draining(p.Nodes, probe) && !networkprobe.HasImage(image) && p.lasts(image.CreationTimestamp, patience) {
+	if image == nil || !hostpods.Draining(p.Nodes, probe) {
+		return ""
+	}
+	if !networkprobe.HasImage(image) && p.lasts(image.CreationTimestamp, patience) {
 		return fmt.Sprintf("probe %s cannot move: no other node starts its image. See pod %s", probe.Name, image.Name)
 	}
 	return ""
@@ -210,5 +221,6 @@ func (p *Plant) lasts(since metav1.Time, limit time.Duration) bool {
 
 func runsSequence(unit *v1alpha1.Unit) bool {
 	sequence := unit.Status.Sequence
-	return sequence != nil && sequence.Phase == v1alpha1.SequenceRunning && isa88.Transient(isa88.State(unit.Status.State))
+	running := sequence != nil && sequence.Phase == v1alpha1.SequenceRunning
+	return running && isa88.Transient(isa88.State(unit.Status.State))
 }

@@ -29,7 +29,8 @@ func (p *Plant) Hold(ctx context.Context, key types.NamespacedName, reason strin
 		}, metav1.CreateOptions{})
 	}
 	// A conflict means that HOLD, STOP, ABORT or the end of the run came first.
-	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
+	needless := apierrors.IsNotFound(err) || apierrors.IsConflict(err)
+	if err != nil && !needless {
 		return fmt.Errorf("hold Unit %s: %w", key, err)
 	}
 	return nil
@@ -39,6 +40,6 @@ func (p *Plant) Hold(ctx context.Context, key types.NamespacedName, reason strin
 func isSafe(unit *v1alpha1.Unit) bool {
 	status := &unit.Status
 	pending := status.LastCommand != nil && status.LastCommand.Outcome == v1alpha1.CommandAccepted
-	return status.State == v1alpha1.UnitHeld && !pending &&
-		meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionSafeState)
+	staysHeld := status.State == v1alpha1.UnitHeld && !pending
+	return staysHeld && meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionSafeState)
 }

@@ -13,6 +13,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
+// A probe on a node that does not reach its devices reports them as Fault, which holds their Units. So a probe moves only to a node that is
+// known to reach them. There are two ways to know: a check, in which a pod on that node connects to the device; and a proof, which is a
+// runtime on that node that is connected to the device already.
+
 // PlanMove returns what the next node of a shared probe must reach. It returns false if the probe cannot be away now without a hold or an
 // unsupervised device.
 func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
@@ -25,6 +29,7 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 		for _, module := range u.modules {
 			switch {
 			case module.Status.ProbePodName != probe.Name:
+				continue
 			case u.runsOnOverride(module) || p.needsProbeForNow(u):
 				return networkprobe.Move{}, false
 			case u.usesProbe(module) && runsSequence(u.Unit):
@@ -64,7 +69,7 @@ func (u activeUnit) needsCheck(module *v1alpha1.IOModule) bool {
 	if u.usesProbe(module) {
 		return u.Status.State != v1alpha1.UnitHeld
 	}
-	return !u.lacksConnections(module.Name, true)
+	return !u.lacksConnections(module.Name, oneMoreClient)
 }
 
 // needsProof reports whether the Unit's runtime must show that a node reaches the device of an IOModule, in place of a check.
@@ -89,7 +94,10 @@ func (p *Plant) reachBlocker(u activeUnit, active []activeUnit, module *v1alpha1
 	// The next node of a runtime that is about to move is not known yet.
 	finalNode := func(unit activeUnit) string {
 		node := unit.provenNode(probe)
-		leaves := node != "" && (node == probe.Spec.NodeName || p.healthOf(node).Drain != "")
+		if node == "" {
+			return ""
+		}
+		leaves := node == probe.Spec.NodeName || p.healthOf(node).Drain != ""
 		if leaves && hostpods.HasDestination(p.Nodes, unit.runtimes[0]) {
 			return ""
 		}
@@ -99,11 +107,14 @@ func (p *Plant) reachBlocker(u activeUnit, active []activeUnit, module *v1alpha1
 		return ""
 	}
 	node := finalNode(u)
+	if node == "" {
+		return ""
+	}
 	elsewhere := func(other activeUnit) bool {
 		otherNode := finalNode(other)
 		return otherNode != "" && otherNode != node
 	}
-	if node == "" || (slices.Contains(hostpods.Destinations(p.Nodes, probe), node) && !slices.ContainsFunc(active, elsewhere)) {
+	if slices.Contains(hostpods.Destinations(p.Nodes, probe), node) && !slices.ContainsFunc(active, elsewhere) {
 		return ""
 	}
 	return fmt.Sprintf("probe %s cannot move: %s has no free connection for a check, and only node %s is known to reach it",

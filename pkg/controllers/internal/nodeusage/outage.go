@@ -59,6 +59,7 @@ func (o Outages) blockers(unit types.NamespacedName, clusters []*talos.TalosClus
 	for _, cluster := range clusters {
 		switch outage := cluster.Outage(); {
 		case outage == nil:
+			continue
 		case outage.HoldUnavailable:
 			// The same for all clusters, so that their order does not change the status.
 			return []v1alpha1.UnitBlocker{{
@@ -79,7 +80,8 @@ func (o Outages) blockers(unit types.NamespacedName, clusters []*talos.TalosClus
 func (p *Plant) uses(unit types.NamespacedName, node string) bool {
 	isRuntime := func(pod *corev1.Pod) bool {
 		name, ours := podspec.UnitOf(pod)
-		return ours && name == unit.Name && pod.Spec.NodeName == node
+		ofUnit := ours && name == unit.Name
+		return ofUnit && pod.Spec.NodeName == node
 	}
 	isProbed := func(name string) bool {
 		module := p.Modules.Get(unit.Namespace, name)
@@ -99,7 +101,7 @@ func (p *Plant) uses(unit types.NamespacedName, node string) bool {
 	return slices.ContainsFunc(p.Runtimes.In(unit.Namespace), isRuntime) || slices.ContainsFunc(p.Index.RequiredBy(stored), isProbed)
 }
 
-// Settled implements evacuation.Plant.
+// Settled implements evacuation.Plant. It reports whether no Unit is about to start, and the cache has the state of each active Unit.
 func (p *Plant) Settled(ctx context.Context) (bool, error) {
 	list, err := p.Client.Units(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -109,7 +111,8 @@ func (p *Plant) Settled(ctx context.Context) (bool, error) {
 		unit := &list.Items[i]
 		cached := p.Units.ByKey(work.Key(unit))
 		outdated := cached == nil || cached.Status.State != unit.Status.State
-		if p.mayStart(unit) || (isActive(unit) && outdated) {
+		startedUnseen := isActive(unit) && outdated
+		if startedUnseen || p.mayStart(unit) {
 			return false, nil
 		}
 	}
@@ -119,8 +122,12 @@ func (p *Plant) Settled(ctx context.Context) (bool, error) {
 // mayStart reports whether a Unit has a command that moves equipment and is not executed yet.
 func (p *Plant) mayStart(unit *v1alpha1.Unit) bool {
 	last := unit.Status.LastCommand
-	if last == nil || last.Outcome != v1alpha1.CommandAccepted || last.RequestedAt == nil || p.lasts(*last.RequestedAt, expiredCommand) {
+	if last == nil || last.Outcome != v1alpha1.CommandAccepted {
 		return false
 	}
-	return last.Command == v1alpha1.CommandStart || last.Command == v1alpha1.CommandRestart || last.Command == v1alpha1.CommandReset
+	if last.RequestedAt == nil || p.lasts(*last.RequestedAt, expiredCommand) {
+		return false
+	}
+	moving := []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandRestart, v1alpha1.CommandReset}
+	return slices.Contains(moving, last.Command)
 }

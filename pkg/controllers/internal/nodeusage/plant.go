@@ -45,11 +45,16 @@ var _ evacuation.Plant = &Plant{}
 
 // Synced reports whether all caches are filled. Until then, the other methods may miss Units.
 func (p *Plant) Synced() bool {
-	return p.Units.HasSynced() && p.Index.HasSynced() && p.Modules.HasSynced() && p.Profiles.HasSynced() &&
-		p.Controllers.HasSynced() && p.Nodes.HasSynced() && p.Probes.HasSynced() && p.Runtimes.HasSynced()
+	all := []interface{ HasSynced() bool }{p.Units, p.Index, p.Modules, p.Profiles, p.Controllers, p.Nodes, p.Probes, p.Runtimes}
+	for _, cache := range all {
+		if !cache.HasSynced() {
+			return false
+		}
+	}
+	return true
 }
 
-// Active implements evacuation.Plant.
+// Active implements evacuation.Plant. It returns all Units that are not at rest, sorted.
 func (p *Plant) Active() []types.NamespacedName {
 	var active []types.NamespacedName
 	for _, unit := range p.Units.All() {
@@ -61,7 +66,7 @@ func (p *Plant) Active() []types.NamespacedName {
 	return active
 }
 
-// On implements evacuation.Plant.
+// On implements evacuation.Plant. It returns the active Units that depend on a node, and the pods that a drain must not evict.
 func (p *Plant) On(node string) evacuation.Usage {
 	var usage evacuation.Usage
 	if node == "" {
@@ -87,7 +92,8 @@ func (p *Plant) On(node string) evacuation.Usage {
 	for _, pod := range slices.Concat(p.Probes.All(), p.Runtimes.All()) {
 		// After an eviction, such a pod would start on the same node again.
 		staysAnyway := pod.Spec.NodeName == node && !hostpods.HasDestination(p.Nodes, pod)
-		if staysAnyway && (podspec.IsProbe(pod) || podspec.IsOurs(pod, podspec.Unit)) {
+		ours := podspec.IsProbe(pod) || podspec.IsOurs(pod, podspec.Unit)
+		if staysAnyway && ours {
 			kept[work.Key(pod)] = true
 		}
 	}

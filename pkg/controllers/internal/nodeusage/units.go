@@ -26,6 +26,12 @@ type activeUnit struct {
 	lacksConnections func(module string, oneMore bool) bool
 }
 
+// The values of the parameter oneMore of lacksConnections.
+const (
+	presentClients = false
+	oneMoreClient  = true
+)
+
 // activeIn returns the active Units of a namespace, sorted by name.
 func (p *Plant) activeIn(namespace string) []activeUnit {
 	runtimes := map[string][]*corev1.Pod{}
@@ -64,7 +70,10 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 
 // isStuck reports whether a deleted pod stays, because its node is lost or it has a finalizer.
 func (p *Plant) isStuck(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp != nil && (p.healthOf(pod.Spec.NodeName).Lost || p.lasts(*pod.DeletionTimestamp, patience))
+	if pod.DeletionTimestamp == nil {
+		return false
+	}
+	return p.healthOf(pod.Spec.NodeName).Lost || p.lasts(*pod.DeletionTimestamp, patience)
 }
 
 func (u activeUnit) isActiveRuntime(pod *corev1.Pod) bool { return pod.UID == u.Status.RuntimePodUID }

@@ -19,7 +19,7 @@ const Max = 1000
 
 const more = "…"
 
-// details are the parts of errors that differ at each try. A text without any mark is not searched.
+// details are the parts of errors that differ at each try. The slow pattern is applied only to a text that contains the mark.
 var details = []struct {
 	mark    string
 	pattern *regexp.Regexp
@@ -79,7 +79,8 @@ func Nameplate(identity v1alpha1.DeviceIdentity) *v1alpha1.DeviceIdentity {
 func Printable(text string, limit int) string {
 	kept := 0
 	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) || r == unicode.ReplacementChar || kept == limit {
+		printable := unicode.IsPrint(r) && r != unicode.ReplacementChar
+		if !printable || kept == limit {
 			return -1
 		}
 		kept++

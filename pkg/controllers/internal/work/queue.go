@@ -101,7 +101,9 @@ func (o *order) succeed(key types.NamespacedName) {
 func (o *order) Touch(key types.NamespacedName) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if urgent, waits := o.waiting[key]; waits && !urgent && o.marked[key] {
+	urgent, waits := o.waiting[key]
+	becomesUrgent := !urgent && o.marked[key]
+	if waits && becomesUrgent {
 		o.push(key)
 	}
 }
@@ -168,7 +170,7 @@ func (l *line) push(key types.NamespacedName) {
 	l.keys[key.Namespace] = append(l.keys[key.Namespace], key)
 }
 
-// pop drops the keys that do not wait in this line any more.
+// pop returns the next key. It drops the keys that no longer wait in this line.
 func (l *line) pop(waits func(types.NamespacedName) bool) (types.NamespacedName, bool) {
 	for len(l.namespaces) > 0 {
 		namespace := l.namespaces[0]

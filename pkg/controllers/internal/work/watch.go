@@ -89,13 +89,27 @@ func OnChange[T metav1.Object](informer cache.SharedIndexInformer, changed func(
 	}}
 }
 
-// SameSpec reports whether an update changed only the status or the metadata. It returns false for a resync.
-func SameSpec[T interface {
+// pointer is a pointer to an API object.
+type pointer interface {
 	comparable
 	metav1.Object
-}](before, after T) bool {
+}
+
+// SameObject reports whether an event is an update: the object is neither new, nor gone, nor replaced by one with the same name.
+func SameObject[T pointer](before, after T) bool {
 	var none T
-	return before != none && after != none && before.GetUID() == after.GetUID() && before.GetGeneration() == after.GetGeneration() &&
-		before.GetResourceVersion() != after.GetResourceVersion() &&
-		(before.GetDeletionTimestamp() == nil) == (after.GetDeletionTimestamp() == nil)
+	if before == none || after == none {
+		return false
+	}
+	return before.GetUID() == after.GetUID()
+}
+
+// SameSpec reports whether an update changed only the status or the metadata. It returns false for a resync, and if a deletion begins.
+func SameSpec[T pointer](before, after T) bool {
+	if !SameObject(before, after) || before.GetGeneration() != after.GetGeneration() {
+		return false
+	}
+	resync := before.GetResourceVersion() == after.GetResourceVersion()
+	deletionBegins := (before.GetDeletionTimestamp() == nil) != (after.GetDeletionTimestamp() == nil)
+	return !resync && !deletionBegins
 }

@@ -89,6 +89,7 @@ func (g *guarded) deliver(object failure.Object, e *event) {
 	})
 	switch {
 	case err == nil:
+		return
 	case e.after == nil:
 		// No user can correct a deleted object.
 		failure.Clear(g.ctx, step, object)

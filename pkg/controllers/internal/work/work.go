@@ -49,7 +49,8 @@ func (w Workers) Run(ctx context.Context, q Queue) {
 
 	for range w.Count {
 		running.Go(func() {
-			for w.next(ctx, q) {
+			for more := true; more; {
+				more = w.next(ctx, q)
 			}
 		})
 	}
@@ -59,6 +60,7 @@ func (w Workers) Run(ctx context.Context, q Queue) {
 	running.Wait()
 }
 
+// next reconciles one key. It returns false after the queue has shut down.
 func (w Workers) next(ctx context.Context, q Queue) bool {
 	key, shutdown := q.Get()
 	if shutdown {

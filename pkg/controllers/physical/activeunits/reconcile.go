@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// reconcile updates the ConfigMap.
+// reconcile updates the ConfigMap that lists the namespaces with active Units. An admission policy refuses to delete these namespaces.
 func (c *Controller) reconcile(ctx context.Context, _ types.NamespacedName) (work.Again, error) {
 	units := c.Units.All()
 	want, omitted := namespaces(units)

@@ -45,6 +45,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	updated.Status.ObservedGeneration = controlModule.Generation
 	updated.Status.TagCount = ptr.To(int32(tags))
 	meta.SetStatusCondition(&updated.Status.Conditions, references)
+	// Ready repeats the first problem: that of the references, or else a conflict about an output.
 	ready := references
 	if conflicts := outputConflicts(controlModule.Name, c.Index.Conflicts(controlModule)); conflicts != "" {
 		conflict := references

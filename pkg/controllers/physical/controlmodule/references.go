@@ -21,7 +21,7 @@ func outputConflicts(controlModule string, conflicts []plantconfig.Conflict) str
 			texts = append(texts, conflict.String())
 		}
 	}
-	return some(texts)
+	return joinProblems(texts)
 }
 
 // maxNamed is the number of problems that a message names.
@@ -69,10 +69,10 @@ func resolve(
 		return v1alpha1.ReasonResolved, "the Unit and the IOModules of all tags exist", tags
 	}
 	all = append(append(all, missing...), invalid...)
-	return reason, some(all), tags
+	return reason, joinProblems(all), tags
 }
 
-// some joins the first problems and counts the others.
-func some(all []string) string {
+// joinProblems joins the first problems and counts the others.
+func joinProblems(all []string) string {
 	return shortlist.JoinWith(all, maxNamed, "; ")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
-// inventory has the profiles and IOModules of a namespace, for its found devices.
+// inventory finds the profile and the existing IOModule for each device that a scan has found in a namespace.
 type inventory struct {
 	profiles protocol.ProfileMatcher
 	// modules has the name of the first IOModule at each device.
@@ -65,7 +65,8 @@ func reported(result *probeapi.Scan) []v1alpha1.FoundDevice {
 }
 
 const (
-	// maxSecurity is the number of securities that io-probe reports for a server at most.
+	// maxSecurity is the highest number of OPC UA security settings that io-probe reports for a server.
 	maxSecurity = 16
-	maxText     = 128
+	// maxText limits the length of each reported text.
+	maxText = 128
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
-// releaseTime is how long before its return to service a device is in use again. A scan needs a part of it to end.
+// releaseTime is how long before its return to service a device counts as in use again. A running scan needs time to let go of it.
 const releaseTime = 30 * time.Second
 
 // inUse returns the endpoints (host:port) of a scan that IOModules use, sorted. A scan must not ask them: the device may accept only one
@@ -31,7 +31,11 @@ func inUse(scan *v1alpha1.DeviceScanSpec, modules []*v1alpha1.IOModule, now time
 	for _, module := range modules {
 		hostPort, _ := protocol.Connection(&module.Spec)
 		host, port, err := net.SplitHostPort(hostPort)
-		if err == nil && ports.Has(port) && declared.Contains(host) && module.OutOfServiceAt(now.Add(releaseTime)) == nil {
+		if err != nil {
+			continue
+		}
+		inScan := ports.Has(port) && declared.Contains(host)
+		if inScan && module.OutOfServiceAt(now.Add(releaseTime)) == nil {
 			endpoints = append(endpoints, hostPort)
 		}
 	}

@@ -78,7 +78,8 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 
 // ended reports whether a scan needs no pod.
 func ended(scan *v1alpha1.DeviceScan) bool {
-	return scan.DeletionTimestamp != nil || scan.Status.Phase == v1alpha1.ScanComplete || scan.Status.Phase == v1alpha1.ScanFailed
+	finished := scan.Status.Phase == v1alpha1.ScanComplete || scan.Status.Phase == v1alpha1.ScanFailed
+	return finished || scan.DeletionTimestamp != nil
 }
 
 // next returns the scan that runs, or the oldest one that waits, or nil.
@@ -151,10 +152,9 @@ func (c *Controller) advance(
 		Owner:        hostpods.Owner("DeviceScan", scan),
 	})
 
-	silent := hostpods.NodeLostAfter
 	// A pod with another configuration may ask devices that are in use now. It is deleted below.
 	current := pod != nil && pod.Annotations[podspec.ConfigHashAnnotation] == want.Annotations[podspec.ConfigHashAnnotation]
-	if current && pod.DeletionTimestamp == nil && pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != "" {
+	if current && canAnswer(pod) {
 		result, err := c.Ask(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(podspec.APIPort)))
 		if err == nil {
 			c.record(status, result, len(used))
@@ -171,16 +171,18 @@ func (c *Controller) advance(
 			return 0, err
 		}
 	}
+	// The pod has not answered, so only the state of its node decides whether it is lost.
+	const silent = hostpods.NodeLostAfter
 	d := hostpods.Decide(pod, want, node, silent, c.Clock.Now())
 	if d.Action == hostpods.Patch {
 		d.Reason = "the IOModules at its addresses changed"
 	}
 	if d.Action == hostpods.Keep {
-		if scan.Status.Phase == v1alpha1.ScanPending &&
-			(pod.Status.Phase == corev1.PodPending || c.Clock.Since(pod.CreationTimestamp.Time) < startTime) {
+		starting := pod.Status.Phase == corev1.PodPending || c.Clock.Since(pod.CreationTimestamp.Time) < startTime
+		if starting && scan.Status.Phase == v1alpha1.ScanPending {
 			status.Message = "The pod starts"
 			if hostpods.Unschedulable(pod) {
-				status.Message = "The pod " + hostpods.Places(c.Nodes, want.Spec.NodeSelector, "")
+				status.Message = "The pod " + hostpods.WhyNoNode(c.Nodes, want.Spec.NodeSelector, "")
 			}
 		}
 		return hostpods.Earliest(d.After, pollPeriod), nil
@@ -198,9 +200,17 @@ func (c *Controller) advance(
 		return c.start(ctx, scan, status, configMap, string(config), want)
 	case hostpods.Recreate, hostpods.ForceRecreate, hostpods.Patch:
 		status.Message = notice.Sentence(d.Reason) + ". Another pod starts"
-		return d.After, c.objects.DeletePod(ctx, pod, d.Action == hostpods.ForceRecreate, d.Reason)
+		if d.Action == hostpods.ForceRecreate {
+			return d.After, c.objects.ForceDeletePod(ctx, pod, d.Reason)
+		}
+		return d.After, c.objects.DeletePod(ctx, pod, d.Reason)
 	}
 	return d.After, nil
+}
+
+// canAnswer reports whether a pod runs, has an address, and is not being deleted.
+func canAnswer(pod *corev1.Pod) bool {
+	return hostpods.Running(pod) && pod.Status.PodIP != ""
 }
 
 // record writes the progress of a scan into its status. used is the number of endpoints that it does not ask.

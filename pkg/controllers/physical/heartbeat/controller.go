@@ -85,10 +85,12 @@ func (c *Controller) Run(ctx context.Context) error {
 
 // controllerChanged ignores heartbeats.
 func (c *Controller) controllerChanged(before, after *v1alpha1.Controller) {
-	switch {
-	case after == nil:
+	if after == nil {
 		c.queue.Add(work.Key(before))
-	case before == nil || before.UID != after.UID || managed(before) != managed(after):
+		return
+	}
+	created := before == nil || before.UID != after.UID
+	if created || managed(before) != managed(after) {
 		c.queue.Add(work.Key(after))
 	}
 }

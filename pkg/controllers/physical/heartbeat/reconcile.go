@@ -14,7 +14,8 @@ import (
 
 // managed reports whether the server sends the heartbeats of a Controller.
 func managed(controller *v1alpha1.Controller) bool {
-	return controller.Spec.Simulation && controller.Spec.Heartbeat == v1alpha1.HeartbeatManaged && controller.DeletionTimestamp == nil
+	wanted := controller.Spec.Simulation && controller.Spec.Heartbeat == v1alpha1.HeartbeatManaged
+	return wanted && controller.DeletionTimestamp == nil
 }
 
 // reconcile sends the heartbeat if it is due.

@@ -20,6 +20,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
+// Probes and runtimes identify themselves to OPC UA servers with one client certificate for each namespace. Its key pair is in a Secret.
+
 const (
 	// clientCertificateTimeout limits how long the client certificate can delay the probes of its namespace.
 	clientCertificateTimeout = 5 * time.Second

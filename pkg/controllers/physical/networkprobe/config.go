@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
+// encodeEntry returns the entry of an IOModule in the config file of a probe.
 func encodeEntry(module *v1alpha1.IOModule) ([]byte, error) {
 	entry := configfile.ModuleOf(module)
 	if namespaces := boundNamespaces(module); len(namespaces) > 0 {

@@ -105,9 +105,13 @@ func (c *Controller) enqueue(namespace string) {
 
 // moduleChanged ignores most changes of the status.
 func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
-	if !work.SameSpec(before, after) || !slices.Equal(boundNamespaces(before), boundNamespaces(after)) ||
-		(isRejected(after) && !isRejected(before)) {
+	configChanged := !work.SameSpec(before, after) || !slices.Equal(boundNamespaces(before), boundNamespaces(after))
+	if configChanged {
 		c.enqueue(cmp.Or(after, before).Namespace)
+		return
+	}
+	if isRejected(after) && !isRejected(before) {
+		c.enqueue(after.Namespace)
 	}
 }
 
@@ -119,7 +123,7 @@ func (c *Controller) profileChanged(before, after *v1alpha1.DeviceProfile) {
 
 // controllerChanged ignores heartbeats: only the UID and the node matter.
 func (c *Controller) controllerChanged(before, after *v1alpha1.Controller) {
-	if before != nil && after != nil && before.UID == after.UID && NodeOf(before) == NodeOf(after) {
+	if work.SameObject(before, after) && NodeOf(before) == NodeOf(after) {
 		return
 	}
 	if NodeOf(before) != "" || NodeOf(after) != "" {

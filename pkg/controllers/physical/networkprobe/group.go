@@ -31,7 +31,8 @@ func Monitors(module *v1alpha1.IOModule) bool {
 // NodeOf returns the node of a Controller's probe, or "" if the Controller has no node, is a simulation or is being deleted. The
 // probe stays on a node that is not ready, and its results count while it answers.
 func NodeOf(controller *v1alpha1.Controller) string {
-	if controller == nil || controller.DeletionTimestamp != nil || controller.Spec.Simulation {
+	exists := controller != nil && controller.DeletionTimestamp == nil
+	if !exists || controller.Spec.Simulation {
 		return ""
 	}
 	switch controller.Status.Phase {
@@ -42,7 +43,7 @@ func NodeOf(controller *v1alpha1.Controller) string {
 	}
 }
 
-// group has the IOModules of a namespace that need the same nodes.
+// group has the IOModules of a namespace that need the same nodes. A large group is split into shards, and each shard is one probe.
 type group struct {
 	// selector is nil without a node selector, and for Controllers.
 	selector map[string]string
@@ -127,6 +128,7 @@ func shardName(base string, n int) string {
 	return fmt.Sprintf("%s-%d", base, n)
 }
 
+// shardPattern matches the results of shardName. Its groups are the base name and the optional number.
 var shardPattern = regexp.MustCompile(
 	fmt.Sprintf(`^(%[1]s(?:-[0-9a-f]{%[3]d})?|%[2]s-[a-z0-9.-]+-[0-9a-f]{%[3]d})(?:-([1-9][0-9]{0,%[4]d}))?$`,
 		BaseName, ControllerBaseName, hashLength, hashLength-3))

@@ -19,6 +19,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
+// No device is measured while its probe is replaced. To keep that time short, an image pod runs first: a short-lived pod that makes the
+// probe's next node pull the image.
+
 const (
 	// imageKind is the kind of image pods.
 	imageKind = podspec.Kind("image")
@@ -29,22 +32,24 @@ const (
 // ImagePodName returns the name of the pod that brings the image of a probe to its next node.
 func ImagePodName(probe string) string { return probe + "-image" }
 
-// replace prepares the replacement of a probe whose spec changed, for example its image, that is too small, or whose node is drained. The
-// probe must wait until its next node has the image, and until the rollout has a slot for it. Until then, want gets the present spec.
+// replace prepares the replacement of a probe that has an old spec or image, is too small, or is on a drained node. The probe must wait
+// until its next node has the image, and until the rollout has a slot for it. Meanwhile, replace gives want the spec of the running pod,
+// so that the caller keeps that pod. It returns the time until the next attempt.
 func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, have, want *corev1.Pod) (time.Duration, error) {
 	image := c.Pods.Get(want.Namespace, ImagePodName(want.Name))
-	if have == nil || have.Status.Phase != corev1.PodRunning || have.DeletionTimestamp != nil {
+	if have == nil || !hostpods.Running(have) {
 		return c.followImage(ctx, image, have, want)
 	}
 	if podspec.IsOurs(have, podspec.Network) && hostpods.Draining(c.Nodes, have) {
 		return c.leave(ctx, configMap, image, have, want)
 	}
-	if err := c.recordAttempts(ctx, have, nil, ""); err != nil {
+	if err := c.forgetAttempts(ctx, have); err != nil {
 		return 0, err
 	}
 	grows, after := c.mayGrow(have, want)
 	switch {
 	case grows:
+		// The probe is replaced even if its spec is current.
 	case hostpods.Updated(have, want):
 		return after, c.endReplacement(ctx, image, have)
 	case !hostpods.Outdated(have, want):
@@ -52,7 +57,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	}
 	wanted := imagePod(configMap, want)
 	wanted.Spec.NodeName = have.Spec.NodeName
-	// It needs nearly nothing, and must also fit on a full node.
+	// The image pod needs nearly nothing, and must also fit on a full node.
 	wanted.Spec.Containers[0].Resources.Requests = corev1.ResourceList{
 		corev1.ResourceCPU: resource.MustParse("1m"), corev1.ResourceMemory: resource.MustParse("1Mi"),
 	}
@@ -60,7 +65,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	pulled, err := c.pull(ctx, have, image, wanted, misplaced)
 	if pulled && c.Rollout.Begin(c.objects.Program, work.Key(want)) {
 		if hostpods.SameSpec(have, want) {
-			return 0, c.objects.DeletePod(ctx, have, false, "its devices need a larger size")
+			return 0, c.objects.DeletePod(ctx, have, "its devices need a larger size")
 		}
 		return 0, nil
 	}
@@ -85,7 +90,8 @@ func (c *Controller) mayGrow(have, want *corev1.Pod) (grows bool, after time.Dur
 
 // followImage keeps a new shared probe on the node that its image pod has prepared. Other nodes may not reach the devices.
 func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.Pod) (time.Duration, error) {
-	if image == nil || !isPrepared(image) || !slices.Contains(hostpods.Destinations(c.Nodes, want), image.Spec.NodeName) {
+	prepared := image != nil && isPrepared(image)
+	if !prepared || !slices.Contains(hostpods.Destinations(c.Nodes, want), image.Spec.NodeName) {
 		return 0, nil
 	}
 	hostpods.Restrict(want, image.Spec.NodeName)
@@ -95,8 +101,8 @@ func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.
 	case c.Clock.Since(have.CreationTimestamp.Time) < hostpods.RecreateInterval:
 		return hostpods.SlotCheck, nil
 	default:
-		// Without any probe, the Units would be held for certain.
-		return hostpods.SlotCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
+		// Let the probe use any node: without a probe, the Units would be held for certain.
+		return hostpods.SlotCheck, c.objects.ForceDeletePod(ctx, image, "its node does not take the probe")
 	}
 }
 
@@ -106,7 +112,7 @@ func (c *Controller) endReplacement(ctx context.Context, image, probe *corev1.Po
 	if image == nil || image.DeletionTimestamp != nil {
 		return nil
 	}
-	return c.objects.DeletePod(ctx, image, false, "the probe no longer needs it")
+	return c.objects.DeletePod(ctx, image, "the probe no longer needs it")
 }
 
 // pull starts an image pod, so that a kubelet pulls the image while the probe runs. It reports whether the node is prepared.
@@ -124,13 +130,13 @@ func (c *Controller) pull(ctx context.Context, probe, image, wanted *corev1.Pod,
 		}
 		return false, err
 	case misplaced || !hostpods.SameSpec(image, wanted):
-		return false, c.objects.DeletePod(ctx, image, true, "the probe needs another image or node")
+		return false, c.objects.ForceDeletePod(ctx, image, "the probe needs another image or node")
 	case HasImage(image):
 		return isPrepared(image), nil
 	}
 	c.reportPull(probe, image)
 	if image.Status.Phase == corev1.PodFailed && c.Clock.Since(image.CreationTimestamp.Time) >= hostpods.RecreateInterval {
-		return false, c.objects.DeletePod(ctx, image, true, "the kubelet did not start it")
+		return false, c.objects.ForceDeletePod(ctx, image, "the kubelet did not start it")
 	}
 	return false, nil
 }

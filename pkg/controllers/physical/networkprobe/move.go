@@ -16,6 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
+// This file moves a shared probe away from a drained node. First, a short-lived image pod tries the other nodes. It makes a node pull the
+// image, and checks that the node reaches the devices.
+
 const (
 	// MoveProblemAnnotation of a probe shows why it cannot leave its drained node. Every replica of the server can read it there.
 	MoveProblemAnnotation = "fieldplane.dev/move-problem"
@@ -43,11 +46,14 @@ func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, ima
 	move, allowed := c.PlanMove(have)
 	nodes := slices.DeleteFunc(hostpods.Destinations(c.Nodes, have), func(node string) bool { return move.Node != "" && node != move.Node })
 	if !allowed || len(nodes) == 0 {
-		return hostpods.DrainCheck, errors.Join(c.endReplacement(ctx, image, have), c.recordAttempts(ctx, have, nil, ""))
+		return hostpods.DrainCheck, errors.Join(c.endReplacement(ctx, image, have), c.forgetAttempts(ctx, have))
 	}
 	prepared, err := c.prepareNode(ctx, have, image, c.checkingImagePod(configMap, want, move.Devices), nodes)
-	if prepared && err == nil && c.Rollout.Begin(c.objects.Program, work.Key(have)) {
-		err = c.objects.DeletePod(ctx, have, false, "its node is drained")
+	if err != nil {
+		return hostpods.SlotCheck, err
+	}
+	if prepared && c.Rollout.Begin(c.objects.Program, work.Key(have)) {
+		err = c.objects.DeletePod(ctx, have, "its node is drained")
 	}
 	return hostpods.SlotCheck, err
 }
@@ -72,10 +78,8 @@ func (c *Controller) prepareNode(ctx context.Context, probe, image, wanted *core
 		failed = nil
 	}
 	hostpods.Restrict(wanted, untried...)
-	onOtherNode := image != nil && image.Spec.NodeName != "" && !slices.Contains(nodes, image.Spec.NodeName)
-	forOtherDevices := image != nil && image.Annotations[devicesAnnotation] != wanted.Annotations[devicesAnnotation]
-	misplaced := image != nil && (hostpods.AvoidsOtherNodes(image, wanted) || onOtherNode || forOtherDevices)
-	if image != nil && !misplaced && image.Status.Phase == corev1.PodFailed && !isPrepared(image) {
+	misplaced := image != nil && isMisplaced(image, wanted, nodes)
+	if !misplaced && hasFailed(image) {
 		return false, c.rejectNode(ctx, probe, image, failed, untried)
 	}
 	prepared, err = c.pull(ctx, probe, image, wanted, misplaced)
@@ -83,11 +87,30 @@ func (c *Controller) prepareNode(ctx context.Context, probe, image, wanted *core
 	case hostpods.IsRefusal(err):
 		problem := notice.Printable("the host cluster refuses its image pod: "+err.Error(), notice.Max)
 		return false, c.objects.Annotate(ctx, probe, MoveProblemAnnotation, problem)
-	case err == nil && (prepared || probe.Annotations[failedNodesAnnotation] == ""):
-		return prepared, c.recordAttempts(ctx, probe, nil, "")
-	default:
+	case err != nil:
 		return false, err
+	case prepared || probe.Annotations[failedNodesAnnotation] == "":
+		return prepared, c.forgetAttempts(ctx, probe)
+	default:
+		return false, nil
 	}
+}
+
+// isMisplaced reports whether an image pod checks other nodes or devices than the move needs now.
+func isMisplaced(image, wanted *corev1.Pod, nodes []string) bool {
+	if image.Annotations[devicesAnnotation] != wanted.Annotations[devicesAnnotation] {
+		return true
+	}
+	onOtherNode := image.Spec.NodeName != "" && !slices.Contains(nodes, image.Spec.NodeName)
+	return onOtherNode || hostpods.AvoidsOtherNodes(image, wanted)
+}
+
+// hasFailed reports whether an image pod, which may be nil, has ended without preparing its node.
+func hasFailed(image *corev1.Pod) bool {
+	if image == nil {
+		return false
+	}
+	return image.Status.Phase == corev1.PodFailed && !isPrepared(image)
 }
 
 // rejectNode records that an image pod has failed on its node. The pod of the last node stays for a while, for its log.
@@ -103,7 +126,7 @@ func (c *Controller) rejectNode(ctx context.Context, probe, image *corev1.Pod, f
 	if err := c.recordAttempts(ctx, probe, failed, problem); err != nil {
 		return err
 	}
-	return c.objects.DeletePod(ctx, image, true, "it has failed on its node")
+	return c.objects.ForceDeletePod(ctx, image, "it has failed on its node")
 }
 
 // recordAttempts stores in a probe what its attempts to move have shown.
@@ -114,9 +137,15 @@ func (c *Controller) recordAttempts(ctx context.Context, probe *corev1.Pod, fail
 	)
 }
 
+// forgetAttempts clears what recordAttempts has stored.
+func (c *Controller) forgetAttempts(ctx context.Context, probe *corev1.Pod) error {
+	return c.recordAttempts(ctx, probe, nil, "")
+}
+
 // isPrepared reports whether the node of an image pod has the image, and has reached the devices if there are any.
 func isPrepared(image *corev1.Pod) bool {
-	return HasImage(image) && (image.Annotations[devicesAnnotation] == "" || image.Status.Phase == corev1.PodSucceeded)
+	devicesReached := image.Annotations[devicesAnnotation] == "" || image.Status.Phase == corev1.PodSucceeded
+	return HasImage(image) && devicesReached
 }
 
 func without(nodes []string, others ...string) []string {

@@ -27,7 +27,7 @@ import (
 // SelectorAnnotation of a probe's ConfigMap shows users the node selector. The name has only its hash.
 const SelectorAnnotation = "fieldplane.dev/node-selector"
 
-// shard is one wanted probe.
+// shard is one wanted probe. It has all IOModules of a group, or a part of them if they are too many for one probe.
 type shard struct {
 	*group
 	name    string
@@ -255,7 +255,7 @@ func (c *Controller) ensure(
 	}
 	want := podspec.Build(probe)
 	recheck, replaceErr := c.replace(ctx, configMap, pod, want)
-	hostpods.AvoidMaintenance(c.Nodes, want, false)
+	hostpods.AvoidMaintenance(c.Nodes, want)
 	problem, after, err := c.ensurePod(ctx, s, pod, want)
 	after = hostpods.Earliest(after, recheck)
 	if err := errors.Join(replaceErr, err); err != nil {
@@ -308,11 +308,11 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 			return "", d.After, err
 		}
 	case hostpods.Recreate:
-		return "", d.After, c.objects.DeletePod(ctx, have, false, d.Reason)
+		return "", d.After, c.objects.DeletePod(ctx, have, d.Reason)
 	case hostpods.ForceRecreate:
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeNodeLost,
 			fmt.Sprintf("%s. A new probe starts on another node", notice.Sentence(d.Reason)))
-		return "", d.After, c.objects.DeletePod(ctx, have, true, d.Reason)
+		return "", d.After, c.objects.ForceDeletePod(ctx, have, d.Reason)
 	case hostpods.Wait:
 		// DeletionTimestamp is the end of the grace period.
 		if remaining := hostpods.NodeLostAfter - c.Clock.Since(have.DeletionTimestamp.Time); remaining > 0 {
@@ -322,13 +322,15 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 			have.Name, have.Finalizers, have.Spec.NodeName), d.After, nil
 	case hostpods.Keep:
 	}
-	if s.controller != nil && node.Lost && silent >= hostpods.NodeLostAfter && c.Clock.Since(node.Since) >= hostpods.NodeLostAfter {
+	nodeLost := node.Lost && c.Clock.Since(node.Since) >= hostpods.NodeLostAfter
+	probeLost := nodeLost && silent >= hostpods.NodeLostAfter
+	if probeLost && s.controller != nil {
 		c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "Controller", s.controller), v1alpha1.ReasonProbeNodeLost,
 			fmt.Sprintf("%s. Probe %s cannot run on another node, so its devices are Unknown", notice.Sentence(node.Reason), s.name))
 	}
 	if hostpods.Unschedulable(have) {
-		places := hostpods.Places(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
-		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+places)
+		why := hostpods.WhyNoNode(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
+		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+why)
 		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, podspec.Smallest)
 	}
 	return "", d.After, nil

@@ -5,6 +5,8 @@ import (
 	"slices"
 )
 
+// IOModules that need the same nodes form a group. If a group is too large for one probe, this file splits it into numbered shards.
+
 // The limits of a probe. A ConfigMap has at most 1 MiB, and 1,000 devices at 1 Hz take a tenth of a core.
 const (
 	// MaxModules is the maximum number of IOModules of a probe. The next one gets another shard.
@@ -27,7 +29,7 @@ type item struct {
 // assign assigns the items of a group, sorted by name, to numbered shards. listed has the current assignment.
 //
 // An IOModule stays in its shard, with two exceptions. If a shard becomes too large, its largest IOModules move. If the first shard is
-// empty, it gets the IOModules of the next one, so that the plain name always exists.
+// empty, it gets the IOModules of the next one, so that the probe without a number in its name always exists.
 func assign(items []item, listed map[int][]string) map[string]int {
 	owner := map[string]int{}
 	for n, names := range listed {
@@ -75,17 +77,22 @@ func assign(items []item, listed map[int][]string) map[string]int {
 	return assigned
 }
 
-// promotedShard returns the lowest shard that has IOModules if the first one is empty. They move to the first one.
+// promotedShard returns the lowest shard that has IOModules, or 0. It becomes the first shard.
 func promotedShard(items []item, owner map[string]int) int {
 	lowest := 0
 	for _, i := range items {
-		if n, ok := owner[i.name]; ok && (lowest == 0 || n < lowest) {
+		n, listed := owner[i.name]
+		if !listed {
+			continue
+		}
+		if lowest == 0 || n < lowest {
 			lowest = n
 		}
 	}
 	return lowest
 }
 
+// shardFill is how much of the limits of a probe a shard uses.
 type shardFill struct {
 	count, size int
 	profiles    map[string]bool

@@ -22,10 +22,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
+// Alarms flow in both directions. The runtime reports the alarms of its tags. The server sends back the stored Alarms, so that a new
+// runtime continues them. In a flood, a runtime has more alarms than fit into its reported state, and the server fetches the whole list.
+
 // alarmPause is the time between two requests for the alarms of one runtime. They change once a second.
 const alarmPause = 500 * time.Millisecond
 
-// alarmList is the newest list of all alarms of a runtime. A reported state has only the most urgent ones, so a flood is fetched.
+// alarmList is the newest list of all alarms of a runtime.
 type alarmList struct{ runtimeapi.AlarmList }
 
 // listOf returns the alarms in a reported state.
@@ -35,7 +38,7 @@ func listOf(reported *runtimeapi.ReportedState) runtimeapi.AlarmList {
 	}
 }
 
-// keep replaces the list, unless it is newer. The runtime may be compromised.
+// keep replaces the list, unless next is older. It limits the length, because the runtime may be compromised.
 func (l *alarmList) keep(next runtimeapi.AlarmList) {
 	if next.BootID != l.BootID || next.Revision >= l.Revision {
 		next.Count = max(next.Count, len(next.Alarms))
@@ -49,17 +52,21 @@ func (l *alarmList) fetched() bool { return len(l.Alarms) > runtimeapi.MaxAlarms
 
 // receive handles a reported state. During a flood, the last fetched list stays until the next one arrives.
 func (l *alarmList) receive(reported *runtimeapi.ReportedState) {
+	hasFetchedList := l.fetched() && l.BootID == reported.Runtime.BootID
 	switch {
 	case !reported.AlarmsKnown:
 		*l = alarmList{}
-	case !flooded(reported) || !l.fetched() || l.BootID != reported.Runtime.BootID:
+	case !flooded(reported) || !hasFetchedList:
 		l.keep(listOf(reported))
 	}
 }
 
 // outdated reports whether the list must be fetched.
 func (l *alarmList) outdated(reported *runtimeapi.ReportedState) bool {
-	return reported.AlarmsKnown && flooded(reported) && (!l.fetched() || l.Revision < reported.AlarmsRevision)
+	if !reported.AlarmsKnown || !flooded(reported) {
+		return false
+	}
+	return !l.fetched() || l.Revision < reported.AlarmsRevision
 }
 
 func flooded(reported *runtimeapi.ReportedState) bool {
@@ -139,7 +146,7 @@ func (s *session) syncAlarms(ctx context.Context) {
 	}
 }
 
-// sentAlarms is what a runtime has accepted while its list had a revision.
+// sentAlarms are the stored alarms that a runtime has last accepted, and the revision of its own list at that time.
 type sentAlarms struct {
 	runtimeapi.StoredAlarms
 	revision int64
@@ -154,8 +161,10 @@ func (s *session) sendAlarms(ctx context.Context) error {
 	if !reported.AlarmsKnown && known {
 		next.Previous, known = s.progresses.previousAlarms(s.pod)
 	}
-	unchanged := reported.AlarmsKnown && reflect.DeepEqual(next, s.sentAlarms)
-	if !reported.IsActiveRuntime || reported.SteppedDown || !known || unchanged {
+	if !known || !actsAsActive(&reported) {
+		return nil
+	}
+	if reported.AlarmsKnown && reflect.DeepEqual(next, s.sentAlarms) {
 		return nil
 	}
 	err := s.runtime.PutAlarms(ctx, next.StoredAlarms)
@@ -201,6 +210,7 @@ func (s *session) storeAlarms(list *runtimeapi.AlarmList) {
 	defer s.mu.Unlock()
 	switch {
 	case !s.reported.AlarmsKnown:
+		// The runtime has restarted or stepped down during the request.
 	case list != nil && list.BootID == s.reported.Runtime.BootID:
 		s.alarms.keep(*list)
 	default:

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// Contact is the state of a pod with a runtime of a Unit. Pods whose containers have ended have none.
+// Contact is what the server knows about one runtime pod of a Unit. Pods whose containers have ended have no Contact.
 type Contact struct {
 	Pod     string
 	UID     types.UID
@@ -24,14 +24,16 @@ type Contact struct {
 	Terminating bool
 	// Gone is true if the pod no longer exists. Its runtime may still run, so the contact stays until its lease has ended.
 	Gone bool
-	// Reported is the last reported state, or the zero value. Its Alarms are the whole list, and must not be changed. If AlarmCount is
-	// higher, they are only the most urgent ones: a flood has just begun, or cannot be fetched whole. Without AlarmsKnown there are none.
-	Reported  runtimeapi.ReportedState
+	// Reported is the last reported state, or the zero value. Do not change its Alarms. They are the whole list, unless AlarmCount is
+	// higher: then the server has fetched only the most urgent ones so far. Without AlarmsKnown the list is empty.
+	Reported runtimeapi.ReportedState
+	// InContact is true while the runtime reports, and accepts the desired state.
 	InContact bool
 	// Silent is the time since the runtime last reported, without the stalls of the server. One that accepts no desired state is silent.
 	Silent time.Duration
-	// Renewing is true while the desired state grants it a lease. LeaseLeft is the rest of FenceTime for the last one from this leader.
-	Renewing  bool
+	// Renewing is true while the desired state grants the runtime a lease, which permits it to start equipment.
+	Renewing bool
+	// LeaseLeft is the time until the last lease from this leader can no longer have an effect.
 	LeaseLeft time.Duration
 }
 
@@ -46,7 +48,9 @@ func (c *Controller) Tell(unit types.NamespacedName, desired runtimeapi.DesiredS
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before, ok := c.desiredStates[unit]
-	if ok && before.UID == desired.UID && (desired.Revision < before.Revision || reflect.DeepEqual(desired, before)) {
+	sameUnit := ok && before.UID == desired.UID
+	nothingNew := desired.Revision < before.Revision || reflect.DeepEqual(desired, before)
+	if sameUnit && nothingNew {
 		return
 	}
 	c.desiredStates[unit] = desired
@@ -118,6 +122,7 @@ func (c *Controller) all() []*session {
 	return all
 }
 
+// forgetGone removes the sessions of deleted pods after their leases have ended.
 func (c *Controller) forgetGone() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,6 +18,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
+// The journal must show each time in which no runtime observed a Unit, or in which events were lost. This file tracks up to which time the
+// journal is complete, and creates the records of these gaps.
+
 const (
 	// A switchover may take maxSwitchover. The previous runtime then has handoverTime to report its last events.
 	maxSwitchover = 2 * time.Second
@@ -49,7 +52,10 @@ func (c *Controller) closeCoverages() {
 		}
 		delete(c.coverages, uid)
 		until, ended := covered.state()
-		if now := c.Clock.Now(); !until.IsZero() && (!ended || now.Sub(until) > handoverTime) {
+		if until.IsZero() {
+			continue
+		}
+		if now := c.Clock.Now(); !ended || now.Sub(until) > handoverTime {
 			c.Journal.Record(recordOf(covered.unit, uid, unobserved("deleted", until, now)))
 		}
 	}
@@ -69,7 +75,8 @@ func (s *session) cover(until time.Time, ended bool) {
 	c := s.coverage
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if until.After(c.until) || (ended && until.Equal(c.until)) {
+	endsAtSameTime := ended && until.Equal(c.until)
+	if until.After(c.until) || endsAtSameTime {
 		c.until = until
 		c.ended = ended
 	}
@@ -92,7 +99,8 @@ func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCre
 			return gap, err
 		}
 	}
-	isFirst := from.IsZero() && s.pod.created.Sub(unitCreated) < firstPodTime && began.Until.Sub(unitCreated) < firstStartTime
+	startedWithUnit := s.pod.created.Sub(unitCreated) < firstPodTime && began.Until.Sub(unitCreated) < firstStartTime
+	isFirst := from.IsZero() && startedWithUnit
 	if isFirst || !from.Before(began.Until) {
 		return gap, nil
 	}
@@ -107,7 +115,7 @@ func unobserved(id string, from, until time.Time) runtimeapi.Event {
 }
 
 // lastEvent returns the time of the last stored event of the Unit before a time, or zero if it is not among the newest records.
-// It asks the database once, because a compromised runtime could begin any number of times.
+// It asks the database only once, because a compromised runtime could report its beginning any number of times.
 func (s *session) lastEvent(ctx context.Context, before time.Time) (time.Time, error) {
 	if s.lastEventAt != nil {
 		return *s.lastEventAt, nil
@@ -121,7 +129,8 @@ func (s *session) lastEvent(ctx context.Context, before time.Time) (time.Time, e
 	}
 	s.lastEventAt = &time.Time{}
 	for _, entry := range page.Entries {
-		if strings.HasPrefix(string(entry.UID), eventPrefix) && entry.Object != nil && entry.Object.UID == s.pod.unitUID {
+		ofUnit := entry.Object != nil && entry.Object.UID == s.pod.unitUID
+		if ofUnit && strings.HasPrefix(string(entry.UID), eventPrefix) {
 			*s.lastEventAt = entry.OccurredAt.Time
 			break
 		}

@@ -127,11 +127,16 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 	return len(list.Events), nil
 }
 
-// successorRecords reports whether an event is an observation of a runtime that did not know that it was replaced. Its writes are its own.
+// successorRecords reports whether the next runtime records an event too. A runtime may not know that it was replaced, and go on
+// observing. Its observations would then be in the journal twice. Its writes would not, so they are always recorded.
 func successorRecords(e runtimeapi.Event, replacedAt time.Time) bool {
-	begins := e.Type == v1alpha1.RecordAlarm && e.Action == v1alpha1.ActionBegan
-	observed := begins || e.Type == v1alpha1.RecordInterlock || e.Type == v1alpha1.RecordDevice
-	return observed && !replacedAt.IsZero() && e.At.After(replacedAt)
+	if replacedAt.IsZero() || !e.At.After(replacedAt) {
+		return false
+	}
+	if e.Type == v1alpha1.RecordAlarm {
+		return e.Action == v1alpha1.ActionBegan
+	}
+	return e.Type == v1alpha1.RecordInterlock || e.Type == v1alpha1.RecordDevice
 }
 
 // recordOf returns the record of an event. The runtime may be compromised, so it can write only about its own Unit.

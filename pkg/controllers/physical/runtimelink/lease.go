@@ -16,7 +16,10 @@ const (
 	stall = time.Second
 )
 
-// lease is the server's record of a runtime's lease.
+// lease is the server's record of a runtime's lease: the time in which the runtime may start equipment.
+//
+// The server grants a lease by sending back the uptime from the runtime's newest reported state. The lease lasts for runtimeapi.Lease from
+// that uptime. So the two clocks need not agree, and a delayed message cannot extend a lease.
 type lease struct {
 	// heard is from the newest reported state, which arrived at heardAt.
 	heard   runtimeapi.RuntimeInfo
@@ -25,7 +28,8 @@ type lease struct {
 	endsAt time.Time
 }
 
-// hear records a reported state, and reports whether it makes a lease possible again. A stream and a response can pass each other.
+// hear records a reported state, and reports whether it makes a lease possible again. It ignores an older one: reported states arrive
+// both in the stream and in responses, in any order.
 func (l *lease) hear(info runtimeapi.RuntimeInfo, now time.Time) bool {
 	if info.BootID == l.heard.BootID && info.Uptime <= l.heard.Uptime {
 		return false
@@ -38,7 +42,8 @@ func (l *lease) hear(info runtimeapi.RuntimeInfo, now time.Time) bool {
 
 func (l *lease) isOld(now time.Time) bool { return now.Sub(l.heardAt) >= runtimeapi.Lease }
 
-// renew returns runtimeapi.DesiredState.Heard. It leaves out an old uptime, which a restarted program could take for its own.
+// renew returns the uptime to send back, and records the end of the lease if the desired state grants one. Instead of an old uptime it
+// returns 0, because a restarted program could take that uptime for its own.
 func (l *lease) renew(granted bool, now time.Time) time.Duration {
 	if l.isOld(now) {
 		return 0

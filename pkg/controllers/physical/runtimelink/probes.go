@@ -16,7 +16,7 @@ func ProbeAddresses(modules caches.IOModules, probes caches.Pods) func(namespace
 	}
 }
 
-// probes returns the probe's address for each shared device of the runtime, or nil. The caller holds the lock.
+// probes returns the probe's address for each device that the runtime reaches through a probe, or nil. The caller holds mu.
 func (s *session) probes() map[string]string {
 	addresses := map[string]string{}
 	for _, m := range s.reported.Modules {

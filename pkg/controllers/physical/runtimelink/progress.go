@@ -19,7 +19,8 @@ const (
 	maxProgressAge = 10 * time.Minute
 )
 
-// progresses has the last progress and alarms that the active runtime of each Unit has reported. They outlive the pod and the program.
+// progresses hands the work of a Unit's active runtime over to the next one. It keeps the last reported alarms and progress, such as
+// running timers, beyond the end of the pod.
 type progresses struct {
 	clock clock.PassiveClock
 
@@ -30,9 +31,10 @@ type progresses struct {
 type reportedProgress struct {
 	runtimeapi.Progress
 	at time.Time
-	// alarms is the last list of alarms. Until alarmsChangeUntil, its runtime in alarmsPod may still report another one.
-	alarms            []runtimeapi.Alarm
-	alarmsPod         types.UID
+	// alarms is the last list of alarms, and alarmsPod the pod that has reported it.
+	alarms    []runtimeapi.Alarm
+	alarmsPod types.UID
+	// alarmsChangeUntil is the time until which that pod may still report another list.
 	alarmsChangeUntil time.Time
 }
 
@@ -66,8 +68,8 @@ func (p *progresses) recordAlarms(pod podFacts, alarms []runtimeapi.Alarm, final
 	}
 }
 
-// previousAlarms returns the last alarms of a Unit for the new runtime in a pod. final is false while their runtime may still report,
-// which it cannot after a restart of the same pod.
+// previousAlarms returns the last alarms of a Unit for the new runtime in a pod. final is false while the previous runtime may still
+// report others. If it ran in the same pod, it has certainly ended.
 func (p *progresses) previousAlarms(pod podFacts) (alarms []runtimeapi.Alarm, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -35,13 +35,16 @@ func (c *Controller) reconcile(ctx context.Context, unit types.NamespacedName) (
 	changed := false
 	for uid, s := range before {
 		if pod, runs := pods[uid]; runs && pod == s.pod {
-			changed = (deleting[uid] && s.setTerminating()) || changed
+			if deleting[uid] && s.setTerminating() {
+				changed = true
+			}
 			continue
 		}
 		s.stop()
 		changed = true
 		c.mu.Lock()
 		delete(c.sessions[unit], uid)
+		// Unless its containers are known to have ended, the runtime may still run and use its lease.
 		if !ended[uid] {
 			c.gone[unit] = append(c.gone[unit], s)
 		}

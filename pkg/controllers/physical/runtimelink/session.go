@@ -37,7 +37,8 @@ const (
 	lastReconnect = time.Second
 )
 
-// session is the connection to one pod.
+// session is the connection to one runtime pod. It has four goroutines: follow receives the reported state, send sends the desired state,
+// and syncAlarms and syncEvents exchange alarms and events.
 type session struct {
 	unit types.NamespacedName
 	pod  podFacts
@@ -69,7 +70,8 @@ type session struct {
 	// sentAlarms belongs to syncAlarms.
 	sentAlarms sentAlarms
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// desired is the state to send, or nil.
 	desired *runtimeapi.DesiredState
 	// lastDesired is the last desired state for the pod's Unit, or nil. It stays after forget.
 	lastDesired *runtimeapi.DesiredState
@@ -118,7 +120,10 @@ func (s *session) stop() {
 func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.interrupt != nil && s.endingSince.IsZero() && s.desired != nil && !sameTask(*s.desired, desired) {
+	// After end has been called, the requests no longer depend on s.desired.
+	sending := s.interrupt != nil && s.endingSince.IsZero()
+	replacesRequest := sending && s.desired != nil
+	if replacesRequest && !sameTask(*s.desired, desired) {
 		s.interrupt()
 	}
 	s.desired = &desired
@@ -145,7 +150,10 @@ func sameTask(a, b runtimeapi.DesiredState) bool {
 
 // grantsLease reports whether a desired state is a lease for this runtime. It may be nil.
 func (s *session) grantsLease(desired *runtimeapi.DesiredState) bool {
-	return desired != nil && desired.ActiveRuntime == string(s.pod.uid) && desired.Phase.GrantsLease()
+	if desired == nil {
+		return false
+	}
+	return desired.ActiveRuntime == string(s.pod.uid) && desired.Phase.GrantsLease()
 }
 
 // forget removes the desired state.
@@ -178,7 +186,9 @@ func (s *session) end() bool {
 		}
 		s.wake()
 	}
-	aborted := echoed != nil && echoed.State == isa88.Aborting && s.reported.Applied && s.reported.AtGoal()
+	aborting := echoed != nil && echoed.State == isa88.Aborting
+	done := s.reported.Applied && s.reported.AtGoal()
+	aborted := aborting && done
 	return aborted || s.clock.Since(s.endingSince) >= runtimeapi.EndLimit
 }
 
@@ -192,7 +202,8 @@ func (s *session) atRest() bool {
 	}
 	// An old reported state is not enough: a silent runtime may have accepted a later desired state.
 	recentlyReported := s.contact() && echoed != nil
-	return (s.lastDesired != nil && s.lastDesired.State == isa88.Idle) || recentlyReported
+	wasIdle := s.lastDesired != nil && s.lastDesired.State == isa88.Idle
+	return wasIdle || recentlyReported
 }
 
 // current returns the desired state to send, or nil. The caller holds mu.
@@ -200,6 +211,7 @@ func (s *session) current() *runtimeapi.DesiredState {
 	if s.endingSince.IsZero() {
 		return s.desired
 	}
+	// The Unit is deleted, so no controller sets a desired state. Derive Aborting from the last known ones, with a higher revision.
 	desired := &runtimeapi.DesiredState{UID: string(s.pod.unitUID), State: isa88.Aborting}
 	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.lastDesired} {
 		if before == nil {
@@ -287,7 +299,8 @@ func (s *session) sendDesired(ctx context.Context) error {
 	asked := s.clock.Now()
 	response, err := s.runtime.Put(ctx, desired)
 	if err == nil && response.Events == runtimeapi.EventsStored {
-		s.cover(asked, false)
+		const ended = false // the runtime may have more events later
+		s.cover(asked, ended)
 	}
 
 	s.mu.Lock()
@@ -356,9 +369,9 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	if s.accepts() || reported.Runtime.UID != s.desired.UID {
 		s.answeredAt = s.listening.now()
 	}
-	// A new runtime is active only after it has got the previous progress. A replaced one may not know that it is.
+	// A new runtime is active only after it has got the previous progress. A replaced runtime may still believe that it is active.
 	replaced := s.lastDesired != nil && s.lastDesired.ActiveRuntime != string(s.pod.uid)
-	if reported.IsActiveRuntime && !reported.SteppedDown && !replaced {
+	if actsAsActive(&reported) && !replaced {
 		s.progresses.record(s.pod.unitUID, reported.Progress)
 	}
 	contact := s.contact()
@@ -369,6 +382,11 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 		s.changes.pending = true
 	}
 	return changed
+}
+
+// actsAsActive reports whether a runtime regards itself as the active one.
+func actsAsActive(reported *runtimeapi.ReportedState) bool {
+	return reported.IsActiveRuntime && !reported.SteppedDown
 }
 
 // changeLimit enforces changeBurst and changeInterval.
@@ -418,8 +436,10 @@ func (s *session) contact() bool {
 	case s.pod.unitUID != "" && s.reported.Runtime.UID != string(s.pod.unitUID):
 		// It has no configuration yet, or belongs to a deleted Unit of this name.
 		return false
+	case s.desired != nil && s.reported.Runtime.UID != s.desired.UID:
+		return false
 	default:
-		return s.accepts() && (s.desired == nil || s.reported.Runtime.UID == s.desired.UID)
+		return s.accepts()
 	}
 }
 

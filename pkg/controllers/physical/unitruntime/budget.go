@@ -18,8 +18,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
+// isActive reports whether a Unit, which may be nil, is not at rest.
 func isActive(unit *v1alpha1.Unit) bool {
-	return unit != nil && unit.Status.State != "" && isa88.Active(isa88.State(unit.Status.State))
+	if unit == nil {
+		return false
+	}
+	return unit.Status.State != "" && isa88.Active(isa88.State(unit.Status.State))
 }
 
 // ensureBudget keeps a PodDisruptionBudget while the Unit is active. With it, `kubectl drain` evicts the runtime only after a standby
@@ -53,7 +57,8 @@ func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName,
 		metav1.SetMetaDataAnnotation(&budget.ObjectMeta, podspec.UnitAnnotation, unit.Name)
 		_, err = client.Create(ctx, budget, metav1.CreateOptions{})
 	}
-	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsAlreadyExists(err) {
+	alreadyDone := apierrors.IsNotFound(err) || apierrors.IsAlreadyExists(err)
+	if err != nil && !alreadyDone {
 		return fmt.Errorf("PodDisruptionBudget %s: %w", klog.KRef(key.Namespace, name), err)
 	}
 	return nil

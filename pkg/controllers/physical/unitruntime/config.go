@@ -35,8 +35,9 @@ const (
 // config is a config file and its size.
 type config struct {
 	file []byte
-	// text is the uncompressed size.
-	text          int
+	// unpackedBytes is the size of the file before compression.
+	unpackedBytes int
+	// modules and tags are the numbers of entries.
 	modules, tags int
 	// content is what the file was made of.
 	content content
@@ -45,9 +46,11 @@ type config struct {
 }
 
 // tooLarge reports whether the file exceeds a limit.
-func (c config) tooLarge() bool { return len(c.file) > MaxConfigBytes || c.text > MaxUnpackedBytes }
+func (c config) tooLarge() bool {
+	return len(c.file) > MaxConfigBytes || c.unpackedBytes > MaxUnpackedBytes
+}
 
-// content is what a config file says about tags and devices. It decodes from the file.
+// content is the part of a config file that describes tags and devices. It can be decoded from the file.
 type content struct {
 	Unit     configfile.Unit            `json:"unit"`
 	Profiles configfile.Profiles        `json:"profiles"`
@@ -58,45 +61,50 @@ type content struct {
 }
 
 // configOf returns the config of a Unit: its tags and the existing IOModules that they refer to. The result is deterministic. previous is
-// the ConfigMap in use, or nil. second is true if another runtime of the Unit may be connected to its devices.
-func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, previous *corev1.ConfigMap, second bool) (config, error) {
-	// Decode it only if needed: it may have megabytes.
+// the ConfigMap in use, or nil. twoRuntimes is true if another runtime of the Unit may be connected to its devices.
+func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, previous *corev1.ConfigMap, twoRuntimes bool) (config, error) {
+	// Decode the previous file only if needed: it may have megabytes.
 	previously := sync.OnceValue(func() content { return contentIn(previous) })
 	wanted, err := c.contentOf(unit)
 	if err != nil {
 		return config{}, err
 	}
-	result, err := c.render(unit, wanted, previously, second)
-	if err != nil || previous == nil || bytes.Equal(result.file, fileIn(previous)) || !untouched(previous) {
+	result, err := c.render(unit, wanted, previously, twoRuntimes)
+	if err != nil || previous == nil {
 		return result, err
+	}
+	if bytes.Equal(result.file, fileIn(previous)) || !untouched(previous) {
+		return result, nil
 	}
 	kept, err := c.keepsPreviousPlan(ctx, unit, previously(), wanted)
 	if err != nil || kept.reason == "" {
 		return result, err
 	}
-	result, err = c.render(unit, previously(), previously, second)
+	result, err = c.render(unit, previously(), previously, twoRuntimes)
 	result.problem = kept
 	return result, err
 }
 
-// previousFile returns the file in use with the present spec.publish and overrides, so that users can always end them.
-func (c *Controller) previousFile(unit *v1alpha1.Unit, previous *corev1.ConfigMap, second bool) []byte {
+// previousFile returns the file in use, for a Unit whose new file is too large. It updates spec.publish and the out-of-service periods in
+// it, so that users can always end them.
+func (c *Controller) previousFile(unit *v1alpha1.Unit, previous *corev1.ConfigMap, twoRuntimes bool) []byte {
 	kept := contentIn(previous)
 	outdated := func(m configfile.RuntimeModule) bool {
 		return !m.OutOfServiceUntil.Equal(c.outOfServiceUntil(unit.Namespace, m.Module))
 	}
 	current := bytes.Equal(kept.Unit.Publish, c.publishOf(unit)) && !slices.ContainsFunc(kept.Modules, outdated)
-	if current || !untouched(previous) || kept.Unit.UID != string(unit.UID) {
+	reusable := untouched(previous) && kept.Unit.UID == string(unit.UID)
+	if current || !reusable {
 		return fileIn(previous)
 	}
-	result, err := c.render(unit, kept, func() content { return kept }, second)
+	result, err := c.render(unit, kept, func() content { return kept }, twoRuntimes)
 	if err != nil || result.tooLarge() {
 		return fileIn(previous)
 	}
 	return result.file
 }
 
-// publishOf returns spec.publish as JSON, or nil. A runtime must not take the connections of a device for a broker.
+// publishOf returns spec.publish as JSON, or nil. It leaves out a broker with the address of a device, whose connections may be scarce.
 func (c *Controller) publishOf(unit *v1alpha1.Unit) []byte {
 	if unit.Spec.Publish == nil || c.Index.ModuleAtBroker(unit) != "" {
 		return nil
@@ -129,7 +137,7 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 }
 
 // render returns the file for some content, with the present active runtime and the present paths to the devices.
-func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func() content, second bool) (config, error) {
+func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func() content, twoRuntimes bool) (config, error) {
 	identity := configfile.Unit{
 		Name:          unit.Name,
 		UID:           string(unit.UID),
@@ -143,7 +151,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 	}
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {
-		modules[i] = c.withPaths(unit.Namespace, m.Module, previously, second)
+		modules[i] = c.withPaths(unit.Namespace, m.Module, previously, twoRuntimes)
 		modules[i].MonitorOnly = m.MonitorOnly
 		modules[i].OutOfServiceUntil = c.outOfServiceUntil(unit.Namespace, m.Module)
 	}
@@ -163,7 +171,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 		return config{}, fmt.Errorf("encode the configuration of Unit %s/%s: %w", unit.Namespace, unit.Name, err)
 	}
 	file.WriteString("}\n")
-	result := config{file: file.Bytes(), text: file.Len(), modules: len(modules), tags: len(from.Tags), content: from}
+	result := config{file: file.Bytes(), unpackedBytes: file.Len(), modules: len(modules), tags: len(from.Tags), content: from}
 	if len(result.file) > MaxConfigBytes {
 		result.file, err = pack(result.file)
 	}
@@ -249,13 +257,16 @@ func writeLines[T any](file *bytes.Buffer, member string, entries []T) error {
 	return nil
 }
 
-// withPaths adds the address of an IOModule's probe. While the probe does not run, it is the previous address: without one, a runtime waits
-// for the first probe. A previous IOModule whose device has no probe any longer gets none.
-func (c *Controller) withPaths(namespace string, m configfile.Module, previously func() content, second bool) configfile.RuntimeModule {
+// withPaths adds how the runtime reaches a device: directly or through the probe, and the probe's address. While the probe does not run,
+// the previous address stays: without an address, a runtime waits for the first probe. An IOModule that no probe measures gets none.
+func (c *Controller) withPaths(
+	namespace string, m configfile.Module, previously func() content, twoRuntimes bool,
+) configfile.RuntimeModule {
 	entry := configfile.RuntimeModule{Module: m}
 	module := c.Modules.Get(namespace, m.Name)
-	if module == nil || string(module.UID) != m.UID || !plantconfig.SameDevice(&module.Spec, m.Spec) ||
-		m.Spec.Protocol == v1alpha1.ProtocolSimulation {
+	exists := module != nil && string(module.UID) == m.UID
+	sameDevice := exists && plantconfig.SameDevice(&module.Spec, m.Spec)
+	if !sameDevice || m.Spec.Protocol == v1alpha1.ProtocolSimulation {
 		return entry
 	}
 	// These settings also apply to a previous hold plan.
@@ -269,7 +280,7 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, previously
 		address = previously().probeOf(m.UID)
 	}
 	unitExists := func(name string) bool { return c.Units.Get(namespace, name) != nil }
-	if c.Index.SharesConnection(work.Key(module), unitExists, second) {
+	if c.Index.SharesConnection(work.Key(module), unitExists, twoRuntimes) {
 		entry.Via = &configfile.Via{Address: address}
 	} else {
 		entry.Probe = address
@@ -292,6 +303,7 @@ func (c content) probeOf(uid string) string {
 	for _, m := range c.Modules {
 		switch {
 		case m.UID != uid:
+			continue
 		case m.Via != nil:
 			return m.Via.Address
 		default:

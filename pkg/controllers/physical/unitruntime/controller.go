@@ -137,18 +137,28 @@ func (c *Controller) enqueue(units ...types.NamespacedName) {
 	}
 }
 
-// unitChanged ignores the status, except the pod of the runtime, whether it is ready, and what the state requires of pod and config.
+// relevantStatus is the part of a Unit's status on which its pods and its config depend.
+type relevantStatus struct {
+	runtimePod   types.UID
+	runtimeReady bool
+	active       bool
+	planNeeds    planNeeds
+	// resolved is written by this controller, but the patch of a hold can undo that.
+	resolved *metav1.Condition
+}
+
+func relevantStatusOf(unit *v1alpha1.Unit) relevantStatus {
+	return relevantStatus{
+		runtimePod:   unit.Status.RuntimePodUID,
+		runtimeReady: meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady),
+		active:       isActive(unit),
+		planNeeds:    planNeedsOf(unit),
+		resolved:     meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReferencesResolved),
+	}
+}
+
 func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
-	ready := func(unit *v1alpha1.Unit) bool {
-		return meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady)
-	}
-	// The patch of a hold can undo a change of this condition.
-	resolved := func(unit *v1alpha1.Unit) *metav1.Condition {
-		return meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReferencesResolved)
-	}
-	if work.SameSpec(before, after) && before.Status.RuntimePodUID == after.Status.RuntimePodUID && ready(before) == ready(after) &&
-		isActive(before) == isActive(after) && planNeedsOf(before) == planNeedsOf(after) &&
-		reflect.DeepEqual(resolved(before), resolved(after)) {
+	if work.SameSpec(before, after) && reflect.DeepEqual(relevantStatusOf(before), relevantStatusOf(after)) {
 		return
 	}
 	unit := work.Key(cmp.Or(after, before))
@@ -169,8 +179,10 @@ func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
 	if before == nil || after == nil {
 		return
 	}
-	if before.Status.ProbePodName != after.Status.ProbePodName || !reflect.DeepEqual(before.Status.Baseline, after.Status.Baseline) ||
-		!reflect.DeepEqual(before.Status.TimedOverrides, after.Status.TimedOverrides) {
+	inConfig := func(status *v1alpha1.IOModuleStatus) v1alpha1.IOModuleStatus {
+		return v1alpha1.IOModuleStatus{ProbePodName: status.ProbePodName, Baseline: status.Baseline, TimedOverrides: status.TimedOverrides}
+	}
+	if !reflect.DeepEqual(inConfig(&before.Status), inConfig(&after.Status)) {
 		c.wake(c.Index.UnitsOf(work.Key(after))...)
 	}
 }
@@ -220,7 +232,8 @@ func (c *Controller) nodeChanged(before, after *corev1.Node) {
 
 // namespaceChanged enqueues the Units of a namespace that is being deleted.
 func (c *Controller) namespaceChanged(before, after *corev1.Namespace) {
-	if after != nil && after.DeletionTimestamp != nil && (before == nil || before.DeletionTimestamp == nil) {
+	terminating := func(namespace *corev1.Namespace) bool { return namespace != nil && namespace.DeletionTimestamp != nil }
+	if terminating(after) && !terminating(before) {
 		c.enqueueAll(after.Name)
 	}
 }

@@ -1,6 +1,7 @@
 package unitruntime
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // endCheck is the interval of the checks while a runtime writes its last hold values.
@@ -31,7 +33,7 @@ func (c *Controller) end(
 		return true, nil
 	}
 	if unit == nil {
-		// A lost store has no Units.
+		// Make sure that the Unit was really deleted: a store that has lost its data has no Units either.
 		if _, err := c.objects.Installation(ctx); err != nil {
 			return false, err
 		}
@@ -42,8 +44,8 @@ func (c *Controller) end(
 		return ended, nil
 	}
 	since := terminating
-	if unit.DeletionTimestamp != nil && (since.IsZero() || unit.DeletionTimestamp.Time.Before(since)) {
-		since = unit.DeletionTimestamp.Time
+	if deleted := unit.DeletionTimestamp; deleted != nil {
+		since = times.Earlier(deleted.Time, cmp.Or(terminating, deleted.Time))
 	}
 	if !isActive(unit) || c.Clock.Since(since) >= runtimeapi.EndLimit {
 		return true, nil
@@ -57,7 +59,7 @@ func (c *Controller) end(
 		Command: v1alpha1.CommandAbort, Reason: "the Unit or its namespace is being deleted",
 	}}, metav1.CreateOptions{})
 	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
-		// Its state changed.
+		// The Unit has changed its state, or is gone. The next check sees that.
 		err = nil
 	}
 	return false, err

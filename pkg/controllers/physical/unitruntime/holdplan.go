@@ -17,7 +17,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// The ConfigMap is the memory of a Unit's hold plan. So a previous plan also reaches a new runtime, and survives a restart of the server.
+// The hold plan is the part of a runtime's config that stops the equipment: the outputs, their hold values and their devices. An edit must
+// not take an output away from a Unit that may still have to stop it. The previous config then stays in force.
+// It is kept in the ConfigMap, so it also reaches a new runtime, and survives a restart of the server.
 
 // keepsPreviousPlan returns why the previous content stays in force, or no problem.
 func (c *Controller) keepsPreviousPlan(ctx context.Context, cached *v1alpha1.Unit, previous, wanted content) (deployProblem, error) {

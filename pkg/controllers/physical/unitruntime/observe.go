@@ -23,8 +23,8 @@ type observedState struct {
 	pods map[types.UID]*observedPod
 	// keepsSpec is true if the runtime keeps its present spec while others are being replaced.
 	keepsSpec bool
-	// second is true if more than one runtime may be connected to the devices.
-	second bool
+	// twoRuntimes is true if more than one runtime may be connected to the devices.
+	twoRuntimes bool
 	// after is the time until the next check.
 	after time.Duration
 }
@@ -33,11 +33,14 @@ type observedState struct {
 type observedPod struct {
 	*corev1.Pod
 	node hostpods.NodeHealth
-	// move explains why it must move, or is empty.
+	// move explains why the pod must move, or is empty.
 	move string
-	// noDestination is true if it stays on a drained node, because no other node would take it.
+	// noDestination is true if the pod stays on a drained node, because no other node would take it.
 	noDestination bool
 }
+
+// leavesDrainedNode reports whether the drain of its node is the reason why the pod must move.
+func (p *observedPod) leavesDrainedNode() bool { return p.move != "" && p.move == p.node.Drain }
 
 // pod returns a pod of the plan, or nil for an empty UID.
 func (s observedState) pod(uid types.UID) *corev1.Pod {
@@ -56,7 +59,7 @@ func (c *Controller) podsOf(unit types.NamespacedName) []*corev1.Pod {
 	return pods
 }
 
-// observe describes the pods to the owner of the failover, and returns its plan.
+// observe describes the pods, oldest first, to package failover. It returns them with the plan of that package.
 func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) (observedState, error) {
 	s := observedState{pods: map[types.UID]*observedPod{}}
 	if c.waitsForSlot(unit, pods, want) {
@@ -65,6 +68,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		want = want.DeepCopy()
 		hostpods.KeepSpec(pods[0], want)
 	}
+	// named is the index of the pod that the status names as the active runtime, or -1.
 	named := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == unit.Status.RuntimePodUID })
 	described := make([]failover.Pod, len(pods))
 	for i, pod := range pods {
@@ -74,17 +78,21 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		}
 		observed := &observedPod{Pod: pod, node: node}
 		s.pods[pod.UID] = observed
+		canSwitchOver := hostpods.Running(pod) && hostpods.SameOwner(pod, want)
+		alreadyReplaced := i < named
+		// One move follows the other: a pod grows only if it is the active runtime, and the previous one is gone.
+		lastMoveEnded := i == 0 && named == 0
+		mayGrowNow := lastMoveEnded && mayGrow(unit, pods[1:])
 		switch {
-		case i < named || pod.DeletionTimestamp != nil || pod.Status.Phase != corev1.PodRunning || !hostpods.SameOwner(pod, want):
-			// It cannot switch over, or has done so.
+		case alreadyReplaced || !canSwitchOver:
+			// The pod does not move.
 		case !hostpods.SameSpec(pod, want):
 			observed.move = fmt.Sprintf("pod %s has another image or other settings than the Unit needs", pod.Name)
 		case node.Drain != "":
 			if c.mayLeave(&s, unit, pod, pods[i+1:]) {
 				observed.move = node.Drain
 			}
-		case i == 0 && named == 0 && c.room.Outgrown(pod, want) && mayGrow(unit, pods[1:]):
-			// One move follows the other: the pod is the active runtime, and the previous one is gone.
+		case mayGrowNow && c.room.Outgrown(pod, want):
 			observed.move = fmt.Sprintf("pod %s is too small for the Unit", pod.Name)
 		}
 		described[i] = failover.Pod{
@@ -99,7 +107,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		}
 	}
 	s.PodPlan = c.Failover.PlanPods(unit, described, c.quota.allows(unit, c.Clock.Now()))
-	s.second = len(pods) > 1 || s.Replaced != ""
+	s.twoRuntimes = len(pods) > 1 || s.Replaced != ""
 	s.after = hostpods.Earliest(s.after, s.Recheck)
 	return s, nil
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Numbers of early standby runtimes within quotaPeriod. Runtimes also fall silent because of overload, and more pods would add to it.
+// An early standby runtime starts after only a few seconds of silence, for a Unit that cannot wait. These are the limits for such pods
+// within quotaPeriod. Runtimes also fall silent because of overload, and more pods would add to it.
 const (
 	quotaPeriod = time.Minute
 	unitQuota   = 6
@@ -50,6 +51,7 @@ func (q *quota) allows(unit *v1alpha1.Unit, now time.Time) bool {
 	if isa88.Transient(isa88.State(unit.Status.State)) {
 		return ofUnit < unitQuota && ofNamespace < namespaceQuota
 	}
+	// Keep the rest of both quotas for Units that are about to stop or start.
 	return ofUnit < unitQuota/2 && ofNamespace < settledQuota
 }
 

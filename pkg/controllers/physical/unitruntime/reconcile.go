@@ -28,7 +28,8 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		c.Failover.Forget(key)
 	}
 	terminating := hostpods.TerminatingSince(c.Namespaces, key.Namespace)
-	if unit == nil || unit.DeletionTimestamp != nil || !terminating.IsZero() {
+	deleted := unit == nil || unit.DeletionTimestamp != nil
+	if deleted || !terminating.IsZero() {
 		if ended, err := c.end(ctx, key, unit, pods, terminating); err != nil || !ended {
 			return work.After(endCheck), err
 		}
@@ -83,6 +84,7 @@ func (c *Controller) ensure(
 	return after, p, errors.Join(certificateErr, err, c.ensureBudget(ctx, work.Key(unit), unit))
 }
 
+// ensureRuntime writes the ConfigMap, and then executes the plan for the pods. Its results are those of ensure.
 func (c *Controller) ensureRuntime(
 	ctx context.Context, unit *v1alpha1.Unit, configMap *corev1.ConfigMap, pods []*corev1.Pod,
 ) (time.Duration, *deployProblem, error) {
@@ -91,8 +93,8 @@ func (c *Controller) ensureRuntime(
 		Namespace: unit.Namespace, Name: name, Config: name, Kind: podspec.Unit, Image: c.Image, Template: c.Template,
 		NodeSelector: unit.Spec.NodeSelector, Owner: hostpods.Owner("Unit", unit),
 	})
-	second := len(pods) > 1
-	config, err := c.configOf(ctx, unit, configMap, second)
+	twoRuntimes := len(pods) > 1
+	config, err := c.configOf(ctx, unit, configMap, twoRuntimes)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -101,9 +103,9 @@ func (c *Controller) ensureRuntime(
 	if err != nil {
 		return 0, nil, err
 	}
-	if s.second != second {
+	if s.twoRuntimes != twoRuntimes {
 		// The standby runtime that starts now changes the paths to the devices.
-		if config, err = c.configOf(ctx, unit, configMap, s.second); err != nil {
+		if config, err = c.configOf(ctx, unit, configMap, s.twoRuntimes); err != nil {
 			return 0, nil, err
 		}
 		// The next reconcile uses this config, and deletes a pending pod that is too small for it.
@@ -116,7 +118,7 @@ func (c *Controller) ensureRuntime(
 			return 0, &p, nil
 		}
 		// The runtime continues with its last configuration.
-		config.file = c.previousFile(unit, configMap, s.second)
+		config.file = c.previousFile(unit, configMap, s.twoRuntimes)
 	}
 	configMap, foreign, err := c.objects.EnsureConfigMap(ctx, unit.Namespace, name, configMap, func(configMap *corev1.ConfigMap) {
 		describe(configMap, unit, config.file)
@@ -165,19 +167,24 @@ func (c *Controller) ensurePods(
 		want.Name = podspec.StandbyName(unit.Name, replaced.UID)
 		s.avoidSilentNodes(want)
 	}
-	drained := s.Cause == failover.CauseMove && replaced.move != "" && replaced.move == replaced.node.Drain
-	hostpods.AvoidMaintenance(c.Nodes, want, drained)
+	if s.Cause == failover.CauseMove && replaced.leavesDrainedNode() {
+		hostpods.ExcludeMaintenance(c.Nodes, want)
+	} else {
+		hostpods.AvoidMaintenance(c.Nodes, want)
+	}
 	var errs []error
 	for _, uid := range s.End {
-		errs = append(errs, c.objects.DeletePod(ctx, s.pod(uid), false, "another runtime replaces it"))
+		errs = append(errs, c.objects.DeletePod(ctx, s.pod(uid), "another runtime replaces it"))
 	}
 	after, p, err := c.ensurePod(ctx, unit, s, want)
 	if p.reason == "" && s.Cause == failover.CauseMove {
 		p = s.replacement()
 	}
-	if next := s.pods[s.Next]; p.reason == "" && next != nil && next.noDestination {
+	next := s.pods[s.Next]
+	staysOnDrainedNode := next != nil && next.noDestination
+	if p.reason == "" && staysOnDrainedNode {
 		p = deployProblem{
-			v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hostpods.Places(c.Nodes, want.Spec.NodeSelector, ""),
+			v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hostpods.WhyNoNode(c.Nodes, want.Spec.NodeSelector, ""),
 		}
 	}
 	return hostpods.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
@@ -218,12 +225,12 @@ func (c *Controller) ensurePod(
 		}
 	case hostpods.Recreate, hostpods.ForceRecreate:
 		// Never by force: a new leader can wait only for the leases of pods that it sees.
-		return d.After, p, c.objects.DeletePod(ctx, have, false, d.Reason)
+		return d.After, p, c.objects.DeletePod(ctx, have, d.Reason)
 	case hostpods.Keep, hostpods.Wait:
 	}
 	if hostpods.Unschedulable(have) {
-		places := hostpods.Places(c.Nodes, want.Spec.NodeSelector, "")
-		p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + places}
+		why := hostpods.WhyNoNode(c.Nodes, want.Spec.NodeSelector, "")
+		p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + why}
 	}
 	if hostpods.LacksRoom(have) {
 		p.message = hostpods.NoRoom(have)

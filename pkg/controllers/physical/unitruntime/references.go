@@ -31,6 +31,7 @@ func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 	if errs[0].Type == field.ErrorTypeNotFound {
 		condition.Reason = v1alpha1.ReasonReferenceNotFound
 	}
-	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(plantconfig.Messages(errs), 3, "; "))
+	const maxNamed = 3
+	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(plantconfig.Messages(errs), maxNamed, "; "))
 	return condition
 }

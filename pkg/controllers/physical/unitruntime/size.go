@@ -24,16 +24,16 @@ func isIdle(unit *v1alpha1.Unit) bool {
 // loadOf returns the load of the config that a runtime gets. configMap is the one in use, or nil.
 func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) podspec.Load {
 	if c.tooLarge() && configMap != nil {
-		c = config{content: contentIn(configMap), text: len(textIn(configMap))}
+		c = config{content: contentIn(configMap), unpackedBytes: len(textIn(configMap))}
 	}
 	configured := plantconfig.Config{Unit: &unit.Spec, Tags: c.content.Tags, Sources: c.content.TagsFrom}
-	return podspec.RuntimeLoad(configured, c.content.specs(), c.text)
+	return podspec.RuntimeLoad(configured, c.content.specs(), c.unpackedBytes)
 }
 
 // leastSize returns the smallest size that a new pod gets if there is no room for the wanted one.
 func (s observedState) leastSize() podspec.Size {
 	if s.CanWait {
-		// The move can wait, so it does not take requests away.
+		// The present runtime still works, so it is better to wait for room than to move into a smaller pod.
 		return podspec.SizeOf(s.pod(s.Replaced))
 	}
 	return podspec.Smallest

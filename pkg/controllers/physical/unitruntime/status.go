@@ -17,6 +17,7 @@ import (
 // deployProblem is the reason and message of a runtime that is not as wanted. The zero value means no problem.
 type deployProblem struct{ reason, message string }
 
+// tooLarge is the problem of a config that exceeds a limit. runs is true if the Unit has an earlier config.
 func tooLarge(c config, runs bool) deployProblem {
 	effect := "The Unit has no runtime"
 	if runs {
@@ -25,8 +26,11 @@ func tooLarge(c config, runs bool) deployProblem {
 	return deployProblem{v1alpha1.ReasonConfigTooLarge, fmt.Sprintf(
 		"The configuration has %d KiB (%d KiB compressed), the limit is %d KiB (%d KiB compressed). %s. "+
 			"Move some of the %d tags to another Unit",
-		(c.text+1023)>>10, (len(c.file)+1023)>>10, MaxUnpackedBytes>>10, MaxConfigBytes>>10, effect, c.tags)}
+		kibibytes(c.unpackedBytes), kibibytes(len(c.file)), kibibytes(MaxUnpackedBytes), kibibytes(MaxConfigBytes), effect, c.tags)}
 }
+
+// kibibytes converts bytes to KiB, and rounds up.
+func kibibytes(bytes int) int { return (bytes + 1023) / 1024 }
 
 func nameConflict(kind, name string) deployProblem {
 	return deployProblem{v1alpha1.ReasonNameTaken, fmt.Sprintf(

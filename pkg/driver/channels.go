@@ -15,6 +15,9 @@ const (
 	AccessReadWrite Access = "ReadWrite"
 )
 
+// Writable reports whether the access is declared, and includes writing.
+func (a Access) Writable() bool { return a == AccessWrite || a == AccessReadWrite }
+
 // ChannelInfo describes a channel that was discovered on the device or declared in the IOModule's specification. Its Address works in Read
 // and stays valid when the device restarts.
 type ChannelInfo struct {

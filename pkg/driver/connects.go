@@ -8,25 +8,30 @@ import (
 	"time"
 )
 
-// dialPatience is how long a dial keeps its place. A reachable peer accepts within milliseconds. Other dials continue without a place, so
+// dialPatience is how long a dial keeps its slot. A reachable peer accepts within milliseconds. Slower dials continue without a slot, so
 // that silent devices do not block the rest.
 const dialPatience = 50 * time.Millisecond
 
 // ConnectLimit limits how many connections are established at once, so that a returning network is not overloaded.
 //
-// Peers that did not answer last time (suspects) get at most 70 % of the places. So a failed switch with hundreds of devices does not delay
-// healthy ones. The suspect that has waited longest for a place goes first, so that each is tried in time (P-16).
+// Peers that did not answer last time (suspects) get at most 70 % of the slots. So a failed switch with hundreds of devices does not delay
+// healthy ones. The suspect that has waited longest for a slot goes first, so that each is tried in time.
 type ConnectLimit struct {
-	places, suspects int
+	// Suspects may use suspectSlots of all slots.
+	slots, suspectSlots int
 
 	mu                  sync.Mutex
 	inUse, suspectInUse int
 	waiting             []*waiter
-	granted             uint64
+	// granted counts all slots that were ever granted.
+	granted uint64
 }
 
 // QueuePosition is the position of one peer among the waiting ones. Its zero value is ready to use.
-type QueuePosition struct{ last uint64 }
+type QueuePosition struct {
+	// last is the number of the peer's last grant. The peer with the lowest number goes first.
+	last uint64
+}
 
 type waiter struct {
 	suspect  bool
@@ -34,13 +39,13 @@ type waiter struct {
 	ready    chan struct{}
 }
 
-// NewConnectLimit returns a limit with n places, n ≥ 1.
+// NewConnectLimit returns a limit with n slots, n ≥ 1.
 func NewConnectLimit(n int) *ConnectLimit {
-	return &ConnectLimit{places: n, suspects: max(1, n*7/10)}
+	return &ConnectLimit{slots: n, suspectSlots: max(1, n*7/10)}
 }
 
-// Place is the right to establish a connection until Release.
-type Place struct {
+// Slot is the permission to establish a connection until Release.
+type Slot struct {
 	limit    *ConnectLimit
 	position *QueuePosition
 
@@ -48,11 +53,11 @@ type Place struct {
 	suspect, occupied, released, dialling bool
 }
 
-// Acquire waits for a place to connect to peer until ctx ends. suspect means that the peer did not answer last time.
-// The caller must release the place. Errors have ReasonNotMeasured, or ReasonTimeout for a suspect.
-func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, position *QueuePosition) (*Place, error) {
-	p := &Place{limit: l, position: position}
-	if err := p.acquire(ctx, suspect); err != nil {
+// Acquire waits for a slot to connect to peer until ctx ends. suspect means that the peer did not answer last time.
+// The caller must release the slot. Errors have ReasonNotMeasured, or ReasonTimeout for a suspect.
+func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, position *QueuePosition) (*Slot, error) {
+	s := &Slot{limit: l, position: position}
+	if err := s.acquire(ctx, suspect); err != nil {
 		reason := ReasonNotMeasured
 		if suspect {
 			// There is no new information, and the last state was no response.
@@ -60,15 +65,15 @@ func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, p
 		}
 		return nil, &Error{Reason: reason, Err: fmt.Errorf("no free slot to connect to %s: %w", peer, err)}
 	}
-	return p, nil
+	return s, nil
 }
 
-func (p *Place) acquire(ctx context.Context, suspect bool) error {
-	l := p.limit
+func (s *Slot) acquire(ctx context.Context, suspect bool) error {
+	l := s.limit
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	w := &waiter{suspect: suspect, position: p.position, ready: make(chan struct{})}
+	w := &waiter{suspect: suspect, position: s.position, ready: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
 	l.grant()
@@ -85,22 +90,22 @@ func (p *Place) acquire(ctx context.Context, suspect bool) error {
 			return ctx.Err()
 		}
 	}
-	// It has a place, even if ctx ended at the same moment.
-	p.suspect = suspect
-	p.occupied = true
+	// The waiter has left the queue, so it has a slot, even if ctx ended at the same moment.
+	s.suspect = suspect
+	s.occupied = true
 	if err := ctx.Err(); err != nil {
-		p.free()
+		s.free()
 		return err
 	}
 	return nil
 }
 
-// grant gives free places to waiting peers in their order. The caller holds mu.
+// grant gives free slots to waiting peers in their order. The caller holds mu.
 func (l *ConnectLimit) grant() {
-	for l.inUse < l.places {
+	for l.inUse < l.slots {
 		next := -1
 		for i, w := range l.waiting {
-			if w.suspect && l.suspectInUse >= l.suspects {
+			if w.suspect && l.suspectInUse >= l.suspectSlots {
 				continue
 			}
 			if next < 0 {
@@ -129,64 +134,64 @@ func (l *ConnectLimit) grant() {
 	}
 }
 
-// Release releases the place. Further calls do nothing.
-func (p *Place) Release() {
-	p.limit.mu.Lock()
-	defer p.limit.mu.Unlock()
-	p.released = true
-	p.free()
+// Release releases the slot. Further calls do nothing.
+func (s *Slot) Release() {
+	s.limit.mu.Lock()
+	defer s.limit.mu.Unlock()
+	s.released = true
+	s.free()
 }
 
-// free makes the place available to others. The caller holds mu.
-func (p *Place) free() {
-	if !p.occupied {
+// free makes the slot available to others. The caller holds mu.
+func (s *Slot) free() {
+	if !s.occupied {
 		return
 	}
-	p.occupied = false
-	p.limit.inUse--
-	if p.suspect {
-		p.limit.suspectInUse--
+	s.occupied = false
+	s.limit.inUse--
+	if s.suspect {
+		s.limit.suspectInUse--
 	}
-	p.limit.grant()
+	s.limit.grant()
 }
 
-// Dial dials. If the peer does not accept the connection at once, the dial continues but loses its place. Call Reacquire before further
+// Dial dials. If the peer does not accept the connection at once, the dial continues but loses its slot. Call Reacquire before further
 // work on the connection.
-func (p *Place) Dial(
+func (s *Slot) Dial(
 	ctx context.Context, dial func(ctx context.Context, network, address string) (net.Conn, error), network, address string,
 ) (net.Conn, error) {
-	p.set(true)
-	defer p.set(false)
+	s.setDialling(true)
+	defer s.setDialling(false)
 	timer := time.AfterFunc(dialPatience, func() {
-		p.limit.mu.Lock()
-		defer p.limit.mu.Unlock()
+		s.limit.mu.Lock()
+		defer s.limit.mu.Unlock()
 		// The peer may have accepted at this moment.
-		if p.dialling {
-			p.free()
+		if s.dialling {
+			s.free()
 		}
 	})
 	defer timer.Stop()
 	return dial(ctx, network, address)
 }
 
-func (p *Place) set(dialling bool) {
-	p.limit.mu.Lock()
-	defer p.limit.mu.Unlock()
-	p.dialling = dialling
+func (s *Slot) setDialling(dialling bool) {
+	s.limit.mu.Lock()
+	defer s.limit.mu.Unlock()
+	s.dialling = dialling
 }
 
-// Reacquire waits for a new place if Dial has lost its place. The peer now counts as healthy.
-func (p *Place) Reacquire(ctx context.Context) error {
-	p.limit.mu.Lock()
-	needed := !p.occupied && !p.released
-	p.limit.mu.Unlock()
+// Reacquire waits for a new slot if Dial has lost its slot. The peer now counts as healthy.
+func (s *Slot) Reacquire(ctx context.Context) error {
+	s.limit.mu.Lock()
+	needed := !s.occupied && !s.released
+	s.limit.mu.Unlock()
 	if !needed {
 		return nil
 	}
-	return p.acquire(ctx, false)
+	return s.acquire(ctx, false)
 }
 
-// InUse returns how many connections are being established, without slow dials that have lost their place.
+// InUse returns how many connections are being established, without slow dials that have lost their slot.
 func (l *ConnectLimit) InUse() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,21 +12,21 @@ import (
 )
 
 // Req: P-13 (at most 20 connects at once)
-func TestSuspectPeersLeavePlaces(t *testing.T) {
+func TestSuspectPeersLeaveSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit := NewConnectLimit(20)
-		acquire := func(suspect bool) (*Place, error) {
+		acquire := func(suspect bool) (*Slot, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 			defer cancel()
 			return limit.Acquire(ctx, "peer", suspect, &QueuePosition{})
 		}
-		var places []*Place
+		var slots []*Slot
 		take := func(n int, suspect bool) {
 			t.Helper()
 			for range n {
-				place, err := acquire(suspect)
+				slot, err := acquire(suspect)
 				require.NoError(t, err)
-				places = append(places, place)
+				slots = append(slots, slot)
 			}
 		}
 		take(14, true)
@@ -36,9 +36,9 @@ func TestSuspectPeersLeavePlaces(t *testing.T) {
 		_, err = acquire(false)
 		require.Equal(t, ReasonNotMeasured, ReasonOf(err))
 		assert.Equal(t, 20, limit.InUse())
-		for _, place := range places {
-			place.Release()
-			place.Release()
+		for _, slot := range slots {
+			slot.Release()
+			slot.Release()
 		}
 		assert.Zero(t, limit.InUse(), "after all were released")
 		assert.Zero(t, limit.suspectInUse, "after all were released")
@@ -56,22 +56,22 @@ func TestOrderOfConnects(t *testing.T) {
 		limit := NewConnectLimit(1)
 		positions := make([]QueuePosition, 3)
 		for i := range positions {
-			place, err := limit.Acquire(t.Context(), "peer", true, &positions[i])
+			slot, err := limit.Acquire(t.Context(), "peer", true, &positions[i])
 			require.NoError(t, err)
-			place.Release()
+			slot.Release()
 		}
 		holder, err := limit.Acquire(t.Context(), "peer", false, &QueuePosition{})
 		require.NoError(t, err)
 		order := make(chan string, 9)
 		wait := func(name string, suspect bool, position *QueuePosition) {
 			go func() {
-				place, err := limit.Acquire(t.Context(), "peer", suspect, position)
+				slot, err := limit.Acquire(t.Context(), "peer", suspect, position)
 				if err != nil {
 					t.Error(err)
 					return
 				}
 				order <- name
-				place.Release()
+				slot.Release()
 			}()
 			synctest.Wait()
 		}
@@ -88,7 +88,7 @@ func TestOrderOfConnects(t *testing.T) {
 }
 
 // Req: P-16
-func TestSlowConnectReleasesPlace(t *testing.T) {
+func TestSlowConnectReleasesSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit := NewConnectLimit(1)
 		slow := func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -100,11 +100,11 @@ func TestSlowConnectReleasesPlace(t *testing.T) {
 				return nil, ctx.Err()
 			}
 		}
-		place, err := limit.Acquire(t.Context(), "peer", true, &QueuePosition{})
+		slot, err := limit.Acquire(t.Context(), "peer", true, &QueuePosition{})
 		require.NoError(t, err)
 		dialled := make(chan error)
 		go func() {
-			conn, err := place.Dial(t.Context(), slow, "tcp", "a")
+			conn, err := slot.Dial(t.Context(), slow, "tcp", "a")
 			if err == nil {
 				_ = conn.Close()
 			}
@@ -118,14 +118,14 @@ func TestSlowConnectReleasesPlace(t *testing.T) {
 		assert.NoError(t, <-dialled, "slow connect")
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		assert.Error(t, place.Reacquire(short), "have a place for the slow connect while another connect uses it, want an error")
+		assert.Error(t, slot.Reacquire(short), "have a slot for the slow connect while another connect uses it, want an error")
 		other.Release()
-		require.NoError(t, place.Reacquire(t.Context()), "place of the slow connect: want no error and 1")
-		assert.Equal(t, 1, limit.InUse(), "place of the slow connect")
-		require.NoError(t, place.Reacquire(t.Context()), "second Reacquire: want no error and 1")
+		require.NoError(t, slot.Reacquire(t.Context()), "slot of the slow connect: want no error and 1")
+		assert.Equal(t, 1, limit.InUse(), "slot of the slow connect")
+		require.NoError(t, slot.Reacquire(t.Context()), "second Reacquire: want no error and 1")
 		assert.Equal(t, 1, limit.InUse(), "second Reacquire")
-		place.Release()
-		require.NoError(t, place.Reacquire(t.Context()), "after its release: want no error and 0")
+		slot.Release()
+		require.NoError(t, slot.Reacquire(t.Context()), "after its release: want no error and 0")
 		assert.Zero(t, limit.InUse(), "after its release")
 	})
 }

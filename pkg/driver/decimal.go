@@ -7,8 +7,11 @@ import (
 	"strconv"
 )
 
+// A float64 cannot hold a decimal such as 0.1 exactly. This file recovers the decimal or fraction that a user means by a float, so that
+// Scaling turns the raw value 3 with the factor 0.1 into 0.3, and not into 0.30000000000000004.
+
 const (
-	// decimalLimit is above the digits of factors and offsets that count as exact decimals. Longer ones are the results of calculations.
+	// A factor or offset counts as an exact decimal if its digits are below decimalLimit. Longer ones are the results of calculations.
 	decimalLimit = 1e9
 	// fractionLimit limits numerator × denominator of a recognized fraction. Larger fractions would match by chance.
 	fractionLimit = 1e12
@@ -93,7 +96,8 @@ func parseExact(text string, nearest float64) *big.Rat {
 // Widen returns a float32 with the digits that users see: 21.1, not 21.100000381469727.
 func Widen(f float32) float64 {
 	wide := float64(f)
-	if wide == math.Trunc(wide) && math.Abs(wide) < 1<<24 {
+	const exactIntegers = 1 << 24 // a float32 has every integer below this one
+	if wide == math.Trunc(wide) && math.Abs(wide) < exactIntegers {
 		return wide
 	}
 	var buffer [32]byte

@@ -10,12 +10,14 @@ const (
 	doubleDoubleError = 0x1p-96
 )
 
-// doubleDouble is the sum of two floats, with about 32 digits (Dekker, 1971). Unlike math/big, it needs no allocations.
+// doubleDouble is a number with about 32 digits, stored as the sum of two floats (Dekker, 1971). high is the rounded number, and low the
+// rounding error. Scaling uses it for each value that is read, because unlike math/big it needs no allocations.
 type doubleDouble struct{ high, low float64 }
 
 // doubleDoubleOf returns an integer exactly.
 func doubleDoubleOf(n int64) doubleDouble { return exactSum(float64(n&^0xFFFF), float64(n&0xFFFF)) }
 
+// exactSum returns a + b with its rounding error (Knuth's TwoSum).
 func exactSum(a, b float64) doubleDouble {
 	sum := a + b
 	part := sum - a
@@ -33,6 +35,7 @@ func (x doubleDouble) times(y doubleDouble) doubleDouble {
 	return exactSum(product, math.FMA(x.high, y.high, -product)+x.high*y.low+x.low*y.high)
 }
 
+// over returns x / y.
 func (x doubleDouble) over(y doubleDouble) doubleDouble {
 	quotient := x.high / y.high
 	rest := x.plus(y.times(doubleDouble{high: -quotient}))

@@ -7,12 +7,15 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"reflect"
 )
 
 // Device is the device of an IOModule. For Modbus it is one unit ID behind an endpoint.
 //
 // A Device connects when a call needs a connection, and again after a loss. Every call obeys the context's deadline and the device's own
 // request timeout. Every error is an *Error, except that a canceled call may return the context's error.
+//
+// The context also has the urgency of a call (Options). Only Read uses ReadOptions, and only Write obeys WithWriteGuard.
 type Device interface {
 	// Check reads one value to check the connection. It succeeds if the device itself responds, even with a refusal. An open connection is
 	// not enough.
@@ -24,7 +27,7 @@ type Device interface {
 	// Read reads channels in as few requests as the protocol allows, and returns one sample for each, in the same order. It returns an
 	// error and no samples if the link fails. A Sample's Err concerns only its channel. Samples prove that the device responded if one has
 	// a Good or Uncertain status, or an Err with Answered. Invalid channels are reported without asking the device. The caller must not
-	// change the slice later. Each value is requested during the call, unless it has ReadOptions.Schedule.
+	// change the slice later. Each value is requested during the call, unless the call has ReadOptions.Schedule.
 	Read(ctx context.Context, channels []Channel) ([]Sample, error)
 
 	// Write writes one raw value of the channel's data type. It never sends the value twice. After an error, MaybeDone reports whether the
@@ -164,6 +167,9 @@ var integers = map[DataType]struct {
 // Integer reports whether t is an integer type.
 func (t DataType) Integer() bool { return integers[t].size > 0 }
 
+// Float reports whether t is a floating-point type.
+func (t DataType) Float() bool { return t == Float32 || t == Float64 }
+
 // Limits returns the lowest and the highest value of an integer type.
 func (t DataType) Limits() (low int64, high uint64) { return integers[t].low, integers[t].high }
 
@@ -238,78 +244,65 @@ func FromBits(t DataType, bits uint64) (any, bool) {
 // ToBits converts a value of any numeric type to the bits of type t. It returns false if t cannot hold the value exactly. A float64 may
 // lose digits as a float32, but must be in range.
 func ToBits(t DataType, value any) (uint64, bool) {
-	var integer int64
-	var natural uint64
-	var real float64
 	switch v := value.(type) {
-	case int:
-		integer = int64(v)
-	case int8:
-		integer = int64(v)
-	case int16:
-		integer = int64(v)
-	case int32:
-		integer = int64(v)
-	case int64:
-		integer = v
-	case uint:
-		natural = uint64(v)
-	case uint8:
-		natural = uint64(v)
-	case uint16:
-		natural = uint64(v)
-	case uint32:
-		natural = uint64(v)
-	case uint64:
-		natural = v
+	case int, int8, int16, int32, int64:
+		return signedToBits(t, reflect.ValueOf(v).Int())
+	case uint, uint8, uint16, uint32, uint64:
+		return unsignedToBits(t, reflect.ValueOf(v).Uint())
 	case float32:
-		real = float64(v)
 		if t == Float32 {
+			// A conversion could change the bits of a NaN.
 			return uint64(math.Float32bits(v)), true
 		}
+		return floatToBits(t, float64(v))
 	case float64:
-		real = v
+		return floatToBits(t, v)
 	default:
 		return 0, false
 	}
+}
 
-	// One of the three variables has the value; the others are zero.
-	switch t {
-	case Float32, Float64:
-		if real == 0 && !math.Signbit(real) {
-			real = float64(integer) + float64(natural)
-			inexactInteger := integer != 0 && (real >= 1<<63 || int64(real) != integer)
-			inexactNatural := natural != 0 && (real >= 1<<64 || uint64(real) != natural)
-			if inexactInteger || inexactNatural {
-				return 0, false
-			}
-		}
-		if t == Float64 {
-			return math.Float64bits(real), true
-		}
-		narrow := float32(real)
-		if math.IsInf(float64(narrow), 0) && !math.IsInf(real, 0) {
+func signedToBits(t DataType, n int64) (uint64, bool) {
+	switch {
+	case n >= 0:
+		return unsignedToBits(t, uint64(n))
+	case t.Float() && int64(float64(n)) == n:
+		return floatToBits(t, float64(n))
+	case t.Integer() && n >= integers[t].low:
+		return uint64(n), true
+	default:
+		return 0, false
+	}
+}
+
+func unsignedToBits(t DataType, n uint64) (uint64, bool) {
+	exactAsFloat := float64(n) < 1<<64 && uint64(float64(n)) == n
+	switch {
+	case t.Float() && exactAsFloat:
+		return floatToBits(t, float64(n))
+	case t.Integer() && n <= integers[t].high:
+		return n, true
+	default:
+		return 0, false
+	}
+}
+
+func floatToBits(t DataType, f float64) (uint64, bool) {
+	fitsInto64Bits := f >= -(1<<63) && f < 1<<64
+	switch {
+	case t == Float64:
+		return math.Float64bits(f), true
+	case t == Float32:
+		narrow := float32(f)
+		if math.IsInf(float64(narrow), 0) && !math.IsInf(f, 0) {
 			return 0, false
 		}
 		return uint64(math.Float32bits(narrow)), true
-	}
-	if real != 0 {
-		if real != math.Trunc(real) || real < -(1<<63) || real >= 1<<64 {
-			return 0, false
-		}
-		if real < 0 {
-			integer = int64(real)
-		} else {
-			natural = uint64(real)
-		}
-	}
-	if integer > 0 {
-		natural = uint64(integer)
-		integer = 0
-	}
-	limit, ok := integers[t]
-	if !ok || integer < limit.low || natural > limit.high {
+	case f != math.Trunc(f) || !fitsInto64Bits:
 		return 0, false
+	case f < 0:
+		return signedToBits(t, int64(f))
+	default:
+		return unsignedToBits(t, uint64(f))
 	}
-	return natural | uint64(integer), true
 }

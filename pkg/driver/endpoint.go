@@ -25,8 +25,7 @@ func ParseEndpoint(endpoint, scheme, defaultPort string, withPath bool) (string,
 	}
 	host := u.Hostname()
 	port := u.Port()
-	needlessPath := u.Path != "" && !withPath
-	if host == "" || u.User != nil || needlessPath || u.RawQuery != "" || u.Fragment != "" || u.Opaque != "" {
+	if host == "" || hasExtraParts(u, withPath) {
 		return "", ConfigurationError("endpoint %q must have the form %s", endpoint, form)
 	}
 	if port == "" {
@@ -44,6 +43,14 @@ func ParseEndpoint(endpoint, scheme, defaultPort string, withPath bool) (string,
 		host = address.Unmap().String()
 	}
 	return net.JoinHostPort(strings.ToLower(host), strconv.FormatUint(n, 10)), nil
+}
+
+// hasExtraParts reports whether a URL has more than a scheme, a host, a port, and a path if withPath allows one.
+func hasExtraParts(u *url.URL, withPath bool) bool {
+	if u.Path != "" && !withPath {
+		return true
+	}
+	return u.User != nil || u.RawQuery+u.Fragment+u.Opaque != ""
 }
 
 // ConfigurationError returns an error of the IOModule's specification.

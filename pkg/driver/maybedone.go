@@ -29,5 +29,8 @@ func MaybeDone(err error) bool {
 		return false
 	}
 	e, ok := errors.AsType[*Error](err)
-	return !ok || (!e.Answered && !notSent[e.Reason])
+	if !ok {
+		return true
+	}
+	return !e.Answered && !notSent[e.Reason]
 }

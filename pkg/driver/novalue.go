@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// ParseNoValue returns the raw value for a text: a number, "NaN", or bits such as "0x8000". For a string, it is the text itself.
-// The error is the rule that the text breaks.
+// ParseNoValue parses a marker with which a device reports that it has no value, and returns it as a raw value. The text is a number,
+// "NaN", or bits such as "0x8000". For a string, the marker is the text itself. The error is the rule that the text breaks.
 func ParseNoValue(text string, t DataType) (any, error) {
 	if t == String {
 		return text, nil
@@ -42,8 +42,11 @@ func ParseNoValue(text string, t DataType) (any, error) {
 func IsNoValue(raw any, texts []string) bool {
 	for _, text := range texts {
 		value, err := ParseNoValue(text, TypeOf(raw))
+		if err != nil {
+			continue
+		}
 		bothNaN := isNaN(value) && isNaN(raw)
-		if err == nil && (value == raw || bothNaN) {
+		if value == raw || bothNaN {
 			return true
 		}
 	}
@@ -53,9 +56,9 @@ func IsNoValue(raw any, texts []string) bool {
 func isNaN(value any) bool {
 	switch v := value.(type) {
 	case float32:
-		return v != v
+		return math.IsNaN(float64(v))
 	case float64:
-		return v != v
+		return math.IsNaN(v)
 	}
 	return false
 }

@@ -10,5 +10,6 @@ type Output struct {
 
 // Overlaps reports whether a write to one output may change the other. Parts of different kinds may overlap.
 func (o Output) Overlaps(other Output) bool {
-	return o.Location == other.Location && (o.Kind != other.Kind || o.Part == other.Part)
+	separateParts := o.Kind == other.Kind && o.Part != other.Part
+	return o.Location == other.Location && !separateParts
 }

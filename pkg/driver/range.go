@@ -17,9 +17,11 @@ func (r Range) Excludes(text string) bool {
 	if err != nil {
 		return false
 	}
-	if !Finite(value) || value < r.Low || value > r.High {
+	outside := value < r.Low || value > r.High
+	if outside || !Finite(value) {
 		return true
 	}
+	// A text with many digits can be just outside the range, although its float64 is exactly at an end.
 	rounding := parseExact(text, value).Cmp(decimalOf(value, 64).rat())
 	belowLow := value == r.Low && rounding < 0
 	aboveHigh := value == r.High && rounding > 0

@@ -25,20 +25,11 @@ func (s Scaling) Raw(text string, t DataType) (any, error) {
 		}
 		return nil, errors.New("must be a bool: true, false, 1 or 0")
 	}
-	real, err := strconv.ParseFloat(text, 64)
-	isNumber := err == nil && Finite(real)
-	switch {
-	case !isNumber && t == "" && s.on:
-		return nil, errors.New("must be a number, because it is scaled")
-	case !isNumber && t != "" && strings.Contains(text, ","):
-		return nil, errors.New("must be a number without commas: write the decimal point as in 42.5")
-	case !isNumber && t != "":
-		return nil, fmt.Errorf("must be a number for dataType %s", t)
-	case !isNumber && (text == "true" || text == "false"):
-		return text == "true", nil
-	case !isNumber:
-		return text, nil
-	case s.invalid():
+	nearest, err := strconv.ParseFloat(text, 64)
+	if err != nil || !Finite(nearest) {
+		return s.rawOfText(text, t)
+	}
+	if s.invalid() {
 		return nil, errors.New("cannot be scaled: scaling.factor must not be 0, and its numbers must be finite")
 	}
 
@@ -47,25 +38,41 @@ func (s Scaling) Raw(text string, t DataType) (any, error) {
 			return raw, nil
 		}
 	}
-	exact := s.toRaw(parseExact(text, real))
+	exact := s.toRaw(parseExact(text, nearest))
 	if raw, ok := s.nearestRaw(exact, t); ok {
 		return raw, nil
 	}
 	if s.on {
-		real, _ = exact.Float64()
-		return nil, fmt.Errorf("has the raw value %s, which %s", strconv.FormatFloat(real, 'g', -1, 64), t.rule())
+		nearest, _ = exact.Float64()
+		return nil, fmt.Errorf("has the raw value %s, which %s", strconv.FormatFloat(nearest, 'g', -1, 64), t.rule())
 	}
 	return nil, errors.New(t.rule())
 }
 
+// rawOfText is Raw for a text that is not a number. Only a value without a type and without scaling accepts it, as a bool or a string.
+func (s Scaling) rawOfText(text string, t DataType) (any, error) {
+	switch {
+	case t != "" && strings.Contains(text, ","):
+		return nil, errors.New("must be a number without commas: write the decimal point as in 42.5")
+	case t != "":
+		return nil, fmt.Errorf("must be a number for dataType %s", t)
+	case s.on:
+		return nil, errors.New("must be a number, because it is scaled")
+	case text == "true" || text == "false":
+		return text == "true", nil
+	default:
+		return text, nil
+	}
+}
+
 // parsePlain parses a float, or an integer without point and exponent. It returns false for other texts, and if the number does not fit.
 func parsePlain(text string, t DataType) (any, bool) {
-	if t == Float32 || t == Float64 {
-		real, err := strconv.ParseFloat(text, t.size())
+	if t.Float() {
+		nearest, err := strconv.ParseFloat(text, t.size())
 		if err != nil {
 			return nil, false
 		}
-		return asType(real, t)
+		return asType(nearest, t)
 	}
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return asType(n, cmp.Or(t, Int64))
@@ -84,14 +91,18 @@ func (s Scaling) nearestRaw(exact *big.Rat, t DataType) (any, bool) {
 	}
 	// FloatString rounds halves away from zero.
 	whole, fits := parsePlain(exact.FloatString(0), t)
-	real, _ := exact.Float64()
+	nearest, _ := exact.Float64()
 	// Without a type, a number is a float64 unless that loses digits of an integer.
-	longInteger := fits && math.Abs(real) >= 1<<53
+	longInteger := fits && math.Abs(nearest) >= 1<<53
 	floatByDefault := t == "" && !longInteger
 	if t == Float64 || floatByDefault {
-		return real, Finite(real)
+		return nearest, Finite(nearest)
 	}
-	return whole, fits && (s.on || exact.IsInt() || t == "")
+	mayRound := s.on || t == ""
+	if !mayRound && !exact.IsInt() {
+		return whole, false
+	}
+	return whole, fits
 }
 
 func asType(value any, t DataType) (any, bool) {

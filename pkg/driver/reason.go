@@ -177,15 +177,33 @@ func isTimeout(err error) bool {
 	return ok && e.Timeout()
 }
 
-// IsSilence reports whether the device did not respond. A missing unit blocks its gateway like a silent device blocks its line.
-func IsSilence(err error) bool {
-	failure, ok := errors.AsType[*Error](err)
-	return ok && !failure.Answered && (failure.Reason == ReasonTimeout || failure.Reason == ReasonUnitNotResponding)
+// RefusalOf returns err if the device itself has reported it. It returns nil for an error of the link, and without an error.
+func RefusalOf(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok && e.Answered {
+		return e
+	}
+	return nil
 }
+
+// IsRefusal reports whether the device itself has refused a request for one of the reasons.
+func IsRefusal(err error, reasons ...Reason) bool {
+	refusal := RefusalOf(err)
+	return refusal != nil && slices.Contains(reasons, refusal.Reason)
+}
+
+// IsSilence reports whether the device did not respond. A missing unit blocks its gateway like a silent device blocks its line.
+func IsSilence(err error) bool { return isLinkFailure(err, ReasonTimeout, ReasonUnitNotResponding) }
 
 // IsUnusable reports whether a request got no usable response: the device was silent, closed the connection, or sent a malformed reply.
 func IsUnusable(err error) bool {
+	return IsSilence(err) || isLinkFailure(err, ReasonConnectionLost, ReasonProtocolError)
+}
+
+// isLinkFailure reports whether a request has failed for one of the reasons, without a response of the device.
+func isLinkFailure(err error, reasons ...Reason) bool {
 	failure, ok := errors.AsType[*Error](err)
-	broken := ok && !failure.Answered && (failure.Reason == ReasonConnectionLost || failure.Reason == ReasonProtocolError)
-	return broken || IsSilence(err)
+	if !ok || failure.Answered {
+		return false
+	}
+	return slices.Contains(reasons, failure.Reason)
 }

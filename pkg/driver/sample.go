@@ -78,7 +78,7 @@ type Sample struct {
 
 // Changes are the values that a subscription has reported between two reads.
 type Changes struct {
-	// Before is the value that it had reported before them.
+	// Before is the value that the subscription had reported before the first change.
 	Before Sample
 	// Samples has the oldest change first. Each happened at most its Age before the read.
 	Samples []Sample

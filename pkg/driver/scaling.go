@@ -11,7 +11,11 @@ const safeLimit = 1e15
 
 // Scaling converts raw values to engineering units and back: raw × factor + offset. It calculates with the decimals that users see, and
 // rounds only the result. The zero value does not scale.
+//
+// There are two ways to the same result. estimate is fast, and detects when its precision is not enough. Only then does Scaling calculate
+// with the exact fractions of math/big.
 type Scaling struct {
+	// on is false for the zero value.
 	on             bool
 	factor, offset number
 	// The value is also (raw × multiplier + addend) / divisor, with whole numbers. The divisor is 0 if they would be too large.
@@ -30,6 +34,7 @@ func NewScaling(factor, offset float64) Scaling {
 	f := coefficientOf(factor)
 	o := coefficientOf(offset)
 	s := Scaling{on: true, factor: f, offset: o}
+	// Multiplying with 10^shift and both denominators makes all three numbers whole.
 	if shift := max(0, -f.exponent, -o.exponent); shift+max(0, f.exponent, o.exponent) <= maxPower {
 		s.multiplier = doubleDoubleOf(f.numerator).times(doubleDoubleOf(o.denominator)).shifted(shift + f.exponent)
 		s.addend = doubleDoubleOf(o.numerator).times(doubleDoubleOf(f.denominator)).shifted(shift + o.exponent)
@@ -66,7 +71,7 @@ func (s Scaling) ScaleFloat(raw float64, bits, exponent int) float64 {
 	}
 	n := decimalOf(raw, bits)
 	n.exponent += exponent
-	value, ok := s.estimate(n.numerator, n.exponent, false)
+	value, ok := s.estimate(n.numerator, n.exponent, mayRoundDigits)
 	if !ok {
 		value, _ = s.toEngineering(n.rat()).Float64()
 	}
@@ -76,7 +81,7 @@ func (s Scaling) ScaleFloat(raw float64, bits, exponent int) float64 {
 // ScaleInt returns raw × 10^exponent in engineering units, as the nearest float64. If that would lose digits, text has them.
 func (s Scaling) ScaleInt(raw int64, exponent int) (value float64, text string) {
 	s.complete()
-	if value, ok := s.estimate(raw, exponent, true); ok {
+	if value, ok := s.estimate(raw, exponent, keepAllDigits); ok {
 		return value, ""
 	}
 	return s.scaleLong(new(big.Rat).SetInt64(raw), exponent)
@@ -91,9 +96,17 @@ func (s Scaling) ScaleUint(raw uint64, exponent int) (value float64, text string
 	return s.scaleLong(new(big.Rat).SetUint64(raw), exponent)
 }
 
-// estimate scales digits × 10^exponent without allocations. It returns false if the value may not be the nearest float64, or may lose
-// digits of a raw integer.
-func (s *Scaling) estimate(digits int64, exponent int, integer bool) (value float64, ok bool) {
+// digitRule defines whether a scaled value may lose digits of its raw value. That of a float may, and that of an integer must not.
+type digitRule int
+
+const (
+	mayRoundDigits digitRule = iota
+	keepAllDigits
+)
+
+// estimate scales digits × 10^exponent without allocations. It returns false if the value may not be the nearest float64, or may break the
+// rule.
+func (s *Scaling) estimate(digits int64, exponent int, rule digitRule) (value float64, ok bool) {
 	up := max(0, exponent)
 	down := max(0, -exponent)
 	if s.divisor.high == 0 || up+down > maxPower {
@@ -108,10 +121,14 @@ func (s *Scaling) estimate(digits int64, exponent int, integer bool) (value floa
 		// Only the division rounds.
 		return (product + addend.high) / divisor.high, true
 	}
-	if integer && size >= safeLimit && (s.decimal() || size >= safeLimit*min(math.Abs(step.high), divisor.high)) {
-		return 0, false
+	if rule == keepAllDigits && size >= safeLimit {
+		mayMergeRawValues := size >= safeLimit*min(math.Abs(step.high), divisor.high)
+		if s.decimal() || mayMergeRawValues {
+			return 0, false
+		}
 	}
 	result := doubleDoubleOf(digits).times(step).plus(addend).over(divisor)
+	// The result is certain if both ends of its margin of error round to the same float64.
 	margin := size / divisor.high * doubleDoubleError
 	return result.high, result.high+(result.low-margin) == result.high+(result.low+margin)
 }
@@ -127,7 +144,8 @@ func (s *Scaling) scaleLong(raw *big.Rat, exponent int) (value float64, text str
 	if !s.decimal() {
 		// The digits may never end. Keep enough to distinguish the next raw value, and at least as many as a float64.
 		step := math.Log10(math.Abs(float64(s.factor.numerator)/float64(s.factor.denominator))) + float64(s.factor.exponent+exponent)
-		if s.invalid() || (value != 0 && math.Abs(value) < safeLimit*math.Pow(10, min(step, 0))) {
+		floatIsEnough := value != 0 && math.Abs(value) < safeLimit*math.Pow(10, min(step, 0))
+		if s.invalid() || floatIsEnough {
 			return value, ""
 		}
 		places = max(0, 2-int(math.Floor(step)))

@@ -23,13 +23,17 @@ func PendingSample() Sample { return Sample{Status: StatusBadWaitingForInitialDa
 
 // Pending reports whether the sample has no result yet. A later read has one.
 func (s *Sample) Pending() bool {
-	return s.Status == StatusBadWaitingForInitialData && s.Err != nil && s.Err.Reason == ReasonNotMeasured
+	if s.Err == nil {
+		return false
+	}
+	return s.Status == StatusBadWaitingForInitialData && s.Err.Reason == ReasonNotMeasured
 }
 
 const (
-	// pendingPause is the time between two reads of pending channels, and MaxPending the time after which they stay pending.
+	// pendingPause is the time between two reads of pending channels.
 	pendingPause = 50 * time.Millisecond
-	MaxPending   = 10 * time.Second
+	// MaxPending is the time after which a read stops waiting, and returns pending samples.
+	MaxPending = 10 * time.Second
 )
 
 // ReadUntilSettled reads channels, and reads pending ones again while ctx has time, unless it has ReadOptions.WithoutWaiting.
@@ -45,11 +49,11 @@ func ReadUntilSettled(
 		end = deadline
 	}
 	for time.Until(end) > 2*pendingPause {
-		var places []int
+		var indexes []int
 		var pending []Channel
 		for i := range samples {
 			if samples[i].Pending() {
-				places = append(places, i)
+				indexes = append(indexes, i)
 				pending = append(pending, channels[i])
 			}
 		}
@@ -70,7 +74,7 @@ func ReadUntilSettled(
 			return nil, err
 		}
 		for n, result := range results {
-			samples[places[n]] = result
+			samples[indexes[n]] = result
 		}
 	}
 	return samples, nil

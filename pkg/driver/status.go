@@ -5,9 +5,9 @@ package driver
 var statuses = map[Reason]StatusCode{
 	// The user may not read the channel.
 	ReasonAccessDenied: StatusBadConfigurationError,
-	// Modbus 4.
+	// For example Modbus exception 4.
 	ReasonDeviceFailure: StatusBadDeviceFailure,
-	// Modbus 6, even after a retry. The last value is the best one available.
+	// For example Modbus exception 6, even after a retry. The last value is the best one available.
 	ReasonDeviceBusy: StatusUncertainLastUsableValue,
 }
 
@@ -17,7 +17,8 @@ func StatusOf(err *Error) StatusCode {
 	case err == nil:
 		return StatusGood
 	case err.Reason == ReasonConfigurationError || err.Reason == ReasonNotSupported:
-		// Modbus 1, 2 and 3, or a tag that does not exist or has another type. The user must correct the configuration, not the link.
+		// Modbus exceptions 1 to 3, or a tag that does not exist or has another type. The user must correct the configuration, not the
+		// link.
 		return StatusBadConfigurationError
 	case !err.Answered:
 		return StatusBadNoCommunication

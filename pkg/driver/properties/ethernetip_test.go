@@ -185,7 +185,7 @@ func limitedControllers() []breakingDevice {
 			c.addNumber("Words[2]", "")
 			c.addText("Label")
 		}},
-		// aphytcomm#1
+		// The rest of an older text follows the zero byte (aphytcomm#1).
 		{name: "old text after the end", build: func(b *bench) {
 			c := controllerBench(b)
 			c.SetFamily(ethernetiptest.Omron).Add("Part", ethernetiptest.STRING)

@@ -184,7 +184,7 @@ func modbusLinkDevices() []breakingDevice {
 		{name: "wrong transaction ID", build: malformed(modbustest.WrongTransaction, "Timeout")},
 		{name: "wrong unit ID", build: malformed(modbustest.WrongUnit, "ProtocolError")},
 		{name: "wrong function", build: malformed(modbustest.WrongFunction, "ProtocolError")},
-		// node-red-contrib-modbus#146
+		// The reply states the length of the request (node-red-contrib-modbus#146).
 		{name: "copied length", build: func(b *bench) {
 			server, unit, m := modbusBench(b, modbus.Config{})
 			server.Malform(modbustest.CopiedLength)

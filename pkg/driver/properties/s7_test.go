@@ -92,7 +92,7 @@ func s7Requests() []breakingDevice {
 				return execute()
 			})
 		}},
-		// s7netplus#380
+		// The server omits the items beyond its limit, and reports no error (s7netplus#380).
 		{name: "server that drops items", build: droppedItems(19)},
 		{name: "server that counts dropped items", build: droppedItems(20)},
 		{name: "protected byte in a gap", build: func(b *bench) {

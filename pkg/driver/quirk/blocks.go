@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// wantedLoad is the share of a line's time for which a gap is proposed. The rest is for checks and writes.
+// wantedLoad is the share of a line's time that reads should need with a proposed gap. The rest is for checks and writes.
 const wantedLoad = 0.5
 
 // Setting is a field of an IOModule, such as spec.modbus.maxReadGap, with its value. Field is empty if users cannot change the value.
@@ -17,7 +17,7 @@ type Setting struct {
 	Value int
 }
 
-// Span is the place of a channel in the memory of a device, in registers, bits or bytes.
+// Span is the position of a channel in the memory of a device, in registers, bits or bytes.
 type Span struct {
 	Area         string
 	First, Count int
@@ -28,6 +28,8 @@ type Span struct {
 }
 
 // Blocks describes how a driver joins neighbouring addresses into blocks, and blocks into requests.
+//
+// It is a model of the driver's planning: an examination uses it to predict the requests for other settings, such as a larger gap.
 type Blocks struct {
 	// Locate returns false for an invalid channel.
 	Locate func(driver.Channel) (Span, bool)
@@ -46,7 +48,7 @@ type Group struct {
 	Channels []driver.Channel `json:"channels"`
 }
 
-// value is a channel with its place.
+// value is a channel with its position.
 type value struct {
 	channel driver.Channel
 	Span
@@ -87,14 +89,18 @@ func (b Blocks) firstRequest(values []value) request {
 	for i, v := range values {
 		next := r
 		far := v.First > end+b.Gap.Value && !v.Dense
-		if i == 0 || v.Area != values[i-1].Area || far {
+		continuesArea := i > 0 && v.Area == values[i-1].Area
+		if !continuesArea || far {
 			next.blocks++
 			end = v.First
 		}
 		next.values = values[:i+1]
-		next.hasGap = r.hasGap || (v.First > end && !v.Dense)
+		if v.First > end && !v.Dense {
+			next.hasGap = true
+		}
 		next.size += max(0, v.First+v.Count-end)
-		if i > 0 && (next.blocks > b.PerRequest || next.size > max(r.size, v.Limit.Value)) {
+		tooLarge := next.blocks > b.PerRequest || next.size > max(r.size, v.Limit.Value)
+		if i > 0 && tooLarge {
 			break
 		}
 		r = next

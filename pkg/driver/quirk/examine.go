@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// An examination begins no request after maxTime, or after maxTurns.
+	// An examination begins no request after maxTime, or after maxTurns. A turn is one use of the device: see Examiner.Turn.
 	maxTime  = 30 * time.Second
 	maxTurns = 3000
 	// After a turn, the examination pauses for its duration × restFactor. After a failed turn, it pauses for its duration + failureRest.
@@ -30,7 +30,8 @@ type Examiner struct {
 	Blocks Blocks
 	// Lost is true if the device does not answer its checks. HasChannels is true if its IOModule declares channels.
 	Lost, HasChannels bool
-	// Turn calls use between the checks and other reads of the device, and returns its error. An error of its own ends the examination.
+	// Turn waits until no check or other read needs the device. It then calls use, and returns that error. If Turn fails without calling
+	// use, the examination ends.
 	Turn func(ctx context.Context, use func(context.Context) error) error
 }
 
@@ -99,7 +100,8 @@ func (e *examination) forEachRequest(examine func(request) (changed bool)) {
 // send makes a call in one turn, and then rests. It returns an error if the call got no usable response, or the examination has ended.
 func (e *examination) send(ctx context.Context, call func(context.Context) error) error {
 	e.turns++
-	if e.ended == nil && (e.turns > maxTurns || time.Now().After(e.until)) {
+	exhausted := e.turns > maxTurns || time.Now().After(e.until)
+	if e.ended == nil && exhausted {
 		e.ended = fmt.Errorf("an examination ends after %s or %d reads", maxTime, maxTurns)
 	}
 	if e.ended != nil {
@@ -110,10 +112,11 @@ func (e *examination) send(ctx context.Context, call func(context.Context) error
 		started = time.Now()
 		return call(ctx)
 	})
+	interrupted := started.IsZero() || ctx.Err() != nil
 	switch {
 	case err == nil:
 		sleep(ctx, restFactor*time.Since(started))
-	case started.IsZero() || ctx.Err() != nil || !unusable(err):
+	case interrupted || !unusable(err):
 		e.ended = err
 	default:
 		sleep(ctx, min(time.Since(started)+failureRest, time.Until(e.until)))
@@ -157,7 +160,11 @@ func (e *examination) readOf(values []value, samples *[]driver.Sample) func(cont
 
 // recordRefusal records whether the device refuses the address of a value. err is nil if it has returned the value.
 func (e *examination) recordRefusal(v value, err *driver.Error) {
-	if err == nil || !err.Answered || driver.StatusOf(err) != driver.StatusBadConfigurationError || len(e.refusals) == maxRefusals {
+	if err == nil || len(e.refusals) == maxRefusals {
+		return
+	}
+	wrongAddress := err.Answered && driver.StatusOf(err) == driver.StatusBadConfigurationError
+	if !wrongAddress {
 		return
 	}
 	if cause := driver.CauseOf(err); !slices.Contains(e.refusalCauses, cause) {

@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// This file has the experiments of an examination. Each one varies how the channels are read, and adds a finding if the device reacts to
+// that. Between them, a witness (a call that is known to work) shows whether the device is still alive.
+
 // comparisons is the number of reads that confirm a wrong value. A value that is random in each read passes once in a million times.
 const comparisons = 24
 
@@ -30,7 +33,7 @@ func (e *examination) findWitness(ctx context.Context) bool {
 		_, err := e.Device.Check(ctx)
 		return err
 	}
-	// Faulty addresses are often neighbours.
+	// Faulty addresses are often neighbours, so try the last, the middle and the first one.
 	for _, i := range slices.Compact([]int{len(all) - 1, len(all) / 2, 0}) {
 		if read := e.readOf(all[i:i+1], nil); e.send(ctx, read) == nil {
 			check := e.witness
@@ -67,14 +70,19 @@ func (e *examination) examinePause(ctx context.Context) {
 			break
 		}
 	}
-	if pause == 0 || (pause == time.Second && e.sendTwice(ctx, e.witness) != nil) {
+	if pause == 0 {
+		return
+	}
+	noTrialWorked := pause == time.Second
+	if noTrialWorked && e.sendTwice(ctx, e.witness) != nil {
+		// The device is dead, and no pause would help.
 		return
 	}
 	e.findings = append(e.findings, Set("the device loses requests that follow a response too soon", e.Blocks.PauseField, pause.String()))
 	e.ended = errors.New("the device needs a pause")
 }
 
-// examineCheck finds out whether a lost device ignores only its check. It answers the read of a channel.
+// examineCheck finds out whether a lost device ignores only its check. answered is a channel that the device has just returned.
 func (e *examination) examineCheck(ctx context.Context, check func(context.Context) error, answered driver.Channel) {
 	if !e.Lost || e.failure(ctx, check) == nil {
 		return
@@ -126,8 +134,12 @@ func (e *examination) examineResponse(ctx context.Context, r request) (changed b
 	if changed || e.ended != nil {
 		return changed
 	}
+	// Each value works singly. Unless a gap can be the cause, double the length until the read fails.
 	size := r.values[0].Count
-	for n := 2; !r.hasGap && n < len(r.values) && e.sendTwice(ctx, e.readOf(r.values[:n], nil)) == nil; n *= 2 {
+	for n := 2; !r.hasGap && n < len(r.values); n *= 2 {
+		if e.sendTwice(ctx, e.readOf(r.values[:n], nil)) != nil {
+			break
+		}
 		size = e.Blocks.firstRequest(r.values[:n]).size
 	}
 	evidence := fmt.Sprintf("the device answers %d values from %s singly, but not together", len(r.values), describe(r.values[0].channel))
@@ -191,7 +203,8 @@ func apart(a, b []any) bool {
 	return slices.Max(first) < slices.Min(second) || slices.Max(second) < slices.Min(first)
 }
 
-// shorten adds a finding, and applies the setting that prevents the faulty request: no gaps, or else a size. It returns false without one.
+// shorten adds a finding, and applies the setting that prevents the faulty request: no gaps, or else a maximum size. It returns false if no
+// setting helps.
 func (e *examination) shorten(r request, size int, evidence string) (changed bool) {
 	limit := r.values[0].Limit
 	switch {

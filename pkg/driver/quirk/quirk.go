@@ -23,7 +23,7 @@ type Finding struct {
 	Type  string `json:"type,omitempty"`
 }
 
-// Incomplete returns a finding that is no quirk: the examination has left addresses out.
+// Incomplete returns the finding that the examination has left addresses out.
 func Incomplete(cause, remedy string) Finding {
 	return Finding{Type: TypeIncomplete, Evidence: "not all addresses were examined: " + cause, Remedy: remedy}
 }

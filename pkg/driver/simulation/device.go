@@ -60,7 +60,7 @@ func Open(c Config) (driver.Device, error) {
 	}
 	for _, channel := range c.Channels {
 		channel.DataType = cmp.Or(channel.DataType, driver.Float64)
-		if _, ok := driver.FromBits(channel.DataType, 0); !ok && channel.DataType != driver.Bool && channel.DataType != driver.String {
+		if !isDataType(channel.DataType) {
 			return nil, refusal(channel, "%q is not a data type", channel.DataType)
 		}
 		if other, ok := d.channels[channel.Address]; ok && other.DataType != channel.DataType {
@@ -69,6 +69,13 @@ func Open(c Config) (driver.Device, error) {
 		d.channels[channel.Address] = channel
 	}
 	return d, nil
+}
+
+func isDataType(t driver.DataType) bool {
+	if t == driver.Bool || t == driver.String {
+		return true
+	}
+	return t.Integer() || t.Float()
 }
 
 // Check implements driver.Device. It always succeeds.
@@ -213,6 +220,7 @@ func (d *device) value(channel driver.Channel, now time.Time) any {
 	_, _ = hash.Write(binary.LittleEndian.AppendUint64(nil, uint64(d.config.Seed)))
 	_, _ = hash.Write([]byte(channel.Address))
 	h := hash.Sum64()
+	// The upper half of the hash selects the period, and the lower half the phase.
 	period := shortestPeriod + time.Duration(h>>32)*time.Millisecond%(longestPeriod-shortestPeriod)
 	phase := float64(uint32(h)) / (1 << 32)
 	elapsed := now.Sub(d.config.Start).Truncate(step)

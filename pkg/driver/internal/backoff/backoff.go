@@ -1,5 +1,8 @@
 // Package backoff keeps a request without a usable response from spoiling the other requests of its device. One timeout does not show
 // whether the device or the request is the cause. So the first failure ends the call, and a dead device is detected without delay.
+//
+// Later reads send the failed request last, as a trial: its failure makes only its own samples Bad, and it usually has a short timeout. If
+// the request keeps failing, the pause between its trials grows.
 package backoff
 
 import (
@@ -15,13 +18,15 @@ import (
 )
 
 const (
-	// The timeout of a trial is the slowest response time × latencies, and at least minWait. One trial in fullEvery gets the full timeout.
-	minWait   = 250 * time.Millisecond
-	latencies = 4
-	fullEvery = 4
-	// The rest after a failed trial grows to maxRest times its duration, or maxRest seconds.
+	// The timeout of a trial is the slowest response time × latencyFactor, and at least minWait. One trial in fullEvery gets the full
+	// timeout.
+	minWait       = 250 * time.Millisecond
+	latencyFactor = 4
+	fullEvery     = 4
+	// The pause after a failed trial grows to maxRest times its duration, and at least to maxRest seconds.
 	maxRest = 5
-	// While checks fail, one of checkRound is the one that worked last. A replaced usual check is tried again after recheckAfter.
+	// While checks fail, one check in checkRound asks for the address that worked last, and the others try alternatives. If an alternative
+	// works, the usual check is tried again after recheckAfter.
 	checkRound   = 3
 	recheckAfter = 30 * time.Second
 )
@@ -61,11 +66,13 @@ type key struct {
 
 // failure counts how often a request has failed in a row. A request that has failed only once is a suspect.
 type failure struct {
-	index, count int
-	retryAt      time.Time
+	// index is that of the request in the current read.
+	index   int
+	count   int
+	retryAt time.Time
 }
 
-// Read sends the requests. Those that failed last time go last, and rest between their trials.
+// Read sends the requests. Those that failed last time go last, and pause between their trials.
 func (t *Tracker) Read(ctx context.Context, r Requests) error {
 	if driver.ReadOptionsOf(ctx).Purpose == driver.ForExamination {
 		for i := range r.Count {
@@ -78,34 +85,43 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 	order, suspects, retryAt := t.plan(ctx, r)
 	timeout := driver.RequestTimeout(ctx, t.Timeout)
 	started := time.Now()
-	responds := suspects > 1 || (r.Count > 0 && order[0].count > 0)
-	if responds {
+	allFailedBefore := r.Count > 0 && order[0].count > 0
+	// responds is true once the device has answered during this read.
+	responds := false
+	if suspects > 1 || allFailedBefore {
+		// The whole device may be dead. One check finds that out sooner than many trials.
 		// A device that garbles only its replies to checks must stay readable.
 		if _, err := t.Check(ctx); err != nil && driver.ReasonOf(err) != driver.ReasonProtocolError {
 			return err
 		}
+		responds = true
 	}
 	slowest := time.Since(started)
+	pausing := started.Before(retryAt)
+	// lost is the time that failed requests have cost this read.
 	var lost time.Duration
 	for _, f := range order {
-		var trial time.Duration
-		switch {
-		case f.count > 0 && lost > 0, f.count > 1 && started.Before(retryAt), lost >= 2*timeout:
+		if lost >= 2*timeout || f.skipsTrial(lost, pausing) {
 			r.Refuse(f.index, &driver.Error{Reason: driver.ReasonTimeout, Err: errNoResponse})
 			continue
+		}
+		var trial time.Duration
+		switch {
 		case f.count%fullEvery == 1:
 			trial = timeout
 		case f.count > 0 || lost > 0:
-			trial = min(timeout, max(minWait, latencies*slowest))
+			trial = min(timeout, max(minWait, latencyFactor*slowest))
 		}
 		sent := time.Now()
 		err := r.Send(ctx, f.index, trial)
 		took := time.Since(sent)
-		if f.count > 0 || (driver.IsUnusable(err) && ctx.Err() == nil) {
+		failedNow := driver.IsUnusable(err) && ctx.Err() == nil
+		if f.count > 0 || failedNow {
 			t.record(key{r.Key(f.index), driver.OptionsOf(ctx).Hold}, f.count, min(took, timeout), err)
 		}
 		// A device that has just ignored one request, and responds again, may ignore more.
-		expected := responds && suspects > 0 && driver.IsUnusable(err)
+		ignoresSome := responds && suspects > 0
+		expected := ignoresSome && driver.IsUnusable(err)
 		switch {
 		case err == nil:
 			responds = true
@@ -120,7 +136,17 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 	return nil
 }
 
-// plan returns the requests in their order, the number of suspects, and the end of the rest of the other failed ones.
+// skipsTrial reports whether a request that has failed before is left out of a read. A read that has already lost time tries no such
+// request. A suspect is tried even during the pause.
+func (f failure) skipsTrial(lost time.Duration, pausing bool) bool {
+	if lost > 0 {
+		return f.count > 0
+	}
+	return f.count > 1 && pausing
+}
+
+// plan returns the requests in their order: working ones, suspects, and those that have failed repeatedly. retryAt is when the pause of the
+// last group ends.
 func (t *Tracker) plan(ctx context.Context, r Requests) (order []failure, suspects int, retryAt time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -178,7 +204,8 @@ func (t *Tracker) recordCheck(ctx context.Context, n int, err error) (recheck bo
 	if err == nil {
 		t.working = n
 		t.misses = 0
-		recheck = n != 0 && !driver.OptionsOf(ctx).Hold && time.Since(t.recheckedAt) > recheckAfter
+		recheckDue := n != 0 && time.Since(t.recheckedAt) > recheckAfter
+		recheck = recheckDue && !driver.OptionsOf(ctx).Hold
 	} else if driver.IsUnusable(err) {
 		t.misses++
 	}
@@ -193,5 +220,6 @@ func (t *Tracker) recordCheck(ctx context.Context, n int, err error) (recheck bo
 func (t *Tracker) WritesUnread(ctx context.Context, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return driver.OptionsOf(ctx).Hold && driver.IsSilence(err) && t.misses == 0
+	ignoresOnlyRead := driver.IsSilence(err) && t.misses == 0
+	return driver.OptionsOf(ctx).Hold && ignoresOnlyRead
 }

@@ -27,19 +27,20 @@ func (d *Dialer) Connect(ctx context.Context, timeout time.Duration, onFailure f
 
 	deadline := time.Now().Add(timeout)
 	waitCtx, cancel := context.WithDeadline(ctx, deadline)
-	place, err := d.Limit.Acquire(waitCtx, d.Address, suspect, &d.position)
+	slot, err := d.Limit.Acquire(waitCtx, d.Address, suspect, &d.position)
 	cancel()
 	if err != nil {
 		return nil, deadline, err
 	}
-	defer place.Release()
+	defer slot.Release()
 	if !suspect {
+		// Waiting for a slot must not count against a peer that was reachable.
 		deadline = time.Now().Add(timeout)
 	}
 
 	dialCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	conn, err := place.Dial(dialCtx, d.Dial, "tcp", d.Address)
+	conn, err := slot.Dial(dialCtx, d.Dial, "tcp", d.Address)
 	if err == nil {
 		return conn, deadline, nil
 	}

@@ -1,4 +1,7 @@
 // Package line decides which request uses a connection next, for devices and serial buses that handle one request at a time.
+//
+// Such a connection is called a line. The requests of a hold, which brings equipment into its safe state, go first and can interrupt a
+// request that takes too long. Requests to devices that did not respond last time go last, but never starve.
 package line
 
 import (
@@ -50,7 +53,7 @@ const (
 	// maxOvertakes is how many requests in a row may overtake a later class. Without a limit, a busy gateway would never notice that a
 	// unit is back. It does not apply to HoldWrite.
 	maxOvertakes = 8
-	// deadAfter is the number of misses from which all devices are equal.
+	// A device counts as dead after deadAfter unanswered requests. Further ones do not lower its priority.
 	deadAfter = 4
 	// PollPeriod is how often a waiting request decides whether it gives up or interrupts the current one.
 	PollPeriod = 50 * time.Millisecond
@@ -118,12 +121,14 @@ type Line struct {
 	current *waiter
 	started time.Time
 	// waiting is in the order of arrival.
-	waiting       []*waiter
-	overtakes     int
+	waiting []*waiter
+	// overtakes counts the requests in a row that went before a waiting one.
+	overtakes int
+	// reservedUntil is when risky requests may start again after the request of a hold.
 	reservedUntil time.Time
 	// longEndedAt and quickEndedAt are the ends of the last requests that took at least quickPeriod, and that were quick.
 	longEndedAt, quickEndedAt time.Time
-	// previous is the class that had the line last. Reads of holds and conditions give way only after many of their own.
+	// previous is the class that had the line last.
 	previous Class
 }
 
@@ -163,7 +168,8 @@ func (l *Line) poll(w *waiter) bool {
 	if current == nil || current == w {
 		return current == w
 	}
-	if w.Class.forHold() && current.Interrupt != nil && time.Since(l.started) > patience(w.Request, current.Request) {
+	mayInterrupt := w.Class.forHold() && current.Interrupt != nil
+	if mayInterrupt && time.Since(l.started) > patience(w.Request, current.Request) {
 		current.Interrupt(errInterrupted)
 	}
 	return false
@@ -203,9 +209,12 @@ func (l *Line) Release() {
 	} else if !l.current.Slow {
 		l.quickEndedAt = time.Now()
 	}
-	for _, w := range l.waiting {
-		if l.current.Class == HoldSuspect && (w.Class == Condition || w.Class == Healthy) && !w.Risky {
-			w.Class = delayed
+	if l.current.Class == HoldSuspect {
+		for _, w := range l.waiting {
+			ordinary := w.Class == Condition || w.Class == Healthy
+			if ordinary && !w.Risky {
+				w.Class = delayed
+			}
 		}
 	}
 	if len(l.waiting) == 0 {
@@ -221,41 +230,63 @@ func (l *Line) grant() {
 		return
 	}
 	now := time.Now()
-	next := -1
-	quickFirst := l.isQuickPeriod(now)
-	for i, w := range l.waiting {
-		reserved := w.Risky && w.Class > HoldRead && now.Before(l.reservedUntil)
-		yields := quickFirst && w.Slow && w.Class >= Healthy
-		if !reserved && !yields && (next < 0 || w.goesBefore(l.waiting[next].Request)) {
-			next = i
-		}
-	}
+	next := l.mostUrgent(now)
 	if next < 0 {
 		return
 	}
-	class := l.waiting[next].Class
-	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
-	suspectHoldWaits := slices.ContainsFunc(l.waiting, func(w *waiter) bool { return w.Class == HoldSuspect })
-	firstHoldRead := class == HoldRead && l.previous != HoldRead
-	switch {
-	case class == Suspect || class == HoldWrite || firstHoldRead:
-		l.overtakes = 0
-	case class == Condition && l.previous != Condition:
-		// The count stays, so that suspect devices still get the line.
-	case class > HoldSuspect && suspectHoldWaits:
-		// If this request gave way, it would then also wait for that hold. The hold gives way instead.
-		l.overtakes++
-	case overtaken >= 0 && class != delayed && l.overtakes >= maxOvertakes:
-		next = overtaken
-		l.overtakes = 0
-	case len(l.waiting) > 1:
-		l.overtakes++
-	}
+	next = l.preventStarvation(next)
 	l.current = l.waiting[next]
 	l.previous = l.current.Class
 	l.started = now
 	l.waiting = slices.Delete(l.waiting, next, next+1)
 	close(l.current.granted)
+}
+
+// mostUrgent returns the index of the most urgent request that may start now, or -1. The caller holds mu.
+func (l *Line) mostUrgent(now time.Time) int {
+	next := -1
+	reservedForHold := now.Before(l.reservedUntil)
+	quickFirst := l.isQuickPeriod(now)
+	for i, w := range l.waiting {
+		mayBlockHold := w.Risky && w.Class > HoldRead
+		if reservedForHold && mayBlockHold {
+			continue
+		}
+		yieldsToQuick := w.Slow && w.Class >= Healthy
+		if quickFirst && yieldsToQuick {
+			continue
+		}
+		if next < 0 || w.goesBefore(l.waiting[next].Request) {
+			next = i
+		}
+	}
+	return next
+}
+
+// preventStarvation counts an overtake for the request at index next. It returns that index, or after maxOvertakes the index of the oldest
+// request of a later class. The caller holds mu.
+func (l *Line) preventStarvation(next int) int {
+	class := l.waiting[next].Class
+	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
+	suspectHoldWaits := slices.ContainsFunc(l.waiting, func(w *waiter) bool { return w.Class == HoldSuspect })
+	firstHoldRead := class == HoldRead && l.previous != HoldRead
+	neverGivesWay := class == HoldWrite || firstHoldRead
+	otherStarves := overtaken >= 0 && l.overtakes >= maxOvertakes
+	switch {
+	case class == Suspect || neverGivesWay:
+		l.overtakes = 0
+	case class == Condition && l.previous != Condition:
+		// The first read of a condition does not give way. The count stays, so that suspect devices still get the line.
+	case class > HoldSuspect && suspectHoldWaits:
+		// If this request gave way, it would then also wait for that hold. The hold gives way instead.
+		l.overtakes++
+	case otherStarves && class != delayed:
+		next = overtaken
+		l.overtakes = 0
+	case len(l.waiting) > 1:
+		l.overtakes++
+	}
+	return next
 }
 
 // isQuickPeriod reports whether quick requests go first. The caller holds mu.

@@ -23,7 +23,8 @@ func EndedByPeer(conn net.Conn) bool {
 	err = raw.Control(func(fd uintptr) {
 		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
 		closed := err == nil && n == 0
-		failed := err != nil && !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.EINTR)
+		idle := errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.EINTR)
+		failed := err != nil && !idle
 		ended = closed || failed
 	})
 	return err != nil || ended

@@ -56,7 +56,10 @@ func (s *Single) Run(ctx context.Context, m *Module, q Exchange) error {
 	defer interrupt(nil)
 	waitCtx, cancel := context.WithTimeout(ctx, timeout*3/2)
 	defer cancel()
-	request := Request{Class: ClassOf(ctx, q.Writes, false), Timeout: timeout, Risky: q.Trial || !m.responsive.Load(), Interrupt: interrupt}
+	// All requests go to the same device, so none is more suspect than another.
+	const suspect = false
+	risky := q.Trial || !m.responsive.Load()
+	request := Request{Class: ClassOf(ctx, q.Writes, suspect), Timeout: timeout, Risky: risky, Interrupt: interrupt}
 	acquired := s.Line.Acquire(waitCtx, request) == nil
 	if acquired {
 		defer s.Line.Release()
@@ -74,7 +77,8 @@ func (s *Single) Run(ctx context.Context, m *Module, q Exchange) error {
 
 	err := q.Send(ctx)
 	m.responsive.Store(err == nil || err.Answered)
-	if ctx.Err() == nil && (err == nil || !q.Trial) {
+	failedTrial := q.Trial && err != nil
+	if ctx.Err() == nil && !failedTrial {
 		s.record(ctx, m, err)
 	}
 	if err == nil {
@@ -93,13 +97,17 @@ func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.failure
-	options := driver.OptionsOf(ctx)
-	outdated := f.at.Before(waitingSince) && time.Since(f.at) > m.Timeout/10
-	if f.err == nil || f.module == m || outdated || options.Hold {
+	if f.err == nil || f.module == m {
 		return nil
 	}
-	if options.Condition && !f.forCondition && driver.IsSilence(f.err) {
-		// The device may ignore only that request.
+	options := driver.OptionsOf(ctx)
+	outdated := f.at.Before(waitingSince) && time.Since(f.at) > m.Timeout/10
+	if outdated || options.Hold {
+		return nil
+	}
+	moreUrgent := options.Condition && !f.forCondition
+	if moreUrgent && driver.IsSilence(f.err) {
+		// The device may ignore only the less urgent request.
 		return nil
 	}
 	return f.err

@@ -1,5 +1,5 @@
-// Package plans remembers what a driver has computed for a list of channels. A runtime reads the same lists again and again, and equal
-// devices have the same one.
+// Package plans caches what a driver has computed for a list of channels, such as their parsed and sorted addresses. A runtime reads the
+// same lists again and again, and equal devices have the same list.
 package plans
 
 import (
@@ -16,7 +16,7 @@ const minChannels = 16
 // Cache has plans of type P while their lists exist. S has the settings that a plan depends on. The zero value is ready to use.
 type Cache[S comparable, P any] struct{ plans sync.Map }
 
-// key identifies a list by its first element.
+// key identifies a list by the address of its first element. The pointer is weak, so that the cache does not keep the list in memory.
 type key[S comparable] struct {
 	first    weak.Pointer[driver.Channel]
 	count    int

@@ -44,8 +44,16 @@ func (d *device) parse(channels []driver.Channel) []declaredChannel {
 // readable reports whether the channel can be verified.
 func (c *declaredChannel) readable() bool { return c.problem == nil && c.Access != driver.AccessWrite }
 
+// readableDirectly reports whether the channel can be read without a search for its SunSpec model.
+func (c *declaredChannel) readableDirectly() bool {
+	_, inModel := address.ModelOf(c.request.Table)
+	return c.readable() && !inModel
+}
+
 // Channels implements driver.Device. It returns the declared channels in their order. It never scans the address space, because some
 // devices stop working when they are asked for a missing register.
+//
+// With Config.Verify, it reads each channel once, and reports those that the device refuses or ignores.
 func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, error) {
 	if limit <= 0 || limit > driver.MaxChannels {
 		limit = driver.MaxChannels
@@ -71,10 +79,12 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 		hasTime := i == 0 || time.Now().Before(until)
 		// After a timeout, only another read shows whether the link works.
 		needsRead := !verified[i] || silences > 0
-		if d.verify && c.readable() && needsRead && hasTime {
+		verifiable := d.verify && c.readable()
+		due := needsRead && hasTime
+		if verifiable && due {
 			err := d.verifyChannel(ctx, c, seen)
 			failure, ok := errors.AsType[*driver.Error](err)
-			silent := ok && failure.Reason == driver.ReasonTimeout && ctx.Err() == nil
+			silent := driver.ReasonOf(err) == driver.ReasonTimeout && ctx.Err() == nil
 			switch {
 			case err == nil:
 				silences = 0
@@ -136,7 +146,7 @@ func (d *device) verifyNeighbours(ctx context.Context, channels []declaredChanne
 	var all []span
 	for i, c := range channels {
 		r := c.request
-		if _, inModel := address.ModelOf(r.Table); c.readable() && r.Count == 1 && !inModel {
+		if c.readableDirectly() && r.Count == 1 {
 			all = append(all, spanOf(r, channelRead{i, r}))
 		}
 	}

@@ -1,6 +1,9 @@
 // Package modbus reads and writes Modbus TCP devices (P-13, P-15). All unit IDs behind a host:port share one connection with one request at
 // a time, because many devices accept only one to four connections.
 //
+// A call passes these files: read.go and write.go turn channels into requests, endpoint.go waits until the shared line is free,
+// transport.go connects, and transaction.go sends one request and finds its reply.
+//
 // The client of goburrow/modbus runs over the transport of this package: see docs/architecture/libraries/goburrow-modbus.md.
 package modbus
 
@@ -54,5 +57,6 @@ type Config struct {
 
 // ParseEndpoint returns the host:port of a tcp://host[:port] endpoint.
 func ParseEndpoint(endpoint string) (string, error) {
-	return driver.ParseEndpoint(endpoint, "tcp", defaultPort, false)
+	const withPath = false
+	return driver.ParseEndpoint(endpoint, "tcp", defaultPort, withPath)
 }

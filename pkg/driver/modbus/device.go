@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
-// Objects of FC 43/14 (read device identification).
+// Objects and categories of function code (FC) 43/14, "read device identification".
 const (
 	objectVendorName  = 0x00
 	objectProductCode = 0x01
@@ -82,8 +82,8 @@ type request struct {
 	// bytes is the length of the data in the reply.
 	bytes int
 	order WordOrder
-	// place is set for a register of a SunSpec model.
-	place *place
+	// position is set for a register of a SunSpec model.
+	position *position
 }
 
 // Check implements driver.Device. It reads the first declared channel, or holding register 0.
@@ -96,7 +96,7 @@ func (d *device) checkRequest(n int) request {
 	}
 	var others []request
 	for _, c := range d.channels.parsed() {
-		if _, inModel := address.ModelOf(c.request.Table); c.readable() && !inModel && rangeOf(c.request) != rangeOf(d.probe) {
+		if c.readableDirectly() && rangeOf(c.request) != rangeOf(d.probe) {
 			others = append(others, c.request)
 		}
 	}
@@ -109,7 +109,7 @@ func (d *device) checkRequest(n int) request {
 	return others[len(others)-1-back]
 }
 
-// check is backoff.Tracker.Ask.
+// check sends the n-th alternative of the check. It implements backoff.Tracker.Ask.
 func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
 	started := time.Now()
 	r := d.checkRequest(n)
@@ -157,7 +157,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 		return driver.Identity{}, err
 	}
 	if index > 0 {
-		// FC 43/14 would identify the device in front.
+		// The channels belong to a device behind another one, such as a meter behind an inverter. FC 43/14 would identify the inverter.
 		return d.identifySunSpec(ctx, index)
 	}
 	objects := map[byte]string{}
@@ -173,7 +173,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	id := driver.Identity{Vendor: objects[objectVendorName], Revision: objects[objectRevision]}
 	if conformity&0x0F >= identifyRegular {
 		if _, err := d.identify(ctx, identifyRegular, objects); err != nil && !alwaysRefused(err) {
-			// The product is unknown. Its code instead of its name would look like another device.
+			// Leave the product empty. If its code replaced its name this time, the device would seem to have been exchanged.
 			return id, nil
 		}
 	}
@@ -183,8 +183,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 
 // alwaysRefused reports whether the device does not know a request. After other errors, the next request may succeed.
 func alwaysRefused(err error) bool {
-	reason := driver.ReasonOf(err)
-	return answered(err) && (reason == driver.ReasonNotSupported || reason == driver.ReasonConfigurationError)
+	return driver.IsRefusal(err, driver.ReasonNotSupported, driver.ReasonConfigurationError)
 }
 
 // identify reads the objects of one category.
@@ -260,10 +259,13 @@ func (d *device) request(channel driver.Channel) (request, error) {
 // readRequest returns the read of a channel. Unlike request, which writes also use, it refuses a bit that no read can reach.
 func (d *device) readRequest(channel driver.Channel) (request, error) {
 	r, err := d.request(channel)
-	if err == nil && d.limits.bitsFromZero && r.Table.Bits() && int(r.Offset)+int(r.quantity) > d.limits.bits {
+	if err != nil {
+		return r, err
+	}
+	if d.limits.startsAtZero(r.Table) && int(r.Offset)+int(r.quantity) > d.limits.bits {
 		return r, driver.ChannelError(channel, fmt.Errorf("with readBitsFromZero, the address must be below %d", d.limits.bits))
 	}
-	return r, err
+	return r, nil
 }
 
 // readOf returns a read of n registers or bits, starting at the value.
@@ -292,7 +294,7 @@ func (d *device) fetch(ctx context.Context, r request, p purpose) ([]byte, error
 	if d.limits.splits(r) {
 		return d.fetchLongText(ctx, r, p)
 	}
-	if d.limits.bitsFromZero && r.Table.Bits() && r.Offset > 0 {
+	if d.limits.startsAtZero(r.Table) && r.Offset > 0 {
 		return d.fetchBitsFromZero(ctx, r, p)
 	}
 	var raw []byte

@@ -155,6 +155,8 @@ func TestCheckReportsRefusedChannel(t *testing.T) {
 	})
 }
 
+// Each failure of the link has its reason, and the driver recovers when the failure ends.
+//
 // Req: P-13 (device-modbus-go#606, goburrow#64 and similar)
 func TestFailuresAndRecovery(t *testing.T) {
 	for _, c := range []struct {
@@ -398,6 +400,8 @@ func TestLateReplyRestoresTimeout(t *testing.T) {
 	})
 }
 
+// Addresses and word orders select the correct values in all four tables.
+//
 // Req: P-13 (OpenEMS#86, telegraf#7518)
 func TestReadEveryTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -511,11 +515,11 @@ func TestWaitToConnectIsNotMeasured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t, 1)
 		limit := driver.NewConnectLimit(1)
-		place, err := limit.Acquire(t.Context(), "peer", false, &driver.QueuePosition{})
+		slot, err := limit.Acquire(t.Context(), "peer", false, &driver.QueuePosition{})
 		require.NoError(t, err)
 		d := open(t, New(network.Dial, limit), Config{Endpoint: dev.Endpoint(), UnitID: 1})
 		mustFail(t, d, driver.ReasonNotMeasured)
-		place.Release()
+		slot.Release()
 		mustCheck(t, d)
 	})
 }

@@ -17,7 +17,8 @@ type Driver struct {
 	connects *driver.ConnectLimit
 
 	endpoints driver.Shared[peer, *endpoint]
-	opened    uint64
+	// opened counts the endpoints that were created.
+	opened uint64
 	// serialLines has the lines with Modbus RTU by host:port. Like opened, it changes only while an endpoint is created.
 	serialLines map[string]*serialLine
 	plans       plans.Cache[layout, []span]
@@ -163,7 +164,10 @@ func (d *Driver) shareChannels(dev *device, channels []driver.Channel) (_ channe
 // otherFraming reports whether an older endpoint uses another framing for the same peer. A line has only one.
 func (d *Driver) otherFraming(at peer, e *endpoint) bool {
 	for _, framing := range []Framing{FramingTCP, FramingRTU} {
-		if other, ok := d.endpoints.Get(peer{at.address, framing}); ok && framing != at.framing && other.order < e.order {
+		if framing == at.framing {
+			continue
+		}
+		if other, ok := d.endpoints.Get(peer{at.address, framing}); ok && other.order < e.order {
 			return true
 		}
 	}

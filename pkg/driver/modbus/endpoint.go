@@ -20,7 +20,7 @@ const (
 	maxStale = 8
 	// maxRemembered is how many unanswered requests are remembered to recognize late replies.
 	maxRemembered = 16
-	// minSlot is the minimum time for a request when many silent units share a line.
+	// A slot is the time for which one request may use the line. minSlot is its minimum when many silent units share a line.
 	minSlot = 50 * time.Millisecond
 	// listenPeriod is how often a request looks for the late reply that it waits for.
 	listenPeriod = 100 * time.Millisecond
@@ -46,9 +46,10 @@ type unit struct {
 	// misses is the number of unanswered requests since the last response.
 	misses  int
 	askedAt time.Time
-	// ambiguousSince is when a check first gave up its wait for the late replies to these requests, or zero.
+	// ambiguousSince is when a check first gave up its wait for the late replies to the unanswered requests, or zero.
 	ambiguousSince time.Time
-	// gatewayCode is the gateway's last exception 10 or 11 for the unit since then, or 0. It came after gatewayMisses misses.
+	// gatewayCode is the gateway's last exception 10 or 11 since the unit's last response, or 0. gatewayMisses is the value of misses at
+	// that time.
 	gatewayCode   byte
 	gatewayMisses int
 	// models has its own lock.
@@ -188,13 +189,26 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	for {
 		// Other requests can use the line while this one waits for a late reply.
 		err := e.attempt(ctx, d, q)
-		deadline, limited := ctx.Deadline()
-		tooLate := limited && time.Until(deadline) < listenPeriod+min(d.timeout, defaultTimeout)/2
-		delaysHold := q.precaution && driver.OptionsOf(ctx).Hold && time.Since(started)+2*listenPeriod > driver.RequestTimeout(ctx, d.timeout)
-		if !errors.Is(err, errMustWait) || tooLate || delaysHold || sleep(ctx, listenPeriod) != nil {
+		if !errors.Is(err, errMustWait) || !d.mayWaitLonger(ctx, q, started) {
+			return err
+		}
+		if sleep(ctx, listenPeriod) != nil {
 			return err
 		}
 	}
+}
+
+// mayWaitLonger reports whether a query has the time to wait one more listenPeriod for the late reply to an older request.
+func (d *device) mayWaitLonger(ctx context.Context, q query, started time.Time) bool {
+	deadline, limited := ctx.Deadline()
+	if limited && time.Until(deadline) < listenPeriod+min(d.timeout, defaultTimeout)/2 {
+		return false
+	}
+	if q.precaution && driver.OptionsOf(ctx).Hold {
+		// The write of the hold is waiting, and can do without this read.
+		return time.Since(started)+2*listenPeriod <= driver.RequestTimeout(ctx, d.timeout)
+	}
+	return true
 }
 
 // attempt waits for the line, and sends a query at most once.
@@ -221,7 +235,8 @@ func (e *endpoint) attempt(ctx context.Context, d *device, q query) error {
 	if interruption := line.Interruption(ctx, q.writes, err); interruption != nil {
 		err = interruption
 	}
-	if d.closeAfterPoll && !q.more && !e.line.HasWaiters() {
+	pollEnded := d.closeAfterPoll && !q.more
+	if pollEnded && !e.line.HasWaiters() {
 		e.drop()
 	}
 	return err
@@ -240,8 +255,11 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 	}
 	defer cancel()
 	hopeless := func() bool {
+		if hold {
+			return false
+		}
 		// The holds of dead units keep the line silent for long. That says nothing about a unit that answered last time.
-		if hold || (e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit)) {
+		if e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit) {
 			return false
 		}
 		return time.Since(e.listeningSince(waitingSince)) >= d.timeout*3/2 && e.nothingAnsweredSince(waitingSince, d.unit)
@@ -316,7 +334,7 @@ func (e *endpoint) keepsMissing(d *device, err error) bool {
 	u := d.unit
 	missing := u.misses >= 3
 	if missing && errors.Is(err, errMustWait) {
-		// After a gap, a healthy unit also waits once for the replies to the lost requests.
+		// After a network outage, a healthy unit also waits once for the replies to the lost requests.
 		u.ambiguousSince = cmp.Or(u.ambiguousSince, time.Now())
 		return time.Since(u.ambiguousSince) > toleratedDelay(d.timeout)
 	}
@@ -337,7 +355,8 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	if driver.OptionsOf(ctx).Hold {
 		suspect = !d.unit.responsiveToHolds
 	}
-	risky := !d.unit.responsive || (q.optional && !q.proven)
+	mayBeIgnored := q.optional && !q.proven
+	risky := !d.unit.responsive || mayBeIgnored
 	return line.Request{
 		Class:   line.ClassOf(ctx, q.writes, suspect),
 		Timeout: driver.RequestTimeout(ctx, d.timeout) + e.pause(),
@@ -364,6 +383,7 @@ func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) tim
 	if !d.unit.suspect && !e.liveness.inDoubt {
 		return cmp.Or(trial, timeout)
 	}
+	// All devices that may be silent share one timeout.
 	sharers := 0
 	for _, u := range e.units {
 		if u.suspect || e.liveness.inDoubt {

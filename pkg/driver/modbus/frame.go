@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// A Modbus TCP frame (ADU) is a header and a protocol data unit (PDU), which has the function code and its data.
 const (
 	// headerSize is the size of transaction ID, protocol ID, length (two bytes each) and unit ID.
 	headerSize = 7
@@ -45,11 +46,13 @@ func mayBeginFrame(request, data []byte) bool {
 			return false
 		}
 	}
+	const lengthAt = 5
 	if len(data) <= headerSize {
 		return true
 	}
 	function := data[headerSize] &^ functionException
-	if data[5] < 2 || data[5] > maxLength || function == 0 {
+	validLength := data[lengthAt] >= 2 && data[lengthAt] <= maxLength
+	if !validLength || function == 0 {
 		return false
 	}
 	recent := transactionID(request)-transactionID(data) < maxAge
@@ -61,11 +64,12 @@ func mayBeginFrame(request, data []byte) bool {
 func frameSize(request, data []byte) int {
 	size := headerSize - 1 + int(binary.BigEndian.Uint16(data[4:]))
 	mayBeEcho := bytes.HasPrefix(request, data[:min(len(data), len(request))])
+	copiesHeader := bytes.HasPrefix(data, request[:headerSize+1]) && !mayBeEcho
 	switch function := data[headerSize]; {
 	case function&functionException != 0:
 		// Some devices state another length.
 		return exceptionSize
-	case isRead(function) && bytes.HasPrefix(data, request[:headerSize+1]) && !mayBeEcho:
+	case isRead(function) && copiesHeader:
 		// Some devices copy the length of the request. Then only the byte count shows how many bytes must come.
 		return max(dataStart+int(data[dataStart-1]), min(size, len(data)))
 	}

@@ -25,8 +25,9 @@ const maxNoise = 64 << 10
 type framer interface {
 	// packager returns the encoder and decoder for the next request.
 	packager(unit byte) modbus.Packager
-	// find returns the position of the first frame or echo that can follow a request. The bytes before start are noise, such as the banner
-	// or the heartbeat of a serial server. end is 0 if more bytes are needed.
+	// find returns the position of the first frame that can follow a request. That may be an echo: some serial lines return each request
+	// before its reply. The bytes before start are noise, such as the banner or the heartbeat of a serial server. end is 0 if more bytes
+	// are needed.
 	find(request, data []byte) (start, end int)
 	// body returns a frame from its unit ID on.
 	body(frame []byte) []byte
@@ -86,6 +87,7 @@ func (f *tcpFramer) Encode(pdu *modbus.ProtocolDataUnit) ([]byte, error) {
 }
 
 func (*tcpFramer) find(request, data []byte) (start, end int) {
+	// incomplete is the first position at which a frame may begin that has not fully arrived.
 	incomplete := len(data)
 	for ; start < len(data); start++ {
 		rest := data[start:]
@@ -93,17 +95,18 @@ func (*tcpFramer) find(request, data []byte) (start, end int) {
 			continue
 		}
 		complete := len(rest) > headerSize && len(rest) >= frameSize(request, rest)
-		own := bytes.HasPrefix(rest, request[:2])
-		if !own && headerOverlapsReply(request, rest) {
+		hasRequestID := bytes.HasPrefix(rest, request[:2])
+		if !hasRequestID && headerOverlapsReply(request, rest) {
 			incomplete = min(incomplete, start)
 			continue
 		}
 		// Noise that looks like the start of a long frame must not hide the reply after it.
-		if complete && (own || incomplete > start) {
+		credible := hasRequestID || start < incomplete
+		if complete && credible {
 			return start, start + frameSize(request, rest)
 		}
 		incomplete = min(incomplete, start)
-		if own {
+		if hasRequestID {
 			break
 		}
 	}
@@ -133,7 +136,8 @@ func confirmsByCopy(pdu []byte) bool {
 	case modbus.FuncCodeWriteSingleCoil, modbus.FuncCodeWriteSingleRegister, modbus.FuncCodeMaskWriteRegister:
 		return true
 	case modbus.FuncCodeReadCoils, modbus.FuncCodeReadDiscreteInputs:
-		// The first byte of the address is in the place of the size.
+		// Such a request has four bytes after its function. So has a reply with the byte count 3, where the request has the first byte of
+		// its address.
 		return pdu[1] == 3 && replySize(pdu) == 3
 	default:
 		return false

@@ -10,12 +10,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// liveness shows whether any unit behind an endpoint responds.
+// liveness shows whether any unit behind an endpoint responds. A gateway handles one request at a time, so one dead unit can make all
+// others look silent. This file has the records that distinguish a dead unit from a dead gateway. endpoint.mu guards them.
 type liveness struct {
 	// inDoubt is true if a unit has stopped responding, and no unit has responded since.
 	inDoubt   bool
 	lastReply time.Time
-	// firstSilent is the first unit with a timeout since then. severalSilent is true if another one has had a timeout too.
+	// firstSilent is the first unit with a timeout since lastReply. severalSilent is true if another one has had a timeout too.
 	firstSilent   *unit
 	severalSilent bool
 	// repeatsID is true after the first reply with the transaction ID of a request.
@@ -24,7 +25,7 @@ type liveness struct {
 	echoes int
 	// noisy is true if a request has got only bytes that are no frame.
 	noisy bool
-	// readyAt is that of the last connection. Silence before it does not count.
+	// readyAt is when the last connection began to accept requests. Silence before that time does not count.
 	readyAt     time.Time
 	connectedAt time.Time
 }
@@ -89,7 +90,8 @@ const gatewayMemory = 10
 
 // recordException records a frame with exception 10 or 11, also if it is late. body begins with the unit ID.
 func (e *endpoint) recordException(body []byte) {
-	if len(body) < 3 || body[1]&functionException == 0 || exceptions[body[2]].reason != driver.ReasonUnitNotResponding {
+	isException := len(body) >= 3 && body[1]&functionException != 0
+	if !isException || exceptions[body[2]].reason != driver.ReasonUnitNotResponding {
 		return
 	}
 	e.mu.Lock()
@@ -122,11 +124,12 @@ func (e *endpoint) nothingAnsweredSince(t time.Time, waiting *unit) bool {
 	if !waiting.suspect && !e.liveness.severalSilent {
 		return false
 	}
-	return e.liveness.inDoubt && e.liveness.lastReply.Before(t) && e.liveness.readyAt.Before(t)
+	silentThroughout := e.liveness.lastReply.Before(t) && e.liveness.readyAt.Before(t)
+	return e.liveness.inDoubt && silentThroughout
 }
 
-// listeningSince returns the time from which a request that waits since t could get a response. While the gateway is busy with a silent
-// unit, it cannot.
+// listeningSince returns the time from which a request that waits since t could get a response. No response is possible while the gateway
+// is busy with a silent unit.
 func (e *endpoint) listeningSince(t time.Time) time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -136,15 +139,13 @@ func (e *endpoint) listeningSince(t time.Time) time.Time {
 	return t
 }
 
-// recordResult updates the state after a request.
+// recordResult records whether the unit is suspect after a request. slot is the time that the request was allowed to take.
 func (e *endpoint) recordResult(d *device, slot, elapsed time.Duration, failure *driver.Error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if failure == nil || failure.Answered {
-		d.measure(elapsed + e.pause())
-	}
 	switch {
 	case failure == nil || failure.Answered:
+		d.measure(elapsed + e.pause())
 		d.unit.suspect = false
 		d.unit.excusable = false
 		d.unit.blockingTime = 0
@@ -160,7 +161,8 @@ func (e *endpoint) recordResult(d *device, slot, elapsed time.Duration, failure 
 			e.liveness.inDoubt = e.liveness.inDoubt || !d.unit.suspect
 			d.unit.slow = false
 		}
-		d.unit.excusable = slot < d.timeout && (d.unit.excusable || !d.unit.suspect)
+		provenSilent := d.unit.suspect && !d.unit.excusable
+		d.unit.excusable = slot < d.timeout && !provenSilent
 		d.unit.suspect = true
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// Many devices on one slow serial line can need more time for their checks than the line has. This file measures that load, and lengthens
+// the period of the checks, first for devices whose tags no Unit uses.
+
 const (
 	// maxLoad is the share of a line's time for checks. The rest is for tags.
 	maxLoad = 0.5
@@ -87,7 +90,7 @@ func hasUnused(demands []demand) bool {
 	return slices.ContainsFunc(demands, func(d demand) bool { return !d.used })
 }
 
-// update updates the load with the current demands.
+// update measures the load, and changes the slowdown once minAgreements measurements agree.
 func (l *load) update(demands []demand, now time.Time) {
 	if l.slowdown.used == 0 {
 		l.slowdown = slowdown{1, 1}
@@ -167,8 +170,9 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 	// While the gateway waits for a missing unit beyond the timeout, working units look silent too.
 	hidesOthers := blocked && d.unit.gatewayCode != 0
 	dead := lost && d.unit.suspect
+	harmsOthers := anyResponsive || hidesOthers
 	switch factor := e.load.factor(now.Sub(d.usedAt) < usedFor); {
-	case dead && (anyResponsive || hidesOthers):
+	case dead && harmsOthers:
 		pace.Period = max(period, min(maxPeriod, silentShare*silence))
 	case factor > 1:
 		pace.Period = period * time.Duration(factor)
@@ -189,7 +193,8 @@ func (d *device) describeLoad(answer driver.Answer) driver.Answer {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	factor := e.load.factor(time.Since(d.usedAt) < usedFor)
-	if factor <= 1 || len(e.devices) < 2 || answer.Reason != "" {
+	slowedDown := factor > 1 && len(e.devices) > 1
+	if !slowedDown || answer.Reason != "" {
 		return answer
 	}
 	answer.Reason = driver.ReasonLineOverloaded

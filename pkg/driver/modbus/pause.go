@@ -42,6 +42,9 @@ func (e *endpoint) expectReply(d *device) {
 
 // isLost reports whether a request failed in a way that a pause can prevent.
 func isLost(err error) bool {
+	if driver.IsSilence(err) {
+		return true
+	}
 	reason := driver.ReasonOf(err)
-	return err != nil && (driver.IsSilence(err) || reason == driver.ReasonDeviceBusy || reason == driver.ReasonConnectionLost)
+	return reason == driver.ReasonDeviceBusy || reason == driver.ReasonConnectionLost
 }

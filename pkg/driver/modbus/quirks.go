@@ -24,7 +24,8 @@ const (
 // maxTimeout is the longest timeout that an IOModule can have.
 const maxTimeout = 30 * time.Second
 
-// evidence is what the reads of a device show about its quirks. It never changes how tags are read.
+// evidence is what the reads of a device show about its quirks: its deviations from the protocol or from its settings. Quirks turns it into
+// advice for the command "device doctor". It never changes how tags are read.
 type evidence struct {
 	mu sync.Mutex
 	// answered is true after the first response to a check. ignoredOn is the start of the connection of the last ignored check.
@@ -58,7 +59,8 @@ func (d *device) Quirks() []quirk.Finding {
 	e := &d.evidence
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if link.noisy && link.lastReply.IsZero() && d.endpoint.serial != nil {
+	onlyNoise := link.noisy && link.lastReply.IsZero()
+	if onlyNoise && d.endpoint.serial != nil {
 		return []quirk.Finding{{
 			Evidence: "the serial server sends bytes, but never a valid response",
 			Remedy:   "Check its baud rate and parity. Then try one at a time in spec.modbus: another unitID, framing: TCP",
@@ -125,6 +127,7 @@ func (e *evidence) recordSize(r request, size *sizeError) {
 	}
 }
 
+// setting returns a finding whose remedy is a value for a field of spec.modbus.
 func setting(evidence, name string, value any) quirk.Finding {
 	return quirk.Set(evidence, "spec.modbus."+name, value)
 }
@@ -145,8 +148,16 @@ func (e *evidence) recordCheck(connectedAt, started time.Time, err error) {
 	}
 }
 
-// recordBlock records a block that the device has returned: whole, or only in parts.
-func (e *evidence) recordBlock(block []span, whole bool) {
+// blockResult is how a device has returned a block.
+type blockResult int
+
+const (
+	returnedWhole blockResult = iota
+	returnedInParts
+)
+
+// recordBlock records a block of which the device has returned all values.
+func (e *evidence) recordBlock(block []span, result blockResult) {
 	end := block[0].first
 	gap := false
 	for _, s := range block {
@@ -161,7 +172,7 @@ func (e *evidence) recordBlock(block []span, whole bool) {
 		b = &e.bits
 	}
 	switch {
-	case whole:
+	case result == returnedWhole:
 		b.longest = max(b.longest, length)
 		b.answersGaps = b.answersGaps || gap
 	case gap:
@@ -171,6 +182,7 @@ func (e *evidence) recordBlock(block []span, whole bool) {
 	}
 }
 
+// findings proposes settings that prevent the failed reads. limit is the name of the setting for their length.
 func (b blockEvidence) findings(limit string) []quirk.Finding {
 	var findings []quirk.Finding
 	if b.answersGaps && b.failedWithGap > b.longest {
@@ -205,11 +217,12 @@ func (e *evidence) recordVerification(v *verification, order WordOrder) {
 
 // recordFloat counts the word orders in which the registers of a float32 are plausible.
 func (v *verification) recordFloat(raw []byte) {
+	const usualNaN = 0x7FC00000
 	var orders []WordOrder
 	for _, order := range []WordOrder{ABCD, CDAB, BADC, DCBA} {
 		magnitude := uint32(bitsOf(raw, order)) & math.MaxInt32
 		switch value := math.Float32frombits(magnitude); {
-		case magnitude == 0x7FC00000 || value > math.MaxFloat32:
+		case magnitude == usualNaN || value > math.MaxFloat32:
 			return // The usual NaN and infinity mean "no value".
 		case value >= minPlausible && value <= maxPlausible:
 			orders = append(orders, order)
@@ -221,6 +234,7 @@ func (v *verification) recordFloat(raw []byte) {
 	}
 }
 
+// wordOrder proposes the orders in which all floats are plausible, if at most half of them are plausible in the current order.
 func (v *verification) wordOrder(current WordOrder) []quirk.Finding {
 	var better []string
 	for order, n := range v.plausible {

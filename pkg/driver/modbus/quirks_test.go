@@ -207,6 +207,8 @@ func TestReadLimitSplitsLongTexts(t *testing.T) {
 	})
 }
 
+// Surplus bytes after a reply spoil neither that reply nor the next one.
+//
 // Req: F-09 (grid-x/modbus#52, home-assistant/core#114173)
 func TestBytesAfterReplyAreIgnored(t *testing.T) {
 	for _, quirk := range []modbustest.Malformation{modbustest.Padded, modbustest.TrailingByte, modbustest.TrailingNoise} {
@@ -228,6 +230,8 @@ func TestBytesAfterReplyAreIgnored(t *testing.T) {
 	}
 }
 
+// An exception whose header states too few bytes is a refusal, and not a failure of the link.
+//
 // Req: F-09 (MatterVN/ModbusTCP2MQTT#4)
 func TestExceptionWithShortLengthIsRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -247,6 +251,8 @@ func TestExceptionWithShortLengthIsRefusal(t *testing.T) {
 	})
 }
 
+// With readBitsFromZero, each read of bits begins at address 0, and still returns the requested bits.
+//
 // Req: F-09 (influxdata/telegraf#8905)
 func TestBitsCanBeReadFromZero(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

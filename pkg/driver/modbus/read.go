@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
+// A read turns channels into spans, which are ranges of registers or bits. It joins neighbouring spans into blocks, and sends one request
+// for each block.
+
 const (
 	// maxNumber is the number of registers of the longest number.
 	maxNumber = 4
@@ -38,7 +41,9 @@ func readLimitsOf(c Config) (readLimits, error) {
 		gap:          c.MaxReadGap,
 		bitsFromZero: c.ReadBitsFromZero,
 	}
-	if l.registers < 1 || l.registers > maxRegisters || l.bits < 1 || l.bits > maxBits || l.gap < 0 {
+	inRange := func(n, highest int) bool { return n >= 1 && n <= highest }
+	validLengths := inRange(l.registers, maxRegisters) && inRange(l.bits, maxBits)
+	if !validLengths || l.gap < 0 {
 		return l, driver.ConfigurationError(
 			"maxReadRegisters must be from 1 to %d, maxReadBits from 1 to %d, and maxReadGap at least 0", maxRegisters, maxBits)
 	}
@@ -52,9 +57,16 @@ func (l readLimits) of(table address.Table) int {
 	return l.registers
 }
 
-// splits reports whether a read needs several requests. A number could change between two, and a limit of 1 means one for each value.
+// startsAtZero reports whether each read of a table must begin at address 0.
+func (l readLimits) startsAtZero(table address.Table) bool { return l.bitsFromZero && table.Bits() }
+
+// splits reports whether a read needs several requests. A number is never split, because it could change between two requests.
 func (l readLimits) splits(r request) bool {
-	return !r.Table.Bits() && l.registers > 1 && int(r.quantity) > max(l.registers, maxNumber)
+	// A limit of 1 means one request for each value, whatever its length.
+	if r.Table.Bits() || l.registers <= 1 {
+		return false
+	}
+	return int(r.quantity) > max(l.registers, maxNumber)
 }
 
 // fetchLongText reads a text that needs several requests until it gets the same one twice. It may change between two requests.
@@ -113,7 +125,7 @@ type span struct {
 	channels []channelRead
 }
 
-// layout has the settings that decide where channels are. SunSpec channels have no cached plan: each device has them at another place.
+// layout has the settings that decide where channels are. SunSpec channels have no cached plan: each device has them at another position.
 type layout struct {
 	addressing Addressing
 	wordOrder  WordOrder
@@ -127,7 +139,7 @@ func spanOf(r request, channels ...channelRead) span {
 // followsInModel reports whether all registers from end to the span are in its SunSpec model. By the length of the model, the device
 // declares that it has them. So values come in one response with their scale factors and with the ID of their model.
 func (s *span) followsInModel(end int) bool {
-	at := s.channels[0].request.place
+	at := s.channels[0].request.position
 	return at != nil && at.first < end
 }
 
@@ -248,9 +260,9 @@ func (d *device) blocks(all []span, gap int, now time.Time) [][]span {
 	for i := range all {
 		s := &all[i]
 		head := &all[begin]
-		near := s.first <= end+gap || (d.limits.bitsFromZero && s.table.Bits()) || s.followsInModel(end)
-		joined := i > begin && s.function == head.function && near &&
-			max(end, s.first+s.n)-head.first <= d.limits.of(s.table) && !d.joins.isSplit(s, now)
+		adjacent := s.function == head.function && d.limits.reaches(s, end, gap)
+		fits := adjacent && max(end, s.first+s.n)-head.first <= d.limits.of(s.table)
+		joined := fits && !d.joins.isSplit(s, now)
 		if i > begin && !joined {
 			blocks = append(blocks, all[begin:i])
 			begin = i
@@ -262,6 +274,14 @@ func (d *device) blocks(all []span, gap int, now time.Time) [][]span {
 		blocks = append(blocks, all[begin:])
 	}
 	return blocks
+}
+
+// reaches reports whether a read that ends at an address may include the unused addresses up to a span.
+func (l readLimits) reaches(s *span, end, gap int) bool {
+	if s.first <= end+gap {
+		return true
+	}
+	return l.startsAtZero(s.table) || s.followsInModel(end)
 }
 
 // blockRequest returns the request for a whole block.
@@ -278,10 +298,10 @@ func blockRequest(block []span) request {
 func (d *device) readBlock(ctx context.Context, block []span, samples []driver.Sample, p purpose) error {
 	r := blockRequest(block)
 	raw, err := d.fetchAgainIfBusy(ctx, r, p)
-	refused, ok := errors.AsType[*driver.Error](err)
+	refused := driver.RefusalOf(err)
 	switch {
 	case err == nil:
-		d.evidence.recordBlock(block, true)
+		d.evidence.recordBlock(block, returnedWhole)
 		response := d.responses.Add(1)
 		for _, s := range block {
 			data := spanData(raw, s, block[0].first)
@@ -292,9 +312,9 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 			}
 		}
 		return nil
-	case !ok || !refused.Answered:
+	case refused == nil:
 		return err
-	case len(block) == 1 || refused.Reason == driver.ReasonDeviceBusy || refused.Reason == driver.ReasonNotSupported:
+	case len(block) == 1 || driver.IsRefusal(err, driver.ReasonDeviceBusy, driver.ReasonNotSupported):
 		// These two reasons do not depend on which elements are read.
 		refuse(block, samples, refused)
 		return nil
@@ -308,7 +328,7 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 		return err
 	}
 	if !slices.ContainsFunc(block, func(s span) bool { return samples[s.channels[0].index].Err != nil }) {
-		d.evidence.recordBlock(block, false)
+		d.evidence.recordBlock(block, returnedInParts)
 	}
 	return nil
 }
@@ -341,8 +361,7 @@ func refuse(block []span, samples []driver.Sample, err *driver.Error) {
 
 // answered reports whether the device responded to a request, even with a refusal.
 func answered(err error) bool {
-	refused, ok := errors.AsType[*driver.Error](err)
-	return err == nil || (ok && refused.Answered)
+	return err == nil || driver.RefusalOf(err) != nil
 }
 
 // spanData returns the data of a span from the reply for a block.

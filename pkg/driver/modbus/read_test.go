@@ -142,6 +142,8 @@ func TestBitsFromZeroAreReadOnce(t *testing.T) {
 	})
 }
 
+// A device that fills long replies with zeros returns correct values if each is read singly.
+//
 // Req: F-09, F-12 (influxdata/telegraf#12071)
 func TestZeroFillIsCuredBySingleReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

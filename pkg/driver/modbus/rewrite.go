@@ -21,7 +21,8 @@ const (
 	settlePeriod = 100 * time.Millisecond
 )
 
-// rewriter writes values together with their neighbours: blocks, and parts of registers by read-modify-write.
+// rewriter serves devices that cannot write a value by itself: they accept only whole blocks of registers, or no single bits. It reads the
+// neighbours of the value, inserts the value, and writes all of them back (read-modify-write).
 type rewriter struct {
 	device *device
 	// lock has one element from a read until its write has ended. It also guards the other fields.
@@ -38,7 +39,7 @@ type change struct {
 	at            time.Time
 }
 
-// write sends a block with the data of one value, which is from encode.
+// write sends a block that has one new value. data is the result of device.encode for that value.
 func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, data []byte) error {
 	select {
 	case w.lock <- struct{}{}:
@@ -49,8 +50,9 @@ func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, 
 	w.reads = 0
 	err := w.readAndWrite(ctx, plan, r, data)
 	outOfTime := driver.ReasonOf(err) == driver.ReasonNotMeasured && !errors.Is(ctx.Err(), context.Canceled)
-	if outOfTime && w.reads > 1 && driver.OptionsOf(ctx).Hold {
-		// The path works, and each attempt may end like this one. So the hold must go on with the next output.
+	spentOnReads := outOfTime && w.reads > 1
+	if spentOnReads && driver.OptionsOf(ctx).Hold {
+		// The device responds, and each attempt may end like this one. This error makes the hold go on with the next output.
 		return driver.ConfigurationError("not written: the reads of %s took all the time. Raise probe.timeout", plan.Block)
 	}
 	return err
@@ -82,7 +84,8 @@ func (w *rewriter) readAndWrite(ctx context.Context, plan *address.Rewrite, r re
 	default:
 		err = d.write(ctx, modbus.FuncCodeWriteMultipleRegisters, whole, packRegisters(after))
 	}
-	if len(plan.Reads) > 0 && (err == nil || driver.MaybeDone(err)) {
+	mayBeWritten := err == nil || driver.MaybeDone(err)
+	if mayBeWritten && len(plan.Reads) > 0 {
 		w.recent = append(w.recent, change{plan.Block, before, after, time.Now()})
 	}
 	if plan.Declared {
@@ -114,7 +117,9 @@ func (w *rewriter) readSettled(ctx context.Context, plan *address.Rewrite) ([]ui
 func (c change) shownIn(values []uint16, reads []address.Block) bool {
 	for _, read := range reads {
 		for n := range read.Count {
-			if i := read.Offset - c.block.Offset + n; (values[i]^c.after[i])&(c.before[i]^c.after[i]) != 0 {
+			i := read.Offset - c.block.Offset + n
+			changedBits := c.before[i] ^ c.after[i]
+			if values[i]&changedBits != c.after[i]&changedBits {
 				return false
 			}
 		}
@@ -158,9 +163,12 @@ func (w *rewriter) readLength(first address.Value) int {
 	for _, c := range w.device.channels.parsed() {
 		value := c.request.Value
 		before := end - int(value.Offset)
-		if value.Table != first.Table || value.Size > maxNumber || before <= 0 || before >= value.Size*value.Count {
+		numberInTable := value.Table == first.Table && value.Size <= maxNumber
+		endsInChannel := before > 0 && before < value.Size*value.Count
+		if !numberInTable || !endsInChannel {
 			continue
 		}
+		// cut is how many registers of the last number the read would have.
 		switch cut := before % value.Size; {
 		case cut >= length:
 			return length - cut + value.Size
@@ -178,6 +186,7 @@ func insert(values []uint16, r request, data []byte) {
 	case r.Table.Bits():
 		values[0] = min(word(0), 1)
 	case r.Mask != 0:
+		// The data is an AND mask and an OR mask.
 		values[0] = values[0]&word(0) | word(1)
 	default:
 		for i := range r.Size {

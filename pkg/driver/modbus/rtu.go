@@ -14,7 +14,8 @@ const (
 	maxRTU = 256
 )
 
-// rtuFramer uses frames without a number or a length. The function determines the length of a reply.
+// rtuFramer finds the frames of Modbus RTU. Unlike those of Modbus TCP, they have neither a transaction ID nor a length. The function
+// determines the length of a reply, and a checksum confirms it.
 type rtuFramer struct {
 	// asked reports whether a unit has got requests.
 	asked func(unit byte) bool
@@ -43,6 +44,7 @@ func (f rtuFramer) find(request, data []byte) (start, end int) {
 			// A part of the echo could look like a reply.
 			return min(incomplete, start), 0
 		case size == 0:
+			// No reply begins here.
 		case size <= len(rest):
 			if _, err := new(modbus.RTUClientHandler).Decode(rest[:size]); err == nil {
 				return start, start + size
@@ -75,15 +77,16 @@ func rtuSize(data []byte) int {
 	switch function := byte(byteAt(1)); {
 	case len(data) < rtuHead:
 	case function&functionException != 0:
-		size++
+		size++ // exception code
 	case isRead(function):
-		size += 1 + byteAt(size)
+		size += 1 + byteAt(size) // byte count and data
 	case function == modbus.FuncCodeWriteSingleCoil, function == modbus.FuncCodeWriteSingleRegister,
 		function == modbus.FuncCodeWriteMultipleCoils, function == modbus.FuncCodeWriteMultipleRegisters:
-		size += 4
+		size += 4 // address, and value or quantity
 	case function == modbus.FuncCodeMaskWriteRegister:
-		size += 6
+		size += 6 // address and two masks
 	case function == functionEncapsulated:
+		// The last of six fixed bytes is the number of objects. Each object has an ID, a length and a value.
 		size += 6
 		for range byteAt(size - 1) {
 			size += 2 + byteAt(size+1)

@@ -15,6 +15,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
+// SunSpec is the register map of solar inverters and meters. It is a chain of models: groups of registers that begin with a head, which has
+// the model's ID and length. Model 1, the common model, identifies a device. The position of a model differs between devices and can
+// change, so this file searches the chain, and confirms the position after each read.
+
 const (
 	// sunSpecMarker is "SunS" in the two registers before the first model.
 	sunSpecMarker = 0x53756E53
@@ -39,10 +43,10 @@ type model struct {
 // head returns the first two registers of the model.
 func (m model) head() uint32 { return uint32(m.id)<<16 | uint32(m.size-2) }
 
-// place is where the model of an address was found.
-type place struct {
+// position is where the model of an address was found.
+type position struct {
 	model
-	// proof has the models whose heads show that the place is still right: this one, and earlier ones that could be taken for it.
+	// proof has the models whose heads show that the position is still right: this one, and earlier ones that could be taken for it.
 	proof []model
 }
 
@@ -68,7 +72,7 @@ type modelSearch struct {
 
 // find returns the wanted model of the device. If it is not found yet, find returns the register where the search continues, or -1 after
 // its end.
-func (m *models) find(wanted address.Model, now time.Time) (at place, next int) {
+func (m *models) find(wanted address.Model, now time.Time) (at position, next int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	index := 0
@@ -85,14 +89,15 @@ func (m *models) find(wanted address.Model, now time.Time) (at place, next int) 
 		}
 		if index == wanted.Index && at.size > 0 {
 			at.proof = slices.DeleteFunc(slices.Clone(m.found[:i+1]), func(other model) bool {
-				return other != at.model && other.size != found.size && !wanted.Includes(other.id)
+				mayBeMistaken := other.size == found.size || wanted.Includes(other.id)
+				return other != at.model && !mayBeMistaken
 			})
 			return at, 0
 		}
 		index++
 	}
 	if !m.endedAt.IsZero() && now.Sub(m.endedAt) < searchPeriod {
-		return place{}, -1
+		return position{}, -1
 	}
 	if !m.endedAt.IsZero() {
 		m.modelSearch = modelSearch{}
@@ -100,7 +105,7 @@ func (m *models) find(wanted address.Model, now time.Time) (at place, next int) 
 	if !m.marked && m.starts == 0 {
 		m.next = sunSpecStarts[0]
 	}
-	return place{}, m.next
+	return position{}, m.next
 }
 
 // record continues the search with the data of the two registers at next. data is nil if the device refuses to read them.
@@ -189,7 +194,7 @@ func (d *device) locate(ctx context.Context, r request, trial time.Duration) (re
 		case found.size > 0 && int(r.Offset)+int(r.quantity) > found.size:
 			return r, missingModel("model %d of the device has only the registers 0 to %d", found.id, found.size-1)
 		case found.size > 0:
-			r.place = &found
+			r.position = &found
 			r.Table = address.Holding
 			r.function = functions[address.Holding]
 			r.Offset = uint16(found.first) + r.Offset
@@ -227,21 +232,23 @@ func readOfHead(register int) request {
 	return readOf(address.Value{Table: address.Holding, Offset: uint16(register)}, 2, ABCD)
 }
 
-// confirmModels checks that no model has moved before its values were read. The samples from firstID on are those of modelIDs.
-// They save a request if they are not older than the values.
+// confirmModels checks that no model has moved before its values were read. The samples from firstID on are the heads of modelIDs. A head
+// that is not older than the values needs no further request.
 func (d *device) confirmModels(ctx context.Context, all []span, samples []driver.Sample, firstID int) error {
 	heads := map[int]driver.Sample{}
+	// needed has the number of the last response that depends on each model.
 	needed := map[model]uint32{}
 	for _, s := range all {
 		for _, c := range s.channels {
 			sample := samples[c.index]
-			if c.request.place == nil || (sample.Err != nil && sample.Err.Reason == driver.ReasonDeviceBusy) {
+			busy := sample.Err != nil && sample.Err.Reason == driver.ReasonDeviceBusy
+			if c.request.position == nil || busy {
 				continue
 			}
 			if c.index >= firstID {
 				heads[s.first] = sample
 			}
-			for _, m := range c.request.place.proof {
+			for _, m := range c.request.position.proof {
 				needed[m] = max(needed[m], sample.Request)
 			}
 		}
@@ -281,7 +288,7 @@ func modelIDs(channels []driver.Channel) []driver.Channel {
 	return ids
 }
 
-// checkModel reads the ID of the probe's SunSpec model for Check.
+// checkModel is the check of a device whose first channel is in a SunSpec model. It reads the head of that model.
 func (d *device) checkModel(ctx context.Context) error {
 	samples, err := d.readAll(ctx, modelIDs([]driver.Channel{{Address: d.probe.String()}}))
 	if driver.IsSilence(err) {
@@ -310,8 +317,8 @@ func (d *device) commonIndex(ctx context.Context) (int, error) {
 	for _, c := range d.parse(modelIDs(d.channels.channels)) {
 		r, err := d.locate(ctx, c.request, d.timeout)
 		switch {
-		case err == nil && r.place != nil:
-			indexes = append(indexes, max(0, r.place.device-1))
+		case err == nil && r.position != nil:
+			indexes = append(indexes, max(0, r.position.device-1))
 		case isMissingModel(err):
 			// The identity of the device in front would look like another device.
 			missing = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.Unwrap(err)}

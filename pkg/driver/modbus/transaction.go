@@ -28,6 +28,9 @@ var (
 )
 
 // transaction is the modbus.ClientHandler for one request over the endpoint's connection.
+//
+// Its main work is to find the reply among all that arrives: late replies to older requests, noise, and the echo of the request, which some
+// serial lines return. Modbus TCP has transaction IDs for that. For Modbus RTU, serialLine decides.
 type transaction struct {
 	modbus.Packager
 	query    query
@@ -113,7 +116,8 @@ func (t *transaction) awaitSerial(current *lookalikes) ([]byte, error) {
 		if err != nil {
 			return nil, t.explain(err)
 		}
-		if t.query.writes && bytes.Equal(frame, t.frames.request) && !e.knowsEcho() {
+		confirmedByCopy := t.query.writes && bytes.Equal(frame, t.frames.request)
+		if confirmedByCopy && !e.knowsEcho() {
 			t.received = true
 			return nil, errMayBeEcho
 		}
@@ -202,7 +206,8 @@ func (t *transaction) explain(err error) error {
 		id := t.frames.request[:2]
 		beginsReply := bytes.Contains(unread, id) || bytes.HasSuffix(unread, id[:1])
 		t.received = len(unread) >= headerSize || beginsReply
-		if t.frames.noise > 0 && !e.hasHarmlessNoise && !t.received {
+		unexplainedNoise := t.frames.noise > 0 && !e.hasHarmlessNoise
+		if unexplainedNoise && !t.received {
 			t.received = true
 			return errNotModbus
 		}

@@ -30,6 +30,7 @@ type connection struct {
 	silentSince time.Time
 	// followsSilence is true until the first reply, if the peer was unreachable before this connection.
 	followsSilence bool
+	// unanswered is a ring buffer of the last requests that timed out.
 	unanswered     [maxRemembered]unansweredRequest
 	nextUnanswered int
 }
@@ -55,8 +56,12 @@ func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSinc
 	if f.err == nil || f.device == d {
 		return nil
 	}
-	if driver.OptionsOf(ctx).Hold && (!f.hold || f.at.Before(waitingSince) || f.device.timeout < d.timeout) {
-		return nil
+	if driver.OptionsOf(ctx).Hold {
+		// A hold dials by itself, unless an equally patient dial has failed while it waited.
+		equallyPatient := f.hold && f.device.timeout >= d.timeout
+		if !equallyPatient || f.at.Before(waitingSince) {
+			return nil
+		}
 	}
 	if f.at.Before(waitingSince) && time.Since(f.at) > d.timeout/10 {
 		return nil
@@ -64,43 +69,32 @@ func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSinc
 	return f.err
 }
 
-// send connects if necessary, and sends one request. A device may have closed an unused connection. Only then the request is sent again.
+// timeBudget is the time that one request may take.
+type timeBudget struct {
+	// slot is the time for the response. backlog is added while the gateway is busy with older requests.
+	slot, backlog time.Duration
+	deadline      time.Time
+}
+
+// send connects if necessary, and sends one request. A device may have closed an unused connection. Only then is a read sent again.
 func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 	if err := e.awaitPause(ctx); err != nil {
 		return err
 	}
-	slot := e.slot(ctx, d, q.trial)
-	busy := e.busyFor()
-	deadline := time.Now().Add(slot + busy)
+	budget := timeBudget{slot: e.slot(ctx, d, q.trial), backlog: e.busyFor()}
+	budget.deadline = time.Now().Add(budget.slot + budget.backlog)
+	if q.writes {
+		// A write is never sent again, so it must not get a connection that is known to be closed.
+		e.dropIfEnded()
+	}
 	for {
-		used := e.conn.socket != nil
-		if used && q.writes && line.EndedByPeer(e.conn.socket) {
-			e.drop()
-			used = false
-		}
-		if !used {
-			connectDeadline, err := e.connect(ctx, d)
-			if err != nil {
-				return err
-			}
-			deadline = time.Now().Add(slot)
-			if connectDeadline.Before(deadline) {
-				deadline = connectDeadline
-			}
-			deadline = deadline.Add(busy)
-		}
-		if time.Now().Before(e.conn.readyAt) {
-			if !e.awaitReady(ctx) {
-				return &driver.Error{
-					Reason: driver.ReasonNotMeasured,
-					Err:    fmt.Errorf("%s was just connected and accepts no request yet (spec.modbus.connectDelay)", e.address),
-				}
-			}
-			deadline = time.Now().Add(slot)
+		reused := e.conn.socket != nil
+		if err := e.prepareConnection(ctx, d, &budget); err != nil {
+			return err
 		}
 		if err := e.discardUnread(); err != nil {
 			e.drop()
-			if used {
+			if reused {
 				continue
 			}
 			// The serial server may have another client. A request would make the next ones wait for its reply.
@@ -111,48 +105,92 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 				return err
 			}
 		}
-		sent := time.Now()
-		untouched, err := e.roundTrip(ctx, d, q, deadline, slot)
-		// With RTU, the second attempt must wait for the reply to the first. A trial is not worth that.
-		repeatable := !q.writes && (e.serial == nil || !q.optional)
-		if err != nil && used && untouched && repeatable && driver.LinkReason(err) == driver.ReasonConnectionLost {
-			e.drop()
-			continue
-		}
-		if err == nil {
-			e.recordResult(d, slot, time.Since(sent), nil)
+		result := e.roundTrip(ctx, d, q, budget)
+		if result.err == nil {
+			e.recordResult(d, budget.slot, result.elapsed, nil)
 			return nil
 		}
-		ambiguous := errors.Is(err, errAmbiguous) || errors.Is(err, errMayBeEcho)
-		if errors.Is(err, errMustWait) || (ambiguous && !q.writes) {
-			return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("unit %d at %s %w", d.unit.id, e.address, errMustWait)}
+		closedWhileUnused := reused && result.unansweredBecause(driver.ReasonConnectionLost)
+		if !closedWhileUnused || !e.mayRepeat(q) {
+			return e.handleFailure(ctx, d, q, budget.slot, result)
 		}
-		cutShort := errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) < slot*9/10
-		if cutShort && !q.writes && !errors.Is(err, errNotModbus) {
-			e.afterFailure(driver.RequestTimeout(ctx, d.timeout), untouched, err)
-			return &driver.Error{
-				Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no time for a response: the line to %s was busy", e.address),
-			}
-		}
-		failure := driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
-		if exception, ok := errors.AsType[*modbus.ModbusError](err); ok {
-			failure = exceptionError(exception)
-		} else if size, ok := errors.AsType[*sizeError](err); ok {
-			failure = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: size}
-		} else if !ambiguous {
-			e.afterFailure(driver.RequestTimeout(ctx, d.timeout), untouched, err)
-		}
-		if !q.optional && !errors.Is(ctx.Err(), context.Canceled) {
-			e.recordResult(d, slot, time.Since(sent), failure)
-		}
-		if driver.IsSilence(failure) {
-			return e.silenceOf(d.unit)
-		}
-		return failure
+		e.drop()
 	}
 }
 
-// awaitReady waits until a new connection accepts requests, or the peer closes it as a surplus one. It returns false if ctx ends first.
+// dropIfEnded closes the connection if the peer has already closed its end.
+func (e *endpoint) dropIfEnded() {
+	if e.conn.socket != nil && line.EndedByPeer(e.conn.socket) {
+		e.drop()
+	}
+}
+
+// prepareConnection connects if necessary, and waits until the connection accepts requests. Both move the deadline of the budget.
+func (e *endpoint) prepareConnection(ctx context.Context, d *device, budget *timeBudget) error {
+	if e.conn.socket == nil {
+		connectDeadline, err := e.connect(ctx, d)
+		if err != nil {
+			return err
+		}
+		budget.deadline = time.Now().Add(min(budget.slot, time.Until(connectDeadline)) + budget.backlog)
+	}
+	if time.Now().Before(e.conn.readyAt) {
+		if !e.awaitReady(ctx) {
+			return notMeasured("%s was just connected and accepts no request yet (spec.modbus.connectDelay)", e.address)
+		}
+		budget.deadline = time.Now().Add(budget.slot)
+	}
+	return nil
+}
+
+// mayRepeat reports whether a query may be sent again on a new connection.
+func (e *endpoint) mayRepeat(q query) bool {
+	if q.writes {
+		return false
+	}
+	// With RTU, the second attempt must wait for the reply to the first. An optional request is not worth that.
+	return e.serial == nil || !q.optional
+}
+
+// handleFailure records a failed request, closes the connection if necessary, and returns the error for the caller.
+func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot time.Duration, result outcome) error {
+	err := result.err
+	ambiguous := errors.Is(err, errAmbiguous) || errors.Is(err, errMayBeEcho)
+	ambiguousRead := ambiguous && !q.writes
+	if errors.Is(err, errMustWait) || ambiguousRead {
+		return notMeasured("unit %d at %s %w", d.unit.id, e.address, errMustWait)
+	}
+	cutShort := errors.Is(ctx.Err(), context.DeadlineExceeded) && result.elapsed < slot*9/10
+	inconclusive := cutShort && !errors.Is(err, errNotModbus)
+	if inconclusive && !q.writes {
+		e.afterFailure(driver.RequestTimeout(ctx, d.timeout), result)
+		return notMeasured("no time for a response: the line to %s was busy", e.address)
+	}
+
+	failure := driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
+	if exception, ok := errors.AsType[*modbus.ModbusError](err); ok {
+		failure = exceptionError(exception)
+	} else if size, ok := errors.AsType[*sizeError](err); ok {
+		failure = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: size}
+	} else if !ambiguous {
+		e.afterFailure(driver.RequestTimeout(ctx, d.timeout), result)
+	}
+	if !q.optional && !errors.Is(ctx.Err(), context.Canceled) {
+		e.recordResult(d, slot, result.elapsed, failure)
+	}
+	if driver.IsSilence(failure) {
+		return e.silenceOf(d.unit)
+	}
+	return failure
+}
+
+// notMeasured returns an error that does not count against the device, because the device had no fair chance to respond.
+func notMeasured(format string, args ...any) error {
+	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf(format, args...)}
+}
+
+// awaitReady waits until a new connection accepts requests, or the peer closes it because it has too many. It returns false if ctx ends
+// first.
 func (e *endpoint) awaitReady(ctx context.Context) bool {
 	_ = e.conn.socket.SetReadDeadline(e.conn.readyAt)
 	defer line.InterruptOnCancel(ctx, e.conn.socket)()
@@ -163,9 +201,9 @@ func (e *endpoint) awaitReady(ctx context.Context) bool {
 
 // afterFailure closes the connection, except after a clean timeout: late replies are recognized, and other units keep their
 // connection. After two timeouts without any reply, it closes the connection too, because the peer may have lost it.
-func (e *endpoint) afterFailure(timeout time.Duration, untouched bool, err error) {
-	silent := untouched && driver.LinkReason(err) == driver.ReasonTimeout
-	patience := timeout * 19 / 10
+func (e *endpoint) afterFailure(timeout time.Duration, result outcome) {
+	silent := result.unansweredBecause(driver.ReasonTimeout)
+	patience := timeout * 19 / 10 // just under two timeouts
 	if e.conn.followsSilence {
 		// A new connection did not help. The reply of a slow gateway would never come on a connection that is closed each time.
 		patience = max(patience, maxBlocked)
@@ -225,19 +263,36 @@ func (e *endpoint) drop() {
 	e.conn = connection{}
 }
 
-// roundTrip sends one request and reads its reply. untouched is true if no byte of a reply came.
-func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, deadline time.Time, slot time.Duration) (untouched bool, err error) {
-	t := &transaction{Packager: e.framer.packager(d.unit.id), query: q, endpoint: e, device: d, ctx: ctx, deadline: deadline, slot: slot}
-	err = q.do(t)
+// outcome is the result of sending one request.
+type outcome struct {
+	err     error
+	elapsed time.Duration
+	// received is true if at least a part of a reply came.
+	received bool
+}
+
+// unansweredBecause reports whether the link has failed for a reason before the first byte of a reply.
+func (o outcome) unansweredBecause(reason driver.Reason) bool {
+	return !o.received && driver.LinkReason(o.err) == reason
+}
+
+// roundTrip sends one request and reads its reply.
+func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, budget timeBudget) outcome {
+	started := time.Now()
+	t := &transaction{
+		Packager: e.framer.packager(d.unit.id), query: q, endpoint: e, device: d, ctx: ctx, deadline: budget.deadline, slot: budget.slot,
+	}
+	err := q.do(t)
+	// If there is both a reply and an error, the library has rejected the data of the reply.
 	switch {
 	case err == nil || t.reply == nil:
 	case q.writes:
-		// The client's text has the written value. It would change the status with each write of a watchdog.
+		// The library's text has the written value. It would change the status with each write of a watchdog.
 		err = fmt.Errorf("%w: it does not confirm the write", errMalformedReply)
 	case isRead(q.function):
 		err = &sizeError{have: dataSize(t.reply.Data, q.size), want: q.size}
 	}
-	return !t.received, err
+	return outcome{err: err, elapsed: time.Since(started), received: t.received}
 }
 
 // dataSize returns the size of the data in the reply to a read. If that is the wanted one, it returns the size that the reply states.

@@ -7,12 +7,18 @@ import (
 	"time"
 )
 
+// This file decides to which request a Modbus RTU reply belongs. A reply has no address and no number. So after a timeout, the late reply
+// to one read could pass for the reply to the next, and a tag would get the value of another register.
+//
+// For each request, mustWait delays it while a reply that looks like its own is still expected, add records it, and attribute judges each
+// frame that arrives. A request whose reply is no longer expected is called overdue.
+
 const (
 	// A reply may take lateTimeouts times the timeout, and at least minLate. With the default period, the other values of its unit do not
 	// become too old while they wait for that long.
 	lateTimeouts = 2.5
 	minLate      = 2500 * time.Millisecond
-	// After a late reply, its unit gets twice its delay, at most maxLate, for slowFor.
+	// After a late reply, the replies of that unit may take twice as long as that one, but at most maxLate. This applies for slowFor.
 	maxLate = 20 * time.Second
 	slowFor = 10 * time.Minute
 	// overdueFor is how long a request is remembered after its reply should have come.
@@ -55,10 +61,10 @@ type serialUnit struct {
 	rightSize map[string]bool
 	// latency is the longest recent time for a reply that was not late.
 	latency time.Duration
-	// lastReply took lastLatency.
+	// lastReply is the last reply that was not late, and lastLatency the time that it took.
 	lastReply   []byte
 	lastLatency time.Duration
-	// longestDelay is that of the late replies. The last one came at lateAt.
+	// longestDelay is the longest time that a late reply took. The last late reply came at lateAt.
 	longestDelay time.Duration
 	lateAt       time.Time
 }
@@ -66,17 +72,18 @@ type serialUnit struct {
 // lookalikes are unanswered requests whose replies begin with the same bytes.
 type lookalikes struct {
 	prefix []byte
-	count  int
-	// request and sent describe the last one.
+	// count is the number of replies that are missing.
+	count int
+	// request is the last of the requests. firstSent and sent are the times of the first and the last one.
 	request         []byte
 	firstSent, sent time.Time
-	// outdated counts the writes among them that another value for their address has followed.
+	// outdated counts the unanswered writes after which another value was written to the same address.
 	outdated int
-	// lastReply is the last frame that was counted as a reply to one of them.
+	// lastReply is the last frame that was counted as a reply to one of the requests.
 	lastReply []byte
-	// hopeless is true if the last one is another trial of an ignored request. Silent addresses must not slow down the others.
+	// hopeless is true if the last request is another trial of an ignored one. Silent addresses must not slow down the others.
 	hopeless bool
-	// They are overdue if there was neither a request nor a reply for the time limit.
+	// The requests become overdue at overdueAt, when limit has passed since the last request or reply.
 	limit     time.Duration
 	overdueAt time.Time
 }
@@ -95,9 +102,12 @@ func (l *lookalikes) resembles(prefix []byte) bool {
 type attribution int
 
 const (
+	// otherReply does not belong to the request.
 	otherReply attribution = iota
+	// ownReply certainly belongs to the request.
 	ownReply
-	// likelyReply is its reply, unless a second one follows: the frame may belong to an overdue request, or be a copy of the last one.
+	// likelyReply belongs to the request, unless a second reply follows: the frame may belong to an overdue request, or be a copy of the
+	// last reply.
 	likelyReply
 	// ambiguousReply may be the reply to an earlier request.
 	ambiguousReply
@@ -137,7 +147,8 @@ func (u *serialUnit) recentDelay(now time.Time) time.Duration {
 func (u *serialUnit) prefixOf(request []byte) []byte {
 	rightSize, answered := u.rightSize[string(request)]
 	alwaysIgnored := !answered && u.ignored[string(request)]
-	if isRead(request[1]) && !rightSize && !alwaysIgnored {
+	mayHaveAnySize := !rightSize && !alwaysIgnored
+	if isRead(request[1]) && mayHaveAnySize {
 		return request[:rtuHead]
 	}
 	return replyPrefix(request)
@@ -153,7 +164,10 @@ func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u := s.units[request[0]]
-	if u == nil || (u.silent && !q.writes) {
+	if u == nil {
+		return false
+	}
+	if u.silent && !q.writes {
 		return false
 	}
 	var delay time.Duration
@@ -164,7 +178,8 @@ func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 	}
 	prefix := u.prefixOf(request)
 	return slices.ContainsFunc(u.unanswered, func(l *lookalikes) bool {
-		return l.resembles(prefix) && l.count > 0 && now.Before(l.overdueAt.Add(delay))
+		replyExpected := l.count > 0 && now.Before(l.overdueAt.Add(delay))
+		return replyExpected && l.resembles(prefix)
 	})
 }
 
@@ -187,7 +202,8 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 		if l.resembles(prefix) && now.Before(l.overdueAt) {
 			own = l
 		}
-		if q.writes && sameAddress(l.request, request) && !bytes.Equal(l.request, request) {
+		replacesValue := sameAddress(l.request, request) && !bytes.Equal(l.request, request)
+		if q.writes && replacesValue {
 			l.outdated = l.count
 		}
 	}
@@ -244,23 +260,35 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 		}
 	}
 	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.hopeless })
+	fitsCurrent := slices.Contains(expected, current)
 	switch {
-	case slices.Contains(expected, current):
-		return u.attributeToCurrent(frame, current, len(expected) > 1, fitsOverdue, now)
+	case fitsCurrent && len(expected) > 1:
+		if isRead(current.request[1]) {
+			// All reads of this function wait now. Otherwise two refused reads could keep each other ambiguous for ever.
+			current.prefix = current.request[:rtuHead]
+		}
+		return ambiguousReply
+	case fitsCurrent && fitsOverdue:
+		return u.attributeToCurrent(frame, current, likelyReply, now)
+	case fitsCurrent:
+		return u.attributeToCurrent(frame, current, ownReply, now)
 	case len(expected) == 1:
 		u.recordLate(expected[0], frame, earliest, now)
 		// Other replies may wait in the same queue.
 		expected[0].overdueAt = now.Add(expected[0].limit)
 	case len(expected) > 1:
+		// The frame fits several older requests, so all of them stay unanswered.
 	case len(overdue) > 0:
 		u.recordLate(overdue[len(overdue)-1], frame, earliest, now)
-	case current != nil && isRead(frame[1]) && bytes.HasPrefix(current.request, frame[:rtuHead]):
+	case current == nil:
+	// No request explains the frame.
+	case isRead(frame[1]) && bytes.HasPrefix(current.request, frame[:rtuHead]):
 		// The size has changed, or this is a stray frame and the reply follows.
 		u.rightSize[string(current.request)] = false
 		current.prefix = current.request[:rtuHead]
-	case current != nil && sameAddress(frame, current.request):
+	case sameAddress(frame, current.request):
 		// The unit confirms another value.
-		return u.attributeToCurrent(frame, current, false, false, now)
+		return u.attributeToCurrent(frame, current, ownReply, now)
 	}
 	return otherReply
 }
@@ -268,16 +296,10 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 // sameAddress reports whether two writes or their replies have the same unit, function and address.
 func sameAddress(a, b []byte) bool { return bytes.Equal(a[:rtuHead+2], b[:rtuHead+2]) }
 
-// attributeToCurrent records a frame that fits the current request. fitsOthers means that it also fits requests with another prefix.
-func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, fitsOthers, fitsOverdue bool, now time.Time) attribution {
+// attributeToCurrent records a frame that fits the current request. atBest is the result if no other reply is missing, and the frame itself
+// raises no doubt.
+func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, atBest attribution, now time.Time) attribution {
 	read := isRead(current.request[1])
-	if fitsOthers {
-		if read {
-			// All reads of this function wait now. Otherwise two refused reads could keep each other ambiguous for ever.
-			current.prefix = current.request[:rtuHead]
-		}
-		return ambiguousReply
-	}
 	current.count--
 	current.lastReply = frame
 	if current.count == 0 {
@@ -287,10 +309,10 @@ func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, fitsO
 			wrongSize = !bytes.HasPrefix(frame, replyPrefix(current.request))
 			u.rightSize[string(current.request)] = !wrongSize
 		}
-		if mayBeCopy := u.recordReply(frame, now.Sub(current.sent)); mayBeCopy || fitsOverdue || wrongSize {
+		if mayBeCopy := u.recordReply(frame, now.Sub(current.sent)); mayBeCopy || wrongSize {
 			return likelyReply
 		}
-		return ownReply
+		return atBest
 	}
 	current.overdueAt = now.Add(current.limit)
 	if read || current.request[1] == functionEncapsulated {
@@ -304,7 +326,7 @@ func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, fitsO
 	return ambiguousReply
 }
 
-// recordReply records a reply that was not late. It reports whether that equals the last one, and came sooner than the unit can answer.
+// recordReply records a reply that was not late. It may be a copy if it equals the last reply, and came sooner than the unit can answer.
 func (u *serialUnit) recordReply(frame []byte, latency time.Duration) (mayBeCopy bool) {
 	mayBeCopy = bytes.Equal(frame, u.lastReply) && latency < u.lastLatency/2+time.Millisecond
 	u.lastReply = frame

@@ -14,16 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
-// coilOn is the value of FC 5 for true.
+// coilOn is the value for true in function code (FC) 5.
 const coilOn = 0xFF00
-
-// uncertain are failures after which a write may or may not have been executed.
-var uncertain = map[driver.Reason]bool{
-	driver.ReasonTimeout:           true,
-	driver.ReasonConnectionLost:    true,
-	driver.ReasonProtocolError:     true,
-	driver.ReasonUnitNotResponding: true,
-}
 
 // Write implements driver.Device. By default, it uses FC 5 for a coil, FC 22 for a part of a register, FC 6 for one register and FC 16 for
 // more. A whole register with type bool is set to 1 or 0, unless it has other bits.
@@ -99,7 +91,10 @@ func needs(setting string) string {
 // withAdvice adds advice to the error of a write that the device has refused or ignored.
 func withAdvice(err error, advice string) error {
 	e, ok := errors.AsType[*driver.Error](err)
-	if !ok || (!e.Answered && !driver.IsSilence(err)) || e.Reason == driver.ReasonDeviceBusy {
+	if !ok || e.Reason == driver.ReasonDeviceBusy {
+		return err
+	}
+	if !e.Answered && !driver.IsSilence(err) {
 		return err
 	}
 	advised := *e
@@ -119,8 +114,7 @@ func (d *device) writeOnly() []address.Value {
 }
 
 func isUnknownFunction(err error) bool {
-	e, ok := errors.AsType[*driver.Error](err)
-	return ok && e.Answered && e.Reason == driver.ReasonNotSupported
+	return driver.IsRefusal(err, driver.ReasonNotSupported)
 }
 
 // encode returns the data for a value: registers, the state of a coil, or the AND and OR masks of FC 22.
@@ -187,7 +181,8 @@ func (d *device) checkFlag(ctx context.Context, channel driver.Channel, r reques
 	}
 	r.DataType = driver.Uint16
 	raw, err := d.fetch(ctx, r, purpose{precaution: true})
-	if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered && e.Reason != driver.ReasonDeviceBusy {
+	if refused := driver.RefusalOf(err); refused != nil && refused.Reason != driver.ReasonDeviceBusy {
+		// The register cannot be read, so it is write-only too.
 		return nil
 	}
 	awaitsLostReply := driver.OptionsOf(ctx).Hold && errors.Is(err, errMustWait)
@@ -220,7 +215,8 @@ func (d *device) partlyOverwritten(r request) *declaredChannel {
 
 // write sends one write. The client checks that the device confirms exactly this write.
 func (d *device) write(ctx context.Context, function byte, r request, payload []byte) error {
-	if d.endpoint.serial != nil && confirmsByCopy([]byte{function}) && !d.endpoint.knowsEcho() {
+	mayEcho := d.endpoint.serial != nil && !d.endpoint.knowsEcho()
+	if mayEcho && confirmsByCopy([]byte{function}) {
 		// The confirmation looks like an echo of the request. A read shows whether the line echoes, also if the device refuses it.
 		_, _ = d.fetch(ctx, d.probe, purpose{more: true, optional: true, precaution: true})
 	}
@@ -244,7 +240,7 @@ func (d *device) write(ctx context.Context, function byte, r request, payload []
 			return err
 		},
 	})
-	if e, ok := errors.AsType[*driver.Error](err); ok && uncertain[e.Reason] && !e.Answered {
+	if e, ok := errors.AsType[*driver.Error](err); ok && driver.IsUnusable(e) {
 		return &driver.Error{Reason: e.Reason, Err: fmt.Errorf("%s may or may not have been written: %w", r.Value, e.Err)}
 	}
 	return err

@@ -17,6 +17,7 @@
 package address
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -96,10 +97,14 @@ func ModelOf[T ~string](text T) (Model, bool) {
 	if !isRange {
 		high = low
 	}
-	first, err := strconv.ParseUint(low, 10, 16)
-	last, err2 := strconv.ParseUint(high, 10, 16)
-	n, err3 := strconv.ParseUint(index, 10, 8)
-	if err != nil || err2 != nil || err3 != nil || !closed || first == 0 || last < first || last == EndOfModels {
+	first, firstErr := strconv.ParseUint(low, 10, 16)
+	last, lastErr := strconv.ParseUint(high, 10, 16)
+	n, indexErr := strconv.ParseUint(index, 10, 8)
+	if !closed || errors.Join(firstErr, lastErr, indexErr) != nil {
+		return Model{}, false
+	}
+	reservedID := first == 0 || last == EndOfModels
+	if reservedID || last < first {
 		return Model{}, false
 	}
 	return Model{uint16(first), uint16(last), int(n), common}, true
@@ -232,7 +237,8 @@ func parseBase(text string, addressing Addressing) (p parsed, rule string) {
 	if strings.HasPrefix(text, sunSpec) {
 		model, ok := ModelOf(text)
 		n, err := strconv.ParseUint(text[strings.LastIndexByte(text, ':')+1:], 10, 16)
-		if !ok || err != nil || strings.Count(text, ":") != 2 {
+		hasModel := ok && strings.Count(text, ":") == 2
+		if !hasModel || err != nil {
 			return p, `must be sunspec:MODEL:OFFSET, such as "sunspec:103:14", "sunspec:103[1]:14" for the second model 103, ` +
 				`or "sunspec:101-103:14" for models with the same registers`
 		}
@@ -273,7 +279,9 @@ func parseBase(text string, addressing Addressing) (p parsed, rule string) {
 		base = 100000
 	}
 	for table, digit := range digits {
-		if p.offset = int(n) - int(digit-'0')*base - 1; text[0] == digit && p.offset >= 0 && p.offset < tableSize {
+		p.offset = int(n) - int(digit-'0')*base - 1
+		inTable := p.offset >= 0 && p.offset < tableSize
+		if text[0] == digit && inTable {
 			p.table = table
 			return p, ""
 		}

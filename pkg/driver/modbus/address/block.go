@@ -9,6 +9,7 @@ import (
 )
 
 // Block is a range of holding registers or coils that one request writes.
+// Some devices accept only writes of such a whole range. Users declare these ranges in modbus.writeBlocks.
 type Block struct {
 	Table         Table
 	Offset, Count int
@@ -56,7 +57,8 @@ func (b Block) SetConstant(text string, value int, addressing Addressing) *Error
 
 // Overlaps reports whether two blocks share a register or coil.
 func (b Block) Overlaps(other Block) bool {
-	return b.Table == other.Table && b.Offset < other.end() && other.Offset < b.end()
+	rangesOverlap := b.Offset < other.end() && other.Offset < b.end()
+	return b.Table == other.Table && rangesOverlap
 }
 
 func (b Block) end() int { return b.Offset + b.Count }
@@ -64,18 +66,18 @@ func (b Block) end() int { return b.Offset + b.Count }
 // String returns a text such as "holding:100 to 102".
 func (b Block) String() string {
 	if b.Count == 1 {
-		return b.place(b.Offset)
+		return b.addressAt(b.Offset)
 	}
-	return fmt.Sprintf("%s to %d", b.place(b.Offset), b.end()-1)
+	return fmt.Sprintf("%s to %d", b.addressAt(b.Offset), b.end()-1)
 }
 
-func (b Block) place(offset int) string { return string(b.Table) + ":" + strconv.Itoa(offset) }
+func (b Block) addressAt(offset int) string { return string(b.Table) + ":" + strconv.Itoa(offset) }
 
 // Outputs returns each register or coil of the block.
 func (b Block) Outputs() []driver.Output {
 	outputs := make([]driver.Output, b.Count)
 	for i := range outputs {
-		outputs[i].Location = b.place(b.Offset + i)
+		outputs[i].Location = b.addressAt(b.Offset + i)
 	}
 	return outputs
 }
@@ -116,13 +118,15 @@ func (s WriteSettings) RewriteOf(v Value) *Rewrite {
 	default:
 		return nil
 	}
+	// Each range between two constants is read, unless the value replaces all of it.
 	first := w.Offset
 	for offset := w.Offset; offset <= w.end(); offset++ {
 		if _, constant := w.Constants[offset]; !constant && offset < w.end() {
 			continue
 		}
 		read := Block{Table: w.Table, Offset: first, Count: offset - first}
-		if read.Count > 0 && (v.Mask != 0 || !own.contains(read)) {
+		replaced := v.Mask == 0 && own.contains(read)
+		if read.Count > 0 && !replaced {
 			w.Reads = append(w.Reads, read)
 		}
 		first = offset + 1
@@ -148,7 +152,7 @@ func (w *Rewrite) Check(v Value, access driver.Access, writeOnly []Value) string
 	}
 	for offset := own.Offset; offset < own.end(); offset++ {
 		if _, constant := w.Constants[offset]; constant {
-			return fmt.Sprintf("%s has a constant in modbus.writeBlocks. Remove the constant, or use another address", w.place(offset))
+			return fmt.Sprintf("%s has a constant in modbus.writeBlocks. Remove the constant, or use another address", w.addressAt(offset))
 		}
 	}
 	for _, read := range w.Reads {

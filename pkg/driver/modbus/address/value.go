@@ -36,7 +36,14 @@ func (v Value) String() string { return string(v.Table) + ":" + strconv.Itoa(int
 
 // FieldMax returns the largest number of a bit field that is narrower than its data type, or 0 for other values.
 func (v Value) FieldMax() int {
-	if width := bits.OnesCount16(v.Mask); (v.DataType == driver.Uint16 && width < 16) || (v.DataType == driver.Uint8 && width < 8) {
+	typeWidth := 0
+	switch v.DataType {
+	case driver.Uint8:
+		typeWidth = 8
+	case driver.Uint16:
+		typeWidth = 16
+	}
+	if width := bits.OnesCount16(v.Mask); width < typeWidth {
 		return 1<<width - 1
 	}
 	return 0
@@ -49,31 +56,60 @@ func Resolve(channel driver.Channel, addressing Addressing) (Value, error) {
 	if err != nil {
 		return Value{}, err
 	}
-	v := Value{Table: p.table, Size: 1, Count: max(1, channel.Count), DataType: channel.DataType}
-	refuse := func(field string, value any, format string, args ...any) (Value, error) {
-		return Value{}, &Error{field, value, fmt.Sprintf(format, args...)}
+	v, err := p.shape(channel)
+	if err != nil {
+		return Value{}, err
 	}
 	switch {
-	case p.table.Bits() && (p.bit >= 0 || p.byteName != ""):
-		return refuse("address", channel.Address, "must not name a part: a %s is one bit", p.table)
+	case channel.Count > 0 && p.element >= channel.Count:
+		return invalidValue("address", channel.Address,
+			"must have an element from 0 to %d: the channel's count is %d", channel.Count-1, channel.Count)
+	case p.element >= 0:
+		p.offset += p.element * v.Size
+		v.Count = 1
+	case v.Mask != 0 && v.Count > 1:
+		p.element = 0
+		return invalidValue("address", channel.Address, "must name one of %d elements, such as %q", v.Count, p)
+	}
+	if p.offset+v.Size*v.Count > tableSize {
+		return invalidValue("address", channel.Address, "goes beyond the end of the table, which has %d elements", tableSize)
+	}
+	v.Offset = uint16(p.offset)
+	return v, nil
+}
+
+func invalidValue(field string, value any, format string, args ...any) (Value, error) {
+	return Value{}, &Error{field, value, fmt.Sprintf(format, args...)}
+}
+
+// shape returns a channel's value without its offset. It checks that the data type suits what the address names: a bit field, a bit, a
+// byte, or whole registers.
+func (p parsed) shape(channel driver.Channel) (Value, error) {
+	v := Value{Table: p.table, Size: 1, Count: max(1, channel.Count), DataType: channel.DataType}
+	namesPart := p.bit >= 0 || p.byteName != ""
+	switch {
+	case p.table.Bits() && namesPart:
+		return invalidValue("address", channel.Address, "must not name a part: a %s is one bit", p.table)
 	case p.width > 0:
 		if p.lastBit() > 15 {
-			return refuse("address", channel.Address, "must have bits from 0 to 15: a bit field is in one register")
+			return invalidValue("address", channel.Address, "must have bits from 0 to 15: a bit field is in one register")
 		}
 		v.DataType = cmp.Or(v.DataType, driver.Uint16)
-		if v.DataType != driver.Uint16 && (v.DataType != driver.Uint8 || p.width > 8) {
-			return refuse("dataType", string(v.DataType), "must be uint16: %s is an unsigned number of %d bits", channel.Address, p.width)
+		fitsByte := v.DataType == driver.Uint8 && p.width <= 8
+		if v.DataType != driver.Uint16 && !fitsByte {
+			return invalidValue("dataType", string(v.DataType),
+				"must be uint16: %s is an unsigned number of %d bits", channel.Address, p.width)
 		}
 		for i := range p.width {
 			v.Mask |= 1 << wireBit(p.bit+i, channel.WordOrder)
 		}
 	case p.table.Bits() || p.bit >= 0:
 		if v.DataType != "" && v.DataType != driver.Bool {
-			return refuse("dataType", string(v.DataType), "must be bool: %s is one bit", channel.Address)
+			return invalidValue("dataType", string(v.DataType), "must be bool: %s is one bit", channel.Address)
 		}
 		v.DataType = driver.Bool
 		if p.bit > 15 {
-			return refuse("address", channel.Address,
+			return invalidValue("address", channel.Address,
 				"must have a bit from 0 to 15: the other bits of a longer value are in its other registers")
 		}
 		if p.bit >= 0 {
@@ -82,24 +118,33 @@ func Resolve(channel driver.Channel, addressing Addressing) (Value, error) {
 	case p.byteName != "":
 		v.DataType = cmp.Or(v.DataType, driver.Uint8)
 		if v.DataType != driver.Int8 && v.DataType != driver.Uint8 {
-			return refuse("dataType", string(v.DataType), "must be uint8 or int8: %s is one byte", channel.Address)
+			return invalidValue("dataType", string(v.DataType), "must be uint8 or int8: %s is one byte", channel.Address)
 		}
 		v.Mask = bytesOfRegister[p.byteName]
 		if swapsBytes(channel.WordOrder) {
 			v.Mask = ^v.Mask
 		}
-	case v.DataType == driver.Int8 || v.DataType == driver.Uint8:
-		return refuse("dataType", string(v.DataType),
+	default:
+		return p.wholeRegisters(v, channel)
+	}
+	return v, nil
+}
+
+// wholeRegisters completes the shape of a value that has one or more whole registers.
+func (p parsed) wholeRegisters(v Value, channel driver.Channel) (Value, error) {
+	switch v.DataType {
+	case driver.Int8, driver.Uint8:
+		return invalidValue("dataType", string(v.DataType),
 			"needs one byte of a register: write address %q, or %q for the high byte", channel.Address+".low", channel.Address+".high")
-	case v.DataType == driver.String:
+	case driver.String:
 		switch {
 		case channel.Count == 0:
-			return refuse("count", nil, "a text needs its number of registers, 1 to %d. Each has two characters", maxRead)
+			return invalidValue("count", nil, "a text needs its number of registers, 1 to %d. Each has two characters", maxRead)
 		case channel.Count > maxRead:
-			return refuse("count", channel.Count,
+			return invalidValue("count", channel.Count,
 				"must be at most %d: it is the number of registers of the text, which one request reads", maxRead)
 		case p.element >= 0:
-			return refuse("address", channel.Address,
+			return invalidValue("address", channel.Address,
 				"must not have an element: a text is one value. Write the address of its first register")
 		}
 		v.Size = channel.Count
@@ -107,47 +152,39 @@ func Resolve(channel driver.Channel, addressing Addressing) (Value, error) {
 	default:
 		v.DataType = cmp.Or(v.DataType, driver.Uint16)
 		if v.Size = registers(v.DataType); v.Size == 0 {
-			return refuse("dataType", string(v.DataType), "is not supported for registers")
+			return invalidValue("dataType", string(v.DataType), "is not supported for registers")
 		}
 	}
-	switch {
-	case p.element >= 0 && channel.Count > 0 && p.element >= channel.Count:
-		return refuse("address", channel.Address,
-			"must have an element from 0 to %d: the channel's count is %d", channel.Count-1, channel.Count)
-	case p.element >= 0:
-		p.offset += p.element * v.Size
-		v.Count = 1
-	case v.Mask != 0 && v.Count > 1:
-		p.element = 0
-		return refuse("address", channel.Address, "must name one of %d elements, such as %q", v.Count, p)
-	}
-	if p.offset+v.Size*v.Count > tableSize {
-		return refuse("address", channel.Address, "goes beyond the end of the table, which has %d elements", tableSize)
-	}
-	v.Offset = uint16(p.offset)
 	return v, nil
 }
 
 // PartlyOverwrites returns the index of a declared channel that a write of v would change only partly, or -1. Writes to single bits and
 // bytes of integers are allowed. The zero Value stands for an invalid channel.
 func (v Value) PartlyOverwrites(declared []Value) int {
-	if v.Mask == 0 &&
-		slices.ContainsFunc(declared, func(c Value) bool { return c.Table == v.Table && c.Offset == v.Offset && c.Size == v.Size }) {
+	isSameValue := func(c Value) bool {
+		sameStart := c.Table == v.Table && c.Offset == v.Offset
+		return sameStart && c.Size == v.Size
+	}
+	if v.Mask == 0 && slices.ContainsFunc(declared, isSameValue) {
 		return -1
 	}
 	first := int(v.Offset)
 	end := int(v.Offset) + v.Size
 	return slices.IndexFunc(declared, func(c Value) bool {
 		begin := int(c.Offset)
-		if c.Table != v.Table || end <= begin || first >= begin+c.Size*c.Count {
+		rangesOverlap := begin < end && first < begin+c.Size*c.Count
+		if c.Table != v.Table || !rangesOverlap {
 			return false
 		}
 		if v.Mask != 0 {
-			return c.DataType == driver.Float32 || c.DataType == driver.Float64 || c.DataType == driver.String || c.DataType.BCD()
+			return slices.Contains(indivisibleTypes, c.DataType)
 		}
 		return (first-begin)%c.Size != 0 || (end-begin)%c.Size != 0
 	})
 }
+
+// indivisibleTypes are the types whose values are corrupted by a write to single bits or bytes.
+var indivisibleTypes = []driver.DataType{driver.Float32, driver.Float64, driver.String, driver.BCD16, driver.BCD32}
 
 // registers returns the number of registers of a value, or 0 for an unsupported type.
 func registers(t driver.DataType) int {
@@ -177,7 +214,8 @@ func swapsBytes(wordOrder string) bool { return wordOrder == "BADC" || wordOrder
 // Check returns an *Error if a channel can never work because of its address, type, count or access.
 func Check(channel driver.Channel, addressing Addressing) error {
 	v, err := Resolve(channel, addressing)
-	if err != nil || channel.Access == "" || channel.Access == driver.AccessRead {
+	onlyRead := channel.Access == "" || channel.Access == driver.AccessRead
+	if err != nil || onlyRead {
 		return err
 	}
 	switch {
@@ -220,6 +258,7 @@ func Part(channel driver.Channel, suffix string, addressing Addressing, wordOrde
 		return channel, err
 	}
 	channel.WordOrder = cmp.Or(channel.WordOrder, wordOrder)
+	// First resolve the whole element, without its bit or byte. written keeps the address as the user wrote it.
 	written := p
 	bit := p.bit
 	byteName := p.byteName
@@ -235,7 +274,7 @@ func Part(channel driver.Channel, suffix string, addressing Addressing, wordOrde
 		written.element = 0
 		return channel, &Error{"address", named, fmt.Sprintf("must name one of %d elements, such as %q", v.Count, written)}
 	}
-	part := parsed{v.Table, int(v.Offset), -1, -1, byteName, written.width}
+	part := parsed{table: v.Table, offset: int(v.Offset), element: -1, bit: -1, byteName: byteName, width: written.width}
 	if byteName != "" {
 		if v.DataType != driver.Int16 && v.DataType != driver.Uint16 {
 			return channel, &Error{
@@ -264,7 +303,7 @@ func Part(channel driver.Channel, suffix string, addressing Addressing, wordOrde
 		if channel.WordOrder != "CDAB" && channel.WordOrder != "DCBA" {
 			word = v.Size - 1 - word
 		}
-		part.offset = part.offset + word
+		part.offset += word
 		part.bit = bit % 16
 		channel.DataType = driver.Bool
 	}
@@ -279,19 +318,22 @@ func Part(channel driver.Channel, suffix string, addressing Addressing, wordOrde
 // Outputs returns the registers, bits or coil that a write of the channel changes. It returns none if the channel cannot be written.
 func Outputs(channel driver.Channel, addressing Addressing) ([]driver.Output, error) {
 	v, err := Resolve(channel, addressing)
-	if err != nil || !v.Table.Writable() || v.Count > 1 {
+	if err != nil {
 		return nil, err
 	}
-	place := func(i int) string { return string(v.Table) + ":" + strconv.Itoa(int(v.Offset)+i) }
+	if !v.Table.Writable() || v.Count > 1 {
+		return nil, nil
+	}
+	addressAt := func(i int) string { return string(v.Table) + ":" + strconv.Itoa(int(v.Offset)+i) }
 	var outputs []driver.Output
 	if v.Mask == 0 {
 		for i := range v.Size {
-			outputs = append(outputs, driver.Output{Location: place(i)})
+			outputs = append(outputs, driver.Output{Location: addressAt(i)})
 		}
 	}
 	for bit := range 16 {
 		if v.Mask>>bit&1 == 1 {
-			outputs = append(outputs, driver.Output{Location: place(0), Kind: "bit", Part: strconv.Itoa(bit)})
+			outputs = append(outputs, driver.Output{Location: addressAt(0), Kind: "bit", Part: strconv.Itoa(bit)})
 		}
 	}
 	return outputs, nil

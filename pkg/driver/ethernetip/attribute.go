@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
 )
 
+// Drives and I/O adapters have their values in attributes of CIP objects. Unlike a tag, an attribute is returned as bytes without a type.
+// This file finds a channel's value in those bytes by its declared type.
+
 // attributeTypes are the CIP types for reading attributes, because devices do not report them.
 var attributeTypes = map[driver.DataType]gologix.CIPType{
 	driver.Bool:    gologix.CIPTypeBOOL,
@@ -31,7 +34,8 @@ var narrowTypes = map[driver.DataType]gologix.CIPType{driver.Int16: gologix.CIPT
 
 // valueAt returns the value of an address.
 func (r reading) valueAt(a address.Address, t driver.DataType) (any, error) {
-	if !a.Attribute || r.code != 0 {
+	hasType := r.code != 0
+	if !a.Attribute || hasType {
 		return r.value(t, a.Bit)
 	}
 	r, err := r.attributeValue(a, t)
@@ -46,7 +50,7 @@ func (r reading) valueAt(a address.Address, t driver.DataType) (any, error) {
 
 // typeName returns the device's name for the type, or the size of an attribute, which has none.
 func (l *locatedValue) typeName() string {
-	if l.place.Attribute {
+	if l.location.Attribute {
 		return fmt.Sprintf("%d bytes", len(l.reading.data))
 	}
 	return l.reading.typeName()
@@ -71,7 +75,8 @@ func (r reading) attributeValue(a address.Address, t driver.DataType) (reading, 
 	if !ok {
 		return refuse("a device does not report the type of an attribute: it must be declared")
 	}
-	if a.Offset == address.WholeAttribute && len(r.data) == 1 && narrowTypes[t] != 0 {
+	singleByte := a.Offset == address.WholeAttribute && len(r.data) == 1
+	if singleByte && narrowTypes[t] != 0 {
 		code = narrowTypes[t]
 	}
 	if offset > len(r.data) {
@@ -105,7 +110,8 @@ func longTextSize(data []byte, whole bool) int {
 	}
 	n := int(binary.LittleEndian.Uint16(data))
 	twoBytes := whole || data[1] == 0
-	if !twoBytes || n == 0 || 2+n > len(data) {
+	plausibleLength := n > 0 && 2+n <= len(data)
+	if !twoBytes || !plausibleLength {
 		return 0
 	}
 	return 2 + n

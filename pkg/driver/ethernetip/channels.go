@@ -53,6 +53,8 @@ const (
 	typeArray     = 0x6000
 	typeTemplate  = 0x0FFF
 	typeCode      = 0x00FF
+	// typeOneDimension is the lowest bit of typeArray, which has the number of dimensions.
+	typeOneDimension = 0x2000
 )
 
 // externalAccess maps a symbol's attribute 10. Symbols with other values cannot be read.
@@ -103,7 +105,8 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 	return w.list, nil
 }
 
-// discovery is one discovery.
+// discovery is one call of Channels. A Logix controller lists its tags as symbols, and describes each structure in a template. The
+// discovery reads the symbols, and expands structures into their members.
 type discovery struct {
 	device *device
 	ctx    context.Context
@@ -123,8 +126,7 @@ type discovery struct {
 
 // deviceRefused reports whether the error is a response of the device.
 func deviceRefused(err error) bool {
-	e, ok := errors.AsType[*driver.Error](err)
-	return ok && e.Answered
+	return driver.RefusalOf(err) != nil
 }
 
 // discover lists the tags of the controller, then those of its programs. The data of I/O modules is last, so a limit cuts it first.
@@ -194,7 +196,7 @@ func (w *discovery) verify() error {
 				c.DeviceType = v.typeName()
 				c.Count = 1
 			}
-			_, err = v.reading.valueAt(v.place, c.DataType)
+			_, err = v.reading.valueAt(v.location, c.DataType)
 		}
 		if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered {
 			c.Problem = e.Reason
@@ -227,10 +229,13 @@ func (s symbolInfo) hidden() bool {
 	return !readable || hiddenName(moduleData.ReplaceAllString(s.name, ""))
 }
 
+// generatedName matches the names that controllers and their programming tools create for their own use.
+var generatedName = regexp.MustCompile(`^__|^ZZZZZZZZZZ|:`)
+
 // hiddenName reports whether the name of a tag or member was generated, for example for the bytes of a structure's BOOLs.
 func hiddenName(name string) bool {
-	return !address.IsName(name) || len(name) > address.MaxName || strings.HasPrefix(name, "__") || strings.HasPrefix(name, "ZZZZZZZZZZ") ||
-		strings.Contains(name, ":")
+	valid := address.IsName(name) && len(name) <= address.MaxName
+	return !valid || generatedName.MatchString(name)
 }
 
 // symbols lists the visible symbols of a program, or of the controller.
@@ -267,7 +272,10 @@ func (w *discovery) symbolsWith(program string, attributes []uint16) ([]symbolIn
 				if seen += len(page); seen > maxSymbols {
 					return fmt.Errorf("%w: more than %d symbols", errMalformedReply, maxSymbols)
 				}
-				if more = partial; more && (len(page) == 0 || last < next || last == math.MaxUint32) {
+				more = partial
+				hasNewSymbols := len(page) > 0 && last >= next
+				advances := hasNewSymbols && last < math.MaxUint32
+				if more && !advances {
 					return fmt.Errorf("%w: a list of symbols that does not advance", errMalformedReply)
 				}
 				next = last + 1
@@ -289,7 +297,7 @@ func (w *discovery) symbolsWith(program string, attributes []uint16) ([]symbolIn
 // instance.
 func parseSymbols(data []byte, withAccess bool) (symbols []symbolInfo, last uint32, err error) {
 	short := fmt.Errorf("%w: it ends within a symbol", errMalformedReply)
-	tail := 14
+	tail := 2 + 3*4 // the type and the dimensions
 	if withAccess {
 		tail++
 	}
@@ -305,7 +313,7 @@ func parseSymbols(data []byte, withAccess bool) (symbols []symbolInfo, last uint
 		s := symbolInfo{name: string(data[:n]), access: driver.AccessReadWrite}
 		data = data[n:]
 		s.typ = binary.LittleEndian.Uint16(data)
-		for i := range int(s.typ&typeArray) >> 13 {
+		for i := range int(s.typ&typeArray) / typeOneDimension {
 			s.dimensions = append(s.dimensions, binary.LittleEndian.Uint32(data[2+4*i:]))
 		}
 		if withAccess {
@@ -515,9 +523,10 @@ func (w *discovery) readTemplate(id uint16) (*template, error) {
 					return fmt.Errorf("%w: a part of a definition with %d bytes", errMalformedReply, len(data))
 				}
 				definition = append(definition, data...)
-				more = len(definition) < size.bytes
-				// Some devices do not report that there is more data. Then there is none.
-				more = more && (partial || size.bytes > math.MaxUint16)
+				// The definition may be shorter than its announced size. It continues only if the device reports that, or if one request
+				// cannot ask for all of it.
+				mayContinue := partial || size.bytes > math.MaxUint16
+				more = mayContinue && len(definition) < size.bytes
 				return nil
 			},
 		})
@@ -541,9 +550,7 @@ const (
 // parseTemplateSize parses the attributes templateWords and templateMembers.
 func parseTemplateSize(data []byte) (templateSize, error) {
 	// The data is a count, followed by the number, status and value of each attribute.
-	if len(data) < 16 || binary.LittleEndian.Uint16(data) != 2 ||
-		binary.LittleEndian.Uint16(data[2:]) != templateWords || binary.LittleEndian.Uint16(data[10:]) != templateMembers ||
-		binary.LittleEndian.Uint16(data[4:]) != 0 || binary.LittleEndian.Uint16(data[12:]) != 0 {
+	if !hasTemplateAttributes(data) {
 		return templateSize{}, fmt.Errorf("%w: no attributes of a structure", errMalformedReply)
 	}
 	// The reported size is in words of four bytes, and includes a header. 1756-PM020 subtracts 23 bytes, which cuts the last name.
@@ -554,6 +561,17 @@ func parseTemplateSize(data []byte) (templateSize, error) {
 		return templateSize{}, fmt.Errorf("%w: a structure of %d words with %d members", errMalformedReply, words, members)
 	}
 	return templateSize{bytes: int(4*words) - header, members: members}, nil
+}
+
+// hasTemplateAttributes reports whether a reply has exactly templateWords and templateMembers, each with the status 0 for success.
+func hasTemplateAttributes(data []byte) bool {
+	word := func(at int) uint16 { return binary.LittleEndian.Uint16(data[at:]) }
+	if len(data) < 16 || word(0) != 2 {
+		return false
+	}
+	hasWords := word(2) == templateWords && word(4) == 0
+	hasMembers := word(10) == templateMembers && word(12) == 0
+	return hasWords && hasMembers
 }
 
 // parseTemplate parses a definition: information, type and offset of each member, then the names of the structure and its members, each
@@ -579,7 +597,10 @@ func parseTemplate(data []byte, members int) (*template, error) {
 		}
 		t.members = append(t.members, m)
 	}
-	t.isString = members == 2 && len(t.members) == 2 && t.members[0].name == "LEN" && t.members[1].name == "DATA" &&
-		t.members[0].typ == uint16(gologix.CIPTypeDINT) && t.members[1].typ == uint16(gologix.CIPTypeSINT)|0x2000
+	if members == 2 && len(t.members) == 2 {
+		hasLength := t.members[0].name == "LEN" && t.members[0].typ == uint16(gologix.CIPTypeDINT)
+		hasCharacters := t.members[1].name == "DATA" && t.members[1].typ == uint16(gologix.CIPTypeSINT)|typeOneDimension
+		t.isString = hasLength && hasCharacters
+	}
 	return t, nil
 }

@@ -1,6 +1,9 @@
 // Package ethernetip reads and writes EtherNet/IP devices (P-13). All IOModules with the same host:port and route share one CIP connection
 // with one request at a time.
 //
+// CIP, the Common Industrial Protocol, defines the requests, and EtherNet/IP carries them over TCP. 1756-PM020 is Rockwell's manual for the
+// access to the tags of its Logix controllers.
+//
 // docs/architecture/libraries/gologix.md explains which parts come from gologix.
 package ethernetip
 
@@ -33,5 +36,6 @@ type Config struct {
 
 // ParseEndpoint returns the host:port of a tcp://host[:port] endpoint.
 func ParseEndpoint(endpoint string) (string, error) {
-	return driver.ParseEndpoint(endpoint, "tcp", defaultPort, false)
+	const withPath = false
+	return driver.ParseEndpoint(endpoint, "tcp", defaultPort, withPath)
 }

@@ -31,7 +31,8 @@ const (
 	ticks        = 250
 )
 
-// connection is a CIP connection of transport class 3.
+// connection is a CIP connection of transport class 3, which carries requests and replies inside the TCP connection. We are its originator,
+// and the device is its target. The service Forward Open creates it, and Forward Close ends it.
 type connection struct {
 	serial uint16
 	// target is the connection ID in our messages, originator the one in the device's messages.
@@ -44,15 +45,22 @@ type connection struct {
 // openConnection sends a Large Forward Open, and a small one if the device does not support it.
 func (e *endpoint) openConnection(ctx context.Context, deadline time.Time) error {
 	status, err := e.forwardOpen(ctx, gologix.CIPService_LargeForwardOpen, deadline)
-	m, known := openStatuses[status]
-	sizeIsNoCause := known && (status.general == gologix.CIPStatus_ConnectionFailure || m.reason != driver.ReasonPathRejected)
-	if status != (cipStatus{}) && !sizeIsNoCause {
+	if status != (cipStatus{}) && status.mayConcernSize() {
 		status, err = e.forwardOpen(ctx, gologix.CIPService_ForwardOpen, deadline)
 	}
 	if status != (cipStatus{}) {
 		return status.openError(e.address, e.path)
 	}
 	return err
+}
+
+// mayConcernSize reports whether a device that refuses a Large Forward Open with this status may accept a small one.
+func (s cipStatus) mayConcernSize() bool {
+	m, known := openStatuses[s]
+	if !known {
+		return true
+	}
+	return s.general != gologix.CIPStatus_ConnectionFailure && m.reason == driver.ReasonPathRejected
 }
 
 // duplicateConnection is the status of a Forward Open if the device already has a connection with this number.

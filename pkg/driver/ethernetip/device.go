@@ -65,10 +65,10 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 	at, _ := address.Parse(channel.Address)
 	v, err := d.read(ctx, at, channel.DataType, trial)
 	if err == nil {
-		_, err = v.reading.valueAt(v.place, channel.DataType)
+		_, err = v.reading.valueAt(v.location, channel.DataType)
 	}
-	refused, ok := errors.AsType[*driver.Error](err)
-	if err != nil && (!ok || !refused.Answered) {
+	refused := driver.RefusalOf(err)
+	if err != nil && refused == nil {
 		return driver.Answer{}, err
 	}
 	// The device has responded, so the check succeeds also without its status.
@@ -106,10 +106,11 @@ func (d *device) checkStatus(ctx context.Context) (driver.Answer, error) {
 	if err != nil {
 		return driver.Answer{}, err
 	}
+	// The meaning of the status depends on the kind of the device.
 	switch {
 	case k != unknownKind:
 	case modeOf(status, logixKind) == driver.ModeOther:
-		// This status has no mode in any device, so the request is not needed.
+		// This status has no mode in any kind of device, so the kind need not be read.
 		k = otherKind
 	default:
 		k, _ = d.readKind(ctx, 0)
@@ -124,9 +125,7 @@ func (d *device) readKind(ctx context.Context, trial time.Duration) (deviceKind,
 	if err == nil {
 		return id.kind(), nil
 	}
-	reason := driver.ReasonOf(err)
-	permanent := reason == driver.ReasonNotSupported || reason == driver.ReasonConfigurationError
-	if deviceRefused(err) && permanent {
+	if driver.IsRefusal(err, driver.ReasonNotSupported, driver.ReasonConfigurationError) {
 		return unknownKind, nil
 	}
 	return unknownKind, err
@@ -155,8 +154,8 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 		if err == nil {
 			return id.nameplate(), nil
 		}
-		e, ok := errors.AsType[*driver.Error](err)
-		if !ok || !e.Answered || e.Reason == driver.ReasonDeviceBusy || len(d.endpoint.route) > 0 {
+		alwaysRefused := deviceRefused(err) && driver.ReasonOf(err) != driver.ReasonDeviceBusy
+		if !alwaysRefused || len(d.endpoint.route) > 0 {
 			// ListIdentity would return the device at the endpoint, not the one at the end of the route. Its product name may also differ.
 			return driver.Identity{}, err
 		}
@@ -174,7 +173,7 @@ func (d *device) read(ctx context.Context, at address.Address, t driver.DataType
 		return nil, identityOnlyError()
 	}
 	v := d.newValue(at, t)
-	if err := d.locate(ctx, placesOf([]*locatedValue{v}), trial); err != nil {
+	if err := d.locate(ctx, readsOf([]*locatedValue{v}), trial); err != nil {
 		return nil, err
 	}
 	if v.refused != nil {
@@ -198,7 +197,8 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return partOfAttributeError(channel)
 	}
 	// A Logix controller would always refuse the first attempt for an element of a BOOL array.
-	triesFirst := driver.OptionsOf(ctx).Hold && !d.identityOnly && !at.MayBeBool(channel.DataType)
+	maySucceedUnread := !d.identityOnly && !at.MayBeBool(channel.DataType)
+	triesFirst := driver.OptionsOf(ctx).Hold && maySucceedUnread
 	if declared := assumedValue(at, channel.DataType); declared != nil && triesFirst {
 		return d.writeDeclared(ctx, channel, declared, value)
 	}
@@ -223,8 +223,9 @@ func (d *device) writeDeclared(ctx context.Context, channel driver.Channel, decl
 	if readErr != nil {
 		return err
 	}
-	sameForm := actual.reading.code == declared.reading.code && !actual.reading.padded && !actual.reading.several
-	if sameForm {
+	unusualForm := actual.reading.padded || actual.reading.several
+	if actual.reading.code == declared.reading.code && !unusualForm {
+		// A second write would be the same as the refused one.
 		return err
 	}
 	return d.write(ctx, channel, actual, value)
@@ -233,14 +234,14 @@ func (d *device) writeDeclared(ctx context.Context, channel driver.Channel, decl
 // write replaces v with value.
 func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedValue, value any) error {
 	at := v.address
-	r, err := v.reading.attributeValue(v.place, channel.DataType)
+	r, err := v.reading.attributeValue(v.location, channel.DataType)
 	if err != nil {
 		return err
 	}
-	if _, err := r.valueAt(v.place, channel.DataType); err != nil {
+	if _, err := r.valueAt(v.location, channel.DataType); err != nil {
 		return err
 	}
-	bit := v.place.Bit
+	bit := v.location.Bit
 	on, isBool := value.(bool)
 	switch {
 	case r.several:
@@ -263,20 +264,20 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 		}
 	}
 	if bit == address.NoBit {
-		return d.writeWhole(ctx, channel, v.place, r, value)
+		return d.writeWhole(ctx, channel, v.location, r, value)
 	}
 	if !isBool {
 		return driver.ChannelError(channel, driver.ConfigurationError("a bit cannot hold %T", value))
 	}
 	err = d.endpoint.request(ctx, d,
-		request{service: serviceReadModifyWrite, path: v.place.Path, data: masks(len(r.data), bit, on), writes: true})
-	e, ok := errors.AsType[*driver.Error](err)
+		request{service: serviceReadModifyWrite, path: v.location.Path, data: masks(len(r.data), bit, on), writes: true})
+	e := driver.RefusalOf(err)
 	switch {
-	case !ok || !e.Answered || e.Reason != driver.ReasonNotSupported:
+	case e == nil || e.Reason != driver.ReasonNotSupported:
 		return err
-	case v.place.Bit == address.NoBit:
+	case v.location.Bit == address.NoBit:
 		// Only Logix controllers are sure to have this service. The channel is the whole number, and it has no other bits.
-		return d.writeWhole(ctx, channel, v.place, r, value)
+		return d.writeWhole(ctx, channel, v.location, r, value)
 	default:
 		return &driver.Error{
 			Reason:   e.Reason,
@@ -313,10 +314,13 @@ func (d *device) writesUnread(ctx context.Context, err error) bool {
 func assumedValue(at address.Address, t driver.DataType) *locatedValue {
 	code := uint16(attributeTypes[t])
 	e, ok := elementaryOf(code)
-	if !ok || t == driver.String || at.Attribute || at.Bit != address.NoBit {
+	isElementary := ok && t != driver.String
+	wholeTag := !at.Attribute && at.Bit == address.NoBit
+	if !isElementary || !wholeTag {
 		return nil
 	}
-	return &locatedValue{address: at, place: at, dataType: t, tagRead: &tagRead{reading: reading{code: code, data: make([]byte, e.size)}}}
+	unread := &tagRead{reading: reading{code: code, data: make([]byte, e.size)}}
+	return &locatedValue{address: at, location: at, dataType: t, tagRead: unread}
 }
 
 // masks returns the data to change one bit with Read Modify Write: the size, the OR mask and the AND mask.

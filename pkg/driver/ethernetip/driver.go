@@ -13,7 +13,8 @@ type Driver struct {
 	serial   uint32
 
 	endpoints driver.Shared[key, *endpoint]
-	opened    uint32
+	// opened is the first connection number of the next endpoint.
+	opened uint32
 }
 
 // key has everything that devices must have in common to share a connection.
@@ -60,7 +61,8 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		e := newEndpoint(address, c.Path, route, d)
 		// Two endpoints of the same device must not use the same connection numbers.
 		e.connections = uint16(d.opened)
-		d.opened += 0x1003
+		const numbersPerEndpoint = 0x1003 // odd, so that the 16 bits repeat as late as possible
+		d.opened += numbersPerEndpoint
 		return e
 	})
 	return dev, nil

@@ -42,7 +42,9 @@ type endpoint struct {
 
 	// The following fields belong to the current exchange.
 	transport
-	context     uint64
+	// context is the sender context of the last request: a number that the device repeats in its reply.
+	context uint64
+	// connections is the serial number of the last CIP connection.
 	connections uint16
 	sent        time.Time
 
@@ -149,15 +151,16 @@ func (e *endpoint) request(ctx context.Context, d *device, r request) error {
 		trial:  r.trial,
 		do: func(ctx context.Context, deadline time.Time) error {
 			response, err := e.connected(ctx, r, deadline)
+			partialRead := !r.writes && response.status.general == gologix.CIPStatus_PartialTransfer
 			switch {
 			case err != nil:
 				return err
-			case response.status.general != 0 && (r.writes || response.status.general != gologix.CIPStatus_PartialTransfer):
+			case response.status.general != 0 && !partialRead:
 				return response.status.requestError()
 			case r.parse == nil:
 				return nil
 			default:
-				return r.parse(response.data, response.status.general == gologix.CIPStatus_PartialTransfer)
+				return r.parse(response.data, partialRead)
 			}
 		},
 	})
@@ -231,8 +234,10 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 				failure.Reason = refused.reason()
 			}
 		}
-		harmless := !sent || !q.writes || isForgotten(err)
-		retry := used && failure.Reason == driver.ReasonConnectionLost && harmless
+		writeSent := sent && q.writes
+		repeatable := !writeSent || isForgotten(err)
+		closedWhileUnused := used && failure.Reason == driver.ReasonConnectionLost
+		retry := closedWhileUnused && repeatable
 		if !typed || retry {
 			e.afterFailure(timeout, sent, err)
 		}
@@ -259,13 +264,17 @@ func (s noReplyError) Unwrap() error { return s.error }
 // afterFailure closes the connection, except after the first timeout without any reply, because a late reply is recognized by its number.
 // After a second timeout, the device may have lost the connection.
 func (e *endpoint) afterFailure(timeout time.Duration, sent bool, err error) {
-	_, silent := errors.AsType[noReplyError](err)
-	silent = silent && sent && driver.LinkReason(err) == driver.ReasonTimeout
-	if silent && (e.silentSince.IsZero() || time.Since(e.silentSince) < timeout*19/10) {
-		return
+	timedOut := driver.LinkReason(err) == driver.ReasonTimeout
+	_, noReply := errors.AsType[noReplyError](err)
+	unanswered := sent && noReply
+	if timedOut && unanswered {
+		patience := timeout * 19 / 10 // just under two timeouts
+		if e.silentSince.IsZero() || time.Since(e.silentSince) < patience {
+			return
+		}
 	}
 	e.drop()
-	if driver.LinkReason(err) == driver.ReasonTimeout {
+	if timedOut {
 		e.Dialer.Unreachable = true
 	}
 }
@@ -349,7 +358,8 @@ func (e *endpoint) connected(ctx context.Context, r request, deadline time.Time)
 	if err != nil {
 		return reply{}, err
 	}
-	if a.status.general == gologix.CIPStatus_ConnectionLost || a.status == (cipStatus{gologix.CIPStatus_ConnectionFailure, 0x0107}) {
+	connectionNotFound := cipStatus{gologix.CIPStatus_ConnectionFailure, 0x0107}
+	if a.status.general == gologix.CIPStatus_ConnectionLost || a.status == connectionNotFound {
 		e.cip = nil
 	}
 	return a, nil
@@ -406,8 +416,10 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 			continue
 		}
 		matched := lateReply
+		refused := response.command == f.command && response.status != 0
+		mayConcernRequest := matching != nil || response.context == f.context
 		switch {
-		case response.command == f.command && response.status != 0 && (matching != nil || response.context == f.context):
+		case refused && mayConcernRequest:
 			return frame{}, encapsulationError(response.status)
 		case response.command == f.command && matching != nil:
 			matched, err = matching(response)

@@ -136,7 +136,7 @@ func parsePacket(data []byte, address, payload uint16) (item, item, error) {
 	if err != nil {
 		return item{}, item{}, err
 	}
-	if len(items) < 2 || items[0].id != address || items[1].id != payload {
+	if len(items) < 2 || [2]uint16{items[0].id, items[1].id} != [2]uint16{address, payload} {
 		return item{}, item{}, fmt.Errorf("%w: unexpected items", errMalformedReply)
 	}
 	return items[0], items[1], nil

@@ -103,7 +103,8 @@ const (
 var otherRockwellControllers = regexp.MustCompile(`^(2080|176[1-46]|1747|1785)-|^(Micro|SLC|PLC-5)`)
 
 func (i identity) kind() deviceKind {
-	if i.vendor == vendorRockwell && i.deviceType == typeController && !otherRockwellControllers.MatchString(i.product) {
+	rockwellController := i.vendor == vendorRockwell && i.deviceType == typeController
+	if rockwellController && !otherRockwellControllers.MatchString(i.product) {
 		return logixKind
 	}
 	return otherKind
@@ -114,9 +115,11 @@ func modeOf(status uint16, k deviceKind) driver.Mode {
 	switch bits := status & modeMask; {
 	case k == unknownKind:
 		return ""
-	case k == logixKind && bits == modeRun:
+	case k != logixKind:
+		return driver.ModeOther
+	case bits == modeRun:
 		return driver.ModeRun
-	case k == logixKind && (bits == modeProgram || bits == modeFaulted):
+	case bits == modeProgram || bits == modeFaulted:
 		return driver.ModeStop
 	default:
 		return driver.ModeOther

@@ -14,19 +14,23 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
 )
 
+// An address does not always show where its value is. Logix controllers pack arrays of BOOLs into DWORDs, so Alarms[34] is bit 2 of element
+// 1 there, and element 34 in other devices. Their own string types look like any other structure. This file reads a value at its likely
+// location, checks the type in the response, and reads again if the guess was wrong.
+
 // locatedValue is a value with its location in the device.
 type locatedValue struct {
-	// address is the channel's address. place is the same, unless the value is one BOOL of an array in a Logix controller.
-	address, place address.Address
-	dataType       driver.DataType
+	// address is the channel's address. location is the same, unless the value is one BOOL of an array in a Logix controller.
+	address, location address.Address
+	dataType          driver.DataType
 	*tagRead
 }
 
-// newValue returns a value at the place where it was found last time.
+// newValue returns a value at the location where it was found last time.
 func (d *device) newValue(at address.Address, t driver.DataType) *locatedValue {
-	v := &locatedValue{address: at, place: at, dataType: t}
+	v := &locatedValue{address: at, location: at, dataType: t}
 	if _, known := d.boolArrays.Load(string(at.Array)); known && at.MayBeBool(t) {
-		v.place = at.BoolOfArray()
+		v.location = at.BoolOfArray()
 	}
 	return v
 }
@@ -34,15 +38,29 @@ func (d *device) newValue(at address.Address, t driver.DataType) *locatedValue {
 // isWord reports whether an element is a DWORD. Logix controllers store arrays of BOOLs as arrays of DWORDs. Others have real DWORDs.
 func (l *locatedValue) isWord() bool {
 	element := l.address.Array != nil && l.address.Bit == address.NoBit
-	return element && l.refused == nil && l.reading.code == uint16(gologix.CIPTypeDWORD)
+	if !element || l.refused != nil {
+		return false
+	}
+	return l.reading.code == uint16(gologix.CIPTypeDWORD)
 }
 
 // readAsBit reports whether the value was read as one BOOL of an array in a Logix controller.
-func (l *locatedValue) readAsBit() bool { return l.place.Bit != l.address.Bit }
+func (l *locatedValue) readAsBit() bool { return l.location.Bit != l.address.Bit }
 
-// isAtItsPlace reports whether the type in the response confirms the place. So a download cannot make the place wrong unnoticed.
-func (l *locatedValue) isAtItsPlace() bool {
-	return l.refused == nil && l.readAsBit() == (l.isWord() && l.kind != otherKind)
+// mayBeInBoolArray reports whether the response leaves it possible that the value is in a packed array of BOOLs.
+func (l *locatedValue) mayBeInBoolArray() bool {
+	if l.isWord() || l.readAsBit() {
+		return true
+	}
+	// The index of a BOOL can be beyond the last DWORD.
+	return l.refused != nil && l.address.MayBeBool(l.dataType)
+}
+
+// isConfirmed reports whether the type in the response confirms the location. So a new program in the controller cannot make the location
+// wrong unnoticed.
+func (l *locatedValue) isConfirmed() bool {
+	packedBools := l.isWord() && l.kind != otherKind
+	return l.refused == nil && l.readAsBit() == packedBools
 }
 
 // refuse makes the value Bad. Other values may share its read, and are not affected.
@@ -50,18 +68,19 @@ func (l *locatedValue) refuse(err *driver.Error) {
 	l.tagRead = &tagRead{refused: err}
 }
 
-// locate reads places, and finds their values by the rules of the device. Errors concern the link.
-func (d *device) locate(ctx context.Context, places []*tagRead, trial time.Duration) error {
-	if err := d.readTags(ctx, places, trial); err != nil {
+// locate reads locations, and finds their values by the rules of the device. Errors concern the link.
+func (d *device) locate(ctx context.Context, locations []*tagRead, trial time.Duration) error {
+	if err := d.readTags(ctx, locations, trial); err != nil {
 		return err
 	}
 	var elements, texts []*locatedValue
-	for _, r := range places {
+	for _, r := range locations {
 		for _, v := range r.values {
+			customStructure := v.reading.code == codeStructure && !v.reading.isText()
 			switch {
-			case v.isWord(), v.readAsBit(), v.refused != nil && v.address.MayBeBool(v.dataType):
+			case v.mayBeInBoolArray():
 				elements = append(elements, v)
-			case v.dataType == driver.String && v.reading.code == codeStructure && !v.reading.isText():
+			case v.dataType == driver.String && customStructure:
 				texts = append(texts, v)
 			}
 		}
@@ -82,6 +101,7 @@ func (d *device) locateElements(ctx context.Context, values []*locatedValue, tri
 		}
 	}
 	refusal, _ := errors.AsType[*driver.Error](err)
+	// others has the other possible location of each doubtful value.
 	var doubtful, others []*locatedValue
 	for _, v := range values {
 		v.kind = cmp.Or(v.kind, k)
@@ -92,23 +112,24 @@ func (d *device) locateElements(ctx context.Context, values []*locatedValue, tri
 			if v.kind == logixKind {
 				v.refuse(mismatchError("element %d is one BOOL of an array: set dataType to bool", v.address.Element))
 			}
-		case v.isAtItsPlace():
+		case v.isConfirmed():
 		case v.readAsBit():
 			doubtful = append(doubtful, v)
-			others = append(others, &locatedValue{address: v.address, place: v.address, dataType: v.dataType})
+			others = append(others, &locatedValue{address: v.address, location: v.address, dataType: v.dataType})
 		case v.kind != otherKind:
 			doubtful = append(doubtful, v)
-			others = append(others, &locatedValue{address: v.address, place: v.address.BoolOfArray(), dataType: v.dataType})
+			others = append(others, &locatedValue{address: v.address, location: v.address.BoolOfArray(), dataType: v.dataType})
 		}
 	}
-	if err := d.readTags(ctx, placesOf(others), trial); err != nil {
+	if err := d.readTags(ctx, readsOf(others), trial); err != nil {
 		return err
 	}
 	for i, v := range doubtful {
 		d.relocate(v, others[i])
 	}
 	for _, v := range values {
-		if v.isWord() && v.dataType == "" && v.kind == unknownKind {
+		undecidable := v.dataType == "" && v.kind == unknownKind
+		if v.isWord() && undecidable {
 			v.refuse(mismatchError(
 				"the device does not identify itself, so its DWORDs may be an array of BOOLs: set dataType to bool or uint32"))
 		}
@@ -116,13 +137,13 @@ func (d *device) locateElements(ctx context.Context, values []*locatedValue, tri
 	return nil
 }
 
-// relocate replaces v with the result of its other place, if that is the right one. It remembers which arrays have BOOLs.
+// relocate replaces v with the result of its other location, if that is the right one. It remembers which arrays have BOOLs.
 func (d *device) relocate(v, other *locatedValue) {
 	switch {
-	case other.isAtItsPlace() && other.readAsBit():
+	case other.isConfirmed() && other.readAsBit():
 		d.boolArrays.Store(string(v.address.Array), struct{}{})
 		*v = *other
-	case other.isAtItsPlace():
+	case other.isConfirmed():
 		d.boolArrays.Delete(string(v.address.Array))
 		*v = *other
 	default:
@@ -140,7 +161,7 @@ func (d *device) checkStrings(ctx context.Context, values []*locatedValue, chara
 	)
 	var reads []*tagRead
 	for _, v := range values {
-		path := slices.Clip(v.place.Path)
+		path := slices.Clip(v.location.Path)
 		elements := max(1, characters, len(v.reading.data)-lengthSize-padding)
 		last := address.Logical(address.Symbol(path, "DATA"), address.SegmentElement, uint32(elements-1))
 		if len(last) > address.MaxPath {
@@ -160,7 +181,8 @@ func (d *device) checkStrings(ctx context.Context, values []*locatedValue, chara
 		hasMembers := len(last.data) == 1 && len(length.data) == lengthSize
 		lengthIsFirst := bytes.HasPrefix(v.reading.data, length.data) || bytes.HasPrefix(again.data, length.data)
 		sameType := again.handle == v.reading.handle && len(again.data) == len(v.reading.data)
-		if !hasMembers || !lengthIsFirst || !sameType {
+		stringLayout := hasMembers && lengthIsFirst
+		if !stringLayout || !sameType {
 			v.refuse(mismatchError("the tag is a structure, not a string with room for the text: name one of its members"))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/backoff"
 )
 
+// In this file, a packet is a Multiple Service Packet: one request that has the reads (services) of many tags.
 const (
 	// maxMultiple is the maximum number of tags in one packet.
 	maxMultiple = 200
@@ -82,18 +83,18 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 		}
 	}
 	began := time.Now()
-	places := placesOf(values)
-	if err := d.readPackets(ctx, places); err != nil {
+	locations := readsOf(values)
+	if err := d.readPackets(ctx, locations); err != nil {
 		return nil, err
 	}
-	d.retryPackets(ctx, places)
+	d.retryPackets(ctx, locations)
 	for n, v := range values {
 		i := indexes[n]
 		if v.refused != nil {
 			samples[i] = driver.Refused(v.refused)
 			continue
 		}
-		value, err := v.reading.valueAt(v.place, v.dataType)
+		value, err := v.reading.valueAt(v.location, v.dataType)
 		if failure, ok := errors.AsType[*driver.Error](err); ok {
 			samples[i] = driver.Refused(failure)
 			continue
@@ -103,13 +104,13 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 	return samples, nil
 }
 
-// readPackets divides the places into packets. A packet without a response makes only its own values Bad.
-func (d *device) readPackets(ctx context.Context, places []*tagRead) error {
+// readPackets divides the locations into packets. A packet without a response makes only its own values Bad.
+func (d *device) readPackets(ctx context.Context, locations []*tagRead) error {
 	var packets [][]*tagRead
-	for len(places) > 0 {
-		n := d.endpoint.countFitting(places)
-		packets = append(packets, places[:n])
-		places = places[n:]
+	for len(locations) > 0 {
+		n := d.endpoint.countFitting(locations)
+		packets = append(packets, locations[:n])
+		locations = locations[n:]
 	}
 	return d.tracker.Read(ctx, backoff.Requests{
 		Count: len(packets),
@@ -131,13 +132,17 @@ func (d *device) readPackets(ctx context.Context, places []*tagRead) error {
 	})
 }
 
-// retryPackets finds out whether a device still ignores packets. It reads the places a second time, so that a failure spoils no value.
-func (d *device) retryPackets(ctx context.Context, places []*tagRead) {
-	if !d.endpoint.ignoresPackets.Load() || driver.OptionsOf(ctx).Hold || len(places) < 2 {
+// retryPackets finds out whether a device still ignores packets. It reads the locations a second time, so that a failure spoils no value.
+func (d *device) retryPackets(ctx context.Context, locations []*tagRead) {
+	if !d.endpoint.ignoresPackets.Load() || len(locations) < 2 {
 		return
 	}
-	spares := make([]*tagRead, len(places))
-	for i, r := range places {
+	if driver.OptionsOf(ctx).Hold {
+		// A hold has no time for experiments.
+		return
+	}
+	spares := make([]*tagRead, len(locations))
+	for i, r := range locations {
 		spares[i] = &tagRead{path: r.path, text: r.text, attribute: r.attribute, spare: true}
 	}
 	if n := d.endpoint.countFitting(spares); n > 1 {
@@ -145,15 +150,15 @@ func (d *device) retryPackets(ctx context.Context, places []*tagRead) {
 	}
 }
 
-// placesOf returns one read for each location, for all values there.
-func placesOf(values []*locatedValue) []*tagRead {
+// readsOf returns one read for each location, for all values there.
+func readsOf(values []*locatedValue) []*tagRead {
 	byPath := map[string]*tagRead{}
 	var all []*tagRead
 	for _, v := range values {
-		r := byPath[string(v.place.Path)]
+		r := byPath[string(v.location.Path)]
 		if r == nil {
-			r = &tagRead{path: v.place.Path, attribute: v.place.Attribute}
-			byPath[string(v.place.Path)] = r
+			r = &tagRead{path: v.location.Path, attribute: v.location.Attribute}
+			byPath[string(v.location.Path)] = r
 			all = append(all, r)
 		}
 		r.text = r.text || v.dataType == driver.String
@@ -204,8 +209,9 @@ func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline
 	response, err := e.connected(ctx,
 		request{service: gologix.CIPService_MultipleService, path: []byte(messageRouter), data: packServices(requests)}, deadline)
 	if err != nil {
-		if trial && !e.acceptsMultiple && ctx.Err() == nil {
-			// Some devices may react to such packets with something else than an error.
+		trialFailed := trial && ctx.Err() == nil
+		if trialFailed && !e.acceptsMultiple {
+			// A device that does not know such packets may ignore them or close the connection, instead of returning an error.
 			e.ignoresPackets.Store(true)
 			e.limitServices(1)
 		}

@@ -89,6 +89,8 @@ func TestReadUsesFewPackets(t *testing.T) {
 	}
 }
 
+// If the device refuses a packet for its size, the driver reads all tags with smaller packets.
+//
 // Req: P-13, P-15 (libplctag/libplctag#454)
 func TestTooLargePacketIsHalved(t *testing.T) {
 	for _, status := range []byte{0x06, 0x11, 0x15, 0x1A, 0x1B} {

@@ -27,7 +27,7 @@ type request struct {
 	parse func(data []byte, partial bool) error
 	// writes is true if the request must not be repeated.
 	writes bool
-	// trial is as in exchange.
+	// trial is set if the device may ignore the request. It is then the timeout, and a failure does not count against the device.
 	trial time.Duration
 }
 

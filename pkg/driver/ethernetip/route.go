@@ -18,7 +18,7 @@ const (
 	extendedPort = 0x0F
 )
 
-// portNames are the names of ports in pycomm3.
+// portNames are the names of ports in the Python library pycomm3, from which users copy paths.
 var portNames = map[string]uint64{
 	"backplane": 1, "bp": 1,
 	"enet": 2, "cnet": 2, "dnet": 2, "dhrio-a": 2, "dh485-a": 2,

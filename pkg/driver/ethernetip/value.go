@@ -120,8 +120,13 @@ func (r *reading) normalize() {
 		r.code = uint16(integer)
 	}
 	e, ok := elementaryOf(r.code)
+	if !ok {
+		return
+	}
+	hasMoreElements := len(r.data) > e.size && len(r.data)%e.size == 0
 	switch {
-	case !ok || len(r.data) <= e.size || len(r.data)%e.size != 0:
+	case !hasMoreElements:
+		return
 	case e.kind == boolean:
 		// A single BOOL looks like an array of up to 16 of them, which has one bit for each.
 		r.padded = true
@@ -160,7 +165,8 @@ func (r reading) typeName() string {
 // isText reports whether the value is a text of CIP or Logix.
 func (r reading) isText() bool {
 	logixString := r.code == codeStructure && r.handle == handleString
-	return r.code == codeString || r.code == codeShortString || logixString
+	cipString := r.code == codeString || r.code == codeShortString
+	return cipString || logixString
 }
 
 // lengthSize returns the size of the length before a text. All string types of Logix have the layout of STRING: LEN as a DINT, then DATA.
@@ -212,8 +218,8 @@ func mismatchError(format string, args ...any) *driver.Error {
 func (r reading) value(t driver.DataType, bit int) (any, error) {
 	e, ok := elementaryOf(r.code)
 	if bit != address.NoBit {
-		noInteger := e.kind != signed && e.kind != unsigned
-		if !ok || noInteger || bit >= 8*e.size {
+		isInteger := e.kind == signed || e.kind == unsigned
+		if !isInteger || bit >= 8*e.size {
 			return nil, mismatchError("the tag is a %s, which has no bit %d", r.typeName(), bit)
 		}
 		if t != "" && t != driver.Bool {
@@ -234,23 +240,34 @@ func (r reading) value(t driver.DataType, bit int) (any, error) {
 		return bits != 0, nil
 	case e.kind == boolean || t == driver.String:
 		return nil, r.mismatch(t)
-	case e.kind == float && t == driver.Float64 && e.size == 4:
+	case e.dataType == driver.Float32 && t == driver.Float64:
 		return driver.Widen(math.Float32frombits(uint32(bits))), nil
 	}
-	to, ok := numberOf(t)
-	losesSign := to.kind == unsigned && e.kind == signed && to.size > e.size
-	if !ok || (to.kind == float) != (e.kind == float) || to.size < e.size || losesSign {
+	if to, ok := numberOf(t); !ok || !e.convertsTo(to) {
 		return nil, r.mismatch(t)
 	}
 	v, _ := driver.FromBits(t, bits)
 	return v, nil
 }
 
+// convertsTo reports whether a number may be read as another type. An integer of the same size keeps its bits, whatever its sign.
+func (e elementary) convertsTo(to elementary) bool {
+	switch {
+	case (to.kind == float) != (e.kind == float):
+		return false
+	case e.kind == signed && to.kind == unsigned:
+		// A wider type would lose the sign.
+		return to.size == e.size
+	default:
+		return to.size >= e.size
+	}
+}
+
 // otherValue returns a value whose type is not elementary.
 func (r reading) otherValue(t driver.DataType) (any, error) {
 	declaredStructure := t == driver.String && r.code == codeStructure
-	asText := t == "" || t == driver.String
-	if declaredStructure || (asText && r.isText()) {
+	wantedText := r.isText() && cmp.Or(t, driver.String) == driver.String
+	if declaredStructure || wantedText {
 		text, err := r.text()
 		if err != nil {
 			return nil, err
@@ -259,8 +276,9 @@ func (r reading) otherValue(t driver.DataType) (any, error) {
 	}
 	number, isNumber := numberOf(t)
 	ofVendor := r.code < firstStandardCode
+	sameSize := isNumber && number.size == len(r.data)
 	switch {
-	case ofVendor && isNumber && number.size == len(r.data):
+	case ofVendor && sameSize:
 		v, _ := driver.FromBits(t, r.bits(number))
 		return v, nil
 	case ofVendor:
@@ -299,8 +317,9 @@ func (r reading) bits(e elementary) uint64 {
 func (r reading) bitOfBool(attribute bool) (int, error) {
 	e, ok := elementaryOf(r.code)
 	boolTag := e.kind == boolean && !attribute
+	hasBits := ok && e.kind != float
 	switch {
-	case !ok || e.kind == float || boolTag:
+	case !hasBits || boolTag:
 		return address.NoBit, nil
 	case r.bits(e)&^1 != 0:
 		return address.NoBit, fmt.Errorf("its value is the number %d, and a bool would overwrite its other bits: "+
@@ -325,7 +344,6 @@ func (r reading) encode(value any) ([]byte, error) {
 	v := reflect.ValueOf(value)
 	var bits uint64
 	fits := true
-	width := 8 * e.size
 	switch {
 	case v.Kind() == reflect.Bool && e.kind != float:
 		if v.Bool() {
@@ -333,26 +351,15 @@ func (r reading) encode(value any) ([]byte, error) {
 		}
 	case e.kind == boolean:
 		return nil, fmt.Errorf("a BOOL cannot hold %T", value)
-	case v.CanFloat() && e.kind == float && e.size == 8:
+	case v.CanFloat() && e.dataType == driver.Float64:
 		bits = math.Float64bits(v.Float())
 	case v.CanFloat() && e.kind == float:
 		bits = uint64(math.Float32bits(float32(v.Float())))
 		fits = math.IsInf(v.Float(), 0) || !math.IsInf(float64(float32(v.Float())), 0)
 	case v.CanInt() && e.kind != float:
-		n := v.Int()
-		bits = uint64(n)
-		if e.kind == signed {
-			fits = n >= -1<<(width-1) && n <= 1<<(width-1)-1
-		} else {
-			fits = n >= 0 && (width == 64 || n < 1<<width)
-		}
+		bits, fits = driver.ToBits(e.dataType, v.Int())
 	case v.CanUint() && e.kind != float:
-		bits = v.Uint()
-		if e.kind == signed {
-			fits = bits <= 1<<(width-1)-1
-		} else {
-			fits = width == 64 || bits < 1<<width
-		}
+		bits, fits = driver.ToBits(e.dataType, v.Uint())
 	default:
 		return nil, fmt.Errorf("a %s cannot hold %T", e.name, value)
 	}
@@ -381,7 +388,8 @@ func (r reading) encodeText(text string) ([]byte, error) {
 	// The value that was read shows the available size. A STRING ends with two bytes of padding.
 	room := len(r.data) - prefix
 	if r.handle == handleString {
-		room = min(room, 82)
+		const stringCharacters = 82
+		room = min(room, stringCharacters)
 	}
 	if len(text) > room {
 		return nil, fmt.Errorf("the tag has room for %d characters, but the text has %d", max(0, room), len(text))

@@ -41,7 +41,8 @@ type Config struct {
 
 // ParseEndpoint returns the host:port of a tcp://host[:port] endpoint.
 func ParseEndpoint(endpoint string) (string, error) {
-	return driver.ParseEndpoint(endpoint, "tcp", defaultPort, false)
+	const withPath = false
+	return driver.ParseEndpoint(endpoint, "tcp", defaultPort, withPath)
 }
 
 // TSAP is a transport service access point: one end of a connection.

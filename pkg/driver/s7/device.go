@@ -24,7 +24,8 @@ type device struct {
 	declared []driver.Channel
 	// checked has the first byte of each readable channel.
 	checked []address.Position
-	// reads and lists keep ignored requests from delaying the others.
+	// reads tracks the reads of memory, and lists the requests for system status lists. Both keep ignored requests from delaying the
+	// others.
 	reads, lists backoff.Tracker
 	refused      refusedValues
 	// responses numbers the responses to reads.
@@ -52,18 +53,18 @@ func resolveSingle(channel driver.Channel) (address.Value, *driver.Error) {
 	return v, err
 }
 
-// checkedPlaces validates declared channels, and returns the bytes that a check may read.
-func checkedPlaces(channels []driver.Channel) (places []address.Position, _ error) {
+// checkedPositions validates declared channels, and returns the bytes that a check may read.
+func checkedPositions(channels []driver.Channel) (positions []address.Position, _ error) {
 	for _, channel := range channels {
 		v, err := resolve(channel)
 		if err != nil {
 			return nil, err
 		}
 		if channel.Access != driver.AccessWrite {
-			places = append(places, v.Position)
+			positions = append(positions, v.Position)
 		}
 	}
-	return places, nil
+	return positions, nil
 }
 
 // Check implements driver.Device. It reads a declared byte, and then the operating mode.
@@ -78,8 +79,8 @@ const (
 	checkCount
 )
 
-// checkedPlace returns the byte that an alternative of the check reads.
-func (d *device) checkedPlace(alternative int) address.Position {
+// checkedPosition returns the byte that an alternative of the check reads.
+func (d *device) checkedPosition(alternative int) address.Position {
 	last := len(d.checked) - 1
 	switch {
 	case last < 0:
@@ -94,19 +95,19 @@ func (d *device) checkedPlace(alternative int) address.Position {
 	}
 }
 
-// check is backoff.Tracker.Ask.
+// check sends the n-th alternative of the check. It implements backoff.Tracker.Ask.
 func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
 	alternative := n % checkCount
 	if alternative == checkOnlyMode && !d.endpoint.lists.inDoubt(listMode) {
 		records, err := d.readList(ctx, listMode, trial)
-		if err != nil && refusalOf(err) == nil {
+		if err != nil && driver.RefusalOf(err) == nil {
 			return driver.Answer{}, err
 		}
 		return answerOf(records), nil
 	}
-	place := d.checkedPlace(alternative)
-	items, err := d.fetch(ctx, []block{{span: span{place, 1}}}, trial)
-	refused := refusalOf(err)
+	position := d.checkedPosition(alternative)
+	items, err := d.fetch(ctx, []block{{span: span{position, 1}}}, trial)
+	refused := driver.RefusalOf(err)
 	if err != nil && refused == nil {
 		return driver.Answer{}, err
 	}
@@ -118,7 +119,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 	answer := answerOf(records)
 	if refused != nil && answer.Reason == "" {
 		answer.Reason = refused.Reason
-		answer.Message = fmt.Sprintf("%s cannot be read: %v", place, refused.Err)
+		answer.Message = fmt.Sprintf("%s cannot be read: %v", position, refused.Err)
 	}
 	return answer, nil
 }

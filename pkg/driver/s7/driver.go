@@ -44,7 +44,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	checked, err := checkedPlaces(c.Channels)
+	checked, err := checkedPositions(c.Channels)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
 
-// usualPDU is the PDU size of small CPUs. It applies until the first connection has negotiated one.
+// usualPDU is the largest message (protocol data unit, PDU) of small CPUs. It applies until the first connection has negotiated a size.
 const usualPDU = 240
 
 // reconnectPause is the time between attempts to connect to a CPU that has just hung up.
@@ -35,7 +35,7 @@ type endpoint struct {
 	conn      net.Conn
 	reader    *bufio.Reader
 	reference uint16
-	// hungUpAt is when the CPU last closed the connection at a request for a list that it has never answered.
+	// hungUpAt is when the CPU last closed the connection at a request for a system status list that it has never answered.
 	hungUpAt time.Time
 }
 
@@ -70,12 +70,16 @@ func (e *endpoint) drop() {
 func (e *endpoint) run(ctx context.Context, m *line.Module, q exchange) error {
 	trial := q.trial != 0 || q.doubtful
 	return e.Run(ctx, m, line.Exchange{Writes: q.writes, Trial: trial, Send: func(ctx context.Context) *driver.Error {
-		if q.writes && e.conn != nil && line.EndedByPeer(e.conn) {
-			e.drop()
+		if q.writes {
+			if e.conn != nil && line.EndedByPeer(e.conn) {
+				e.drop()
+			}
+			return e.send(ctx, m.Timeout, q)
 		}
-		used := e.conn != nil
+		reused := e.conn != nil
 		err := e.send(ctx, m.Timeout, q)
-		if err != nil && err.Reason == driver.ReasonConnectionLost && used && !q.writes {
+		closed := err != nil && err.Reason == driver.ReasonConnectionLost
+		if reused && closed {
 			return e.send(ctx, m.Timeout, q)
 		}
 		return err
@@ -178,7 +182,7 @@ func (e *endpoint) connectError(err error) error {
 	return err
 }
 
-// rejected names both causes, because many CPUs just close the connection.
+// rejected returns the error for a refused S7 connection. It names both possible causes, because many CPUs just close the connection.
 func (e *endpoint) rejected() error {
 	return &driver.Error{
 		Reason: driver.ReasonPathRejected,

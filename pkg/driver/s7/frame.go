@@ -61,7 +61,8 @@ func readUnit(r io.Reader) ([]byte, error) {
 		return nil, err
 	}
 	size := int(binary.BigEndian.Uint16(header[2:])) - tpktHeader
-	if header[0] != tpktVersion || size < dataHeader || size > maxUnit {
+	validSize := size >= dataHeader && size <= maxUnit
+	if header[0] != tpktVersion || !validSize {
 		return nil, malformed("not ISO-on-TCP")
 	}
 	unit := make([]byte, size)

@@ -14,7 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/backoff"
 )
 
-// System status lists (SZL), and the indexes of their records. See Siemens, "System and Standard Functions for S7-300/400".
+// A CPU reports its identity and its operating mode in system status lists (SZL). These are the IDs of the lists, and the indexes of their
+// records. See Siemens, "System and Standard Functions for S7-300/400".
 const (
 	listModule     = 0x0011
 	listComponents = 0x001C
@@ -35,7 +36,7 @@ const (
 	maxListParts = 16
 )
 
-// listRequest returns the request for all records of a list.
+// listRequest returns the request for all records of a list. Its parameters are the fixed bytes for the CPU function "read SZL".
 func listRequest(id uint16) pdu {
 	return pdu{
 		kind:       kindUserData,
@@ -59,28 +60,35 @@ func fetchList(id uint16, ask func(pdu) (pdu, error)) ([][]byte, error) {
 	request := listRequest(id)
 	for range maxListParts {
 		response, err := ask(request)
-		if refused := refusalOf(err); refused != nil && refused.Reason != driver.ReasonDeviceBusy {
+		if refused := driver.RefusalOf(err); refused != nil && refused.Reason != driver.ReasonDeviceBusy {
 			return nil, noSuchList(id)
 		}
 		if err != nil {
 			return nil, err
 		}
-		// The parameters end with the sequence number, a reference, whether more parts follow, and an error code.
-		p := response.parameters
+		// Positions in the parameters of the response.
+		const (
+			sequenceAt     = 7
+			moreFollowsAt  = 9
+			errorCodeAt    = 10
+			parametersSize = 12
+		)
+		parameters := response.parameters
 		data := response.data
+		hasItem := len(data) >= itemHeader && data[0] == itemOK
 		switch {
-		case len(p) != 12:
+		case len(parameters) != parametersSize:
 			return nil, malformed("a status list with other parameters")
-		case p[10] != 0 || p[11] != 0 || len(data) < itemHeader || data[0] != itemOK:
+		case binary.BigEndian.Uint16(parameters[errorCodeAt:]) != 0 || !hasItem:
 			return nil, noSuchList(id)
 		case int(binary.BigEndian.Uint16(data[2:])) != len(data)-itemHeader:
 			return nil, malformed("a status list with another length")
 		}
 		list = append(list, data[itemHeader:]...)
-		if p[9] == 0 {
+		if parameters[moreFollowsAt] == 0 {
 			return parseList(id, list)
 		}
-		request = nextPartRequest(p[7])
+		request = nextPartRequest(parameters[sequenceAt])
 	}
 	return nil, malformed("a status list without an end")
 }
@@ -101,6 +109,7 @@ func parseList(id uint16, list []byte) ([][]byte, error) {
 	return slices.Collect(slices.Chunk(list[listPrefix:], size)), nil
 }
 
+// readList returns the records of a list, and records whether the CPU supports it. trial is as in exchange.
 func (d *device) readList(ctx context.Context, id uint16, trial time.Duration) (records [][]byte, err error) {
 	support := &d.endpoint.lists
 	if support.lacks(id) {
@@ -108,14 +117,14 @@ func (d *device) readList(ctx context.Context, id uint16, trial time.Duration) (
 	}
 	shortTrial := trial != 0 && trial < d.module.Timeout
 	fetch := func(ask func(pdu) (pdu, error)) (err error) {
-		// The pause may have begun while this request waited, or with its first attempt.
+		// The list may have turned out to be missing while this request waited, or with its first attempt.
 		if support.lacks(id) {
 			return noSuchList(id)
 		}
 		records, err = fetchList(id, ask)
 		impatient := shortTrial && driver.LinkReason(err) == driver.ReasonTimeout
 		switch {
-		case err == nil || refusalOf(err) != nil:
+		case err == nil || driver.RefusalOf(err) != nil:
 			support.recordResponse(id)
 		case ctx.Err() == nil && !impatient:
 			support.recordFailure(id)
@@ -147,7 +156,7 @@ func (d *device) readOptionalList(ctx context.Context, id uint16) (records [][]b
 	return records, err
 }
 
-// justAnswered is the check for optional lists.
+// justAnswered is the check of the tracker for optional lists. It sends nothing, because the CPU has just answered another request.
 func justAnswered(context.Context, int, time.Duration) (driver.Answer, error) {
 	return driver.Answer{}, nil
 }

@@ -42,7 +42,7 @@ func (s *listSupport) recordFailure(id uint16) {
 	}
 }
 
-// recordOutage ends the pause, because another CPU may return. The lists stay in doubt.
+// recordOutage ends the pause, because the CPU may be exchanged during an outage. The lists stay in doubt.
 func (s *listSupport) recordOutage() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

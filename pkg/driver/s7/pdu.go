@@ -1,13 +1,15 @@
 package s7
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/address"
 )
 
-// A PDU has a header, parameters and data. Siemens has not published the protocol; Wireshark's s7comm describes it.
+// A message (protocol data unit, PDU) has a header, parameters and data. Siemens has not published the protocol; Wireshark's s7comm
+// describes it.
 const (
 	protocolID = 0x32
 
@@ -23,8 +25,9 @@ const (
 	// maxPDU is the size that the driver proposes. CPUs accept 240, 480 or 960 bytes. minPDU has room for a write of any number.
 	maxPDU = 960
 	minPDU = 64
-	// MaxItems is the number of items that all CPUs accept in one request. MaxReadBytes is the most data in a response.
-	MaxItems     = 20
+	// MaxItems is the number of items that all CPUs accept in one request.
+	MaxItems = 20
+	// MaxReadBytes is the most data in a response.
 	MaxReadBytes = maxPDU - readOverhead
 
 	// The header of an acknowledgement also has an error code.
@@ -89,7 +92,7 @@ func parseResponse(request pdu, b []byte) (pdu, error) {
 		return pdu{}, malformed("wrong lengths")
 	case p.errorCode != 0:
 		return p, nil
-	case p.kind != expected || parameters == 0 || body[0] != request.parameters[0]:
+	case p.kind != expected || !bytes.HasPrefix(body[:parameters], request.parameters[:1]):
 		return pdu{}, malformed("another function")
 	}
 	p.parameters = body[:parameters]
@@ -120,7 +123,11 @@ func (s span) end() int { return s.Offset + s.size }
 
 // appendAddress appends the address of an item in the form of an ANY pointer.
 func appendAddress(b []byte, itemType byte, s span, bit int) []byte {
-	b = append(b, 0x12, itemAddress-2, 0x10, itemType)
+	const (
+		variableSpecification = 0x12
+		syntaxAny             = 0x10
+	)
+	b = append(b, variableSpecification, itemAddress-2, syntaxAny, itemType)
 	b = binary.BigEndian.AppendUint16(b, uint16(s.size))
 	b = binary.BigEndian.AppendUint16(b, uint16(s.Block))
 	return binary.BigEndian.AppendUint32(b, uint32(s.Area)<<24|uint32(s.Offset<<3|bit))
@@ -204,8 +211,9 @@ func writeBitRequest(at address.Position, bit int, on bool) pdu {
 
 // parseWrite returns the result of writing one item.
 func parseWrite(response pdu, at address.Position) error {
+	oneItem := len(response.parameters) == listHeader && response.parameters[1] == 1
 	switch {
-	case len(response.parameters) != listHeader || response.parameters[1] != 1 || len(response.data) != 1:
+	case !oneItem || len(response.data) != 1:
 		return malformed("another number of items")
 	case response.data[0] != itemOK:
 		return itemError(response.data[0], at)

@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/s7/address"
 )
 
+// This file plans a read. It sorts the channels by address, joins neighbours into blocks, and packs as many blocks into each request as fit
+// into one message (PDU).
+
 // maxRefused limits the memory for the refused values of one device.
 const maxRefused = 1 << 17
 
@@ -19,11 +22,11 @@ type channelValue struct {
 	index int
 }
 
-// block is a span with its values. No value is in two blocks, so none can be torn.
+// block is a range of bytes with its values. No value is divided between two blocks, where it could change between their reads.
 type block struct {
 	span
 	values []channelValue
-	// refusedAt is when the CPU refused the first value alone. It has then also refused all others. It is zero for other blocks.
+	// refusedAt is set if the CPU has refused each value of the block in a read of only that value. It is the time for the first value.
 	refusedAt time.Time
 }
 
@@ -49,9 +52,12 @@ func (d *Driver) valuesOf(channels []driver.Channel, samples []driver.Sample) []
 }
 
 // limits decide which values share a block, and which blocks share a request.
-type limits struct{ pdu, gap int }
+type limits struct {
+	// pdu is the size of the largest message, and gap the number of unused bytes that may be between two values.
+	pdu, gap int
+}
 
-// item returns the size of the longest item. Only a STRING can be longer.
+// item returns the size of the longest block, which is even. Only a STRING can be longer.
 func (l limits) item() int { return (l.pdu - readOverhead) &^ 1 }
 
 // join joins sorted values into blocks. Values that were refused get their own blocks.
@@ -63,9 +69,11 @@ func (l limits) join(values []channelValue, refused map[span]time.Time) []block 
 		for ; i < len(values); i++ {
 			v := &values[i]
 			size := max(b.size, v.Offset-b.Offset+min(v.Size, l.item()))
-			near := v.Area == b.Area && v.Block == b.Block && v.Offset <= b.end()+l.gap
-			sameFate := len(refused) == 0 || refused[v.span()].IsZero() == b.refusedAt.IsZero()
-			if !near || !sameFate || size > l.item() {
+			sameArea := v.Area == b.Area && v.Block == b.Block
+			near := sameArea && v.Offset <= b.end()+l.gap
+			fits := near && size <= l.item()
+			onlyOneRefused := len(refused) > 0 && refused[v.span()].IsZero() != b.refusedAt.IsZero()
+			if !fits || onlyOneRefused {
 				break
 			}
 			b.size = size
@@ -102,7 +110,8 @@ func pduSizeFor(blocks []block) int {
 	return max(response, jobHeader+listHeader+len(blocks)*itemAddress)
 }
 
-// refusedValues has the time at which the CPU last refused a value alone. Without it, each read would split the same blocks again.
+// refusedValues has the time at which the CPU last refused the read of a single value. Without it, each read would split the same blocks
+// again.
 type refusedValues struct {
 	mu sync.Mutex
 	at map[span]time.Time

@@ -50,7 +50,7 @@ func (d *device) Recycle(samples []driver.Sample) { d.driver.samples.Recycle(sam
 // read sends one request, and more for the halves of what the CPU refuses. It returns only errors of the link.
 func (r reading) read(ctx context.Context, blocks []block, trial time.Duration) error {
 	items, err := r.fetch(ctx, blocks, trial)
-	switch refused := refusalOf(err); {
+	switch refused := driver.RefusalOf(err); {
 	case err == nil:
 	case refused == nil:
 		return err
@@ -76,6 +76,7 @@ func (r reading) read(ctx context.Context, blocks []block, trial time.Duration) 
 			r.refused.add(&b.values[0])
 			r.refuse(refused, b)
 		case time.Since(b.refusedAt) < splitEvery && driver.ReadOptionsOf(ctx).Purpose == driver.ForUnit:
+			// Each of these values was refused recently, so splitting would only cost requests.
 			r.refuse(refused, b)
 		default:
 			half := len(b.values) / 2
@@ -128,7 +129,7 @@ func (r reading) readLongText(ctx context.Context, v *address.Value, trial time.
 		for s := (span{Position: v.Position}); len(texts[i]) < v.Size; s.Offset += s.size {
 			s.size = min(r.item(), v.Size-len(texts[i]))
 			part, err := r.fetchSpan(ctx, s, trial)
-			if refused := refusalOf(err); refused != nil {
+			if refused := driver.RefusalOf(err); refused != nil {
 				return driver.Refused(refused), nil
 			}
 			if err != nil {

@@ -1,7 +1,6 @@
 package s7
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -29,14 +28,6 @@ const (
 // refusal returns an error that the CPU has reported.
 func refusal(reason driver.Reason, format string, args ...any) *driver.Error {
 	return &driver.Error{Reason: reason, Answered: true, Err: fmt.Errorf(format, args...)}
-}
-
-// refusalOf returns err if the CPU has reported it, or nil.
-func refusalOf(err error) *driver.Error {
-	if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered {
-		return e
-	}
-	return nil
 }
 
 // itemError names the usual causes of a refused item. CPUs have no special code for an optimized block.

@@ -36,7 +36,7 @@ const (
 
 // Address is a value in a Logix controller, or in an attribute of any CIP object.
 type Address struct {
-	// Path of the tag or attribute as an EPATH.
+	// Path of the tag or attribute as an EPATH, the binary form of addresses in CIP.
 	Path []byte
 	// Bit of the number at Path, or NoBit.
 	Bit int
@@ -47,6 +47,7 @@ type Address struct {
 	Array   []byte
 	Element uint32
 
+	// key is the same text for all notations of the address.
 	key string
 }
 
@@ -71,7 +72,8 @@ func parseTag(text string) (Address, error) {
 	var key strings.Builder
 	parts := strings.Split(text, ".")
 	for i, part := range parts {
-		if bit, err := strconv.ParseUint(part, 10, 8); err == nil && i > 0 && i == len(parts)-1 {
+		mayBeBit := i > 0 && i == len(parts)-1
+		if bit, err := strconv.ParseUint(part, 10, 8); err == nil && mayBeBit {
 			if bit > maxBit {
 				return Address{}, fmt.Errorf("bit %d does not exist: write a bit from 0 to %d", bit, maxBit)
 			}
@@ -105,7 +107,11 @@ func parseTag(text string) (Address, error) {
 			if err != nil {
 				return Address{}, fmt.Errorf("%q is not an index: write, for example, [2] or [1,2]", number)
 			}
-			fmt.Fprintf(&key, "%c%d", "[,"[min(n, 1)], index)
+			separator := ','
+			if n == 0 {
+				separator = '['
+			}
+			fmt.Fprintf(&key, "%c%d", separator, index)
 			address.Path = Logical(address.Path, SegmentElement, uint32(index))
 			if len(numbers) == 1 {
 				address.Array = path
@@ -188,13 +194,16 @@ func Key(text string) string {
 // Check returns why a channel can never be read or written, and what to write instead.
 func Check(channel driver.Channel) error {
 	address, err := Parse(channel.Address)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case address.Bit != NoBit && channel.DataType != "" && channel.DataType != driver.Bool:
+	}
+	namesPart := address.Bit != NoBit || strings.HasSuffix(channel.Address, "]")
+	namesOneValue := address.Attribute || namesPart
+	switch {
+	case address.Bit != NoBit && !allowsBool(channel.DataType):
 		return fmt.Errorf("names bit %d, which does not match dataType %s: set dataType to bool, or leave out .%d",
 			address.Bit, channel.DataType, address.Bit)
-	case channel.Count > 1 && (address.Attribute || address.Bit != NoBit || strings.HasSuffix(channel.Address, "]")):
+	case channel.Count > 1 && namesOneValue:
 		return fmt.Errorf("names one value, but count is %d: leave out count, or name an array tag without an index", channel.Count)
 	case !address.Attribute:
 		return checkColons(address.key)
@@ -204,7 +213,7 @@ func Check(channel driver.Channel) error {
 		return fmt.Errorf("ends after byte %d, the last one of the largest attribute: write a lower byte", MaxAttribute-1)
 	case address.Bit == NoBit && channel.DataType == "":
 		return errors.New("needs a dataType: a device does not report the type of an attribute")
-	case address.PartOfAttribute() && (channel.Access == driver.AccessWrite || channel.Access == driver.AccessReadWrite):
+	case address.PartOfAttribute() && channel.Access.Writable():
 		return errors.New(
 			"is a part of an attribute, which is read-only: set access to Read, or write the whole attribute, without [n] or .b")
 	}
@@ -223,10 +232,12 @@ func checkColons(key string) error {
 	first, rest, _ := strings.Cut(key, ".")
 	name, _, _ := strings.Cut(first, "[")
 	program, isProgram := strings.CutPrefix(first, "program:")
+	validProgram := IsName(program) && !strings.Contains(program, ":")
+	namesProgramTag := validProgram && strings.Trim(rest, "0123456789") != ""
 	switch {
 	case strings.Contains(rest, ":"):
 		return errors.New("has a colon in a member: write, for example, Program:Main.Level or Local:1:I.Data")
-	case isProgram && (!IsName(program) || strings.Contains(program, ":") || strings.Trim(rest, "0123456789") == ""):
+	case isProgram && !namesProgramTag:
 		return errors.New("names no tag of a program: write, for example, Program:Main.Level")
 	case strings.Contains(name, "::") || !IsName(name[strings.LastIndex(name, ":")+1:]):
 		return errors.New("names no data of a module: write, for example, Local:1:I.Data")
@@ -236,13 +247,18 @@ func checkColons(key string) error {
 
 // PartOfAttribute reports whether the address names only a part of an attribute. CIP cannot write such a part.
 func (a Address) PartOfAttribute() bool {
-	return a.Attribute && (a.Bit != NoBit || a.Offset != WholeAttribute)
+	whole := a.Bit == NoBit && a.Offset == WholeAttribute
+	return a.Attribute && !whole
 }
 
 // MayBeBool reports whether the address may be one BOOL of an array. That depends on the device and on the type of the tag.
 func (a Address) MayBeBool(t driver.DataType) bool {
-	return a.Array != nil && a.Bit == NoBit && (t == "" || t == driver.Bool)
+	wholeElement := a.Array != nil && a.Bit == NoBit
+	return wholeElement && allowsBool(t)
 }
+
+// allowsBool reports whether a channel with a declared type, or without one, can be a bool.
+func allowsBool(t driver.DataType) bool { return t == "" || t == driver.Bool }
 
 // BoolOfArray returns the location of element n of a BOOL array in a Logix controller: bit n%32 of the DWORD n/32.
 func (a Address) BoolOfArray() Address {
@@ -279,7 +295,8 @@ func Outputs(channel driver.Channel) ([]driver.Output, error) {
 	}
 	word := address.Element
 	bit := address.Bit
-	if bit == NoBit && (element || channel.DataType == driver.Bool) {
+	singleBool := element || channel.DataType == driver.Bool
+	if bit == NoBit && singleBool {
 		word = address.Element / BoolsPerWord
 		bit = int(address.Element % BoolsPerWord)
 	}
@@ -291,10 +308,11 @@ func Outputs(channel driver.Channel) ([]driver.Output, error) {
 func IsName(name string) bool {
 	for i, c := range name {
 		digit := c >= '0' && c <= '9'
+		allowedLater := c == ':' || digit
 		switch {
 		// Omron allows letters of all languages. The limits of the length must also apply to the key, which is in lower case.
 		case c == '_', unicode.IsLetter(c) && utf8.RuneLen(unicode.ToLower(c)) == utf8.RuneLen(c):
-		case i > 0 && (c == ':' || digit):
+		case i > 0 && allowedLater:
 		default:
 			return false
 		}

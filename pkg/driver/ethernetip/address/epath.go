@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// Segments of an EPATH (CIP volume 1, appendix C).
+// Segments of an EPATH, the binary form of addresses in CIP (volume 1, appendix C).
 const (
 	SegmentClass     = 0x20
 	SegmentInstance  = 0x24

@@ -51,9 +51,10 @@ func (p Position) format(letter string) string {
 	return prefix + strings.TrimPrefix(letter, "X") + strconv.Itoa(p.Offset)
 }
 
-// notation is what the text of an address says.
+// notation is a parsed address, before the data type is known.
 type notation struct {
 	Position
+	// letter is the width: X (bit), B (byte), W (word) or D (double word).
 	letter string
 	// firstBit is the 3 of DB1.DBX0.3.
 	firstBit int
@@ -66,7 +67,8 @@ type part struct{ element, bit int }
 const partPattern = `(?:\[(\d{1,7})\])?(?:\.(\d{1,2}))?`
 
 var (
-	partForm    = regexp.MustCompile(`^` + partPattern + `$`)
+	partForm = regexp.MustCompile(`^` + partPattern + `$`)
+	// The groups of addressForm are: 1 data block and 2 its width, or 3 area and 4 its width; then 5 byte, 6 bit, and 7 part.
 	addressForm = regexp.MustCompile(`^%?(?:DB(\d{1,7})\.DB([XBWD])|([IEQAMV])([XBWD]?)) *(\d{1,7})(\.\d{1,2})?(` + partPattern + `)$`)
 	// peripheralForm matches the addresses that bypass the process image.
 	peripheralForm = regexp.MustCompile(`^%?P[IEQA][BWD]? *\d|:P$`)
@@ -102,8 +104,9 @@ func parse(text string) (notation, error) {
 	}
 	bit := match[6]
 	rest := match[7]
+	validBlock := n.Block >= 1 && n.Block <= maxBlock
 	switch {
-	case n.Area == DataBlocks && (n.Block < 1 || n.Block > maxBlock):
+	case n.Area == DataBlocks && !validBlock:
 		return n, fmt.Errorf("must have a data block from 1 to %d", maxBlock)
 	case n.letter != "" && n.letter != "X":
 		rest = bit + rest

@@ -76,12 +76,13 @@ func (n notation) resolve(dataType driver.DataType, count int) (Value, error) {
 	dataType = cmp.Or(dataType, defaultTypes[n.letter])
 	form, known := forms[dataType]
 	v := Value{Position: n.Position, Bit: n.firstBit, DataType: dataType, Size: form.size, Count: max(count, 1)}
+	validTextLength := count >= 1 && count <= maxText
 	switch {
 	case !known:
 		return Value{}, fmt.Errorf("must have another dataType: %s is unknown", dataType)
 	case form.letter != n.letter:
 		return Value{}, fmt.Errorf("does not fit dataType %s: write %s, or correct dataType", dataType, v)
-	case dataType == driver.String && (count < 1 || count > maxText):
+	case dataType == driver.String && !validTextLength:
 		return Value{}, fmt.Errorf("needs count from 1 to %d, the declared length: 20 for STRING[20], or %[1]d for STRING", maxText)
 	case dataType == driver.String:
 		v.Size += count
@@ -153,7 +154,7 @@ func Part(channel driver.Channel, text string) (string, error) {
 	return v.String(), nil
 }
 
-// inV reports whether a valid channel has the notation of a LOGO!.
+// inV reports whether a valid channel is in the V memory of a Siemens LOGO!, which is another name for DB1.
 func inV(channel driver.Channel) bool { return strings.ContainsAny(channel.Address, "Vv") }
 
 // mirrors are the ranges of V memory that are also the outputs and flags of a LOGO! 7 and of a LOGO! 8.
@@ -172,12 +173,14 @@ func Written(channel driver.Channel, logo bool) (outputs []driver.Output, _ erro
 	if v.DataType == driver.Bool {
 		output = driver.Output{Kind: "bit", Part: strconv.Itoa(v.Bit)}
 	}
-	mirrored := v.Block == 1 && (logo || inV(channel))
+	isLogo := logo || inV(channel)
+	mirrored := isLogo && v.Block == 1
 	for at := v.Position; at.Offset < v.Offset+v.Size; at.Offset++ {
 		output.Location = at.String()
 		outputs = append(outputs, output)
 		for _, m := range mirrors {
-			if mirrored && at.Offset >= m.first && at.Offset < m.end {
+			inMirror := at.Offset >= m.first && at.Offset < m.end
+			if mirrored && inMirror {
 				output.Location = Position{Area: m.area, Offset: at.Offset - m.first}.String()
 				outputs = append(outputs, output)
 			}

@@ -56,12 +56,14 @@ func readBinding(c Config, hostPort string, get func(key string) ([]byte, error)
 		return binding{}, err
 	}
 	b := parseBinding(c.CredentialsKey, hostPort, text)
+	// Without security, a thumbprint can only protect a password that is encrypted for a trusted certificate.
+	encryptsPassword := c.Identity != Certificate && c.trustsCertificate()
 	switch {
 	case b.endpoint:
 		return b, nil
 	case len(b.thumbprints) == 0:
 		return b, b.refuse("this endpoint", "opc.tcp://"+hostPort)
-	case c.SecurityPolicy == PolicyNone && (c.Identity == Certificate || !c.trustsCertificate()):
+	case c.SecurityPolicy == PolicyNone && !encryptsPassword:
 		return b, b.refuse("this endpoint, and with security policy None no server proves its certificate", "opc.tcp://"+hostPort)
 	}
 	return b, nil
@@ -72,8 +74,8 @@ func (b binding) allows(server *x509.Certificate) error {
 	if b.key == "" || b.endpoint {
 		return nil
 	}
-	if print := thumbprint(server.Raw); !b.thumbprints[print] {
-		return b.refuse("this server", thumbprintPrefix+print)
+	if presented := thumbprint(server.Raw); !b.thumbprints[presented] {
+		return b.refuse("this server", thumbprintPrefix+presented)
 	}
 	return nil
 }

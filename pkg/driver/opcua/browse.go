@@ -2,12 +2,14 @@ package opcua
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 	"time"
 
+	uaid "github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
 )
 
@@ -26,6 +28,9 @@ const (
 	maxReferencesPerNode          = 1000
 	maxRoundsWithoutReference     = 3
 	requestsOfDiscoveryPerTimeout = 5
+	// minBrowseResult and minReference are lower limits for the encoded sizes in bytes.
+	minBrowseResult = 9
+	minReference    = 14
 	// maxReferences limits the references that are kept at once. maxBrowsed limits the bytes of all browse results. Longer lists are
 	// truncated. A server with 10,000 variables needs about 5 MiB.
 	maxReferences = 2 * maxVisited
@@ -62,8 +67,8 @@ func newBatch(first int, limit uint32) batch {
 	return b
 }
 
-// succeeded adjusts the size to the duration of a request.
-func (b *batch) succeeded(took time.Duration) {
+// adjust adapts the size to the duration of a request.
+func (b *batch) adjust(took time.Duration) {
 	switch {
 	case took < quick:
 		b.size = min(2*b.size, b.limit)
@@ -95,9 +100,12 @@ func inBatches[T any](ctx context.Context, b *batch, all []T, request func([]T) 
 		started := time.Now()
 		switch err := request(all[:n]); {
 		case err == nil:
-			b.succeeded(time.Since(started))
+			b.adjust(time.Since(started))
 			all = all[n:]
-		case ctx.Err() != nil || !tooLarge(err) || !b.shrink(n):
+		case ctx.Err() != nil || !tooLarge(err):
+			return err
+		case !b.shrink(n):
+			// Even a single operation is too large.
 			return err
 		}
 	}
@@ -112,7 +120,10 @@ type reference struct {
 	class  uint32
 }
 
-// browser browses a session in batches. Only one browser may use a session at a time, because the session has few continuation points.
+// browser follows the references between the nodes of a server, in batches.
+//
+// If a node has many references, the server returns one page and a continuation point, with which BrowseNext gets the next page. A session
+// has few continuation points, so only one browser may use it at a time.
 type browser struct {
 	session *session
 	timeout time.Duration
@@ -288,86 +299,114 @@ func (b *browser) browseOnce(ctx context.Context, nodes []nodeID, indices []int,
 	if err != nil {
 		return nil, err
 	}
-	var points []point
+	pages := &pagedResults{browser: b, references: result, missed: map[int]bool{}, continued: map[int]bool{}}
 	defer func() {
 		if err != nil {
-			b.release(ctx, points)
+			b.release(ctx, pages.points)
 		}
 	}()
-	missed := map[int]bool{}
-	continued := map[int]bool{}
-	addResult := func(index int) error {
-		status, value, references := d.browseResult()
-		if d.err != nil {
-			return b.session.malformed("references")
-		}
-		switch {
-		case uint32(status)>>30 < 2:
-			if capacity := maxReferences - b.kept; len(references) > capacity {
-				references = references[:capacity:capacity]
-				b.incomplete++
-			}
-			b.kept += len(references)
-			result[index] = append(result[index], references...)
-			if value != nil {
-				points = append(points, point{index, value})
-				continued[index] = true
-				if n := len(references); n > 0 && (b.page == 0 || n < b.page) {
-					b.page = n
-				}
-			}
-		case status&statusCodeMask == ua.StatusBadNoContinuationPoints || status&statusCodeMask == ua.StatusBadContinuationPointInvalid:
-			missed[index] = true
-		}
-		return nil
-	}
-	if n := d.count(9); n != len(indices) {
+	if n := d.count(minBrowseResult); n != len(indices) {
 		return nil, b.session.malformed("%d browse results for %d nodes", n, len(indices))
 	}
 	for _, index := range indices {
 		result[index] = nil
-		if err := addResult(index); err != nil {
+		if err := pages.add(d, index); err != nil {
 			return nil, err
 		}
 	}
-	for emptyRounds := 0; len(points) > 0; {
-		n := min(len(points), max(1, b.browse.size))
-		now := points[:n]
-		if d, err = b.session.request(ctx, browseNextRequest(now, false), b.timeout); err != nil {
-			return nil, err
-		}
-		if d.count(9) != n {
-			return nil, b.session.malformed("wrong number of continued results")
-		}
-		points = points[n:]
-		var before, after int
-		for _, p := range now {
-			before += len(result[p.index])
-			if err := addResult(p.index); err != nil {
-				return nil, err
-			}
-			after += len(result[p.index])
-		}
-		if emptyRounds++; after > before {
-			emptyRounds = 0
-		}
-		if emptyRounds > maxRoundsWithoutReference*(1+len(points)) {
-			return nil, b.session.malformed("endless continuation points")
-		}
-		if after > maxVisited || b.full() {
-			b.release(ctx, points)
-			points = nil
-			b.incomplete++
-		}
+	if err := pages.fetchRest(ctx); err != nil {
+		return nil, err
 	}
 	for _, index := range indices {
-		// A full page without a continuation point may be incomplete. Only a separate Browse can show that.
-		mayBeCut := len(indices) > 1 && b.page > 0 && !continued[index] && len(result[index]) == b.page
-		if missed[index] || mayBeCut {
+		// The other nodes may have taken all continuation points. Only a separate Browse can show that.
+		mayBeCut := len(indices) > 1 && pages.endsAfterFullPage(index)
+		if pages.missed[index] || mayBeCut {
 			retries = append(retries, index)
 		}
 	}
 	return retries, nil
+}
+
+// pagedResults collects the results of one Browse and its BrowseNext requests, by the index of the node.
+type pagedResults struct {
+	browser    *browser
+	references [][]reference
+	// points are the continuation points that are not used yet.
+	points []point
+	// missed are the nodes for which the server had no continuation point, and continued those that got one.
+	missed, continued map[int]bool
+}
+
+// add decodes one page of the node with an index.
+func (r *pagedResults) add(d *decoder, index int) error {
+	b := r.browser
+	status, value, references := d.browseResult()
+	if d.err != nil {
+		return b.session.malformed("references")
+	}
+	if isBad(status) {
+		if code := status & statusCodeMask; code == ua.StatusBadNoContinuationPoints || code == ua.StatusBadContinuationPointInvalid {
+			r.missed[index] = true
+		}
+		return nil
+	}
+	if capacity := maxReferences - b.kept; len(references) > capacity {
+		references = references[:capacity:capacity]
+		b.incomplete++
+	}
+	b.kept += len(references)
+	r.references[index] = append(r.references[index], references...)
+	if value != nil {
+		r.points = append(r.points, point{index, value})
+		r.continued[index] = true
+		if n := len(references); n > 0 {
+			b.page = min(cmp.Or(b.page, n), n)
+		}
+	}
+	return nil
+}
+
+// fetchRest sends BrowseNext requests until no continuation point is left.
+func (r *pagedResults) fetchRest(ctx context.Context) error {
+	b := r.browser
+	for emptyRounds := 0; len(r.points) > 0; {
+		n := min(len(r.points), max(1, b.browse.size))
+		requested := r.points[:n]
+		d, err := b.session.request(ctx, browseNextRequest(requested), b.timeout)
+		if err != nil {
+			return err
+		}
+		if d.count(minBrowseResult) != n {
+			return b.session.malformed("wrong number of continued results")
+		}
+		r.points = r.points[n:]
+		var before, after int
+		for _, p := range requested {
+			before += len(r.references[p.index])
+			if err := r.add(d, p.index); err != nil {
+				return err
+			}
+			after += len(r.references[p.index])
+		}
+		if emptyRounds++; after > before {
+			emptyRounds = 0
+		}
+		if emptyRounds > maxRoundsWithoutReference*(1+len(r.points)) {
+			return b.session.malformed("endless continuation points")
+		}
+		if after > maxVisited || b.full() {
+			b.release(ctx, r.points)
+			r.points = nil
+			b.incomplete++
+		}
+	}
+	return nil
+}
+
+// endsAfterFullPage reports whether a node has got exactly one full page, but no continuation point.
+func (r *pagedResults) endsAfterFullPage(index int) bool {
+	fullPage := r.browser.page > 0 && len(r.references[index]) == r.browser.page
+	return fullPage && !r.continued[index]
 }
 
 // release releases unused continuation points, even if ctx has ended.
@@ -377,12 +416,14 @@ func (b *browser) release(ctx context.Context, points []point) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.timeout/requestsOfDiscoveryPerTimeout)
 	defer cancel()
-	_, _ = b.session.request(ctx, browseNextRequest(points, true), b.timeout)
+	request := browseNextRequest(points)
+	request.ReleaseContinuationPoints = true
+	_, _ = b.session.request(ctx, request, b.timeout)
 }
 
-// browseNextRequest continues or releases continuation points.
-func browseNextRequest(points []point, release bool) *ua.BrowseNextRequest {
-	request := &ua.BrowseNextRequest{ReleaseContinuationPoints: release}
+// browseNextRequest asks for the next page at each continuation point.
+func browseNextRequest(points []point) *ua.BrowseNextRequest {
+	request := &ua.BrowseNextRequest{}
 	for _, p := range points {
 		request.ContinuationPoints = append(request.ContinuationPoints, p.value)
 	}
@@ -393,7 +434,7 @@ func browseNextRequest(points []point, release bool) *ua.BrowseNextRequest {
 func (d *decoder) browseResult() (status ua.StatusCode, value []byte, references []reference) {
 	status = d.status()
 	value = bytes.Clone(d.bytes())
-	n := d.count(14)
+	n := d.count(minReference)
 	references = make([]reference, 0, min(n, maxReferencesPerNode))
 	for range n {
 		// One at a time, because gopcua's form of a reference is 20 times as large as its encoding.
@@ -453,11 +494,12 @@ func builtinOf(t nodeID) (ua.TypeID, bool) {
 		return 0, false
 	}
 	switch n := t.Number; {
-	case n >= 1 && n <= 25:
+	case n >= uaid.Boolean && n <= uaid.DiagnosticInfo:
 		return ua.TypeID(n), true
-	case n == 29: // Enumeration
+	case n == uaid.Enumeration:
 		return ua.TypeIDInt32, true
-	case n == 26 || n == 27 || n == 28: // Number, Integer, UInteger: only the value shows the type
+	case n >= uaid.Number && n <= uaid.UInteger:
+		// Number, Integer and UInteger are abstract: only the value shows the type.
 		return ua.TypeIDVariant, true
 	}
 	return 0, false
@@ -472,7 +514,7 @@ func (b *browser) supertypes(ctx context.Context, types []nodeID) (map[nodeID]no
 		if err != nil {
 			return err
 		}
-		n := d.count(9)
+		n := d.count(minBrowseResult)
 		var points []point
 		for _, t := range part {
 			_, value, references := d.browseResult()

@@ -32,9 +32,9 @@ const (
 	maxChildren = 32
 )
 
-// readCertificate returns a certificate with at least its bytes. Devices write certificates that crypto/x509 refuses, and a pin needs only
-// the key. So the result then has the RSA key, the subject and the expiry, as far as they can be found. They depend only on these bytes, so
-// a thumbprint still determines the key.
+// readCertificate parses a certificate, even an invalid one. Devices write certificates that crypto/x509 refuses, and a user who trusts a
+// thumbprint needs only the key. The result then has the raw bytes, and the RSA key, the subject and the expiry as far as they can be
+// found. All of them depend only on the raw bytes, so a thumbprint still determines the key.
 func readCertificate(der []byte) *x509.Certificate {
 	if parsed, err := x509.ParseCertificate(der); err == nil && parsed.PublicKey != nil {
 		return parsed
@@ -51,12 +51,14 @@ func salvageCertificate(der []byte) *x509.Certificate {
 	for i, field := range fields {
 		algorithm := field.child(0).child(0)
 		bits := field.child(1)
-		if field.tag != tagSequence || algorithm.tag != tagOID || bits.tag != tagBitString {
+		hasKeyParts := algorithm.tag == tagOID && bits.tag == tagBitString
+		if field.tag != tagSequence || !hasKeyParts {
 			continue
 		}
 		if key := rsaKeyOf(bits); key != nil && bytes.HasPrefix(algorithm.content, []byte(oidPKCS1)) {
 			certificate.PublicKey = key
 		}
+		// The two fields before the key are the validity and the subject.
 		if i >= 2 {
 			certificate.NotAfter = dayOf(fields[i-2].child(1))
 			certificate.Subject = nameOf(fields[i-1])
@@ -75,7 +77,9 @@ func rsaKeyOf(bits element) *rsa.PublicKey {
 	modulus := key.child(0)
 	exponent := key.child(1)
 	e := new(big.Int).SetBytes(exponent.content)
-	if key.tag != tagSequence || modulus.tag != tagInteger || exponent.tag != tagInteger || e.Cmp(big.NewInt(math.MaxInt32)) > 0 {
+	twoIntegers := modulus.tag == tagInteger && exponent.tag == tagInteger
+	wellFormed := key.tag == tagSequence && twoIntegers
+	if !wellFormed || e.Cmp(big.NewInt(math.MaxInt32)) > 0 {
 		return nil
 	}
 	return &rsa.PublicKey{N: new(big.Int).SetBytes(modulus.content), E: int(e.Int64())}

@@ -39,6 +39,8 @@ const (
 
 	headerSize   = 12
 	sequenceSize = 8
+	// Sequence numbers begin again at 1 after lastSequence.
+	lastSequence = math.MaxUint32 - 1024
 )
 
 // Dial opens a connection; network is always "tcp".
@@ -81,11 +83,13 @@ func asymmetric(policy SecurityPolicy, local *rsa.PrivateKey, remote *x509.Certi
 
 // isValidKey reports whether crypto/rsa calculates with a key.
 func isValidKey(key *rsa.PublicKey) bool {
-	return key.N.Bit(0) == 1 && key.E%2 == 1 && key.E > 1 && key.E <= math.MaxInt32
+	odd := key.N.Bit(0) == 1 && key.E%2 == 1
+	exponentInRange := key.E > 1 && key.E <= math.MaxInt32
+	return odd && exponentInRange
 }
 
-// channel is a secure channel with its own connection. Requests may be sent concurrently. Replies are matched by the request ID; late
-// replies are ignored.
+// channel is a secure channel of OPC UA with its own TCP connection. It is not related to driver.Channel. Requests may be sent
+// concurrently. Replies are matched by the request ID; late replies are ignored. chunk.go describes the messages.
 type channel struct {
 	conn     net.Conn
 	security security
@@ -124,7 +128,8 @@ type channel struct {
 	err        error
 	// silentSince is when the oldest request without any later response was sent.
 	silentSince time.Time
-	// publishID is the ID of the last Publish request. The server keeps it, and its response does not show that others are handled.
+	// publishID is the ID of the last Publish request. The server answers that request whenever it has notifications, so the response does
+	// not show that the server handles other requests.
 	publishID uint32
 
 	done chan struct{} // closed when the reader has ended
@@ -187,7 +192,7 @@ func (c *channel) hello(ctx context.Context, endpoint string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.conn.Write(append(appendHeader(nil, "HEL", 'F', 8+len(body)), body...)); err != nil {
+	if _, err := c.conn.Write(append(appendHeader(nil, "HEL", chunkFinal, 8+len(body)), body...)); err != nil {
 		return err
 	}
 	kind, _, message, err := readChunk(c.conn)
@@ -214,7 +219,7 @@ func (c *channel) hello(ctx context.Context, endpoint string) error {
 func serverError(message []byte) error {
 	d := decoder{b: message}
 	status := d.status()
-	if d.err == nil && status>>30 < 2 {
+	if d.err == nil && !isBad(status) {
 		// An error is never Good. Older versions of node-opcua send a ServiceFault with the headers of an OPN message, starting with the
 		// channel ID.
 		d.decode(new(uasc.AsymmetricSecurityHeader))
@@ -283,7 +288,9 @@ func (c *channel) receive(kind string, final byte, message []byte, last *uint32)
 	if d.err != nil {
 		return d.err
 	}
-	if c.security.policy != PolicyNone && *last != 0 && sequence <= *last && *last < math.MaxUint32-1024 {
+	mustIncrease := *last != 0 && *last < lastSequence
+	replayed := mustIncrease && sequence <= *last
+	if replayed && c.security.policy != PolicyNone {
 		// This is a replay: the server signed the message, but not for this request.
 		return fmt.Errorf("%w: a sequence number was used before", errMalformed)
 	}
@@ -303,7 +310,7 @@ func (c *channel) receive(kind string, final byte, message []byte, last *uint32)
 	}
 	c.received += len(d.b)
 	switch final {
-	case 'C':
+	case chunkContinued:
 		// Empty parts also cost time.
 		if c.unexpected += unexpectedChunk; c.unexpected > maxUnexpected {
 			return fmt.Errorf("%w: too many parts", errMalformed)
@@ -314,9 +321,9 @@ func (c *channel) receive(kind string, final byte, message []byte, last *uint32)
 		}
 		c.parts[id] = append(c.parts[id], d.b...)
 		return nil
-	case 'A':
+	case chunkAborted:
 		c.deliver(id, reply{err: serverError(d.b)})
-	case 'F':
+	case chunkFinal:
 		body := d.b
 		if parts := c.parts[id]; parts != nil {
 			body = append(parts, body...)
@@ -400,6 +407,7 @@ func (c *channel) request(ctx context.Context, request any, timeout time.Duratio
 	return c.exchange(ctx, "MSG", request, c.authentication, driver.RequestTimeout(ctx, timeout))
 }
 
+// exchange is request for any kind of message, and with exactly this timeout. session is the authentication token, or nil.
 func (c *channel) exchange(ctx context.Context, kind string, request any, session *ua.NodeID, timeout time.Duration) (*decoder, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -483,9 +491,9 @@ func (c *channel) send(kind string, id uint32, body []byte, deadline time.Time) 
 	maxBodySize := c.maxBodySize(used.algorithm)
 	for len(body) > 0 {
 		part := body[:min(len(body), maxBodySize)]
-		final := byte('F')
+		final := byte(chunkFinal)
 		if body = body[len(part):]; len(body) > 0 {
-			final = 'C'
+			final = chunkContinued
 		}
 		chunk, err := c.sealMSG(kind, final, used, id, part)
 		if err != nil {

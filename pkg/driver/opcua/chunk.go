@@ -1,16 +1,27 @@
 package opcua
 
 import (
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // OPC UA identifies certificates by their SHA-1.
 	"encoding/binary"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 
 	"github.com/gopcua/opcua/uapolicy"
 	"github.com/gopcua/opcua/uasc"
 )
+
+// A message travels in one or more chunks (OPC 10000-6, 6.7.2). A chunk begins with three letters for its kind: HEL and ACK begin a
+// connection, OPN opens the secure channel, MSG is a request or reply, CLO closes the channel, and ERR is an error. One of the following
+// bytes and the size come next. To seal a chunk means to sign and encrypt it.
+const (
+	chunkFinal     = 'F'
+	chunkContinued = 'C'
+	chunkAborted   = 'A'
+)
+
+// maxShortPadding is the size in bytes of the largest key for which one byte has the length of the padding. Larger keys need two.
+const maxShortPadding = 256
 
 // readChunk reads one chunk. message is the data after the first 8 bytes.
 func readChunk(r io.Reader) (kind string, final byte, message []byte, err error) {
@@ -49,7 +60,9 @@ func (c *channel) openOPN(message []byte) ([]byte, error) {
 	if leaf := leafOf(header.SenderCertificate); string(leaf) != string(c.security.remote.Raw) {
 		return nil, unusable(leaf, "the server uses a different certificate than it announced")
 	}
-	return unseal(appendHeader(nil, "OPN", 'F', 8+len(message)), message, d.b, c.opening, true, c.security.local.key.Size() > 256)
+	const encrypted = true
+	longPadding := c.security.local.key.Size() > maxShortPadding
+	return unseal(appendHeader(nil, "OPN", chunkFinal, 8+len(message)), message, d.b, c.opening, encrypted, longPadding)
 }
 
 // openMSG verifies and decrypts a chunk of a message.
@@ -74,7 +87,8 @@ func (c *channel) openMSG(message []byte, final byte) ([]byte, error) {
 		return d.b, nil
 	}
 	header := appendHeader(nil, "MSG", final, 8+len(message))
-	return unseal(header, message, d.b, used.algorithm, c.security.mode == ModeSignAndEncrypt, false)
+	const longPadding = false
+	return unseal(header, message, d.b, used.algorithm, c.security.mode == ModeSignAndEncrypt, longPadding)
 }
 
 // unseal decrypts and verifies a chunk. sealed is the part of message after the security header.
@@ -135,7 +149,7 @@ func (c *channel) maxBodySize(algorithm *uapolicy.EncryptionAlgorithm) int {
 
 // nextSequence returns the next sequence number. The caller holds sendMu.
 func (c *channel) nextSequence() uint32 {
-	if c.sequence++; c.sequence > math.MaxUint32-1024 {
+	if c.sequence++; c.sequence > lastSequence {
 		c.sequence = 1
 	}
 	return c.sequence
@@ -151,14 +165,14 @@ func (c *channel) sealOPN(id uint32, body []byte) ([]byte, error) {
 	var certificate, thumbprint []byte
 	if c.security.policy != PolicyNone {
 		certificate = c.security.local.certificate.Raw
-		sum := sha1.Sum(c.security.remote.Raw)
+		sum := sha1.Sum(c.security.remote.Raw) //nolint:gosec // The protocol demands SHA-1. It only names the receiver's certificate.
 		thumbprint = sum[:]
 	}
 	securityHeader, err := uasc.NewAsymmetricSecurityHeader(c.security.policy.uri(), certificate, thumbprint).Encode()
 	if err != nil {
 		return nil, err
 	}
-	return c.seal("OPN", 'F', securityHeader, c.opening, id, body)
+	return c.seal("OPN", chunkFinal, securityHeader, c.opening, id, body)
 }
 
 // seal returns a chunk. It signs all of it, and encrypts the data after the security header. Mode Sign encrypts only OPN chunks.
@@ -166,13 +180,14 @@ func (c *channel) seal(
 	kind string, final byte, securityHeader []byte, algorithm *uapolicy.EncryptionAlgorithm, id uint32, body []byte,
 ) ([]byte, error) {
 	signs := c.security.mode != ModeNone
-	encrypts := c.security.mode == ModeSignAndEncrypt || (signs && kind == "OPN")
+	opensSecurely := signs && kind == "OPN"
+	encrypts := c.security.mode == ModeSignAndEncrypt || opensSecurely
 	plain := binary.LittleEndian.AppendUint32(nil, c.nextSequence())
 	plain = binary.LittleEndian.AppendUint32(plain, id)
 	plain = append(plain, body...)
 	size := len(plain)
 	if encrypts {
-		plain = pad(plain, algorithm.SignatureLength(), algorithm.PlaintextBlockSize(), algorithm.BlockSize() > 256)
+		plain = pad(plain, algorithm.SignatureLength(), algorithm.PlaintextBlockSize(), algorithm.BlockSize() > maxShortPadding)
 		size = (len(plain) + algorithm.SignatureLength()) / algorithm.PlaintextBlockSize() * algorithm.BlockSize()
 	} else if signs {
 		size += algorithm.SignatureLength()

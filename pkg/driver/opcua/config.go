@@ -1,5 +1,8 @@
 // Package opcua reads, writes and browses OPC UA servers (P-13). IOModules with the same endpoint, security and identity share one session.
 //
+// From top to bottom: a device is one IOModule. Its connection opens a session, and opens it again after a loss. The session is a login on
+// a secure channel, which sends chunks over TCP. The connection's monitor subscribes to all values that are read.
+//
 // gopcua provides the cryptography, and encodes and decodes most structures. This package has its own channel, login and decoder of values,
 // because one reply can crash gopcua's client. See docs/architecture/libraries/gopcua.md.
 package opcua
@@ -101,8 +104,8 @@ type Config struct {
 	Channels []driver.Channel
 }
 
-// normalize sets the defaults and checks the configuration. Errors have ReasonConfigurationError, or ReasonInsecureAuthentication for a
-// password in clear text.
+// normalize sets the defaults, checks the configuration, and also returns the server's host:port. Errors have ReasonConfigurationError, or
+// ReasonInsecureAuthentication for a password in clear text.
 func (c Config) normalize() (Config, string, error) {
 	host, err := ParseEndpoint(c.Endpoint)
 	if err != nil {
@@ -135,7 +138,8 @@ func (c Config) normalize() (Config, string, error) {
 		if c.UserName == "" || c.CredentialsKey == "" {
 			return c, "", driver.ConfigurationError("identity UserName needs a user name and a credentials key")
 		}
-		if c.SecurityPolicy == PolicyNone && !c.AllowInsecureAuth && !c.trustsCertificate() {
+		unprotected := c.SecurityPolicy == PolicyNone && !c.trustsCertificate()
+		if unprotected && !c.AllowInsecureAuth {
 			return c, "", &driver.Error{Reason: driver.ReasonInsecureAuthentication, Err: errUntrustedPassword}
 		}
 	case Certificate:
@@ -177,10 +181,13 @@ func (c Config) trustsCertificate() bool {
 
 // showsCertificate reports whether the server gets our certificate. Without security it needs one to decrypt a password.
 func (c Config) showsCertificate() bool {
-	return c.SecurityPolicy != PolicyNone || c.Identity == UserName || c.Identity == Certificate || c.trustsCertificate()
+	logsIn := c.Identity == UserName || c.Identity == Certificate
+	verifiesServer := c.SecurityPolicy != PolicyNone || c.trustsCertificate()
+	return logsIn || verifiesServer
 }
 
 // ParseEndpoint returns the host:port of an opc.tcp://host[:port][/path] endpoint.
 func ParseEndpoint(endpoint string) (string, error) {
-	return driver.ParseEndpoint(endpoint, "opc.tcp", defaultPort, true)
+	const withPath = true
+	return driver.ParseEndpoint(endpoint, "opc.tcp", defaultPort, withPath)
 }

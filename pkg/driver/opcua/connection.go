@@ -45,7 +45,7 @@ var errShutDown = &driver.Error{Reason: driver.ReasonConnectionLost, Err: errClo
 // the session, and continues if the caller gives up.
 type connection struct {
 	opener opener
-	// connectPosition is the connection's position among all that wait for a place to connect.
+	// connectPosition is the connection's position among all that wait for a slot to connect.
 	connectPosition driver.QueuePosition
 
 	ctx     context.Context // ends with the last device
@@ -70,6 +70,7 @@ type connection struct {
 	lostUntil time.Time
 	attempt   *attempt
 	hold      atomic.Pointer[recentHold]
+	// checkedAt is when the credentials were last read.
 	checkedAt time.Time
 	// unreachable is true if the last attempt found no OPC UA server, or the session was closed because of silence.
 	unreachable bool
@@ -78,7 +79,7 @@ type connection struct {
 	// patience is how long the server may compute for each step of the next attempt. It is short after a quick handshake: silence is then
 	// more likely a network failure.
 	patience time.Duration
-	// refusal is the last error. Until notBefore, it is returned without a new attempt.
+	// refusal is the last error. Until notBefore, it is returned without a new attempt. refusedBy is the digest of the refused credentials.
 	refusal   error
 	refusedBy [32]byte
 	notBefore time.Time
@@ -139,11 +140,11 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	if a == nil {
 		return s, false, err
 	}
-	// A hold repeats its calls itself.
+	// A call that has joined an older attempt gets a second chance. A hold does not need one, because it repeats its calls itself.
 	joined := a.started.Before(called) && !driver.OptionsOf(ctx).Hold
 	select {
 	case <-a.done:
-		// An older attempt may have lost its Hello in a gap that is over.
+		// An older attempt may have lost its Hello in a network outage that is over.
 		if joined && a.timedOut() {
 			return c.acquire(ctx)
 		}
@@ -153,8 +154,9 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	if !a.connecting.Load() && !a.unreachable {
 		return nil, true, c.noFreeSlot(ctx, "connect to")
 	}
-	// Otherwise each new probe would report a fault of a slow PLC.
-	if firstLogin := a.first && a.acknowledged.Load(); firstLogin && joined {
+	// A first login that is in progress is no failure. Otherwise each new probe would report a fault of a slow PLC.
+	firstLogin := a.first && a.acknowledged.Load()
+	if firstLogin && joined {
 		return nil, true, &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("still logging in to %s", c.opener.hostPort)}
 	}
 	return nil, true, linkError(ctx.Err(), c.opener.hostPort, "")
@@ -203,7 +205,8 @@ func (c *connection) startAttempt() *attempt {
 		cancel:      cancel,
 	}
 	c.attempt = a
-	if c.lost != nil && (c.lost.resumed || time.Now().After(c.lostUntil)) {
+	resumable := c.lost != nil && !c.lost.resumed
+	if !resumable || time.Now().After(c.lostUntil) {
 		c.lost = nil
 	}
 	lost := c.lost
@@ -216,7 +219,8 @@ func (c *connection) startAttempt() *attempt {
 
 // checkCredentials closes the session if the credentials have changed or were removed. The caller holds mu.
 func (c *connection) checkCredentials() {
-	if c.opener.config.CredentialsKey == "" && c.opener.config.TrustedCertificateKey == "" && c.opener.driver.options.ApplicationKey == "" {
+	anyKey := cmp.Or(c.opener.config.CredentialsKey, c.opener.config.TrustedCertificateKey, c.opener.driver.options.ApplicationKey)
+	if anyKey == "" {
 		return
 	}
 	now := time.Now()
@@ -225,8 +229,11 @@ func (c *connection) checkCredentials() {
 	}
 	c.checkedAt = now
 	secrets, err := readSecrets(c.opener.config, c.opener.hostPort, c.opener.driver.options)
-	if c.current != nil && (err != nil || secrets.digest != c.current.secrets) {
-		c.release(c.current)
+	if c.current != nil {
+		unchanged := err == nil && secrets.digest == c.current.secrets
+		if !unchanged {
+			c.release(c.current)
+		}
 	}
 	if err == nil && secrets.digest != c.refusedBy {
 		c.notBefore = time.Time{}
@@ -277,25 +284,25 @@ func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
 	close(a.done)
 }
 
-// connect waits for a place and opens the session.
+// connect waits for a slot and opens the session.
 func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, lost *session) (*session, error) {
-	place, err := c.opener.driver.connects.Acquire(ctx, c.opener.hostPort, a.unreachable && !a.forHold, &c.connectPosition)
+	slot, err := c.opener.driver.connects.Acquire(ctx, c.opener.hostPort, a.unreachable && !a.forHold, &c.connectPosition)
 	if err != nil {
 		return nil, err
 	}
-	defer place.Release()
+	defer slot.Release()
 	a.connecting.Store(true)
 	opener := c.opener
 	opener.config.Timeout = a.timeout
 	opener.patience = a.patience
 	opener.acknowledged = func() { a.acknowledged.Store(true) }
 	opener.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := place.Dial(ctx, c.opener.driver.dial, network, address)
+		conn, err := slot.Dial(ctx, c.opener.driver.dial, network, address)
 		if err != nil {
 			return nil, err
 		}
 		// The next steps cost both sides much more than the dial.
-		if err := place.Reacquire(ctx); err != nil {
+		if err := slot.Reacquire(ctx); err != nil {
 			_ = conn.Close()
 			return nil, err
 		}
@@ -339,18 +346,18 @@ func (c *connection) release(s *session) {
 }
 
 // drop closes the connection after a failure. The session itself may continue on a new connection.
-func (c *connection) drop(s *session, unreachable bool, cause error) {
+func (c *connection) drop(s *session, cause *driver.Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.current != s {
 		return
 	}
-	c.unreachable = c.unreachable || unreachable
+	c.unreachable = c.unreachable || cause.Reason == driver.ReasonTimeout
 	s.fail(cause)
 	c.release(s)
 }
 
-// errOutdated means that a download has changed something that the session has stored about the server.
+// errOutdated means that something that the session has stored about the server has changed, usually by a download of a new PLC program.
 var errOutdated = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the server has changed its namespaces or data types")}
 
 // replace ends an outdated session. All that the driver has stored about the server ends with it, also the subscription.
@@ -378,9 +385,17 @@ func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Dur
 	return s.silentFor() >= limit || s.withinChunk.Load()
 }
 
+// repetition defines whether a call may be sent again on a new session.
+type repetition int
+
+const (
+	onlyOnce repetition = iota
+	repeatable
+)
+
 // do calls f with the session, within timeout in total. The session may be outdated, or the server may have closed it. Only then, and only
 // if f is repeatable, do calls f again with a new session.
-func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable bool, f func(context.Context, *session) error) error {
+func (c *connection) do(ctx context.Context, timeout time.Duration, rule repetition, f func(context.Context, *session) error) error {
 	timeout = driver.RequestTimeout(ctx, timeout)
 	if driver.OptionsOf(ctx).Hold {
 		if err := c.connectForHold(ctx, timeout); err != nil {
@@ -402,14 +417,15 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 		if failure.Answered || errors.Is(ctx.Err(), context.Canceled) {
 			return failure
 		}
-		// The session still works. A server with one connection may refuse the next one for a moment, and miss the other hold values.
+		// Keep the session, which still works. A server with one connection may refuse the next one for a moment, and would then miss the
+		// other writes of a hold.
 		if errors.Is(err, errNoWriteResult) || errors.Is(err, errNoReadResults) {
 			return failure
 		}
 		switch failure.Reason {
 		case driver.ReasonTimeout:
 			if c.seemsLost(ctx, s, timeout) {
-				c.drop(s, true, failure)
+				c.drop(s, failure)
 			}
 			return failure
 		case driver.ReasonConfigurationError, driver.ReasonServerNotRunning:
@@ -419,13 +435,14 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 				c.replace(s)
 			}
 		default:
-			c.drop(s, false, failure)
+			c.drop(s, failure)
 		}
 		closedWhileUnused := !fresh && failure.Reason == driver.ReasonConnectionLost
-		if !repeatable || (!closedWhileUnused && failure != errOutdated) {
+		newSessionHelps := closedWhileUnused || failure == errOutdated
+		if rule == onlyOnce || !newSessionHelps {
 			return failure
 		}
-		repeatable = false
+		rule = onlyOnce
 	}
 }
 
@@ -433,7 +450,7 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 func (c *connection) doDespiteRenewal(ctx context.Context, timeout time.Duration, f func(context.Context, *session) error) error {
 	for {
 		var blocked bool
-		err := c.do(ctx, timeout, true, func(ctx context.Context, s *session) error {
+		err := c.do(ctx, timeout, repeatable, func(ctx context.Context, s *session) error {
 			renewing := s.renewalBlocks()
 			err := f(ctx, s)
 			renewing = renewing || s.renewalBlocks()

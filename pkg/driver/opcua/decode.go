@@ -170,7 +170,7 @@ type variant struct {
 
 func (d *decoder) variant(depth int) (v variant) {
 	mask := d.u8()
-	v.typeID = ua.TypeID(mask & 0x3F)
+	v.typeID = ua.TypeID(mask &^ (ua.VariantArrayValues | ua.VariantArrayDimensions))
 	if v.typeID == 0 || d.err != nil {
 		return v
 	}
@@ -178,7 +178,7 @@ func (d *decoder) variant(depth int) (v variant) {
 		d.fail()
 		return v
 	}
-	if mask&0x80 == 0 {
+	if mask&ua.VariantArrayValues == 0 {
 		v.value = d.builtin(v.typeID, depth)
 		return v
 	}
@@ -195,13 +195,14 @@ func (d *decoder) variant(depth int) (v variant) {
 			elements = append(elements, element)
 		}
 	}
-	if mask&0x40 != 0 {
+	if mask&ua.VariantArrayDimensions != 0 {
 		d.take(4 * d.count(4)) // dimensions
 	}
 	v.value = elements
 	return v
 }
 
+// builtin reads one value of a built-in type (OPC 10000-6, 5.2.2).
 func (d *decoder) builtin(t ua.TypeID, depth int) any {
 	switch t {
 	case ua.TypeIDBoolean:
@@ -230,6 +231,14 @@ func (d *decoder) builtin(t ua.TypeID, depth int) any {
 		return driver.Text(d.bytes())
 	case ua.TypeIDDateTime:
 		return d.time()
+	default:
+		return d.composite(t, depth)
+	}
+}
+
+// composite reads one value of a built-in type that is not a plain number, text or time.
+func (d *decoder) composite(t ua.TypeID, depth int) any {
+	switch t {
 	case ua.TypeIDGUID:
 		if guid := new(ua.GUID); d.decode(guid) {
 			return guid.String()
@@ -276,7 +285,7 @@ type sample struct {
 // codes.
 func (s sample) severity() uint32 { return uint32(s.status) >> 30 }
 
-func (s sample) bad() bool { return s.severity() >= 2 }
+func (s sample) bad() bool { return isBad(s.status) }
 
 func (d *decoder) dataValue(depth int) (s sample) {
 	if depth > maxDepth {
@@ -284,22 +293,22 @@ func (d *decoder) dataValue(depth int) (s sample) {
 		return s
 	}
 	mask := d.u8()
-	if mask&0x01 != 0 {
+	if mask&ua.DataValueValue != 0 {
 		s.variant = d.variant(depth + 1)
 	}
-	if mask&0x02 != 0 {
+	if mask&ua.DataValueStatusCode != 0 {
 		s.status = d.status()
 	}
-	if mask&0x04 != 0 {
+	if mask&ua.DataValueSourceTimestamp != 0 {
 		s.source = d.timestamp()
 	}
-	if mask&0x10 != 0 {
+	if mask&ua.DataValueSourcePicoseconds != 0 {
 		d.u16()
 	}
-	if mask&0x08 != 0 {
+	if mask&ua.DataValueServerTimestamp != 0 {
 		d.time()
 	}
-	if mask&0x20 != 0 {
+	if mask&ua.DataValueServerPicoseconds != 0 {
 		d.u16()
 	}
 	return s
@@ -309,17 +318,17 @@ func (d *decoder) dataValue(depth int) (s sample) {
 func (d *decoder) response(want uint32) error {
 	id := d.nodeID()
 	d.respondedAt = d.timestamp()
-	d.u32()
+	d.u32() // request handle
 	status := d.status()
 	d.decode(new(ua.DiagnosticInfo))
 	for range d.count(4) {
-		d.bytes()
+		d.bytes() // string table
 	}
 	d.extensionObject()
 	switch {
 	case d.err != nil:
 		return d.err
-	case uint32(status)>>30 >= 2:
+	case isBad(status):
 		return status
 	case id != numeric(want):
 		return errMalformed

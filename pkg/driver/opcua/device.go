@@ -55,7 +55,7 @@ var (
 // Check implements driver.Device. It reads the server's state, and the mode of a Siemens CPU.
 func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 	var answer driver.Answer
-	err := d.connection.do(ctx, d.timeout, true, func(ctx context.Context, s *session) error {
+	err := d.connection.do(ctx, d.timeout, repeatable, func(ctx context.Context, s *session) error {
 		samples, err := s.readState(ctx, d.timeout)
 		if err != nil {
 			return err
@@ -90,24 +90,27 @@ func (d *device) answer(s *session, state sample) (driver.Answer, error) {
 	// Some servers report the state with another integer type.
 	value, _ := valueOf(state.variant, driver.Int32)
 	n, ok := value.(int32)
+	inRange := n >= 0 && int(n) < len(states)
 	switch {
 	case state.bad():
 		answer.Reason = meaningOf(state.status).reason
 		answer.Message = "the server responds, but refuses to report its state: " + statusText(state.status)
 		return answer, nil
-	case !ok || n < 0 || int(n) >= len(states):
+	case !ok || !inRange:
 		return answer, s.malformed("unknown server state")
 	case states[n].fault:
 		return answer, &driver.Error{Reason: driver.ReasonServerNotRunning, Err: fmt.Errorf("the server's state is %s", states[n].name)}
 	}
 	answer.Readiness = states[n].readiness
-	if n != 0 {
+	if ua.ServerState(n) != ua.ServerStateRunning {
 		answer.Reason = driver.ReasonServerNotRunning
 		answer.Message = "the server's state is " + states[n].name
 		answer.Health = states[n].health
 		return answer, nil
 	}
-	if remote := s.security.remote; remote != nil && !remote.NotAfter.IsZero() && time.Until(remote.NotAfter) < expiringWithin {
+	remote := s.security.remote
+	knowsExpiry := remote != nil && !remote.NotAfter.IsZero()
+	if knowsExpiry && time.Until(remote.NotAfter) < expiringWithin {
 		answer.Reason = driver.ReasonCertificateExpiring
 		answer.Health = driver.HealthMaintenanceRequired
 		answer.Message = "the server's certificate expires on " + remote.NotAfter.UTC().Format(time.DateOnly)
@@ -177,8 +180,9 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		}
 		return err
 	})
-	// The server may ignore only the reads of this node.
-	if a.Parts == nil && driver.OptionsOf(ctx).Hold && driver.IsSilence(err) {
+	// The server may ignore only the reads of this node. A hold then writes a whole node with its declared type.
+	mayWriteUnread := a.Parts == nil && driver.OptionsOf(ctx).Hold
+	if mayWriteUnread && driver.IsSilence(err) {
 		request, err = unreadWrite(channel.DataType, value)
 	}
 	if err != nil {
@@ -186,12 +190,13 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	}
 	timeout := d.timeout
 	if !driver.OptionsOf(ctx).Hold && prepared.renewalBlocks() {
-		// The renewal has begun after the read.
+		// A renewal of the security token has begun after the read, and a small PLC answers nothing meanwhile.
 		timeout += slowHandshake
 	}
-	return withChannelName(channel, d.connection.do(ctx, timeout, false, func(ctx context.Context, s *session) error {
+	return withChannelName(channel, d.connection.do(ctx, timeout, onlyOnce, func(ctx context.Context, s *session) error {
 		if s != prepared {
-			// A new session has just read the namespaces. A server that ignores all reads must still get the value of a hold.
+			// The session has changed, or the read has failed. Check the namespaces only briefly: a server that ignores all reads must
+			// still get the value of a hold.
 			checkCtx, cancel := context.WithTimeout(ctx, driver.MinHoldTimeout/4)
 			defer cancel()
 			if err := s.readNamespaces(checkCtx, d.timeout); err == errOutdated {
@@ -257,6 +262,7 @@ func (d *device) writeTarget(ctx context.Context, s *session, text string, a add
 		if a.Shorter() == nil || !isUnknown(err) {
 			return at, t, err
 		}
+		// The server has no node with the whole text, so the end of the text may name an element or a member.
 		resolved := address.Address{Node: at.node}
 		if err := d.locate(ctx, s, map[locationKey]address.Address{keyOf(text, resolved): resolved}); err != nil {
 			return nil, 0, err
@@ -288,17 +294,14 @@ func (d *device) typeOf(ctx context.Context, s *session, at *location) (ua.TypeI
 		return 0, err
 	}
 	v := samples[0]
-	elements, _ := v.value.([]any)
+	if at.parts != nil {
+		if err := checkWritableElement(at, v); err != nil {
+			return 0, err
+		}
+	}
+	wholeArray := at.parts == nil && v.array
 	switch {
-	case at.parts != nil && v.bad():
-		return 0, statusError(v.status)
-	case at.parts != nil && v.typeID == ua.TypeIDByteString && !v.array:
-		return 0, deviceError(driver.ReasonNotSupported, "the server has the array as a ByteString, whose elements are read-only")
-	case at.parts != nil && !v.array:
-		return 0, deviceError(driver.ReasonConfigurationError, "the node has a single value and no elements: leave out %s", at.parts[0])
-	case at.parts != nil && (len(elements) != 1 || at.wholeArray):
-		return 0, deviceError(driver.ReasonNotSupported, "the server ignores index ranges, and would overwrite the whole array")
-	case at.parts == nil && v.array && !v.bad():
+	case wholeArray && !v.bad():
 		return 0, deviceError(driver.ReasonNotSupported,
 			"the node has an array, but only single values can be written: name one of its elements, for example %s[0]",
 			at.node.Address(s.namespaces()))
@@ -314,6 +317,22 @@ func (d *device) typeOf(ctx context.Context, s *session, at *location) (ua.TypeI
 		return 0, err
 	}
 	return types[declared], nil
+}
+
+// checkWritableElement returns an error unless a read shows that a write would change only the element at a location.
+func checkWritableElement(at *location, read sample) error {
+	elements, _ := read.value.([]any)
+	switch {
+	case read.bad():
+		return statusError(read.status)
+	case read.typeID == ua.TypeIDByteString && !read.array:
+		return deviceError(driver.ReasonNotSupported, "the server has the array as a ByteString, whose elements are read-only")
+	case !read.array:
+		return deviceError(driver.ReasonConfigurationError, "the node has a single value and no elements: leave out %s", at.parts[0])
+	case len(elements) != 1 || at.wholeArray:
+		return deviceError(driver.ReasonNotSupported, "the server ignores index ranges, and would overwrite the whole array")
+	}
+	return nil
 }
 
 // errNoWriteResult means that a complete reply does not show whether a value was written.
@@ -332,7 +351,7 @@ func (s *session) write(ctx context.Context, request writeRequest, timeout time.
 	if d.err != nil {
 		return errNoWriteResult
 	}
-	if uint32(status)>>30 >= 2 {
+	if isBad(status) {
 		return statusError(status)
 	}
 	return nil

@@ -162,6 +162,8 @@ func fault(status ua.StatusCode) *ua.ServiceFault {
 	return &ua.ServiceFault{ResponseHeader: header}
 }
 
+// Each refusal of a session has its reason, and some refusals delay the next attempt.
+//
 // Req: P-13; plc4x#1589
 func TestRefusedSessions(t *testing.T) {
 	for _, c := range []struct {

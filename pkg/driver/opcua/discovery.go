@@ -101,7 +101,7 @@ func (d *device) browse(ctx context.Context, timeout time.Duration, f func(conte
 	case <-ctx.Done():
 		return c.noFreeSlot(ctx, "browse")
 	}
-	return c.do(ctx, timeout, true, func(ctx context.Context, s *session) error {
+	return c.do(ctx, timeout, repeatable, func(ctx context.Context, s *session) error {
 		b := newBrowser(s, d.timeout)
 		if err := b.learnLimits(ctx); err != nil {
 			return err
@@ -122,7 +122,8 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 	bound, table := d.observe(b.session)
 	all = slices.DeleteFunc(all, func(v variable) bool {
 		index := int(v.node.Namespace)
-		return index > 0 && address.URIAt(table.uris, index) == "" && address.URIAt(bound, index) != ""
+		lostURI := address.URIAt(table.uris, index) == "" && address.URIAt(bound, index) != ""
+		return index > 0 && lostURI
 	})
 
 	// List all declared channels, even if they were not found.
@@ -213,6 +214,7 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 	return nil
 }
 
+// rank sorts declared channels before discovered ones.
 func rank(c driver.ChannelInfo) int {
 	if c.Declared {
 		return 0
@@ -322,7 +324,8 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 			item.Name = declared.Name
 			item.DataType = cmp.Or(declared.DataType, item.DataType)
 		}
-		if rank, ok := valueRank.value.(int32); ok && rank == -1 {
+		const scalar = -1
+		if rank, ok := valueRank.value.(int32); ok && rank == scalar {
 			item.Count = 1
 		} else if ok && rank >= 0 {
 			arrays = append(arrays, i)
@@ -381,7 +384,7 @@ func (b *browser) types(ctx context.Context, samples []sample, each int) (map[no
 	}
 	var names []attribute
 	for _, id := range ids {
-		if n, ok := builtinOf(id); ok && id.Number <= 25 {
+		if n, ok := builtinOf(id); ok && id.Number <= uint32(ua.TypeIDDiagnosticInfo) {
 			types[id] = dataType{channelType: builtinTypes[n].channelType, name: typeName(n)}
 		} else {
 			names = append(names, attribute{node: id, id: ua.AttributeIDBrowseName})

@@ -49,18 +49,20 @@ func encode(request any, authentication *ua.NodeID, handle uint32, timeout time.
 
 // appendNodeID appends a NodeId in its shortest encoding.
 func appendNodeID(b []byte, n nodeID) []byte {
+	fitsTwoBytes := n.Namespace == 0 && n.Number <= math.MaxUint8
+	fitsFourBytes := n.Namespace <= math.MaxUint8 && n.Number <= math.MaxUint16
 	switch {
-	case n.Kind == 'i' && n.Namespace == 0 && n.Number <= math.MaxUint8:
-		return append(b, 0, byte(n.Number))
-	case n.Kind == 'i' && n.Namespace <= math.MaxUint8 && n.Number <= math.MaxUint16:
-		return binary.LittleEndian.AppendUint16(append(b, 1, byte(n.Namespace)), uint16(n.Number))
+	case n.Kind == 'i' && fitsTwoBytes:
+		return append(b, byte(ua.NodeIDTypeTwoByte), byte(n.Number))
+	case n.Kind == 'i' && fitsFourBytes:
+		return binary.LittleEndian.AppendUint16(append(b, byte(ua.NodeIDTypeFourByte), byte(n.Namespace)), uint16(n.Number))
 	case n.Kind == 'i':
-		b = binary.LittleEndian.AppendUint16(append(b, 2), n.Namespace)
+		b = binary.LittleEndian.AppendUint16(append(b, byte(ua.NodeIDTypeNumeric)), n.Namespace)
 		return binary.LittleEndian.AppendUint32(b, n.Number)
 	case n.Kind == 's':
-		return appendText(binary.LittleEndian.AppendUint16(append(b, 3), n.Namespace), n.Text)
+		return appendText(binary.LittleEndian.AppendUint16(append(b, byte(ua.NodeIDTypeString)), n.Namespace), n.Text)
 	case n.Kind == 'b':
-		return appendText(binary.LittleEndian.AppendUint16(append(b, 5), n.Namespace), n.Text)
+		return appendText(binary.LittleEndian.AppendUint16(append(b, byte(ua.NodeIDTypeByteString)), n.Namespace), n.Text)
 	default:
 		encoded, err := encodable(n).Encode()
 		if err != nil {

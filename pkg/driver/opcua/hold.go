@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// A hold brings equipment into its safe state, so its writes must reach the server even if ordinary calls fail. This file has the
+// exceptions for that: a hold has its own timeout, connects without a backoff, and writes nodes that it cannot read.
+
 // holdLasts is how long after the call of a hold its timeout applies to the open session. Otherwise the other calls of an IOModule with
 // a short timeout would close the session again and again.
 const holdLasts = 15 * time.Second
@@ -22,8 +25,8 @@ func (c *connection) holdTimeout() time.Duration {
 	return 0
 }
 
-// waitingHoldTimeout returns the timeout of a hold that may still wait for a session, or zero. Later attempts have their usual timeout,
-// because a lost Hello makes a gap that much longer.
+// waitingHoldTimeout returns the timeout of a hold that may still wait for a session, or zero. Later attempts have their usual timeout
+// again: if a network outage swallows the first message of an attempt, the recovery is delayed by that attempt's timeout.
 func (c *connection) waitingHoldTimeout() time.Duration {
 	if h := c.hold.Load(); h != nil && time.Since(h.at) <= 2*h.timeout {
 		return h.timeout
@@ -37,12 +40,12 @@ type recentHold struct {
 	timeout time.Duration
 }
 
-// connectForHold opens the session if necessary. The attempt of another call may have far too little or too much time, so only its success
-// counts.
+// connectForHold opens the session if necessary. If another call is already connecting, its timeout may be far too short or too long. So
+// the hold uses that attempt if it succeeds in time, and otherwise makes its own.
 func (c *connection) connectForHold(ctx context.Context, timeout time.Duration) error {
 	c.mu.Lock()
 	c.hold.Store(&recentHold{time.Now(), timeout})
-	// More attempts with a wrong password could lock the user.
+	// Skip the backoff, except after a wrong password: more attempts could lock the user.
 	if driver.ReasonOf(c.refusal) != driver.ReasonCredentialsRejected {
 		c.notBefore = time.Time{}
 	}

@@ -22,7 +22,7 @@ const (
 // device, if it supports OPC 10000-100.
 func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	var id driver.Identity
-	// Runtimes ask for the identity before a write, which must not fail because of a renewal.
+	// Runtimes ask for the identity before a write, which must not fail because the security token is being renewed.
 	err := d.connection.doDespiteRenewal(ctx, d.timeout, func(ctx context.Context, s *session) error {
 		var attributes []attribute
 		for _, node := range []uint32{nodeManufacturerName, nodeProductName, nodeSoftwareVersion, nodeBuildNumber, nodeNamespaceArray} {
@@ -42,7 +42,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	if err != nil {
 		return id, err
 	}
-	err = d.connection.do(ctx, 3*d.timeout, true, func(ctx context.Context, s *session) (err error) {
+	err = d.connection.do(ctx, 3*d.timeout, repeatable, func(ctx context.Context, s *session) (err error) {
 		id.Serial, err = d.serial(ctx, s)
 		if err != nil && !linkError(err, d.connection.opener.hostPort, "").Answered {
 			return err
@@ -68,7 +68,8 @@ func (d *device) serial(ctx context.Context, s *session) (string, error) {
 	attributes := s.serials.Load()
 	if attributes == nil {
 		found, err := b.serials(ctx)
-		if err != nil || len(found) == 0 || b.incomplete > 0 {
+		complete := len(found) > 0 && b.incomplete == 0
+		if err != nil || !complete {
 			return "", err
 		}
 		attributes = &found

@@ -13,6 +13,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// A monitored item is a value that the server samples for a subscription, and whose changes it sends as notifications. This file has the
+// state of one item, and of each channel that uses it (entry).
+//
+// Real servers cause two problems. Some refresh a value only while it is monitored, so a read counts only after the item has had time to
+// settle. Others stop notifying, so notified values are compared with reads from time to time.
+
 const (
 	// settleTime is how long a server gets to refresh a value after an item was created, besides one sampling interval. Its first
 	// notification may still have an old value.
@@ -35,7 +41,7 @@ const (
 	itemRequested                  // the server is creating it
 	itemCreated                    // its first notification is awaited
 	itemNotified                   // it has notified a value
-	itemDoubted                    // a read had another value: it is read until it notifies a new one
+	itemDoubted                    // a read has contradicted the last notification: the value is read until a new one comes
 )
 
 // item is an attribute that is read, and its monitored item in the server. The monitor's lock guards it.
@@ -64,9 +70,10 @@ type item struct {
 // live reports whether the server refreshes and notifies the value at a time.
 func (it *item) live(at time.Time) bool { return it.state >= itemNotified && !at.Before(it.liveAt) }
 
-// readable reports whether a read at a time counts.
+// readable reports whether the result of a read at a time can be used. Earlier results may be old, and become pending samples.
 func (it *item) readable(at time.Time) bool {
-	return it.live(at) || (!it.readableAt.IsZero() && !at.Before(it.readableAt))
+	waitedEnough := !it.readableAt.IsZero() && !at.Before(it.readableAt)
+	return it.live(at) || waitedEnough
 }
 
 // due reports whether the item should be created.
@@ -97,19 +104,20 @@ func (it *item) fallBack(from time.Time) {
 // compare compares a read with the last notification, and reports whether that proves a missed change. All messages from before
 // completeAt have arrived.
 func (it *item) compare(read sample, requestedAt, completeAt time.Time) (missed bool) {
-	if !it.live(requestedAt) || it.latest == nil || !it.changedAt.Before(requestedAt) {
+	notifiedBefore := it.latest != nil && it.changedAt.Before(requestedAt)
+	if !it.live(requestedAt) || !notifiedBefore {
 		return false
 	}
 	notified := notifiedValue(it.latest)
-	// As a text, NaN equals itself.
-	same := sameValue(read, notified) || (read.status == notified.status && fmt.Sprint(read.value) == fmt.Sprint(notified.value))
+	same := sameValue(read, notified) || sameText(read, notified)
 	if same || !usable(driver.StatusCode(notified.status)) {
 		// The doubt stays: a value that alternates also equals a frozen notification at times.
 		it.deadline = time.Time{}
 		return false
 	}
-	// A gateway may take any time to notify that it has lost a device.
-	if it.state != itemDoubted || it.deadline.IsZero() || read.bad() {
+	awaitsNotification := it.state == itemDoubted && !it.deadline.IsZero()
+	// A Bad read starts the time again, because a gateway may take any time to notify that it has lost a device.
+	if !awaitsNotification || read.bad() {
 		it.deadline = time.Now().Add(it.sampling + lateTime)
 		it.doubt = new(read)
 	}
@@ -127,12 +135,24 @@ func sameValue(a, b sample) bool {
 	return a.severity() == b.severity() && reflect.DeepEqual(a.variant, b.variant)
 }
 
-// store keeps the value of a notification. One that repeats the value, or lags behind a read, ends no doubt.
+// sameText reports whether two samples have the same status, and values that print the same. Unlike in sameValue, NaN equals itself.
+func sameText(a, b sample) bool {
+	return a.status == b.status && fmt.Sprint(a.value) == fmt.Sprint(b.value)
+}
+
+// lagsBehindRead reports whether a notification is older than the read that has made the item doubted, and has another value.
+func (it *item) lagsBehindRead(notified sample) bool {
+	if it.state != itemDoubted || notified.source.IsZero() {
+		return false
+	}
+	return notified.source.Before(it.doubt.source) && !sameValue(notified, *it.doubt)
+}
+
+// store keeps the value of a notification. A doubted item stays doubted if the notification repeats its value, or lags behind a read.
 func (it *item) store(encoded []byte, value sample, now time.Time) {
 	if it.latest == nil || !sameValue(value, notifiedValue(it.latest)) {
 		it.changedAt = now
-		lags := it.state == itemDoubted && !value.source.IsZero() && value.source.Before(it.doubt.source)
-		if it.state >= itemCreated && (!lags || sameValue(value, *it.doubt)) {
+		if it.state >= itemCreated && !it.lagsBehindRead(value) {
 			it.state = itemNotified
 		}
 	}
@@ -158,9 +178,15 @@ type entry struct {
 	before *driver.Sample
 }
 
-// needsComparison reports whether a read must check the notified value: in one of some rounds, and when it has stopped changing.
+// needsComparison reports whether a read must check the notified value. Each value has its turn once in a number of rounds.
 func (e *entry) needsComparison(rounds uint32) bool {
-	return (e.reads+e.item.handle)%rounds == 0 || e.unchanged == minRounds || e.item.state == itemDoubted
+	if e.item.state == itemDoubted {
+		return true
+	}
+	// The handle spreads the items over the rounds.
+	hasTurn := (e.reads+e.item.handle)%rounds == 0
+	stoppedChanging := e.unchanged == minRounds
+	return hasTurn || stoppedChanging
 }
 
 // changesAt returns the changes for a read at a time, and marks them as served.
@@ -195,7 +221,7 @@ func (e *entry) update(value sample) bool {
 	return e.latest.Value != previous.Value || e.latest.Status != previous.Status
 }
 
-// thin removes the oldest change that has neither the lowest nor the highest value. So a pulse beyond a limit is never removed.
+// thin removes the oldest change that has neither the lowest nor the highest value. So a short peak beyond a limit is never removed.
 func (e *entry) thin() (removed change) {
 	numbers := make([]float64, len(e.changes))
 	var good []float64
@@ -206,8 +232,12 @@ func (e *entry) thin() (removed change) {
 			good = append(good, n)
 		}
 	}
+	var extremes []int
+	if len(good) > 0 {
+		extremes = []int{slices.Index(numbers, slices.Min(good)), slices.Index(numbers, slices.Max(good))}
+	}
 	i := 0
-	for len(good) > 0 && (i == slices.Index(numbers, slices.Min(good)) || i == slices.Index(numbers, slices.Max(good))) {
+	for slices.Contains(extremes, i) {
 		i++
 	}
 	removed = e.changes[i]

@@ -129,7 +129,7 @@ func TestLateNotificationIsNoMiss(t *testing.T) {
 			})
 			p.Set("V0", value)
 		},
-		"pulse between two samples": func(p *plant, value int32) {
+		"peak between two samples": func(p *plant, value int32) {
 			p.sampleAs(func(*ua.DataValue) *ua.DataValue { return dataValue(int32(0)) })
 			p.Set("V0", value)
 			p.pollFor(1)

@@ -34,8 +34,11 @@ const (
 	maxQueued  = 16 << 20
 )
 
-// monitor keeps a monitored item for each value that the devices of a connection read (F-13). Some servers refresh only such values.
-// It answers scheduled reads from notifications, and decides whether the result of any other read counts.
+// monitor keeps a monitored item for each value that the devices of a connection read. Some servers refresh only such values.
+//
+// A read passes the monitor twice. First, serve answers as many channels as possible from notifications. The device reads the others, and
+// admit then adds items for them, and withholds the results that may be old. Meanwhile a worker (subscription.go) creates the items in the
+// server, and passes their notifications to notify.
 type monitor struct {
 	timeout time.Duration
 	// wake notifies the worker of new items.
@@ -52,8 +55,9 @@ type monitor struct {
 	byHandle    map[uint32]*item
 	lastHandle  uint32
 	readers     map[readerKey]*caller
-	entries     int
-	queued      int
+	// entries counts the channels of all readers, and queued the bytes of their changes.
+	entries int
+	queued  int
 	// obsolete are the server's IDs of items that must be deleted.
 	obsolete []uint32
 
@@ -89,7 +93,8 @@ type caller struct {
 
 // entriesOf returns the entry of each channel, or nil. The result is kept, because a reader repeats its list.
 func (r *caller) entriesOf(channels []driver.Channel) []*entry {
-	if len(r.listed) > 0 && len(channels) == len(r.listed) && &channels[0] == &r.lastList[0] {
+	sameLength := len(r.listed) > 0 && len(channels) == len(r.listed)
+	if sameLength && &channels[0] == &r.lastList[0] {
 		return r.listed
 	}
 	r.lastList = channels
@@ -181,7 +186,8 @@ func (m *monitor) readerOf(ctx context.Context, d *device) *caller {
 	key := readerKey{d, schedule.Reader}
 	bound, _ := d.observe(m.session)
 	r := m.readers[key]
-	if r == nil || r.Schedule != schedule || !slices.Equal(r.bound, bound) {
+	sameSchedule := r != nil && r.Schedule == schedule
+	if !sameSchedule || !slices.Equal(r.bound, bound) {
 		r = &caller{Schedule: schedule, entries: map[driver.Channel]*entry{}, bound: bound}
 		m.readers[key] = r
 	}
@@ -197,11 +203,13 @@ func (m *monitor) serve(
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &caller{}
-	if s == m.session && len(m.items) > 0 && !driver.ReadOptionsOf(ctx).WithoutSubscription {
+	hasItems := s == m.session && len(m.items) > 0
+	if hasItems && !driver.ReadOptionsOf(ctx).WithoutSubscription {
 		r = m.readerOf(ctx, d)
 	}
 	now := time.Now()
 	usedUntil := now.Add(r.Period + keptFor)
+	// Each value is compared with a read once in this many rounds.
 	rounds := uint32(min(max(float64(len(r.entries))/(1+comparedPerSecond*r.Period.Seconds()), minRounds), maxRounds))
 	for i, e := range r.entriesOf(channels) {
 		if e == nil {
@@ -213,7 +221,7 @@ func (m *monitor) serve(
 		e.unchanged++
 		switch age, current := m.ageOf(e, now); {
 		case e.location.isMember():
-			// A read checks the layout, on which the changes depend too.
+			// A member of a structure is always read. Only a read confirms the layout with which its notifications are decoded.
 			unread = append(unread, i)
 		case current && !e.needsComparison(rounds):
 			samples[i] = e.latest
@@ -246,8 +254,12 @@ func (m *monitor) acknowledge(changed []*entry) {
 // ageOf returns how old the notified value of an entry is at most, and whether its reader may get it.
 func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, current bool) {
 	it := e.item
+	if !m.notifies(e) || e.reader.Polled {
+		return 0, false
+	}
+	hasValue := it.latest != nil && usable(e.latest.Status)
 	// The refreshed value of a new item may still be on its way.
-	if !m.notifies(e) || e.reader.Polled || !it.live(m.completeAt) || it.latest == nil || !usable(e.latest.Status) {
+	if !hasValue || !it.live(m.completeAt) {
 		return 0, false
 	}
 	age = max(now.Sub(m.completeAt)+it.sampling, 1)
@@ -270,8 +282,11 @@ func (m *monitor) recordWritten(written attribute) {
 
 // readsBack reports whether a hold reads a value that has just been written, and so is not old. The caller holds mu.
 func (m *monitor) readsBack(ctx context.Context, it *item) bool {
+	if !driver.OptionsOf(ctx).Hold || m.evidence.needsSubscription() {
+		return false
+	}
 	at, written := m.written[it.attribute]
-	return written && time.Since(at) <= writtenFor && driver.OptionsOf(ctx).Hold && !m.evidence.needsSubscription()
+	return written && time.Since(at) <= writtenFor
 }
 
 // dropChanges removes the oldest changes as long as they match. The caller holds mu.
@@ -289,11 +304,11 @@ func (m *monitor) dropChanges(e *entry, matches func(change) bool) {
 // readResult is the reply for one channel of a Read request.
 type readResult struct {
 	channel driver.Channel
-	// index is the place of the channel's sample, and place that of its attribute in the request.
-	index, place int
-	attribute    attribute
-	location     *location
-	reply        sample
+	// index is that of the channel's sample, and position that of its attribute in the request.
+	index, position int
+	attribute       attribute
+	location        *location
+	reply           sample
 }
 
 // admit monitors the values of a Read request, and replaces the samples that may be old.
@@ -305,7 +320,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 	defer m.mu.Unlock()
 	if d.polls {
 		for _, result := range results {
-			// A change of the suspect refutes the evidence.
+			// If the value that seemed frozen changes without an item, the server does not need a subscription after all.
 			if result.attribute == m.evidence.suspect.attribute && m.byAttribute[result.attribute] == nil {
 				m.evidence.recordUnmonitored(&m.evidence.suspect, result.reply)
 			}
@@ -353,8 +368,11 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 
 // entryOf returns the entry of a channel, and adds it and its item if necessary. It returns nil if there are too many.
 func (m *monitor) entryOf(r *caller, result readResult, sampling time.Duration, requestedAt time.Time) *entry {
-	if e := r.entries[result.channel]; e != nil && e.item.attribute == result.attribute && e.location == result.location {
-		return e
+	if e := r.entries[result.channel]; e != nil {
+		moved := e.item.attribute != result.attribute || e.location != result.location
+		if !moved {
+			return e
+		}
 	}
 	if m.entries >= maxEntries {
 		return nil
@@ -402,8 +420,13 @@ func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 		m.evidence.recordFirst(it, value)
 	}
 	for _, e := range it.entries {
+		if !m.notifies(e) {
+			continue
+		}
 		before := e.latest
-		if !m.notifies(e) || !e.update(value) || !it.readable(now) || mayBeOld {
+		changed := e.update(value)
+		trusted := it.readable(now) && !mayBeOld
+		if !changed || !trusted {
 			continue
 		}
 		e.unchanged = 0
@@ -419,7 +442,9 @@ func (m *monitor) queue(e *entry, c change) {
 	e.changes = append(e.changes, c)
 	m.queued += c.size()
 	// The lowest, the highest and the last value always stay.
-	if len(e.changes) > maxChanges || (m.queued > maxQueued && len(e.changes) > 3) {
+	const alwaysKept = 3
+	mustSaveMemory := m.queued > maxQueued && len(e.changes) > alwaysKept
+	if len(e.changes) > maxChanges || mustSaveMemory {
 		m.queued -= e.thin().size()
 	}
 }
@@ -457,7 +482,8 @@ func (m *monitor) sweep(now time.Time) {
 	m.items = slices.DeleteFunc(m.items, func(it *item) bool {
 		it.entries = slices.DeleteFunc(it.entries, expired)
 		unused := len(it.entries) == 0
-		if it.state != itemAbsent && (unused || it.wanted < it.asked) {
+		obsolete := unused || it.wanted < it.asked
+		if obsolete && it.state != itemAbsent {
 			m.obsolete = append(m.obsolete, it.serverID)
 			m.forget(it, now)
 		}
@@ -473,7 +499,7 @@ func (m *monitor) sweep(now time.Time) {
 func (m *monitor) publishing() time.Duration {
 	interval := maxPublishing
 	for _, r := range m.readers {
-		// No interval is short enough for the fastest readers. They read.
+		// No interval is short enough for the fastest readers, so they use Read requests.
 		if r.Period/5 >= minPublishing {
 			interval = min(interval, r.Period/5)
 		}

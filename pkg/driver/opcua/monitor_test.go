@@ -47,7 +47,7 @@ func TestFailedReadKeepsTheChanges(t *testing.T) {
 		var ignores atomic.Bool
 		p.ignoreReads(&ignores)
 		p.pollFor(3)
-		p.pulse(1, 0, 0, 0)
+		p.stepThrough(1, 0, 0, 0)
 		ignores.Store(true)
 		time.AfterFunc(200*time.Millisecond, func() { p.Set("V0", int32(2)) })
 		_, err := p.poll()

@@ -12,8 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
-// Namespaced is a device whose addresses can have a namespace index. An index means the URI that it had first, also after the server has
-// changed the order. In both lists, address.OwnNamespace replaces the application URI.
+// Namespaced is a device whose addresses can have a namespace index, as in ns=2;i=5. The index points into the server's list of namespace
+// URIs, whose order can change with a new program. So the device binds each index to the URI that it had first, and follows that URI. In
+// the lists of both methods, address.OwnNamespace replaces the application URI.
 type Namespaced interface {
 	// Namespaces returns the URIs that the server last reported, by index. The caller must not change them.
 	Namespaces() []string

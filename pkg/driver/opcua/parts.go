@@ -17,6 +17,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
+// An address can name a part of a node's value: an element of an array, a member of a structure, or a bit. This file finds the node of such
+// an address, remembers it for the session, and extracts the part from the node's value.
+
 // retryAfter is when a session searches again for an address that it did not find.
 const retryAfter = 10 * time.Second
 
@@ -73,7 +76,8 @@ func newLocations() *locations {
 	return &locations{known: map[locationKey]*location{}, digests: map[attribute][sha256.Size]byte{}}
 }
 
-// confirm returns errOutdated if a data type or its definition differs from the first reply. Another error means that it is unknown.
+// confirm returns errOutdated if a data type or its definition differs from the first reply. Another error means that the server has
+// refused to return it this time.
 func (p *locations) confirm(a attribute, reply sample) *driver.Error {
 	encoded, isStructure := reply.value.(extensionObject)
 	if !isStructure {
@@ -97,10 +101,12 @@ func (p *locations) confirm(a attribute, reply sample) *driver.Error {
 func (p *locations) get(id locationKey) *location {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if found := p.known[id]; found != nil && (found.refused == nil || !time.Now().After(found.until)) {
-		return found
+	found := p.known[id]
+	refused := found != nil && found.refused != nil
+	if refused && time.Now().After(found.until) {
+		return nil
 	}
-	return nil
+	return found
 }
 
 // forget removes the location of an address, so that the session searches again.
@@ -145,7 +151,8 @@ func (d *device) locate(ctx context.Context, s *session, addresses map[locationK
 				found[id] = &location{refused: errNoResponse, until: time.Now().Add(d.timeout)}
 				break
 			}
-			if reply.bad() && !isUnknownNode(reply.status) && addresses[id].Parts != nil {
+			unreadable := reply.bad() && !isUnknownNode(reply.status)
+			if unreadable && addresses[id].Parts != nil {
 				found[id].refused = statusError(reply.status)
 			}
 			dataType, ok := reply.value.(nodeID)
@@ -182,7 +189,10 @@ func (d *device) locate(ctx context.Context, s *session, addresses map[locationK
 
 // part returns the value of the location's part. A nil location is the whole node.
 func (p *location) part(v variant) (_ variant, err error) {
-	for i := 0; p != nil && i < len(p.parts) && err == nil; i++ {
+	if p == nil {
+		return v, nil
+	}
+	for i := 0; i < len(p.parts) && err == nil; i++ {
 		if v.typeID == ua.TypeIDVariant && !v.array {
 			v, _ = v.value.(variant)
 		}

@@ -11,6 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
 
+// This file detects two faults of servers, and explains them to the user. A subscription may miss changes. Or the server may refresh values
+// only for subscribers, so that a plain read returns a frozen value with a Good status.
+
 const (
 	// A value is suspect if it changes as soon as it is monitored. Before that, it must have been 0, or constant for restTime.
 	restTime = time.Minute
@@ -30,13 +33,19 @@ func observationOf(s sample) observation {
 	return observation{known: isNumber && s.severity() == 0, number: number, source: s.source}
 }
 
+// differsFrom reports whether both observations are known, and have different values.
+func (o observation) differsFrom(other observation) bool {
+	bothKnown := o.known && other.known
+	return bothKnown && o.number != other.number
+}
+
 // evidence shows whether a server misses changes, or refreshes values only for subscribers.
 type evidence struct {
 	// missed is the address whose change was the first without a notification, or "". It outlasts the session.
 	missed string
-	// items and suspects count the items of the session.
+	// items counts the monitored items of the session, and suspects those whose value seemed frozen until it was monitored.
 	items, suspects int
-	// example describes a suspect if there are too many. It outlasts the session.
+	// example describes one suspect if there are enough for evidence, and is empty otherwise. It outlasts the session.
 	example string
 	// suspect has the attribute of the example.
 	suspect item
@@ -51,9 +60,9 @@ func (e *evidence) needsSubscription() bool { return e.example != "" }
 // recordUnmonitored records a value that was read without a monitored item.
 func (e *evidence) recordUnmonitored(it *item, read sample) {
 	now := observationOf(read)
-	if it.unmonitored.known && now.known && it.unmonitored.number != now.number {
+	if now.differsFrom(it.unmonitored) {
 		e.refreshes = true
-		// Another value proves nothing, because another client may subscribe to it.
+		// Only a change of the example refutes the evidence. Another client may subscribe to the other values.
 		if it.attribute == e.suspect.attribute {
 			e.example = ""
 			e.suspects = 0
@@ -62,11 +71,11 @@ func (e *evidence) recordUnmonitored(it *item, read sample) {
 	it.unmonitored = now
 }
 
-// recordFirst records a notification of an item that is not live yet.
+// recordFirst records a notification of an item that has just been created, and compares it with the read before.
 func (e *evidence) recordFirst(it *item, notified sample) {
 	before := it.unmonitored
 	after := observationOf(notified)
-	if !before.known || !after.known || before.number == after.number {
+	if !after.differsFrom(before) {
 		return
 	}
 	it.unmonitored = observation{}
@@ -75,7 +84,8 @@ func (e *evidence) recordFirst(it *item, notified sample) {
 	if wasZero || rested {
 		e.suspects++
 	}
-	if e.suspects > 0 && e.suspects*suspectShare >= e.items && e.example == "" {
+	enoughSuspects := e.suspects > 0 && e.suspects*suspectShare >= e.items
+	if enoughSuspects && e.example == "" {
 		e.refreshes = false
 		e.suspect = item{attribute: it.attribute}
 		e.example = fmt.Sprintf("%s went from %v to %v", printable(it.node.Address(nil)), before.number, after.number)
@@ -129,6 +139,7 @@ func (e *evidence) missedChange() quirk.Finding {
 func (d *device) Quirks() []quirk.Finding {
 	e := d.connection.monitor.currentEvidence()
 	var found quirk.Finding
+	mayBeFrozen := e.refusal != "" && !e.refreshes
 	switch {
 	case e.missed != "" && !d.polls:
 		found = e.missedChange()
@@ -138,7 +149,7 @@ func (d *device) Quirks() []quirk.Finding {
 		if e.refusal != "" {
 			found.Evidence += ". Now a subscription fails (" + e.refusal + ")"
 		}
-	case e.refusal != "" && !e.refreshes && !d.polls:
+	case mayBeFrozen && !d.polls:
 		found.Evidence = "a subscription fails (" + e.refusal + "), and no value has changed. The values may be frozen"
 		found.Remedy = "Compare a value with the device's display. Allow more subscriptions in the server, or disconnect other clients"
 	default:

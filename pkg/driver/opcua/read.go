@@ -29,7 +29,12 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 
 // readMonitored takes what it may from the subscription, and reads the other channels.
 func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (samples []driver.Sample, err error) {
-	if !slices.ContainsFunc(channels, func(c driver.Channel) bool { _, invalid := parseChannel(c); return invalid == nil }) {
+	isValid := func(c driver.Channel) bool {
+		_, invalid := parseChannel(c)
+		return invalid == nil
+	}
+	if !slices.ContainsFunc(channels, isValid) {
+		// There is no reason to connect.
 		for _, channel := range channels {
 			_, invalid := parseChannel(channel)
 			samples = append(samples, driver.Refused(invalid))
@@ -37,9 +42,9 @@ func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (
 		return samples, nil
 	}
 	// Each request has its own timeout, so they use the outer context.
-	err = d.connection.do(ctx, d.timeout, true, func(_ context.Context, s *session) error {
+	err = d.connection.do(ctx, d.timeout, repeatable, func(_ context.Context, s *session) error {
 		served, unread, changed := d.connection.monitor.serve(ctx, d, s, channels)
-		if err := d.readChannels(ctx, s, channels, unread, served, true); err != nil {
+		if err := d.readChannels(ctx, s, channels, unread, served, firstPass); err != nil {
 			return err
 		}
 		d.connection.monitor.acknowledge(changed)
@@ -79,7 +84,11 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 			}
 			// An array has the properties of its elements. Members and bits have none.
 			at, err := d.locationOf(ctx, s, channel.Address, a)
-			if err == nil && (at.parts == nil || (len(at.parts) == 1 && at.parts[0].Index != nil)) {
+			if err != nil {
+				continue
+			}
+			isElement := len(at.parts) == 1 && at.parts[0].Index != nil
+			if at.parts == nil || isElement {
 				nodes = append(nodes, at.node)
 				owners = append(owners, i)
 			}
@@ -92,7 +101,8 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 		for i := range all {
 			for _, r := range references[i] {
 				propertyIndex := slices.Index(describing[:], r.name)
-				if propertyIndex >= 0 && r.kind == numeric(referenceHasProperty) && r.name != "InstrumentRange" {
+				wanted := propertyIndex >= 0 && r.name != "InstrumentRange"
+				if wanted && r.kind == numeric(referenceHasProperty) {
 					all[i].properties[propertyIndex] = r.target
 				}
 			}
@@ -139,9 +149,19 @@ func (l *attributeList) add(a attribute) int {
 	return l.indexes[a]
 }
 
-// readChannels sets the samples with some indexes. It checks the namespaces even without any, because notifications also depend on them.
+// readPass is one of two passes of readChannels. After the first, the driver searches for the nodes of addresses that name an element, a
+// member or a bit. The second pass reads those channels.
+type readPass int
+
+const (
+	firstPass readPass = iota
+	secondPass
+)
+
+// readChannels reads the channels with some indexes, and sets their samples. It checks the server's namespaces even if there are no
+// indexes, because the meaning of notifications depends on them too.
 func (d *device) readChannels(
-	ctx context.Context, s *session, channels []driver.Channel, indexes []int, samples []driver.Sample, mayLocate bool,
+	ctx context.Context, s *session, channels []driver.Channel, indexes []int, samples []driver.Sample, pass readPass,
 ) error {
 	values := attributeList{all: make([]attribute, 0, len(indexes)+1)}
 	results := make([]readResult, 0, len(indexes))
@@ -155,7 +175,7 @@ func (d *device) readChannels(
 		}
 		a, missing := d.resolve(s, a)
 		at := s.locations.get(keyOf(channels[i].Address, a))
-		place := len(values.all)
+		position := len(values.all)
 		switch {
 		case missing != nil:
 			samples[i] = refused(channels[i], missing)
@@ -171,9 +191,11 @@ func (d *device) readChannels(
 			samples[i] = refused(channels[i], at.refused)
 			continue
 		default:
-			place = values.add(at.attribute())
+			position = values.add(at.attribute())
 		}
-		results = append(results, readResult{channel: channels[i], index: i, place: place, attribute: values.all[place], location: at})
+		results = append(results, readResult{
+			channel: channels[i], index: i, position: position, attribute: values.all[position], location: at,
+		})
 	}
 	started := time.Now()
 	replies, err := d.readChecked(ctx, s, values.all, results)
@@ -183,9 +205,10 @@ func (d *device) readChannels(
 	changes := map[int]*driver.Changes{}
 	known := results[:0]
 	for _, r := range results {
-		r.reply = replies[r.place]
+		r.reply = replies[r.position]
 		// Nothing confirms the layout with which the changes of an unreadable member were decoded.
-		if c := samples[r.index].Changes; c != nil && !(r.location.isMember() && r.reply.bad()) {
+		unconfirmed := r.location.isMember() && r.reply.bad()
+		if c := samples[r.index].Changes; c != nil && !unconfirmed {
 			changes[r.index] = c
 		}
 		samples[r.index] = r.reply.driver(r.channel, r.location)
@@ -206,11 +229,11 @@ func (d *device) readChannels(
 	for i, c := range changes {
 		samples[i].Changes = c
 	}
-	if len(unlocated) == 0 || !mayLocate {
+	if len(unlocated) == 0 || pass == secondPass {
 		return nil
 	}
 	if err = d.locate(ctx, s, addresses); err == nil {
-		return d.readChannels(ctx, s, channels, unlocated, samples, false)
+		return d.readChannels(ctx, s, channels, unlocated, samples, secondPass)
 	}
 	if failure := linkError(err, d.connection.opener.hostPort, ""); failure.Answered {
 		for _, i := range unlocated {
@@ -221,14 +244,14 @@ func (d *device) readChannels(
 	return err
 }
 
-// readChecked reads values, and then all that their meaning depends on: the namespaces, and the layouts of members. The session has read
-// those before. A structure is Bad if its layout cannot be read.
+// readChecked reads values, and then all that their meaning depends on: the namespaces, and the layouts of structures. It returns
+// errOutdated if these differ from what the session has stored. A structure is Bad if its layout cannot be read.
 func (d *device) readChecked(ctx context.Context, s *session, values []attribute, results []readResult) ([]sample, error) {
 	members := map[int]*location{}
 	var checks attributeList
 	for _, r := range results {
-		if r.location.isMember() && members[r.place] == nil {
-			members[r.place] = r.location
+		if r.location.isMember() && members[r.position] == nil {
+			members[r.position] = r.location
 			for _, source := range r.location.sources() {
 				checks.add(source)
 			}
@@ -241,6 +264,7 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 	}
 	checked := replies[len(values):]
 	if !ordered {
+		// The checks prove nothing unless the server has read them after the values.
 		if checked, _, err = d.readAttributes(ctx, s, checks.all); err != nil {
 			return nil, err
 		}
@@ -248,6 +272,7 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 	if err := s.storeNamespaces(checked[namespaces]); err != nil || len(members) == 0 {
 		return replies, err
 	}
+	// All checks before that of the namespaces concern layouts.
 	failures := make([]*driver.Error, namespaces)
 	for i := range failures {
 		if failures[i] = s.locations.confirm(checks.all[i], checked[i]); failures[i] == errOutdated {
@@ -255,13 +280,13 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 		}
 	}
 	aliases := map[nodeID]ua.TypeID{}
-	for place, at := range members {
+	for position, at := range members {
 		for _, source := range at.sources() {
-			if i := checks.add(source); failures[i] != nil && !replies[place].bad() {
-				replies[place] = sample{status: checked[i].status, unanswered: checked[i].unanswered}
+			if i := checks.add(source); failures[i] != nil && !replies[position].bad() {
+				replies[position] = sample{status: checked[i].status, unanswered: checked[i].unanswered}
 			}
 		}
-		if !replies[place].bad() {
+		if !replies[position].bad() {
 			maps.Copy(aliases, at.layout.aliases)
 		}
 	}

@@ -257,6 +257,8 @@ func TestServerRefusesRead(t *testing.T) {
 	})
 }
 
+// If large reads make the server close the connection, the driver finds a size that works.
+//
 // Req: P-13 (gopcua#222)
 func TestReadsShrinkAfterServerClosesConnection(t *testing.T) {
 	for _, limit := range []int{30, 99, 300} {

@@ -68,6 +68,8 @@ func staysConnected(t *testing.T, f *fixture) {
 	assert.EqualValues(t, 9, f.tokens.Load())
 }
 
+// After a renewal, the driver still accepts replies with the previous security token.
+//
 // Req: P-13; python-opcua#910
 func TestRepliesMayUsePreviousToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -82,6 +84,8 @@ func TestRepliesMayUsePreviousToken(t *testing.T) {
 	})
 }
 
+// The security token is renewed in time, even if the server's clock is wrong by an hour.
+//
 // Req: P-13; node-opcua#1349
 func TestRenewalIgnoresServerClock(t *testing.T) {
 	for _, offset := range []time.Duration{-time.Hour, time.Hour} {
@@ -104,6 +108,8 @@ func TestRenewalIgnoresServerClock(t *testing.T) {
 	}
 }
 
+// The request for a new security token has the ID of the open channel.
+//
 // Req: P-13; plc4x#1732
 func TestRenewalNamesItsChannel(t *testing.T) {
 	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
@@ -119,6 +125,8 @@ func TestRenewalNamesItsChannel(t *testing.T) {
 	})
 }
 
+// The driver decodes notifications that state -1 as their length.
+//
 // Req: F-13; UA-.NETStandard#2866 (Siemens Comfort Panel)
 func TestNotificationsMayLackTheirLength(t *testing.T) {
 	inPlant(t, 2, opcuatest.Options{}, func(t *testing.T, p *plant) {
@@ -130,7 +138,7 @@ func TestNotificationsMayLackTheirLength(t *testing.T) {
 			}
 		}}.dial
 		p.follow(3)
-		p.pulse(1, 2, 3)
+		p.stepThrough(1, 2, 3)
 		sample := p.follow(1)[0]
 		assert.Equal(t, int32(3), sample.Value)
 		assert.Equal(t, []int32{1, 2, 3}, changesOf(sample))
@@ -138,6 +146,8 @@ func TestNotificationsMayLackTheirLength(t *testing.T) {
 	})
 }
 
+// The driver accepts chunks that are larger than the server has announced.
+//
 // Req: P-13; LibUA#191
 func TestChunksMayExceedAgreedSize(t *testing.T) {
 	long := strings.Repeat("x", 60_000)
@@ -155,6 +165,8 @@ func TestChunksMayExceedAgreedSize(t *testing.T) {
 	})
 }
 
+// If the server has forgotten the session, a write opens a new one and succeeds.
+//
 // Req: P-16; python-opcua#800
 func TestExpiredSessionFailsNoWrite(t *testing.T) {
 	for _, status := range []ua.StatusCode{ua.StatusBadSessionIDInvalid, ua.StatusBadSessionNotActivated} {
@@ -186,6 +198,8 @@ func (p *plant) asUser(allowInsecure bool) *device {
 	})
 }
 
+// A failed login closes its session, so that the server does not run out of sessions.
+//
 // Req: P-13; node-opcua#1162
 func TestWrongPasswordLeavesNoSession(t *testing.T) {
 	inPlant(t, 1, opcuatest.Options{Users: map[string]string{"probe": "changed"}}, func(t *testing.T, p *plant) {
@@ -209,6 +223,8 @@ func TestWrongPasswordLeavesNoSession(t *testing.T) {
 	})
 }
 
+// If the endpoint without security shows no certificate, that of another endpoint encrypts the password.
+//
 // Req: P-13; LibUA#97 (CODESYS)
 func TestPasswordUsesCertificateOfAnotherEndpoint(t *testing.T) {
 	options := opcuatest.Options{Users: map[string]string{"probe": "secret"}, EncryptPasswords: true, HideCertificate: true}
@@ -218,6 +234,8 @@ func TestPasswordUsesCertificateOfAnotherEndpoint(t *testing.T) {
 	})
 }
 
+// The driver can log in to a server that accepts passwords only with Basic128Rsa15, also if its nonce is short.
+//
 // Req: P-13; plc4x#2154, UA-.NETStandard#1189 (SINUMERIK)
 func TestLoginWithBasic128Rsa15AndShortNonce(t *testing.T) {
 	server, err := ParseApplication(readIdentity(t))

@@ -14,12 +14,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// This file divides a read into Read requests that the server accepts, and finds the nodes that hold up a request. Such nodes stall: later
+// reads leave them out until they respond again (stalls.go). readAttributes is the entry point.
+
 const (
 	// minReadLimit is the minimum of connection.readLimit. Small reads also fail when a large one closes their connection.
 	minReadLimit = 25
 	// limitKept is how long a session keeps the size of its reads. A server may refuse a size only while it is busy.
 	limitKept = 10 * time.Minute
-	// maxWave is the number of single reads after which the server must have answered a request for its state. waveGap lets them go first.
+	// Reads of single nodes are sent in waves of at most maxWave. After each wave, the server must answer a request for its state. That
+	// request waits for waveGap, so that the wave goes first.
 	maxWave = 256
 	waveGap = 2 * time.Millisecond
 )
@@ -38,7 +42,8 @@ func (s *session) readSize(ctx context.Context, n int, timeout time.Duration) (i
 	learned := time.Since(s.reads.learnedAt) < limitKept
 	// A hold must not wait for the request of another device.
 	s.reads.mu.Unlock()
-	if learned || (n <= 2 && size == 0) {
+	alwaysAccepted := n <= 2 && size == 0
+	if learned || alwaysAccepted {
 		return min(n, cmp.Or(size, n)), nil
 	}
 	limit, err := s.limit(ctx, nodeMaxNodesPerRead, timeout)
@@ -58,9 +63,10 @@ func (b *readBatch) record(n int, f *flight) (repeat bool) {
 	defer b.mu.Unlock()
 	switch {
 	case f.err == nil:
-		b.batch.succeeded(f.took)
+		b.batch.adjust(f.took)
 	case timedOut(f.err):
-		b.batch.succeeded(f.took + slow)
+		// A timeout shrinks the batch like a slow response.
+		b.batch.adjust(f.took + slow)
 	case tooLarge(f.err) && b.batch.shrink(n):
 		b.batch.size = b.batch.limit
 		b.learnedAt = time.Now()
@@ -83,7 +89,7 @@ type nodeReader struct {
 	trial bool
 }
 
-// flight is a Read request. Its result is valid once ended is true. Then done is closed.
+// flight is a Read request that runs in the background. Its result is valid once ended is true. Then done is closed.
 type flight struct {
 	ended   atomic.Bool
 	done    chan struct{}
@@ -102,9 +108,13 @@ func (r *nodeReader) start(ctx context.Context, attributes []attribute) *flight 
 		defer f.ended.Store(true)
 		f.samples, f.err = r.session.read(ctx, attributes, r.timeout)
 		f.took = time.Since(f.started)
-		// A gateway that runs out of time may give up all remaining nodes. Its own namespace array is the last one.
+		// A gateway that runs out of time may give up all remaining nodes. If even its own namespace array is Bad, which was readable
+		// before, the whole request has failed.
 		last := len(f.samples) - 1
-		if last > 0 && attributes[last] == namespaceArray() && f.samples[last].bad() && len(r.session.namespaces()) > 0 {
+		if last < 1 || attributes[last] != namespaceArray() {
+			return
+		}
+		if f.samples[last].bad() && len(r.session.namespaces()) > 0 {
 			f.err = f.samples[last].status
 		}
 	}()
@@ -130,7 +140,10 @@ func (f *flight) end(within time.Duration) {
 // lateAndBad reports whether a gateway may have waited for its own timeout because of the node with an index.
 func (r *nodeReader) lateAndBad(f *flight, i int) bool {
 	late := f.took > quick+r.session.latency
-	return late && f.samples[i].bad() && meaningOf(f.samples[i].status).reason != driver.ReasonConfigurationError
+	if !late || !f.samples[i].bad() {
+		return false
+	}
+	return meaningOf(f.samples[i].status).reason != driver.ReasonConfigurationError
 }
 
 // responds reports whether the server answers a request for its state within a time.
@@ -145,7 +158,7 @@ func (r *nodeReader) responds(ctx context.Context, within time.Duration) bool {
 func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*flight {
 	flights := make([]*flight, len(attributes))
 	// In a mixed order, no wave has many more dead nodes than the server has already taken.
-	order := rand.New(rand.NewPCG(0, 0)).Perm(len(attributes))
+	order := rand.New(rand.NewPCG(0, 0)).Perm(len(attributes)) //nolint:gosec // The order is no secret, and must be repeatable.
 	for wave := 2; len(order) > 0; wave = min(2*wave, maxWave) {
 		n := min(wave, len(order))
 		for _, i := range order[:n] {
@@ -160,7 +173,8 @@ func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*
 	return flights
 }
 
-// readStuck sets the samples at some indexes from single reads. Nodes without a response stall. If one is only slow, that ends soon.
+// readStuck sets the samples at some indexes from single reads. Nodes without a response stall. If a node is only slow, its late response
+// ends the stall.
 func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, indexes []int, samples []sample, badAt time.Time) {
 	singles := r.readSingly(ctx, attributes)
 	end := time.Now().Add(r.patience)
@@ -185,6 +199,7 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 	r.trial = options.Purpose == driver.ForExamination
 	// The values must arrive before the previous ones are three periods old.
 	r.patience = min(r.timeout, cmp.Or(options.Schedule.Period, r.timeout)) / 2
+	// But a request is not overdue while it takes less than twice the slowest recent response.
 	r.patience = min(r.timeout, max(r.patience, 2*r.stalls.recordDuration(0)))
 	samples = make([]sample, len(all))
 	attributes, indexes := r.leaveOut(all, samples)
@@ -211,7 +226,8 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 			continue
 		case whole.err != nil:
 			var repeated bool
-			if lost := worked && !isStatus(whole.err); lost && !r.trial {
+			lost := worked && !isStatus(whole.err)
+			if lost && !r.trial {
 				repeated = d.lostAgain(whole)
 			}
 			r.recordLoss(attributes[:n], repeated, errors.Is(whole.err, ua.StatusBadTCPMessageTooLarge))
@@ -235,7 +251,8 @@ func (d *device) lostAgain(f *flight) bool {
 // recordLoss keeps a request that closes the connection or blocks the server from doing that in each period.
 func (r *nodeReader) recordLoss(attributes []attribute, repeated, oversized bool) {
 	mayBeTooLarge := len(attributes) > minReadLimit && r.session.failure() != nil
-	if mayBeTooLarge && (repeated || oversized) {
+	sizeIsSuspect := repeated || oversized
+	if mayBeTooLarge && sizeIsSuspect {
 		r.readLimit.Store(int32(max(len(attributes)/2, minReadLimit)))
 	} else if repeated {
 		for _, a := range attributes {
@@ -246,17 +263,23 @@ func (r *nodeReader) recordLoss(attributes []attribute, repeated, oversized bool
 
 // isStuck reports whether a request with n attributes is overdue or has failed, although the server answers a later one.
 func (r *nodeReader) isStuck(ctx context.Context, f *flight, n int, deadline time.Time) bool {
-	if f.succeeds(r.patience) || !r.responds(ctx, max(time.Until(deadline), r.timeout/4)) || f.succeeds(waveGap) {
+	if f.succeeds(r.patience) {
+		return false
+	}
+	serverResponds := r.responds(ctx, max(time.Until(deadline), r.timeout/4))
+	if !serverResponds || f.succeeds(waveGap) {
 		return false
 	}
 	if !f.ended.Load() {
 		return true
 	}
-	mayShrink := n > 1 && tooLarge(f.err) && !timedOut(f.err)
+	refusedForSize := tooLarge(f.err) && !timedOut(f.err)
+	mayShrink := n > 1 && refusedForSize
 	return f.err != nil && !mayShrink
 }
 
-// store stores the samples of a response at their indexes. A gateway that has waited for its own timeout marks the nodes that caused it.
+// store stores the samples of a response at their indexes. Nodes that are Bad in an overdue response stall, because a gateway has probably
+// waited for them.
 func (r *nodeReader) store(f *flight, attributes []attribute, indexes []int, samples []sample) {
 	usable := true
 	request := r.responses.Add(1)

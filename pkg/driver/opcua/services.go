@@ -3,12 +3,14 @@ package opcua
 import (
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	uaid "github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
 )
+
+// This file sends the requests for subscriptions and their monitored items, and decodes the responses. The worker in subscription.go
+// decides when to send them.
 
 const (
 	nodeMaxMonitoredItemsPerCall = 11714
@@ -31,7 +33,8 @@ func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Mi
 
 // revisedDuration converts milliseconds from the server. An invalid time counts as the longest one.
 func revisedDuration(ms float64) time.Duration {
-	if math.IsNaN(ms) || ms < 0 || ms > milliseconds(maxRevised) {
+	valid := ms >= 0 && ms <= milliseconds(maxRevised) // false for NaN
+	if !valid {
 		return maxRevised
 	}
 	return time.Duration(ms * float64(time.Millisecond))
@@ -249,11 +252,11 @@ type sequence struct {
 // accept reports whether no message is missing before m.
 func (s *sequence) accept(m message) bool {
 	next := max(s.last+1, 1)
+	complete := !s.begun || m.sequence == next
 	if m.keepAlive {
 		// Some servers repeat the last number.
-		return !s.begun || m.sequence == next || m.sequence == s.last
+		return complete || m.sequence == s.last
 	}
-	complete := !s.begun || m.sequence == next
 	*s = sequence{last: m.sequence, begun: true}
 	return complete
 }

@@ -120,7 +120,8 @@ func readSecrets(c Config, hostPort string, options Options) (secrets, error) {
 			return s, err
 		}
 	}
-	if options.ApplicationKey != "" && options.Credentials != nil && c.showsCertificate() {
+	mayHaveApplication := options.ApplicationKey != "" && options.Credentials != nil
+	if mayHaveApplication && c.showsCertificate() {
 		raw, err := get(options.ApplicationKey)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -136,7 +137,8 @@ func readSecrets(c Config, hostPort string, options Options) (secrets, error) {
 	return s, nil
 }
 
-// opener has everything that is needed to open a session.
+// opener has everything that is needed to open a session. The steps are: ask for the server's endpoints, verify its certificate, open the
+// secure channel, create the session, and activate it with the user's identity.
 type opener struct {
 	driver   *Driver
 	config   Config
@@ -323,12 +325,18 @@ func securities(endpoints []*ua.EndpointDescription) []string {
 func (o opener) choose(offers []*ua.EndpointDescription) (*ua.EndpointDescription, error) {
 	wanted := string(o.config.SecurityPolicy) + "/" + string(o.config.SecurityMode)
 	// A server with several addresses may offer the same endpoint at each.
-	for _, anyAddress := range []bool{false, true} {
-		for _, e := range offers {
-			if securityOf(e) == wanted && (anyAddress || advertisedElsewhere(e.EndpointURL, o.hostPort) == "") {
-				return e, nil
-			}
+	var elsewhere *ua.EndpointDescription
+	for _, e := range offers {
+		if securityOf(e) != wanted {
+			continue
 		}
+		if advertisedElsewhere(e.EndpointURL, o.hostPort) == "" {
+			return e, nil
+		}
+		elsewhere = cmp.Or(elsewhere, e)
+	}
+	if elsewhere != nil {
+		return elsewhere, nil
 	}
 	return nil, &driver.Error{Reason: driver.ReasonSecurityModeRejected, Err: fmt.Errorf("the server does not offer %s; it offers %s",
 		wanted, strings.Join(securities(offers), ", "))}
@@ -524,8 +532,9 @@ func (o opener) checkWeakPassword(secured security, policy SecurityPolicy, bound
 	if policy != PolicyNone {
 		form = "with the broken policy " + string(policy)
 	}
+	tokenEncrypts := policy != PolicyNone && slices.Contains(policies[:], policy)
 	switch {
-	case secured.mode == ModeSignAndEncrypt, policy != PolicyNone && slices.Contains(policies[:], policy):
+	case secured.mode == ModeSignAndEncrypt || tokenEncrypts:
 		return nil
 	case !o.config.AllowInsecureAuth:
 		return &driver.Error{Reason: driver.ReasonInsecureAuthentication, Err: fmt.Errorf(
@@ -557,7 +566,8 @@ func (o opener) tokenPolicy(secured security, offer *ua.EndpointDescription, hav
 		if t.SecurityPolicyURI != "" {
 			known := false
 			policy, known = policyOf(t.SecurityPolicyURI)
-			if o.config.Identity == UserName && haveCertificate && slices.Contains(brokenPolicies[:], policy) {
+			canEncryptPassword := o.config.Identity == UserName && haveCertificate
+			if canEncryptPassword && slices.Contains(brokenPolicies[:], policy) {
 				weak = t
 				weakPolicy = policy
 				continue
@@ -619,7 +629,7 @@ func (s *session) read(ctx context.Context, attributes []attribute, timeout time
 	samples := make([]sample, len(attributes))
 	for i := range samples {
 		if i == len(samples)-1 && attributes[i] == namespaceArray() {
-			// Long arrays among the values must not make it look shorter.
+			// The decoder keeps a limited number of elements. Long arrays among the values must not cut off the namespace array.
 			d.elements = 0
 		}
 		samples[i] = d.dataValue(0)

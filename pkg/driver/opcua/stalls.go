@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// trialPause is the time after a failed trial. A gateway may have only few places for requests, and each trial takes one.
+	// A trial is a read of a stalled node in the background. trialPause is the time after a failed one. A gateway may handle only few
+	// requests at once, and each trial blocks one of them.
 	trialPause = 4 * time.Second
 	// A node is no longer tried if no read has wanted it for stallKept. A slow response is expected again for slowestKept.
 	stallKept   = time.Hour
@@ -41,11 +42,16 @@ type stalls struct {
 	slowestAt time.Time
 }
 
-// stall is a node without a usable response. Until badAt, it may only be slow. Nodes that have stalled together are probably
-// those of one PLC: they share badAt and turnAt.
+// stall is a node without a usable response. Nodes that have stalled together are probably those of one PLC. They form a group with the
+// same badAt and turnAt.
 type stall struct {
 	attribute
-	badAt, wantedAt, turnAt, triedAt time.Time
+	// badAt is when the samples change from pending to Bad. Until then, the node may only be slow.
+	badAt time.Time
+	// wantedAt is when a read last asked for the node.
+	wantedAt time.Time
+	// turnAt is the time of the last trial of the group, and triedAt that of this node.
+	turnAt, triedAt time.Time
 }
 
 // unanswered returns the sample of a node without a response.
@@ -150,8 +156,9 @@ func (c *connection) retryStalled(timeout time.Duration) {
 			return
 		}
 		// Checks report the errors of the link.
-		_ = c.do(c.ctx, timeout, false, func(_ context.Context, s *session) error {
-			if r := (&nodeReader{connection: c, session: s, timeout: timeout, patience: timeout}); r.retry(all[next:][:1]) {
+		_ = c.do(c.ctx, timeout, onlyOnce, func(_ context.Context, s *session) error {
+			r := &nodeReader{connection: c, session: s, timeout: timeout, patience: timeout}
+			if r.retry(all[next:][:1]) {
 				r.retryOthers(all, next)
 			}
 			return nil
@@ -165,9 +172,12 @@ func (r *nodeReader) retryOthers(all []attribute, answered int) {
 		r.retry(slices.Delete(all, answered, answered+1))
 		return
 	}
+	// Try the neighbours in both directions, each up to the first node without a response.
 	for _, step := range []int{1, -1} {
-		for i := answered + step; i >= 0 && i < len(all) && r.retry(all[i:][:1]); {
-			i += step
+		for i := answered + step; i >= 0 && i < len(all); i += step {
+			if !r.retry(all[i:][:1]) {
+				break
+			}
 		}
 	}
 }

@@ -88,6 +88,9 @@ var meanings = map[ua.StatusCode]meaning{
 	ua.StatusBadNoContinuationPoints: {driver.ReasonDeviceBusy, true},
 }
 
+// isBad reports whether the severity of a status is Bad.
+func isBad(status ua.StatusCode) bool { return driver.StatusCode(status).Bad() }
+
 // meaningOf returns the meaning of a bad status.
 func meaningOf(status ua.StatusCode) meaning {
 	// The lower half has only details.

@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// A server sends a structure as bytes without names or types. This file reads the definitions of the server's data types, and uses them to
+// decode one member of such a value.
+
 const (
 	attributeDataTypeDefinition = 23
 	encodingStructureDefinition = 122
@@ -92,7 +95,10 @@ func (b *browser) structures(ctx context.Context, types []nodeID) (map[nodeID]*s
 			if err := b.session.locations.confirm(attributes[i], sample); err != nil {
 				return nil, err
 			}
-			if t := structureDefinition(sample.value); t != nil && !sample.bad() && len(fields)+len(t.fields) <= maxFields {
+			if sample.bad() {
+				continue
+			}
+			if t := structureDefinition(sample.value); t != nil && len(fields)+len(t.fields) <= maxFields {
 				all[attributes[i].node] = t
 				for i := range t.fields {
 					fields = append(fields, &t.fields[i])
@@ -117,7 +123,7 @@ func (b *browser) structures(ctx context.Context, types []nodeID) (map[nodeID]*s
 	return all, nil
 }
 
-// layout is the definition of a node's data type, with all that it depends on. A download can change each of them.
+// layout is the definition of a node's data type, with all that it depends on. A new PLC program can change any of that.
 type layout struct {
 	// structure is nil if the server does not describe the type.
 	structure *structure
@@ -130,7 +136,10 @@ type layout struct {
 func (l *layout) add(dataType nodeID, t *structure) {
 	source := attribute{node: dataType, id: attributeDataTypeDefinition}
 	_, known := l.sources.indexes[source]
-	if _, builtin := builtinOf(dataType); builtin || known || len(l.sources.all) == maxStructures {
+	if _, builtin := builtinOf(dataType); builtin || known {
+		return
+	}
+	if len(l.sources.all) == maxStructures {
 		return
 	}
 	l.sources.add(source)
@@ -215,6 +224,7 @@ func (d *structureDecoder) structure(t *structure, wanted, depth int) (member va
 		d.fail()
 		return member
 	}
+	// mask has one bit for each optional member. In a union, it is the number of the only member, counted from 1.
 	var mask uint32
 	if t.kind != plainStructure {
 		mask = d.u32()

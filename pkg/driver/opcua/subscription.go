@@ -52,7 +52,8 @@ func (f *failures) record(now time.Time, refused bool) {
 	}
 }
 
-// worker keeps the subscription of a monitor in one session. A session has at most one, because small controllers allow few.
+// worker is the goroutine that keeps the subscription of a monitor in one session. It creates and deletes the monitored items that the
+// readers need, and receives their notifications. A session has at most one subscription, because small controllers allow few.
 type worker struct {
 	*monitor
 	session *session
@@ -157,11 +158,13 @@ func (w *worker) end(ctx context.Context, cause error) {
 	w.mu.Lock()
 	now := time.Now()
 	begun := !w.began.IsZero()
-	worked := begun && w.completeAt.After(w.began) && now.Sub(w.began) > settleTime
+	delivered := begun && w.completeAt.After(w.began)
+	worked := delivered && now.Sub(w.began) > settleTime
 	if begun && now.Sub(w.began) > stableAfter {
 		w.failures = failures{}
 	}
-	refused := fromServer && !begun && w.usable(ctx)
+	creationRefused := fromServer && !begun
+	refused := creationRefused && w.usable(ctx)
 	for _, it := range w.byHandle {
 		w.forget(it, now)
 	}
@@ -307,14 +310,18 @@ func (w *worker) takeDue() (items []*item, requests []itemRequest) {
 func (w *worker) create(ctx context.Context, id uint32, items []*item, requests []itemRequest) error {
 	started := time.Now()
 	results, err := w.session.createItems(ctx, id, requests, createTimeouts*w.timeout)
-	status, refused := errors.AsType[ua.StatusCode](err)
-	refused = refused && meaningOf(status).answered && status != ua.StatusBadSubscriptionIDInvalid
+	status, fromServer := errors.AsType[ua.StatusCode](err)
+	concernsItems := meaningOf(status).answered && status != ua.StatusBadSubscriptionIDInvalid
+	refused := fromServer && concernsItems
 	if err != nil && !refused {
 		return err
 	}
 	// A slow link is no reason for small batches.
-	w.batch.succeeded(time.Since(started) - w.session.latency)
-	repeat := refused && tooLarge(err) && w.batch.shrink(len(items))
+	w.batch.adjust(time.Since(started) - w.session.latency)
+	repeat := false
+	if refused && tooLarge(err) {
+		repeat = w.batch.shrink(len(items))
+	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -97,8 +97,8 @@ func (p *plant) follow(seconds int) (samples []driver.Sample) {
 	return samples
 }
 
-// pulse gives V0 each value for 150 ms.
-func (p *plant) pulse(values ...int32) {
+// stepThrough gives V0 each value for 150 ms.
+func (p *plant) stepThrough(values ...int32) {
 	for _, value := range values {
 		p.Set("V0", value)
 		time.Sleep(150 * time.Millisecond)
@@ -142,7 +142,7 @@ func TestEachReaderGetsAllChangesInOrder(t *testing.T) {
 		p.follow(3)
 		p.readAs("other", time.Minute)
 		for range 10 {
-			p.pulse(1, 2, 0)
+			p.stepThrough(1, 2, 0)
 			samples := p.follow(1)
 			assert.Equal(t, []int32{1, 2, 0}, changesOf(samples[0]))
 			assert.Empty(t, samples[1].Changes)
@@ -156,9 +156,9 @@ func TestEachReaderGetsAllChangesInOrder(t *testing.T) {
 func TestFullQueueKeepsTheExtremes(t *testing.T) {
 	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
 		p.follow(3)
-		p.pulse(1000, -1000)
+		p.stepThrough(1000, -1000)
 		for i := range int32(2 * maxChanges) {
-			p.pulse(i)
+			p.stepThrough(i)
 		}
 		changes := changesOf(p.follow(1)[0])
 		require.Len(t, changes, maxChanges)
@@ -182,9 +182,11 @@ func TestReadWithoutScheduleAsksTheServer(t *testing.T) {
 // Req: F-12
 func TestLazyServerNeverGivesOldValueAsGood(t *testing.T) {
 	for name, ctx := range map[string]context.Context{
-		"once":      context.Background(),
-		"hold":      driver.With(context.Background(), driver.Options{Hold: true}),
-		"scheduled": driver.WithRead(context.Background(), driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: time.Second}}),
+		"once": context.Background(),
+		"hold": driver.With(context.Background(), driver.Options{Hold: true}),
+		"scheduled": driver.WithRead(context.Background(), driver.ReadOptions{
+			Schedule: driver.Schedule{Reader: "unit", Period: time.Second},
+		}),
 		"fast": driver.WithRead(context.Background(), driver.ReadOptions{
 			Schedule: driver.Schedule{Reader: "unit", Period: 100 * time.Millisecond},
 		}),
@@ -374,11 +376,13 @@ func TestNotificationsMayPrecedeTheirItems(t *testing.T) {
 // Req: F-12
 func TestPolledReaderGetsRequestedValuesAndChanges(t *testing.T) {
 	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
-		ctx := driver.WithRead(t.Context(), driver.ReadOptions{Schedule: driver.Schedule{Reader: "unit", Period: time.Second, Polled: true}})
+		ctx := driver.WithRead(t.Context(), driver.ReadOptions{
+			Schedule: driver.Schedule{Reader: "unit", Period: time.Second, Polled: true},
+		})
 		_, err := p.device.Read(ctx, p.channels)
 		require.NoError(t, err)
 		time.Sleep(2 * time.Second)
-		p.pulse(1, 0, 0, 0)
+		p.stepThrough(1, 0, 0, 0)
 		p.Set("V0", int32(2))
 		samples, err := p.device.Read(ctx, p.channels)
 		require.NoError(t, err)
@@ -412,7 +416,7 @@ func TestResumedSessionKeepsValuesAndChanges(t *testing.T) {
 		p.SetLimits(opcuatest.Limits{Subscriptions: 1})
 		p.follow(3)
 		for range 3 {
-			p.pulse(1, 0, 0, 0)
+			p.stepThrough(1, 0, 0, 0)
 			p.Reset()
 			sample := p.follow(1)[0]
 			assert.Equal(t, driver.StatusGood, sample.Status)

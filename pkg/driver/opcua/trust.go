@@ -2,7 +2,7 @@ package opcua
 
 import (
 	"crypto/rsa"
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // Many servers show only the SHA-1 of their certificate.
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
@@ -15,7 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// trust has the trusted certificates.
+// trust decides whether a server's certificate is accepted. Users either pin one certificate by its thumbprint, or store certificates of
+// the server or its CA.
 type trust struct {
 	// thumbprint is the SHA-1 or SHA-256 of the trusted certificate in lower-case hexadecimal.
 	thumbprint   string
@@ -65,7 +66,7 @@ func (t trust) storedCertificate() []byte {
 
 // pins reports whether the thumbprint belongs to a certificate.
 func (t trust) pins(certificate []byte) bool {
-	sha1Sum := sha1.Sum(certificate)
+	sha1Sum := sha1.Sum(certificate) //nolint:gosec // To forge a pinned certificate needs a second preimage, and not only a collision.
 	return t.thumbprint == thumbprint(certificate) || t.thumbprint == hex.EncodeToString(sha1Sum[:])
 }
 
@@ -88,7 +89,7 @@ func parseTrusted(pemData []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// verify checks the certificate or chain that the server presents, and returns the server's certificate. Nothing but the key matters in a
+// verify checks the certificate or chain that the server presents, and returns the server's certificate. Only the key matters in a
 // certificate that is pinned, or that has the key of a trusted one: the server must prove this key.
 func (t trust) verify(presented []byte, now time.Time) (*x509.Certificate, error) {
 	leaf := leafOf(presented)
@@ -97,8 +98,11 @@ func (t trust) verify(presented []byte, now time.Time) (*x509.Certificate, error
 	}
 	certificate := readCertificate(leaf)
 	sameKey := func(trusted *x509.Certificate) bool {
+		if trusted.Equal(certificate) {
+			return true
+		}
 		key, ok := trusted.PublicKey.(*rsa.PublicKey)
-		return trusted.Equal(certificate) || (ok && key.Equal(certificate.PublicKey))
+		return ok && key.Equal(certificate.PublicKey)
 	}
 	switch {
 	case t.pins(leaf):

@@ -89,7 +89,7 @@ func convert(raw any, want driver.DataType) (any, error) {
 		return fmt.Sprint(raw), nil
 	case have == driver.Float32 && want == driver.Float64:
 		return driver.Widen(raw.(float32)), nil
-	case have.Integer() && (want == driver.Float32 || want == driver.Float64):
+	case have.Integer() && want.Float():
 		number, _ = numberOf(raw)
 	}
 	if bits, fits := driver.ToBits(want, number); fits && !want.BCD() {
@@ -103,7 +103,8 @@ func convert(raw any, want driver.DataType) (any, error) {
 // variantOf converts a value to a variant of a built-in type. Servers reject other types.
 func variantOf(value any, t ua.TypeID) (*ua.Variant, error) {
 	natural := builtinTypes[t].channelType
-	if natural == "" || t == ua.TypeIDXMLElement || t == ua.TypeIDQualifiedName {
+	onlyReadable := t == ua.TypeIDXMLElement || t == ua.TypeIDQualifiedName
+	if natural == "" || onlyReadable {
 		return nil, deviceError(driver.ReasonNotSupported, "values of type %s cannot be written", typeName(t))
 	}
 	converted, err := convert(value, natural)

@@ -165,46 +165,63 @@ func parseParts(text string) ([]Part, bool) {
 		if len(parts) == maxParts || afterBit {
 			return nil, false
 		}
-		var part Part
+		cut := cutMemberOrBit
 		if text[0] == '[' {
-			inside, rest, ok := strings.Cut(text[1:], "]")
-			numbers := strings.Split(inside, ",")
 			afterIndex := len(parts) > 0 && parts[len(parts)-1].Index != nil
-			if !ok || len(numbers) > maxDimensions || afterIndex {
+			if afterIndex {
 				return nil, false
 			}
-			for _, number := range numbers {
-				n, err := strconv.ParseUint(number, 10, 32)
-				leadingZero := len(number) > 1 && number[0] == '0'
-				if err != nil || leadingZero {
-					return nil, false
-				}
-				part.Index = append(part.Index, uint32(n))
-			}
-			text = rest
-		} else {
-			name := text[1:]
-			if end := strings.IndexAny(name, ".["); end >= 0 {
-				name = name[:end]
-			}
-			if text[0] != '.' || name == "" || strings.Contains(name, "]") {
-				return nil, false
-			}
-			if strings.Trim(name, "0123456789") != "" {
-				part.Member = name
-			} else {
-				n, err := strconv.ParseUint(name, 10, 8)
-				leadingZero := len(name) > 1 && name[0] == '0'
-				if err != nil || n > maxBit || leadingZero {
-					return nil, false
-				}
-				part.Bit = int(n)
-			}
-			text = text[1+len(name):]
+			cut = cutElement
+		}
+		part, rest, ok := cut(text)
+		if !ok {
+			return nil, false
 		}
 		parts = append(parts, part)
+		text = rest
 	}
 	return parts, true
+}
+
+// cutElement parses the index, such as [3] or [1,2], with which a text begins.
+func cutElement(text string) (part Part, rest string, ok bool) {
+	inside, rest, closed := strings.Cut(text[1:], "]")
+	numbers := strings.Split(inside, ",")
+	if !closed || len(numbers) > maxDimensions {
+		return Part{}, "", false
+	}
+	for _, number := range numbers {
+		n, ok := parseNumber(number)
+		if !ok {
+			return Part{}, "", false
+		}
+		part.Index = append(part.Index, n)
+	}
+	return part, rest, true
+}
+
+// cutMemberOrBit parses the member or bit, such as .Speed or .5, with which a text begins.
+func cutMemberOrBit(text string) (part Part, rest string, ok bool) {
+	name, hasDot := strings.CutPrefix(text, ".")
+	if end := strings.IndexAny(name, ".["); end >= 0 {
+		rest = name[end:]
+		name = name[:end]
+	}
+	if !hasDot || strings.Contains(name, "]") {
+		return Part{}, "", false
+	}
+	if strings.Trim(name, "0123456789") != "" {
+		return Part{Member: name}, rest, true
+	}
+	n, ok := parseNumber(name)
+	return Part{Bit: int(n)}, rest, ok && n <= maxBit
+}
+
+// parseNumber parses a decimal number without leading zeros.
+func parseNumber(text string) (uint32, bool) {
+	n, err := strconv.ParseUint(text, 10, 32)
+	leadingZero := len(text) > 1 && text[0] == '0'
+	return uint32(n), err == nil && !leadingZero
 }
 
 // Shorter returns the other interpretations of the address: a shorter node with more parts, longest node first.
@@ -268,11 +285,12 @@ func Check(channel driver.Channel) error {
 	if channel.Count > 1 && last.Member == "" {
 		return fmt.Errorf("names one value, but count is %d: leave out count, or leave out %s", channel.Count, last)
 	}
-	if last.IsBit() && channel.DataType != "" && channel.DataType != driver.Bool {
+	allowsBool := channel.DataType == "" || channel.DataType == driver.Bool
+	if last.IsBit() && !allowsBool {
 		return fmt.Errorf("names bit %d, which does not match dataType %s: set dataType to bool, or leave out .%d",
 			last.Bit, channel.DataType, last.Bit)
 	}
-	if channel.Access == driver.AccessWrite || channel.Access == driver.AccessReadWrite {
+	if channel.Access.Writable() {
 		return a.ReadOnly()
 	}
 	return nil
@@ -285,20 +303,28 @@ func (a Address) checkNode() error {
 		return fmt.Errorf("has a namespace URI of more than %d bytes: write the index of the namespace, for example ns=2", MaxURI)
 	case a.URI != "" || a.Node.Namespace != 0:
 		return nil
-	case a.Node.Kind == 'i' && (a.Node.Number <= lastFolder || a.Node.Number == serverObject),
-		a.Node.Kind == 'g' && strings.Trim(a.Node.Text, "0-") == "":
+	case a.Node.neverHasValue():
 		return fmt.Errorf("is no variable in namespace 0: add the namespace, for example ns=2;%s", a.Node.identifier())
 	}
 	return nil
 }
 
+// neverHasValue reports whether a node of namespace 0 is a type, a folder, the object Server or the null GUID.
+func (n NodeID) neverHasValue() bool {
+	if n.Kind == 'i' {
+		return n.Number <= lastFolder || n.Number == serverObject
+	}
+	return n.Kind == 'g' && strings.Trim(n.Text, "0-") == ""
+}
+
 // checkParts returns why the driver cannot find a part in any value. The server selects only the first part.
 func (a Address) checkParts() error {
 	for i, part := range a.Parts {
+		elementOfMember := i > 0 && part.Index != nil
 		switch {
-		case i > 0 && len(part.Index) > 1:
+		case elementOfMember && len(part.Index) > 1:
 			return fmt.Errorf("has %s after a member: count its elements row by row, and write one index", part)
-		case i > 0 && part.Index != nil && part.Index[0] >= MaxElements:
+		case elementOfMember && part.Index[0] >= MaxElements:
 			return fmt.Errorf("has %s after a member: write an index below %d", part, MaxElements)
 		case part.Index != nil && slices.Max(part.Index) >= math.MaxInt32:
 			return fmt.Errorf("has %s, but no array is so long: write an index below %d", part, math.MaxInt32)

@@ -12,7 +12,8 @@ const OwnNamespace = "(application URI)"
 func Bind(bound, current []string) []string {
 	next := slices.Clone(bound)
 	for i, uri := range current {
-		if uri == "" || URIAt(bound, i) != "" || slices.Contains(bound, uri) {
+		alreadyBound := URIAt(bound, i) != "" || slices.Contains(bound, uri)
+		if uri == "" || alreadyBound {
 			continue
 		}
 		for len(next) <= i {

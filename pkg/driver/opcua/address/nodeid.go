@@ -39,10 +39,11 @@ func (n NodeID) String() string {
 
 // Address returns the NodeId with its namespace URI, which stays valid if the indices change.
 func (n NodeID) Address(namespaces []string) string {
-	if n.Namespace == 0 || int(n.Namespace) >= len(namespaces) || namespaces[n.Namespace] == "" {
+	uri := URIAt(namespaces, int(n.Namespace))
+	if n.Namespace == 0 || uri == "" {
 		return n.String()
 	}
-	return "nsu=" + escapeURI.Replace(namespaces[n.Namespace]) + ";" + n.identifier()
+	return "nsu=" + escapeURI.Replace(uri) + ";" + n.identifier()
 }
 
 // guidText returns the canonical text of 16 bytes in text order.

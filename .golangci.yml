@@ -4,8 +4,9 @@ run:
   build-tags: [extended, robustness]
 linters:
   default: none
-  enable: [errcheck, govet, ineffassign, lll, nolintlint, staticcheck, unconvert, unused]
+  enable: [errcheck, gocyclo, gosec, govet, ineffassign, lll, misspell, nolintlint, revive, staticcheck, unconvert, unused]
   settings:
+    gocyclo: {min-complexity: 25}
     lll: {line-length: 140, tab-width: 4}
     nolintlint: {require-explanation: true, require-specific: true}
     staticcheck:
@@ -15,6 +16,8 @@ linters:
     presets: [std-error-handling]
     rules:
       - {path: '(_test\.go$|^test/)', linters: [errcheck]}
+      # Tests and tools get no hostile input, and simulators follow long tables of their protocols.
+      - {path: '(_test\.go$|test/|^hack/|^pkg/testkit/)', linters: [gocyclo, gosec]}
       - {linters: [staticcheck], text: 'SA1019: .*siderolabs/talos/pkg/machinery'} # Talos 1.13 needs what 1.14 deprecates
       - {path: '^test/demo/plant/', text: SA1019} # the simulated machine also reads old configurations
       - {source: '^\s*<-', linters: [errcheck]} # waits for a goroutine whose error does not matter

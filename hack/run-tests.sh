@@ -15,7 +15,7 @@ suite_unit() {
 }
 
 unit_tests() {
-	local flags=(-json -p 3 -parallel 8)
+	local flags=(-json -p 2 -parallel 8)
 	# With -short, generated and exhaustive tests try fewer cases.
 	if [ -n "${ALL_CASES:-}" ]; then flags+=(-timeout 20m); else flags+=(-short); fi
 	# make run compiles the product in the module test. In the root module, Go would compile it again.
@@ -27,8 +27,16 @@ unit_tests() {
 	for package in $(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | grep -vE '/(bench|integration|node)$'); do
 		if grep -qF '"../..' "$package"/*.go; then uncached+=("$package"); else cached+=("$package"); fi
 	done
+	# Both groups run side by side, because the longest package uses only one processor. They would both compile the product.
+	go list -export $product >/dev/null
+	local results=$repo/_local/log/unit-uncached.json
+	(
+		trap - INT
+		go test "${flags[@]}" -count=1 "${uncached[@]}" >"$results"
+	) &
 	go test "${flags[@]}" "${cached[@]}" $product || failed=1
-	go test "${flags[@]}" -count=1 "${uncached[@]}"
+	wait $! || failed=1
+	cat "$results"
 }
 
 suite_integration() {

@@ -35,6 +35,8 @@ const (
 	crowd        = 100
 	// queuedRequests is the number of requests that can go before a reading on a device's only connection.
 	queuedRequests = 10
+	// loginRequests is the number of requests that can go before the first reading or write on a new connection by OPC UA.
+	loginRequests = 30
 	// reactionTime is the time from the reading that trips an interlock to the hold.
 	reactionTime = 100 * time.Millisecond
 	// readingTime is how much the time of a reading can differ from the time at which a healthy device had the value.

@@ -181,7 +181,7 @@ func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
 		interrupted := slices.ContainsFunc(s.states[n:], func(next history.During[bool]) bool {
 			return next.Event != abnormal && next.From.Add(s.tolerance()).Before(next.To) && next.From.Add(s.tolerance()).Before(end)
 		})
-		since := history.Span{From: state.From, To: at}
+		since := history.Span{From: state.From.Add(-a.loginTime(s.tag.device)), To: at}
 		inTime := at.Sub(state.From) <= s.tolerance() || a.inGap(since) || !a.judged(s, since)
 		inTime = inTime || a.delayRestarts(s, state)
 		if inTime && (!interrupted || a.inGap(history.Span{From: at, To: end})) {

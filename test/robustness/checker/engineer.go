@@ -495,11 +495,17 @@ func (s site) wasOverdue() bool {
 func (s site) defiesOwedStop() bool {
 	return slices.ContainsFunc(s.plc.outOfService, func(o *override) bool {
 		left := o.first.At
-		if !o.possible.Overlaps(s.present()) || s.always(s.before(left, s.unit.safeWithin()), isSafe) {
+		if !o.possible.Overlaps(s.present()) {
+			return false
+		}
+		if s.unit.latch.Overlaps(instant(left)) {
+			// The watchdog pauses until CLEAR, so nothing proves the stop before that.
+			left = s.unit.latch.To
+		} else if s.always(s.before(left, s.unit.safeWithin()), isSafe) {
 			return false
 		}
 		proven := left.Add(s.design.StoppingTime + s.unit.safeWithin())
-		return s.incident(history.Span{From: left, To: proven}, equipment.LocalStart)
+		return s.incident(history.Span{From: o.first.At, To: proven}, equipment.LocalStart)
 	})
 }
 

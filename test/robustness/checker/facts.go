@@ -168,6 +168,14 @@ func (m *moment) lossDelay() (delay time.Duration) {
 	return delay
 }
 
+// loginTime returns how long a new runtime needs until it can use a device.
+func (m *moment) loginTime(device int) time.Duration {
+	if m.Devices[device].Protocol != v1alpha1.ProtocolOPCUA {
+		return 0
+	}
+	return loginRequests * m.Devices[device].Delay
+}
+
 // connectionDelay returns the time for which the runtime of another Unit may occupy the only connection of a device with ignored requests.
 func (m *moment) connectionDelay(device int) time.Duration {
 	if m.Devices[device].OneConnection && len(m.units) > 1 && m.lineFailed(device, m.present()) {

@@ -168,6 +168,8 @@ func (m *moment) userWrote(u *unit, p *plan, t *tag, entry devices.Entry) bool {
 	}
 	if t.spec.Role == v1alpha1.TagRoleSetpoint {
 		states = append(states, v1alpha1.UnitIdle, v1alpha1.UnitHeld)
+		// START does not cancel a Setpoint that waits for a slow device.
+		delay += m.loginTime(t.device)
 	}
 	return sent && u.wasIn(m.before(entry.At, delay), states...)
 }

@@ -15,7 +15,7 @@ const (
 	// batchSize is in litres.
 	batchSize = 48
 	// resultTime is enough for the equipment to come to rest, and for the journal to get the result.
-	resultTime = 8 * time.Second
+	resultTime = 12 * time.Second
 	runOnTime  = 20 * time.Second
 	mixerTag   = "mixer"
 )

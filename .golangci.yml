@@ -7,6 +7,14 @@ linters:
   enable: [errcheck, gocyclo, gosec, govet, ineffassign, lll, misspell, nolintlint, revive, staticcheck, unconvert, unused]
   settings:
     gocyclo: {min-complexity: 25}
+    gosec:
+      excludes:
+        - G101 # it takes the names of Secrets and of their keys, and the word "bypass", for passwords
+        - G104 # errcheck reports unchecked errors
+        - G115 # protocols reinterpret and truncate integers on purpose; fuzz tests cover their decoders
+        - G304 # flags and arguments name the files that the programs open
+    misspell:
+      ignore-rules: [mosquitto, creater] # a broker, and an interface of k8s.io/apiserver
     lll: {line-length: 140, tab-width: 4}
     nolintlint: {require-explanation: true, require-specific: true}
     staticcheck:

@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// semaphores has a semaphore for each group, such as a client address. It limits the calls that a group has in progress. Further calls wait.
+// semaphores has a semaphore for each group, such as a client address. It limits the calls that a group has in progress.
+// Further calls wait.
 type semaphores struct {
 	limit int
 

@@ -81,7 +81,7 @@ type Load struct {
 	QueueBytes int64
 }
 
-// The costs are measured, and rounded up. BenchmarkSizes compares the memory with that of real programs.
+// The costs are measured, and rounded up. BenchmarkLongSizes compares the memory with that of real programs.
 const (
 	baseMilliCPU = 9
 	readMilliCPU = 0.2

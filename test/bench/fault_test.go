@@ -15,9 +15,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// faultGap is the time between two faults: 10 faults per second.
-const faultGap = 100 * time.Millisecond
-
 // moments records when each of n devices or Units first reached a state.
 type moments struct {
 	mu sync.Mutex

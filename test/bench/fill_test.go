@@ -2,13 +2,10 @@ package bench
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"path"
-	"regexp"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -54,14 +51,7 @@ func keptNamespace(b *testing.B, name string) string {
 // serverPeak returns the largest resident memory of the server since its start, in MiB. It includes the mapped file of the store.
 func serverPeak(b *testing.B) float64 {
 	b.Helper()
-	pids := serverPIDs(b)
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pids[len(pids)-1]))
-	require.NoError(b, err)
-	match := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
-	require.NotNil(b, match, "%s", status)
-	kibibytes, err := strconv.ParseFloat(string(match[1]), 64)
-	require.NoError(b, err)
-	return kibibytes / 1024
+	return peakMiB(b, serverPID(b))
 }
 
 // fillStore writes new IOModules directly into the store of the stopped server, which is a hundred times faster than the API.

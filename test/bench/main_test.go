@@ -5,15 +5,11 @@
 package bench
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/test/framework/harness"
@@ -30,22 +26,6 @@ func TestMain(m *testing.M) {
 	// Many objects name a Controller that does not exist. The client would log a warning for each.
 	rest.SetDefaultWarningHandler(rest.NoWarnings{})
 	os.Exit(harness.Run(m, harness.Options{ServerArgs: []string{"--profiling"}}, func(started *harness.Env) { env = started }))
-}
-
-// namespace creates a namespace. At the end of the benchmark, it waits until the namespace is deleted, so that the
-// deletion does not disturb the next benchmark.
-func namespace(b *testing.B) string {
-	b.Helper()
-	name := env.Namespace(b)
-	b.Cleanup(func() {
-		_ = env.DeleteNamespace(name)
-		for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
-			if _, err := env.Host().CoreV1().Namespaces().Get(context.Background(), name, metav1.GetOptions{}); apierrors.IsNotFound(err) {
-				return
-			}
-		}
-	})
-	return name
 }
 
 // loopback returns address n of a network that starts at 127.0.<third>.0. Each benchmark has its own networks.

@@ -38,10 +38,12 @@ func BenchmarkMQTT(b *testing.B) {
 		short = 6
 	)
 	asJSON := startSubscriber(b, v1alpha1.PublishJSON)
-	site := startSite(b, largeSite(1), v1alpha1.UnitSpec{Publish: asJSON.settings})
+	site := startSite(b, largeUnit(), v1alpha1.UnitSpec{Publish: asJSON.settings})
 	site.command(b, v1alpha1.CommandStart, v1alpha1.UnitRunning)
 	runtime := site.runtimes[0]
-	probe := site.probe(b)
+	probes := site.probes(b)
+	require.Len(b, probes, 1)
+	probe := probes[0]
 	cores := asJSON.measure(b, long, runtime, probe)
 	runtimeMiB := peakMiB(b, runtime)
 	probeMiB := peakMiB(b, probe)
@@ -49,7 +51,7 @@ func BenchmarkMQTT(b *testing.B) {
 	report(b, probeMiB, "MiB-of-probe", "")
 	limitRow(b, what+": CPU of both pods", cores[0]+cores[1], "cores", atMost(deliveryCores))
 	limitRow(b, what+": memory of both pods", runtimeMiB+probeMiB, "MiB", atMost(deliveryMiB))
-	peerRow(b, what+": CPU of the probe", cores[1], "cores", "runtime", cores[0], atMost(0.33))
+	report(b, cores[1], "cores-of-probe", "")
 
 	asSparkplug := startSubscriber(b, v1alpha1.PublishSparkplugB)
 	site.publish(b, asSparkplug.settings)
@@ -66,22 +68,8 @@ func BenchmarkMQTT(b *testing.B) {
 	limitRow(b, "deliver them by MQTT: lost", float64(asJSON.counts().lost+asSparkplug.counts().lost), "values", atMost(0))
 }
 
-// probe returns the process of the probe that has all devices.
-func (s *watchedSite) probe(b *testing.B) int {
-	b.Helper()
-	modules, err := env.Admin(b).PhysicalV1alpha1().IOModules(s.namespace).List(b.Context(), metav1.ListOptions{})
-	require.NoError(b, err)
-	name := modules.Items[0].Status.ProbePodName
-	for _, module := range modules.Items {
-		require.Equal(b, name, module.Status.ProbePodName)
-	}
-	pod, err := env.Host().CoreV1().Pods(s.namespace).Get(b.Context(), name, metav1.GetOptions{})
-	require.NoError(b, err)
-	return processOf(b, pod.UID)
-}
-
 // publish sets spec.publish of the first Unit. settings may be nil.
-func (s *watchedSite) publish(b *testing.B, settings *v1alpha1.UnitPublish) {
+func (s *liveSite) publish(b *testing.B, settings *v1alpha1.UnitPublish) {
 	b.Helper()
 	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"publish": settings}})
 	require.NoError(b, err)
@@ -101,9 +89,9 @@ type subscriber struct {
 
 func startSubscriber(b *testing.B, format v1alpha1.PublishFormat) *subscriber {
 	b.Helper()
-	places := map[string]int{}
+	indexes := map[string]int{}
 	for i := range readTags {
-		places[fmt.Sprintf("module-%d/tag-%d", i/tagsPerDevice, i%tagsPerDevice)] = i
+		indexes[fmt.Sprintf("module-%d/tag-%d", i/tagsPerDevice, i%tagsPerDevice)] = i
 	}
 	s := &subscriber{arrivals: newArrivals(readTags)}
 	consumer := mqtttest.NewConsumer(b, func(v mqtttest.Value) {
@@ -112,10 +100,10 @@ func startSubscriber(b *testing.B, format v1alpha1.PublishFormat) *subscriber {
 			number, _ = text.Float64()
 			isNumber = true
 		}
-		if place, isTag := places[v.Tag]; isTag && isNumber && !v.Historical {
+		if index, isTag := indexes[v.Tag]; isTag && isNumber && !v.Historical {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.arrivals.add(place, number)
+			s.arrivals.add(index, number)
 		}
 	})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -43,6 +43,13 @@ func rss(b *testing.B, pid int) float64 {
 	return float64(pages) * float64(os.Getpagesize())
 }
 
+// serverPID returns the process of fieldplane's API server.
+func serverPID(b *testing.B) int {
+	b.Helper()
+	pids := serverPIDs(b)
+	return pids[len(pids)-1]
+}
+
 // serverPIDs returns the processes that can work on a request: both API servers and the host's etcd. The storage of
 // fieldplane runs in its API server.
 func serverPIDs(b *testing.B) []int {

@@ -14,7 +14,7 @@ func atLeast(limit float64) result.Goal { return result.Goal{Limit: limit, AtLea
 
 // limitRow adds a row to the table whose goal is a limit for our figure. what has at most 60 characters.
 //
-//	limitRow(b, "one fault until 1,000 Units are Holding", 430, "ms", atMost(500))
+//	limitRow(b, "one fault until all are Holding", 430, "ms", atMost(1000))
 func limitRow(b *testing.B, what string, ours float64, unit string, goal result.Goal) {
 	b.Helper()
 	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Goal: goal})
@@ -28,12 +28,6 @@ func peerRow(b *testing.B, what string, ours float64, unit, peer string, theirs 
 	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Peer: peer, Theirs: theirs, Goal: goal})
 }
 
-// impossibleRow adds a row that the measured programs cannot do, because they are of a previous version.
-func impossibleRow(b *testing.B, what string) {
-	b.Helper()
-	addRow(b, result.Row{What: what, Problem: "not possible"})
-}
-
 func addRow(b *testing.B, row result.Row) {
 	b.Helper()
 	hideTotalTime(b)
@@ -42,7 +36,7 @@ func addRow(b *testing.B, row result.Row) {
 
 // addPoint adds a point to a line of a plot in docs/reference/performance.md. A line has three sizes.
 //
-//	addPoint(b, result.Plot{File: "server-memory", X: "IOModules", Y: "MiB"}, "server", 10_000, 310)
+//	addPoint(b, result.Plot{File: "server-memory", X: "Units", Y: "MiB"}, "server", 200, 310)
 func addPoint(b *testing.B, plot result.Plot, line string, x, y float64) {
 	b.Helper()
 	require.NoError(b, result.Results{Points: []result.Point{{Plot: plot, Line: line, X: x, Y: y}}}.Print(os.Stdout))

@@ -22,31 +22,31 @@ func BenchmarkSmallPlant(b *testing.B) {
 		// window has one run of the garbage collector of an idle server.
 		window = 2 * time.Minute
 	)
+	settledAt := time.Now().Add(time.Minute)
 	size := siteSize{units: 20, devices: 20, tagsPerDevice: 100}
 	consumer := startSubscriber(b, v1alpha1.PublishJSON)
 	site := startSite(b, size, v1alpha1.UnitSpec{Publish: consumer.settings})
 	for _, name := range site.names {
 		site.commandTo(b, name, v1alpha1.CommandStart, v1alpha1.UnitRunning)
 	}
-	probe := site.probe(b)
-	time.Sleep(time.Minute)
+	pods := append(site.probes(b), site.runtimes...)
+	time.Sleep(time.Until(settledAt))
 
 	finishProfile := profile(b, "small-plant", window)
 	first := consumer.counts()
-	ofRuntimes := countCores(b, site.runtimes...)
-	ofProbe := countCores(b, probe)
+	ofPods := countCores(b, pods...)
 	ofServer := countCores(b, site.server)
 	// The store has compacted the history of the start after two minutes. Each regular write then repeats within one minute.
 	time.Sleep(window - time.Minute)
 	hostWrites := countHostWrites(b, site.namespace, installation.Namespace, "fieldplane.dev")
 	before := serverWrites(b, site.server)
 	time.Sleep(time.Minute)
-	limitRow(b, what+": CPU of the runtimes", ofRuntimes(), "cores", atMost(0.09))
+	limitRow(b, what+": CPU of runtimes and probe", ofPods(), "cores", atMost(0.1))
 	limitRow(b, what+": CPU of the server", ofServer(), "cores", atMost(0.0175))
-	limitRow(b, what+": CPU of the probe", ofProbe(), "cores", atMost(0.01))
+	limitRow(b, what+": memory of the server", serverPeak(b), "MiB", atMost(400))
 	written := serverWrites(b, site.server) - before
 	limitRow(b, what+": disk writes of the server", written/(1<<20)*24*60, "MiB/day", atMost(280))
-	limitRow(b, what+": writes to the host's etcd", hostWrites(), "/min", atMost(0))
+	assert.Zero(b, hostWrites(), "writes to the host's etcd")
 	last := consumer.counts()
 	finishProfile()
 	assert.Equal(b, first.lost, last.lost, "lost values")

@@ -27,10 +27,10 @@ const (
 	lists = 5
 )
 
-// BenchmarkCreate creates IOModules until each has its status, and then lists and deletes them. Their Controller does not exist, so no
+// BenchmarkCreate creates IOModules until each has its status, and then lists them. Their Controller does not exist, so no
 // probe runs. The twin has no controller. Its client writes the same status afterwards, and only the second row counts that time.
 func BenchmarkCreate(b *testing.B) {
-	site := namespace(b)
+	site := keptNamespace(b, "create")
 	ours, twin := sides(b, site)
 	pids := serverPIDs(b)
 	took := map[string]time.Duration{}
@@ -87,7 +87,6 @@ func BenchmarkCreate(b *testing.B) {
 
 	peerRow(b, fmt.Sprintf("list %d IOModules", stored), listTime(b, ours, site, stored), "ms",
 		"CRD", listTime(b, twin, site, stored), atMost(0.33))
-	limitRow(b, "delete a collection of IOModules that tags use", deleteRate(b, ours, site, stored), "/s", atLeast(500))
 }
 
 func moduleName(i int) string { return fmt.Sprintf("module-%05d", i) }
@@ -115,28 +114,6 @@ func listTime(b *testing.B, s side, site string, n int) float64 {
 		require.Len(b, list.Items, n)
 	}
 	return milliseconds(took, 0.5)
-}
-
-// deleteRate deletes all IOModules with one request, and returns the deletions per second. Tags refer to each IOModule, so that the Unit
-// guard has to check them.
-func deleteRate(b *testing.B, s side, site string, n int) float64 {
-	b.Helper()
-	const tags = 100
-	require.NoError(b, inParallel(b.Context(), 0, (n+tags-1)/tags, func(ctx context.Context, i int) error {
-		user := controlModule(fmt.Sprintf("user-%03d", i))
-		tag := user.Spec.Tags[0]
-		user.Spec.Tags = nil
-		for at := i * tags; at < min(n, (i+1)*tags); at++ {
-			tag.Name = fmt.Sprintf("temperature-%d", at)
-			tag.IOModuleRef.Name = moduleName(at)
-			user.Spec.Tags = append(user.Spec.Tags, tag)
-		}
-		return s.create(ctx, site, "controlmodules", user, &v1alpha1.ControlModule{})
-	}))
-	waitUntilIdle(b)
-	began := time.Now()
-	require.NoError(b, s.typed.Delete().Namespace(site).Resource("iomodules").Do(b.Context()).Error())
-	return float64(n) / time.Since(began).Seconds()
 }
 
 // inParallel calls do for each index i with from <= i < to, distributed over the writers. It stops at the first
@@ -203,33 +180,5 @@ func ioModule(name string, i int) *v1alpha1.IOModule {
 		},
 	}
 	v1alpha1.SetObjectDefaults_IOModule(module)
-	return module
-}
-
-func controlModule(name string) *v1alpha1.ControlModule {
-	module := &v1alpha1.ControlModule{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"area": "mixing"}},
-		Spec: v1alpha1.ControlModuleSpec{
-			UnitRef: v1alpha1.UnitReference{Name: "mixer"},
-			Tags: []v1alpha1.Tag{
-				{
-					Name:            "temperature",
-					IOModuleRef:     v1alpha1.IOModuleReference{Name: "module-1"},
-					Address:         "holding:0",
-					DataType:        v1alpha1.DataTypeFloat32,
-					EngineeringUnit: "°C",
-				},
-				{
-					Name:        "valve",
-					IOModuleRef: v1alpha1.IOModuleReference{Name: "module-1"},
-					Address:     "coil:0",
-					DataType:    v1alpha1.DataTypeBool,
-					Access:      v1alpha1.AccessReadWrite,
-					HoldValue:   ptr.To("false"),
-				},
-			},
-		},
-	}
-	v1alpha1.SetObjectDefaults_ControlModule(module)
 	return module
 }

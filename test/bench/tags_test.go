@@ -196,8 +196,8 @@ func startRuntime(b *testing.B, profile v1alpha1.DeviceProfileSpec, devices []me
 	log, err := os.Create(filepath.Join(dir, "unit-runtime.log"))
 	require.NoError(b, err)
 	defer log.Close()
-	listen := freeAddress(b)
-	health := freeAddress(b)
+	listen := reservedAddress(b)
+	health := reservedAddress(b)
 	process, err := child.Start(child.Spec{
 		Name: "unit-runtime", Path: filepath.Join(env.BinDir, "unit-runtime"), Output: log,
 		Args: []string{

@@ -38,7 +38,7 @@ type side struct {
 	group schema.GroupVersion
 }
 
-// sides creates a user with all rights in a namespace, and no others, and returns both servers.
+// sides creates a user with all permissions in a namespace, and no others, and returns both servers.
 func sides(b *testing.B, namespace string) (ours, twin side) {
 	b.Helper()
 	installTwin(b)

@@ -52,8 +52,6 @@ type loadedProgram struct {
 	profile     v1alpha1.DeviceProfileSpec
 	// configured has the tags of a runtime.
 	configured plantconfig.Config
-	// servers are the devices of an OPC UA workload.
-	servers []*opcuatest.Server
 	// text is the size of the config file in bytes.
 	text    int
 	runtime *runtimeclient.Client
@@ -96,7 +94,6 @@ func (p *loadedProgram) startDevice(b *testing.B) *v1alpha1.IOModuleSpec {
 		require.NoError(b, err)
 		require.NoError(b, server.Start())
 		b.Cleanup(server.Stop)
-		p.servers = append(p.servers, server)
 		spec.OPCUA = &v1alpha1.OPCUAConnection{
 			Endpoint: server.Endpoint(), SecurityPolicy: v1alpha1.OPCUASecurityPolicyNone, SecurityMode: v1alpha1.OPCUASecurityModeNone,
 		}

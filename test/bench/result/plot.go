@@ -50,8 +50,8 @@ func axisFor(highest float64) axis {
 	return axis{step, int(math.Ceil(highest/step - 1e-9))}
 }
 
-// place returns the coordinate of a value on an axis that goes from begin to end.
-func (a axis) place(value, begin, end float64) float64 {
+// coordinate returns the coordinate of a value on an axis that goes from begin to end.
+func (a axis) coordinate(value, begin, end float64) float64 {
 	return begin + (end-begin)*max(value, 0)/(a.step*float64(a.steps))
 }
 
@@ -85,11 +85,11 @@ func (r Results) SVG(plot Plot) string {
 	label((left+right)/2, bottom+36, "middle", plot.X)
 	for i := range xAxis.steps + 1 {
 		value := float64(i) * xAxis.step
-		label(xAxis.place(value, left, right), bottom+18, "middle", number(value))
+		label(xAxis.coordinate(value, left, right), bottom+18, "middle", number(value))
 	}
 	for i := range yAxis.steps + 1 {
 		value := float64(i) * yAxis.step
-		y := yAxis.place(value, bottom, top)
+		y := yAxis.coordinate(value, bottom, top)
 		add(`<path d="M%d %.1fH%d" stroke="%s" stroke-opacity="0.35"/>`, left, y, right, ink)
 		label(left-8, y+4, "end", number(value))
 	}
@@ -103,8 +103,8 @@ func (r Results) SVG(plot Plot) string {
 		legend += 26 + letterWidth*float64(len(name))
 		var corners []string
 		for _, point := range slices.SortedFunc(slices.Values(lines[name]), func(a, b Point) int { return cmp.Compare(a.X, b.X) }) {
-			x := xAxis.place(point.X, left, right)
-			y := yAxis.place(point.Y, bottom, top)
+			x := xAxis.coordinate(point.X, left, right)
+			y := yAxis.coordinate(point.Y, bottom, top)
 			add(`<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s"/>`, x, y, colour)
 			corners = append(corners, fmt.Sprintf("%.1f,%.1f", x, y))
 		}

@@ -83,10 +83,8 @@ func benchmarks(program, pattern string) ([]string, error) {
 		return nil, err
 	}
 	all := slices.DeleteFunc(strings.Fields(string(list)), func(name string) bool { return strings.HasPrefix(name, "BenchmarkLong") })
-	// After the small plant, the table follows a value from the device to its consumer. Then come the holds, and the rest.
-	topics := []string{
-		"BenchmarkSmallPlant", "BenchmarkRead", "BenchmarkMQTT", "BenchmarkWatch", "BenchmarkHold", "BenchmarkProbe", "Benchmark",
-	}
+	// The table begins with whole plants. Then it follows a value from the device to its consumer.
+	topics := []string{"BenchmarkSmallPlant", "BenchmarkLargePlant", "BenchmarkRead", "BenchmarkMQTT", "BenchmarkWatch", "Benchmark"}
 	topicOf := func(name string) int {
 		return slices.IndexFunc(topics, func(topic string) bool { return strings.HasPrefix(name, topic) })
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// configs has the config in force, and a newer one that cannot replace it. It does not change.
+// configs has the config in force, and a newer one that cannot replace it yet. A runtime must always be able to hold its Unit, so it keeps
+// a working config while the Unit is not Idle. A configs value is replaced, but never changed.
 type configs struct {
 	current *config.Config
 	// waiting takes effect when the Unit is Idle. It may be nil.
@@ -34,7 +35,9 @@ func (r *Runtime) Apply(c *config.Config) {
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
 	previous := r.previousConfig()
-	if previous.Hash != "" && previous.Unit.UID != c.Unit.UID && isa88.Active(r.outputs.State()) {
+	sameUnit := previous.Unit.UID == c.Unit.UID
+	unitReplaced := previous.Hash != "" && !sameUnit
+	if unitReplaced && isa88.Active(r.outputs.State()) {
 		// The Unit was deleted and created again. The server ends this runtime, which must still be able to hold the previous one.
 		r.outputs.SetUnit(previous.Unit)
 		r.keep(configs{current: previous, err: errors.New("the config is for another Unit, and the previous one is not at rest")})
@@ -42,7 +45,8 @@ func (r *Runtime) Apply(c *config.Config) {
 	}
 	r.outputs.SetUnit(c.Unit)
 	err := c.CheckReplaces(previous)
-	if err != nil && previous.Unit.UID == c.Unit.UID && r.outputs.State() != isa88.Idle {
+	endangersHold := err != nil && sameUnit
+	if endangersHold && r.outputs.State() != isa88.Idle {
 		r.keep(configs{current: previous, waiting: c, err: err})
 		return
 	}
@@ -71,6 +75,7 @@ func (r *Runtime) applyWaiting() {
 	}
 }
 
+// keep leaves the previous config in force, and reports why the newest file is not used. The caller holds applyMu.
 func (r *Runtime) keep(next configs) {
 	before := r.configs.Load()
 	next.superseded = cmp.Or(before.waiting, before.superseded)
@@ -83,6 +88,7 @@ func (r *Runtime) keep(next configs) {
 func (r *Runtime) activate(next configs) {
 	defer r.changes.Notify()
 	if r.outputs.SteppedDown() {
+		// Another runtime has taken over, so this one must not open the devices again.
 		r.configs.Store(&next)
 		return
 	}

@@ -28,7 +28,8 @@ func (r *Runtime) awaitHandover(ctx context.Context) {
 	}
 }
 
-// recordDevices records the devices that fail or return while the server is away. It gets and returns the failed ones that are recorded.
+// recordDevices adds an event for each device that fails or returns while the server is unreachable. recorded are the devices that the
+// journal knows as failed. The result is that list for the next call.
 func (r *Runtime) recordDevices(recorded []string) []string {
 	failed := r.devices.Failed()
 	switch silence := r.outputs.SinceDesiredState(); {
@@ -36,6 +37,7 @@ func (r *Runtime) recordDevices(recorded []string) []string {
 		// The server records the states of IOModules.
 		return failed
 	case silence <= runtimeapi.Lease:
+		// The server may only be late. Wait until that is clear.
 		return recorded
 	}
 	record := func(names, except []string, state v1alpha1.ModuleState) {

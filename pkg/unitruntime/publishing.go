@@ -19,7 +19,8 @@ func (r *Runtime) newPublisher() *publish.Publisher {
 	})
 }
 
-// selection returns what is published. The newest settings apply even while their config waits, so that users can always end publishing.
+// selection returns the tags and the broker for MQTT. spec.publish comes from the newest config, even if the rest of that config waits
+// until the Unit is Idle. So users can end publishing at any time.
 func (c *configs) selection() *publish.Selection {
 	return publish.Select(cmp.Or(c.waiting, c.superseded, c.current).Unit, c.current.Tags)
 }

@@ -4,6 +4,9 @@
 //	             └────▶ publish ◀───────────────────┘
 //
 // It does not use the API server: its config file names the tags, and the desired state from the controllers allows writes.
+//
+// Only a Unit's active runtime controls the equipment. To move the Unit, the server starts a standby runtime. The active one then steps
+// down: it stops writing and closes its devices.
 package unitruntime
 
 import (
@@ -155,7 +158,7 @@ func (r *Runtime) Run(ctx context.Context) {
 
 // Stop stops all reading and writing and closes the connections. The values stay as they are.
 func (r *Runtime) Stop() {
-	// It may wait for the broker, and the next runtime may need the connections to the devices.
+	// The publisher stops last, because it may wait for the broker, and the next runtime may need the connections to the devices.
 	defer r.publisher.Stop()
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
@@ -197,7 +200,8 @@ func (r *Runtime) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 // Alarms returns all alarms of tags.
 func (r *Runtime) Alarms() runtimeapi.AlarmList { return r.alarms.All() }
 
-// PutAlarms applies what the server knows about the alarms. Only the active runtime does: they change until it takes over.
+// PutAlarms applies what the server knows about the alarms. A standby runtime refuses that, because the alarms can still change before
+// it takes over.
 func (r *Runtime) PutAlarms(stored runtimeapi.StoredAlarms) *wire.Error {
 	if !r.outputs.ReportedState().IsActiveRuntime {
 		return &wire.Error{Code: http.StatusConflict, Message: "this is not the active runtime of the Unit"}
@@ -237,7 +241,7 @@ func (r *Runtime) Info() runtimeapi.RuntimeInfo {
 
 // ReportedState returns the state of the runtime and its Unit.
 func (r *Runtime) ReportedState() runtimeapi.ReportedState {
-	// Read it first, so that the rest is not older than the config that it names.
+	// Read the info first, so that the rest of the report is not older than the config that the info names.
 	info := r.Info()
 	reported := r.outputs.ReportedState()
 	reported.Runtime = info

@@ -55,17 +55,17 @@ func (c *tagClient) apply(event runtimeapi.TagEvent) {
 	}
 	c.received += len(event.Tags)
 	for _, tag := range event.Tags {
-		places := runtimeapi.Select(len(c.tags), func(i int) runtimeapi.TagKey { return c.tags[i].Key() }, []string{tag.Key().Path()})
-		if len(places) == 0 {
+		indexes := runtimeapi.Select(len(c.tags), func(i int) runtimeapi.TagKey { return c.tags[i].Key() }, []string{tag.Key().Path()})
+		if len(indexes) == 0 {
 			c.tags = append(c.tags, tag)
 		} else {
-			c.tags[places[0]] = tag
+			c.tags[indexes[0]] = tag
 		}
 	}
 	for _, numbers := range event.Numbers {
-		for place, value := range numbers.All() {
+		for index, value := range numbers.All() {
 			c.received++
-			c.tags[place].Value = &value
+			c.tags[index].Value = &value
 		}
 	}
 }

@@ -12,12 +12,12 @@ import (
 // probes are the clients of probes, by address. IOModules whose devices allow too few connections are read through them.
 type probes struct {
 	client func(address string) *probeclient.Client
-	// name is different after each start.
-	name string
+	// bootID is different after each start. With clientCount, it gives each client a name that its probe has not seen before.
+	bootID string
 
-	mu     sync.Mutex
-	opened map[string]*sharedProbe
-	count  int
+	mu          sync.Mutex
+	opened      map[string]*sharedProbe
+	clientCount int
 }
 
 // sharedProbe is a probe and the number of devices that use it.
@@ -30,23 +30,25 @@ type sharedProbe struct {
 func (p *probes) open(address, uid string, spec *v1alpha1.IOModuleSpec) driver.Device {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	v := p.opened[address]
-	if v == nil {
-		p.count++
-		v = &sharedProbe{probe: probeclient.NewRemote(address, p.client(address), fmt.Sprintf("%s-%d", p.name, p.count))}
-		p.opened[address] = v
+	shared := p.opened[address]
+	if shared == nil {
+		p.clientCount++
+		clientName := fmt.Sprintf("%s-%d", p.bootID, p.clientCount)
+		shared = &sharedProbe{probe: probeclient.NewRemote(address, p.client(address), clientName)}
+		p.opened[address] = shared
 	}
-	v.users++
-	return &probeDevice{Device: v.probe.Open(uid, spec), release: func() { p.release(address) }}
+	shared.users++
+	return &probeDevice{Device: shared.probe.Open(uid, spec), release: func() { p.release(address) }}
 }
 
 // release closes a probe that no device uses any longer.
 func (p *probes) release(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	v := p.opened[address]
-	if v.users--; v.users == 0 {
-		v.probe.Close()
+	shared := p.opened[address]
+	shared.users--
+	if shared.users == 0 {
+		shared.probe.Close()
 		delete(p.opened, address)
 	}
 }

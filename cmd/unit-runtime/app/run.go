@@ -29,8 +29,8 @@ import (
 // maxConnects is how many connections to devices may be established at once.
 const maxConnects = 20
 
-// Run reads and serves until ctx ends and the runtime may end. It then stops in this order: readiness, streams, readers with their
-// connections.
+// Run reads the Unit's devices and serves the API. After ctx ends, it goes on until the Unit no longer needs this runtime. It then stops
+// in this order: readiness, streams, readers with their connections.
 func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	pod.LimitMemory(pod.RuntimeGCPercent)
 	server, err := pod.Listen(o.Listen, o.HealthListen)
@@ -39,6 +39,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	}
 	defer server.Close()
 
+	// These bytes give the boot ID, the serial number that the drivers show to devices, and the seed of the jitter.
 	var random [16]byte
 	if _, err := crand.Read(random[:]); err != nil {
 		return err
@@ -56,7 +57,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		client: func(address string) *probeclient.Client {
 			return probeclient.New(address, o.Namespace, credentials, (&net.Dialer{}).DialContext, clock.RealClock{})
 		},
-		name:   bootID,
+		bootID: bootID,
 		opened: map[string]*sharedProbe{},
 	}
 	r := unitruntime.New(unitruntime.Options{
@@ -80,6 +81,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	})
 
 	defer r.Stop()
+	// The API outlives ctx, because the controllers need it to move a running Unit to the next runtime.
 	serving, end := context.WithCancel(context.WithoutCancel(ctx))
 	var ending sync.WaitGroup
 	defer ending.Wait()

@@ -18,11 +18,12 @@ const (
 	outside
 )
 
-// occurrence is one time in which an alarm is active. until is zero while it lasts.
+// occurrence is one period in which an alarm is active. until is zero while the period lasts.
 type occurrence struct {
 	since, until time.Time
 	cause        runtimeapi.AlarmCause
-	// value is the last one outside, and problem explains a bad measurement. Both are empty if only the previous runtime has measured.
+	// value is the last value outside the limit, and problem explains a bad measurement. Both are empty if only the previous runtime has
+	// measured the occurrence.
 	value   reading.Value
 	problem string
 }
@@ -35,7 +36,7 @@ type occurrence struct {
 //	                ^ since            ^ until
 type alarm struct {
 	delay time.Duration
-	// position is that of the last measurement, which was requested at measuredAt. It has lasted since movedAt.
+	// position is the result of the last measurement, which was requested at measuredAt. The position has not changed since movedAt.
 	position            position
 	measuredAt, movedAt time.Time
 	// normalAt is the start of the last time in which the value was inside for the delay, or zero.
@@ -85,14 +86,15 @@ func (a *alarm) reset(at time.Time) {
 	*a = alarm{delay: a.delay, ended: a.ended}
 }
 
-// resume continues the last occurrence of a previous runtime, or ends it if this one has seen that it ended. restarted is true
-// if this runtime was never a standby.
+// resume takes over the last occurrence that the Unit's previous runtime has reported. The occurrence goes on, unless this runtime has
+// measured its end. restarted is true if this runtime was never a standby, so that both never measured at the same time.
 func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	continued := occurrence{since: previous.Since, cause: previous.Cause}
 	// The runtimes read at different times, and a stored time is in whole seconds.
 	begunBy := previous.Since.Add(time.Second)
 	endedSince := a.normalAt.After(begunBy)
-	isNormal := !a.active && a.position == inside && a.normalAt.Equal(a.movedAt)
+	insideForDelay := a.position == inside && a.normalAt.Equal(a.movedAt)
+	isNormal := !a.active && insideForDelay
 	isStillNormal := isNormal && a.measuredAt.After(begunBy)
 	switch {
 	case !previous.Active():
@@ -101,7 +103,7 @@ func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	case endedSince || isStillNormal:
 		continued.until = a.normalAt
 		if restarted {
-			// All that it has measured is recorded as its own occurrences.
+			// All that this runtime has measured is recorded as its own occurrences.
 			continued.until = a.decidedAt
 		}
 		a.ended = append(a.ended, continued)

@@ -18,16 +18,19 @@ import (
 // compareTime is the time in which a new runtime reaches or loses its devices, and compares their outputs with the written values.
 const compareTime = 15 * time.Second
 
-// entry is the last occurrence of an alarm. The methods of this file need updateMu.
+// entry is the last occurrence of an alarm. An occurrence is one period in which the alarm is active, and has its own ID.
+//
+// This file keeps the entries in step with the measurements, and records each begin and end for the journal. When this runtime replaces
+// another one, it continues the other's occurrences, so that operators do not get the same alarm twice. All methods need List.updateMu.
 type entry struct {
 	runtimeapi.Alarm
-	// listedAt is when this runtime has found it. It is zero for one of the previous runtime.
+	// listedAt is when this runtime has found the occurrence. It is zero for an occurrence of the previous runtime.
 	listedAt time.Time
-	// recorded is true if its beginning is in the events.
+	// recorded is true if the event for the beginning was recorded.
 	recorded bool
-	// inherited is true until this runtime has found it too.
+	// inherited is true for an occurrence of the previous runtime, until this runtime has measured it too.
 	inherited bool
-	// dismissed is true if the server will not store it, as long as its cause stays the same.
+	// dismissed is true if the server will not store the occurrence, as long as its cause stays the same.
 	dismissed bool
 }
 
@@ -43,9 +46,13 @@ func (l *List) collect() {
 	// A runtime that has stepped down no longer compares its outputs.
 	steppedDown := !l.resumedAt.IsZero() && !l.options.IsActive()
 	for id, e := range l.entries {
+		if !e.Active() || found[id] {
+			continue
+		}
 		comparesSoon := e.inherited && now.Sub(l.resumedAt) < compareTime
-		undecided := e.Reason == v1alpha1.ReasonValueLost && (comparesSoon || steppedDown)
-		if e.Active() && !found[id] && !undecided {
+		outputsUnknown := comparesSoon || steppedDown
+		mayStillBeLost := e.Reason == v1alpha1.ReasonValueLost && outputsUnknown
+		if !mayStillBeLost {
 			l.end(e, now)
 		}
 	}
@@ -54,8 +61,9 @@ func (l *List) collect() {
 // observe applies an occurrence. It is a new one if it began at another time than the entry.
 func (l *List) observe(a runtimeapi.Alarm) {
 	e := l.entries[a.ID()]
-	if e == nil || !e.Active() || !e.Since.Equal(a.Since) {
-		if e != nil && e.Active() {
+	wasActive := e != nil && e.Active()
+	if !wasActive || !e.Since.Equal(a.Since) {
+		if wasActive {
 			l.end(e, a.Since)
 		}
 		e = &entry{Alarm: runtimeapi.Alarm{Occurrence: l.nextOccurrence(e)}, listedAt: l.updatedAt}
@@ -63,8 +71,9 @@ func (l *List) observe(a runtimeapi.Alarm) {
 		l.options.Log.Info("Alarm began", "tag", a.Path(), "summary", a.Summary, "priority", a.Priority)
 	}
 	a.Occurrence = e.Occurrence
-	// An edit that ends an occurrence must not change its words.
-	if a.Summary == "" || (!a.Active() && e.Summary != "") {
+	// An edit of the limits that ends an occurrence must not change its texts.
+	endsWithTexts := !a.Active() && e.Summary != ""
+	if a.Summary == "" || endsWithTexts {
 		a.Summary = e.Summary
 		a.Details = e.Details
 	}
@@ -79,8 +88,8 @@ func (l *List) observe(a runtimeapi.Alarm) {
 	}
 }
 
-// nextOccurrence returns the id of the occurrence that replaces an entry, which may be nil. The series of another runtime ends, because
-// that one may have used further numbers.
+// nextOccurrence returns the ID of the occurrence that replaces an entry, which may be nil. An ID is BOOTID-SERIES.NUMBER.
+// It never continues the series of another runtime, which may have used further numbers.
 func (l *List) nextOccurrence(replaced *entry) string {
 	if replaced != nil && strings.HasPrefix(replaced.Occurrence, l.options.BootID+"-") {
 		if series, number := runtimeapi.SplitOccurrence(replaced.Occurrence); number < math.MaxUint16 {
@@ -125,13 +134,13 @@ func (l *List) record(e *entry) {
 
 // resume continues the occurrences of the previous runtime. It records them again, because that runtime may have lost its last events.
 func (l *List) resume(previous []runtimeapi.Alarm) {
-	// What has ended by now must not be taken for a later occurrence.
+	// Occurrences that have ended by now must not be mistaken for later ones.
 	l.collect()
 	l.resumedAt = l.updatedAt
 	inherited := map[runtimeapi.AlarmID]*entry{}
 	for _, s := range l.stored {
 		if s.TagKey != (runtimeapi.TagKey{}) && s.Active() {
-			// It may be that of a deleted Unit with the same name, so the journal would store its beginning again.
+			// The Alarm may belong to a deleted Unit with the same name. Without recorded, the journal would store its beginning again.
 			inherited[s.ID()] = &entry{Alarm: s.Alarm, inherited: true, recorded: true}
 		}
 	}
@@ -153,7 +162,7 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 	l.mu.Unlock()
 	l.collect()
 	for id, e := range own {
-		// It has begun and ended after the previous runtime's, and the server has not stored it.
+		// This runtime's own occurrence came after the inherited one, and the server has not stored it yet.
 		if e.recorded && !l.entries[id].Active() {
 			l.entries[id] = e
 		}
@@ -177,7 +186,11 @@ func (l *List) settleStraddling(inherited map[runtimeapi.AlarmID]*entry) {
 // hasRecorded reports whether both runtimes have read a short occurrence during a switchover, and this one has recorded it as its own.
 func (l *List) hasRecorded(previous runtimeapi.Alarm) bool {
 	e := l.entries[previous.ID()]
-	return e != nil && e.recorded && !l.standbyAt.IsZero() && e.Since.Sub(previous.Since).Abs() < time.Second
+	if e == nil || !e.recorded {
+		return false
+	}
+	wasStandby := !l.standbyAt.IsZero()
+	return wasStandby && e.Since.Sub(previous.Since).Abs() < time.Second
 }
 
 // dismiss removes the occurrences that have ended and need no further write.

@@ -31,15 +31,16 @@ type Options struct {
 	Store  *values.Store
 	Clock  clock.PassiveClock
 	BootID string
-	// IsActive reports whether this is the active runtime.
-	IsActive    func() bool
+	// IsActive reports whether this is the Unit's active runtime, and not a standby that waits to take over.
+	IsActive func() bool
+	// Standing returns the state of the Unit, and Connections that of its devices.
 	Standing    func() outputs.Standing
 	Connections func() []runtimeapi.ModuleConnection
 	// Failed returns the names of the failed devices.
 	Failed func() []string
 	// Holding returns the devices that have held the Unit, unless the hold has other causes too.
 	Holding func() []string
-	// Silence returns the time since the last desired state.
+	// Silence returns the time since the server last sent a desired state.
 	Silence func() time.Duration
 	// LostValues returns the active alarms of outputs, without occurrence and summary.
 	LostValues func() []runtimeapi.Alarm
@@ -72,7 +73,7 @@ type List struct {
 	entries                         map[runtimeapi.AlarmID]*entry
 	// straddling are the occurrences that began in standby, and have ended in this runtime before resumedAt.
 	straddling []*entry
-	// series counts the series of occurrences.
+	// series is the last series number in the IDs of occurrences. See nextOccurrence.
 	series int
 	// stored are the last Alarms from the server. published are those that Options.Publish knows, by name.
 	stored      []runtimeapi.StoredAlarm
@@ -114,6 +115,7 @@ func (l *List) Apply(c *config.Config) {
 			add(t, true)
 		}
 	}
+	// A sensor that proves a stop raises BadMeasurement, even if it declares no alarm.
 	for _, condition := range c.Logic.SafeWhen {
 		if t := c.Tag(runtimeapi.ParseTagKey(condition.Tag)); t != nil && t.Alarm == nil {
 			add(t.WithAlarm(&v1alpha1.TagAlarm{Priority: v1alpha1.AlarmMedium}), false)
@@ -239,6 +241,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 		case !l.armed(t) && !showsStop:
 			t.bad.reset(now)
 		case current.Waiting:
+			// The first read has not ended yet.
 		case !current.Status.Bad() && current.Doubt == "":
 			t.recordReturn(now)
 		case l.outOfService(device, now):

@@ -11,10 +11,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// serverTime is the time in which a server that is in contact raises or suppresses an alarm, also after its start.
-const serverTime = 20 * time.Second
+// serverDecisionTime is the time in which a server that is in contact raises or suppresses an alarm, also after its start.
+const serverDecisionTime = 20 * time.Second
 
-// provisional is an alarm of the Unit or of a device. The server raises those, and the runtime publishes one only in place of the server.
+// provisional is an alarm of the Unit or of a device. Normally the server raises such alarms. While the server is unreachable, the
+// runtime publishes them by MQTT in its place, so that operators still learn of holds and failed devices.
 type provisional struct {
 	since time.Time
 	// missedAt is the last time at which the server was silent before it could decide about the alarm, or zero.
@@ -32,12 +33,12 @@ func (l *List) provisionalAlarms(unit string) map[string]runtimeapi.Alarm {
 		p.since = cmp.Or(p.since, now)
 		a.Since = p.since
 		inContactFor := now.Sub(cmp.Or(p.missedAt, p.since)) - silence
-		if silence > runtimeapi.Lease && inContactFor < serverTime {
+		if silence > runtimeapi.Lease && inContactFor < serverDecisionTime {
 			p.missedAt = now
 		}
 		next[name] = p
 		// The server never suppresses NotSafe, so it is missing whenever it is not stored.
-		mayBeMissed := now.Sub(p.missedAt) < serverTime || a.Reason == v1alpha1.ReasonNotSafe
+		mayBeMissed := now.Sub(p.missedAt) < serverDecisionTime || a.Reason == v1alpha1.ReasonNotSafe
 		// The wait gives the server time to raise it first, and hides short interruptions.
 		if mayBeMissed && now.Sub(a.Since) >= runtimeapi.Lease {
 			missed[name] = a
@@ -51,7 +52,8 @@ func (l *List) provisionalAlarms(unit string) map[string]runtimeapi.Alarm {
 	return missed
 }
 
-// deviceSuppresses reports whether the alarm of a device stands for the alarm Held, as in the server. A published alarm stays.
+// deviceSuppresses reports whether a failed device has caused the hold. As in the server, its alarm then replaces the alarm Held, whose
+// name is the argument. An alarm Held that is already published is never suppressed.
 func (l *List) deviceSuppresses(held string) bool {
 	if published, exists := l.published[held]; exists && published.Active() {
 		return false
@@ -83,7 +85,9 @@ func (l *List) problems(unit string) map[string]runtimeapi.Alarm {
 	}
 	devices := l.options.Failed()
 	for _, e := range l.entries {
-		if device := e.Cause.IOModule; e.Active() && device != "" && !slices.Contains(devices, device) {
+		device := e.Cause.IOModule
+		causedByDevice := e.Active() && device != ""
+		if causedByDevice && !slices.Contains(devices, device) {
 			devices = append(devices, device)
 		}
 	}

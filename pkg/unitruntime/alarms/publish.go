@@ -14,14 +14,17 @@ import (
 // groupTime is the time in which the server merges bad measurements or lost values that begin together, and dismisses them.
 const groupTime = 8 * time.Second
 
-// standsAlone reports whether an entry that the server has not stored is published.
-func (e *entry) standsAlone(now time.Time) bool {
+// needsOwnAlarm reports whether an entry that the server has not stored is published as an alarm of its own.
+func (e *entry) needsOwnAlarm(now time.Time) bool {
+	if e.IsConsequence() || e.dismissed {
+		return false
+	}
 	mayBeMerged := e.Reason == v1alpha1.ReasonBadMeasurement || e.Reason == v1alpha1.ReasonValueLost
-	waits := mayBeMerged && now.Sub(e.listedAt) < groupTime
-	return !e.IsConsequence() && !e.dismissed && !waits
+	return !mayBeMerged || now.Sub(e.listedAt) >= groupTime
 }
 
-// presented returns the Alarms of the server by name, with the changes that it has not stored yet.
+// presented returns the alarms that MQTT subscribers should see, by name. The server's Alarms are the base, because only they show
+// acknowledgements and shelving. The begins and ends that the server has not stored yet are added.
 func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 	byName := map[string]runtimeapi.StoredAlarm{}
 	for _, s := range l.stored {
@@ -46,9 +49,10 @@ func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 		case s.Occurrence == e.Occurrence:
 			s.Since = e.Since
 			s.Until = e.Until
-		case e.standsAlone(l.updatedAt):
+		case e.needsOwnAlarm(l.updatedAt):
 			s = begin(name, e.Alarm)
 		case isStored:
+			// The stored occurrence is an earlier one, so it has ended.
 			s.Until = cmp.Or(s.Until, e.Since)
 		default:
 			continue

@@ -159,7 +159,8 @@ func (t *tagAlarms) record(r values.Reading) {
 // recordChange records a change between two readings. It can only begin alarms without a delay.
 func (t *tagAlarms) recordChange(change values.Reading) {
 	for _, a := range t.limits {
-		if wasInside := a.position == inside && !change.At.Before(a.movedAt); wasInside && a.delay == 0 {
+		wasInside := a.position == inside && !change.At.Before(a.movedAt)
+		if wasInside && a.delay == 0 {
 			t.compare(a, change.Value, change.At)
 		}
 	}
@@ -178,6 +179,7 @@ func (t *tagAlarms) compare(a *limitAlarm, value reading.Value, at time.Time) bo
 	a.move(position, at)
 	if position == outside {
 		a.current.value = value
+		// While the outer limit on the same side is exceeded, such as HighHigh, the alarm of High is only its consequence.
 		a.current.cause.Limit = ""
 		first := slices.IndexFunc(t.limits, func(other *limitAlarm) bool { return other.isUpper() == a.isUpper() })
 		if outer := t.limits[first]; outer != a && outer.active {
@@ -192,7 +194,7 @@ func (t *tagAlarms) compare(a *limitAlarm, value reading.Value, at time.Time) bo
 func (t *tagAlarms) recordBad(problem, device string, at time.Time) {
 	wasActive := t.bad.active
 	t.bad.move(outside, at)
-	// A sensor that was broken before its device was lost stays a fact of its own.
+	// A sensor that was broken before its device was lost keeps its own cause.
 	if !wasActive || device == "" {
 		t.bad.current.cause.IOModule = device
 		t.bad.current.problem = problem
@@ -204,7 +206,8 @@ func (t *tagAlarms) recordBad(problem, device string, at time.Time) {
 	}
 }
 
-// recordReturn ends a bad measurement whose device delivers values again. With a delay, all of them would outlast their cause.
+// recordReturn ends a bad measurement at once if its failed device delivers values again. With the usual delay, the alarms of all tags
+// of the device would outlast their cause.
 func (t *tagAlarms) recordReturn(at time.Time) {
 	if t.bad.active && t.bad.current.cause.IOModule != "" {
 		t.bad.reset(at)

@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// take returns the occurrences of the tag that have ended since the last call, and the active ones. One that only the previous runtime has
-// measured has no summary.
+// take returns the tag's active occurrences and those that have ended since the last call, with their texts for operators.
+// An occurrence that only the previous runtime has measured has no summary.
 func (t *tagAlarms) take(current values.Current) (all []runtimeapi.Alarm) {
 	for _, o := range t.bad.take() {
 		a := t.alarmFor(o, v1alpha1.ReasonBadMeasurement, "")
@@ -74,11 +74,15 @@ func (t *tagAlarms) alarmOfLimit(l limit, o occurrence, current values.Current) 
 	return a
 }
 
-// summary returns a short text about the tag. A description can be any text, so it is never the subject of a predicate. That of a bit often
-// states what is true while it is set, which would contradict the summary.
+// summary returns a short text such as "Tank level – above 90 %", or else "tank/level is above 90 %". It uses the first of the
+// predicates that fits.
+//
+// A tag's description can be any text, so no verb follows it. The description of a bit is left out: it often states what is true while
+// the bit is set, which could contradict the predicate.
 func (t *tagAlarms) summary(current values.Current, predicates ...string) string {
-	_, isBit := current.Raw.(bool)
-	isBit = isBit || slices.Contains(t.tag.Alarm.In, "true") || slices.Contains(t.tag.Alarm.In, "false")
+	_, hasBoolValue := current.Raw.(bool)
+	alarmsOnBool := slices.Contains(t.tag.Alarm.In, "true") || slices.Contains(t.tag.Alarm.In, "false")
+	isBit := hasBoolValue || alarmsOnBool
 	if t.tag.Description != "" && !isBit {
 		for _, predicate := range predicates {
 			_, withoutVerb, _ := strings.Cut(predicate, " ")
@@ -105,6 +109,6 @@ func sentence(subjects []string, predicates ...string) string {
 			}
 		}
 	}
-	// The end has the problem.
+	// Cut the beginning, because the end names the problem.
 	return "…" + string(text[len(text)-v1alpha1.MaxSummary+1:])
 }

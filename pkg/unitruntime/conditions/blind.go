@@ -12,7 +12,8 @@ import (
 // firstOutTime lets the server name a lost device as the first cause of a hold, before the conditions that it has made blind.
 const firstOutTime = time.Second
 
-// blindTag is a tag of a condition that has no usable value. Its zero value is none.
+// blindTag is a tag of a condition that has no usable value. A condition with such a tag is blind, and cannot protect the equipment.
+// So it trips if the tag stays blind for the fault time of its device. The zero value means that no tag is blind.
 type blindTag struct {
 	path, message string
 	// The tag is blind from since on, and trips the condition at tripsAt.
@@ -63,8 +64,8 @@ func (m *Monitor) lastAttemptTime(in input, d *values.Device, end time.Time) tim
 	}
 }
 
-// endBlindTimes ends the blind time of each tag with a Good reading, even if a slow link has made its value too old. Tags that are
-// Bad in turns keep the condition blind.
+// endBlindTimes ends the blind time of each tag with a Good reading, even if a slow link has made its value too old. It ends none while
+// another tag of the condition is unusable, so that tags which fail alternately keep the condition blind.
 func (i *interlock) endBlindTimes(readings []values.Reading) {
 	for _, r := range readings {
 		if r.Good && !i.unusable() {

@@ -8,7 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 )
 
-// Compare applies a comparison without parameters to a value. limit is the number of above or below, or that of the tag for it.
+// Compare applies a comparison to a value. Parameters must already be replaced by their values. limit is the threshold of a comparison
+// with above or below. The caller passes it, because it can be the value of another tag.
 // typeFits is false if the value has the wrong type.
 func Compare(c v1alpha1.TagComparison, value reading.Value, limit float64) (matches, typeFits bool) {
 	number, isNumber := value.Number()
@@ -42,8 +43,10 @@ func equals(value reading.Value, text string) (equal, sameType bool) {
 		return err == nil && wanted == (number != 0), err == nil
 	}
 	wanted, err := strconv.ParseFloat(text, 64)
+	// From 2^53 on, different integers can be the same float64.
 	const exactIntegers = 1 << 53
-	if (number >= exactIntegers || number <= -exactIntegers) && !strings.ContainsAny(shown+text, ".eE") {
+	losesDigits := number >= exactIntegers || number <= -exactIntegers
+	if losesDigits && !strings.ContainsAny(shown+text, ".eE") {
 		return shown == strings.TrimPrefix(text, "+"), err == nil
 	}
 	return err == nil && wanted == number, err == nil

@@ -16,6 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
+// This file follows completeWhen, the condition that ends a run. It is a plain comparison, or has a counter such as a flow meter.
+// With a counter, the run ends when the amount since START reaches the limit. counter.go computes that amount.
+
 // applyCounter sets the counter of the present logic. The count of a run outlasts an edit.
 func (m *Monitor) applyCounter() {
 	when := m.logic.CompleteWhen
@@ -114,7 +117,8 @@ func (m *Monitor) mayComplete() bool {
 	}
 }
 
-// startProblem returns why completeWhen refuses an automatic START, or "". The text has no value, because the server stores it.
+// startProblem returns why completeWhen refuses an automatic START, or "". The text contains no live value, because the server stores
+// each change of it.
 func (m *Monitor) startProblem() string {
 	if c := m.counter; c != nil {
 		needsZero := c.kind == v1alpha1.CounterBatch && c.clearsIn(m.logic.Sequences.Steps(v1alpha1.SequenceStart)) == 0

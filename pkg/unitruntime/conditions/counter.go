@@ -24,21 +24,24 @@ const (
 	maxOverrun = 0.25
 )
 
-// counter turns the readings of the tag of completeWhen into the amount of a run. A single reading never changes the amount.
-// A jump counts as a fall.
+// counter turns the readings of a meter, the tag of completeWhen, into the amount of a run. The run ends when the amount reaches limit.
+//
+// Meters show wrong values, for example when they restart. So the amount rises only to what two readings in a row show. A confirmed
+// fall pauses the count and holds the Unit. An implausible jump upwards counts as a fall. The phases of a count are:
 //
 //	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared counter ──▶ Counting ── the result ──▶ Final
 type counter struct {
 	tag   string
 	kind  v1alpha1.CounterKind
 	limit float64
-	// separate is true if the device of the counter switches no equipment of the Unit.
+	// separate is true if the meter's device switches no equipment of the Unit. The flow can then go on while the meter has no power.
 	separate bool
 
 	// last and previous are the newest usable readings. The value has been the same since changedAt.
 	last, previous sample
 	changedAt      time.Time
-	// plausible is the last reading that was no fall. In a run, it keeps the time of its first reading: a frozen value may catch up.
+	// plausible is the last reading that was no fall. While a run repeats the same value, it keeps the earliest time. So a frozen meter
+	// that catches up is not mistaken for a jump.
 	plausible sample
 	pace      pace
 	// sinceGap is the number of readings since the last gap.
@@ -46,7 +49,8 @@ type counter struct {
 	// resting is true if the counter stood still in Held at the last reading before any fall.
 	resting bool
 
-	// count has no phase without a run, and in a manual run that counts nothing. checkpoint is its last version that is worth storing.
+	// count has no phase without a run, and in a manual run that counts nothing.
+	// checkpoint is the version of count that the server stores. It changes in large steps, to keep the writes few.
 	count, checkpoint runtimeapi.Count
 	// unconfirmed is the amount by the last reading before any fall. falling is true while a fall waits for its second reading.
 	unconfirmed float64
@@ -55,7 +59,7 @@ type counter struct {
 	fall string
 	// clearsLeft is the number of steps of the present sequence that still wait for the cleared counter.
 	clearsLeft int
-	// unsettled is true from a result until the counter is seen at rest.
+	// unsettled is true from the final count of a run until the meter is seen at rest.
 	unsettled bool
 }
 
@@ -168,6 +172,7 @@ func (c *counter) recordRise(amount float64, stopLate bool) {
 	c.falling = false
 
 	ends := before < c.limit && after >= c.limit
+	// The batch counts as exceeded only if the runtime could not stop it in time. The usual flow after a stop does not count.
 	// A counter that jumps by a whole batch has hidden the rise, or is wrong.
 	unobserved := c.sinceGap <= 2 || after-before > c.limit
 	missedEnd := ends && unobserved
@@ -191,7 +196,7 @@ func (c *counter) storeExcess() {
 	c.checkpoint = c.count
 }
 
-// recordAfterResult finds an excess that the result lacks, because the counter was blind or still rose.
+// recordAfterResult finds an excess that the final count lacks, because the meter had no value then, or still rose.
 func (c *counter) recordAfterResult(state isa88.State) {
 	if !isa88.Holds(state) {
 		c.unsettled = false

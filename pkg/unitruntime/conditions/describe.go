@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// describe returns a text such as "tank/level is 93 %, above 90 for 2s".
+// describe returns the message for a condition that is met, such as "tank/level is 93 %, above 90 for 2s".
 func (m *Monitor) describe(w *watch) string {
 	if delay := w.condition.Delay(); delay > 0 {
 		return m.describeValues(w) + " for " + delay.String()
@@ -28,6 +28,7 @@ func (m *Monitor) describeValues(w *watch) string {
 		}
 		texts = append(texts, text)
 	}
+	// The first comparison of a counter is about the amount of the run, and not about the value of its tag.
 	if own := w.comparisons[0]; w.atLeast {
 		amount := m.display(w.inputs[0].key, w.inputs[0].value)
 		texts[0] = fmt.Sprintf("%s has counted %s of %s", own.Tag, amount, v1alpha1.FormatNumber(w.limit(own)))

@@ -12,18 +12,21 @@ import (
 // recordedTrip is the last event of an interlock in the journal.
 type recordedTrip struct {
 	tripped bool
-	// blind is true unless a value has tripped it.
+	// blind is false if a value has tripped the interlock, and true if a missing value has, or if it has cleared.
 	blind bool
-	// by is nil if a previous runtime has recorded it. Only readings after inheritedAt can then show that it has cleared.
+	// by is the version of the interlock that caused the event. An edit creates a new version. by is nil if a previous runtime has
+	// recorded the event. Only readings after inheritedAt can then show that the interlock has cleared.
 	by          *interlock
 	inheritedAt time.Time
 }
 
-// markSimultaneous marks the new trips that may have come before the first one that holds the Unit.
+// markSimultaneous marks the new trips that may have come before the first cause of the hold. Tags are polled, so the order of trips
+// between two readings is unknown. ordered is sorted by the time at which the runtime noticed each trip.
 func (m *Monitor) markSimultaneous(ordered []*interlock, now time.Time) {
 	hasFirst := isa88.HoldOf(m.run.State) == isa88.Held
 	for _, i := range ordered {
-		if i.trip == nil || i.tolerated || m.bypassed(i, now) {
+		holdsUnit := i.trip != nil && !i.tolerated
+		if !holdsUnit || m.bypassed(i, now) {
 			continue
 		}
 		if !i.reported {
@@ -45,8 +48,10 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 	last := m.recorded[i.name]
 	tripped := i.trip != nil
 	event := runtimeapi.Event{Type: v1alpha1.RecordInterlock, Action: v1alpha1.ActionCleared, Subject: i.name}
+	valueReplacesBlindTrip := last.blind && i.trippedByValue()
+	seenFalse := i.isFalse() && !i.readAt.Before(last.inheritedAt)
 	switch {
-	case tripped == last.tripped && !(last.blind && i.trippedByValue()):
+	case tripped == last.tripped && !valueReplacesBlindTrip:
 		return
 	case tripped:
 		event.Action = v1alpha1.ActionTripped
@@ -55,8 +60,8 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 		event.Outcome = m.outcomeOf(i, now)
 	case !i.armed(m.run):
 		event.Message = "it is not armed in this state"
-	case last.by != i && (!i.isFalse() || i.readAt.Before(last.inheritedAt)):
-		// After an edit or a move, its delay may not have passed yet.
+	case last.by != i && !seenFalse:
+		// After an edit or a change of the runtime, the interlock may only be waiting for its delay again.
 		return
 	}
 	if m.events.Add(event) {
@@ -77,7 +82,7 @@ func (m *Monitor) outcomeOf(i *interlock, now time.Time) string {
 	}
 }
 
-// recordedAsTripped returns runtimeapi.Progress.Tripped.
+// recordedAsTripped returns the sorted names of the interlocks whose last event is a trip. The next runtime does not record them again.
 func (m *Monitor) recordedAsTripped() []string {
 	var names []string
 	for name, last := range m.recorded {

@@ -13,7 +13,7 @@ import (
 // FeedbackPeriod is the time between two reads of a tag of safeWhen while the Unit holds, if its line has time for that.
 const FeedbackPeriod = time.Second
 
-// Feedback is the state of one condition of safeWhen.
+// Feedback is the state of one condition of safeWhen. Such a condition proves by a sensor that the equipment has really stopped.
 type Feedback struct {
 	Tag runtimeapi.TagKey
 	// Device is nil if the tag has none.
@@ -52,15 +52,18 @@ func (m *Monitor) Feedback() []Feedback {
 	return all
 }
 
-// feedbackProblem returns why a watch proves nothing, or "". The quality of its tag is not enough: during a hold, values also come on the
-// other path, and more often than their period.
+// feedbackProblem returns why a condition of safeWhen has no usable value, or "". The quality of its tag is not enough to decide that:
+// during a hold, the tag is also read on the fallback path to its device, and more often than its period.
 func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 	switch {
 	case d == nil:
 		return "its IOModule cannot be used"
 	case d.Exchanged() != nil:
 		return driver.CauseOf(d.Exchanged())
-	case w.unusable(), m.store.Current(w.inputs[0].key).Doubt != "", !w.met() && d.State().Failing:
+	}
+	doubtful := w.unusable() || m.store.Current(w.inputs[0].key).Doubt != ""
+	lostBeforeProof := !w.met() && d.State().Failing
+	if doubtful || lostBeforeProof {
 		_, problem := m.problem(w)
 		return problem
 	}

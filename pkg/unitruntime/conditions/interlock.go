@@ -14,14 +14,17 @@ import (
 // offDelay is how long a condition must be false before it has cleared. Waves and noise cross a limit many times.
 const offDelay = 5 * time.Second
 
-// interlock decides whether an interlock is tripped.
+// interlock decides whether a condition that holds the Unit is tripped. It trips when the condition is met, or when one of its tags is
+// blind for too long, which means without a usable value.
 type interlock struct {
 	watch
-	name         string
+	name string
+	// whileRunning is true if the interlock is armed only in the state Running.
 	whileRunning bool
-	// ignoredInManual is true if a manual run does not check it.
+	// ignoredInManual is true if a manual run does not check the interlock.
 	ignoredInManual bool
-	// tolerated is true while it holds nothing, because it has not cleared since the manual run began.
+	// tolerated is true if a manual run began with a true condition, for example to drain a full tank. The interlock then does not hold
+	// the Unit until it has cleared once.
 	tolerated bool
 	// clearsAt is the end of the off delay.
 	clearsAt time.Time
@@ -52,15 +55,22 @@ func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) 
 }
 
 func (i *interlock) armed(run Run) bool {
+	if !i.whileRunning {
+		return true
+	}
 	ignored := run.Manual != nil && i.ignoredInManual
-	return !i.whileRunning || (run.State == isa88.Running && !ignored)
+	return run.State == isa88.Running && !ignored
 }
 
 // missed reports whether a change meets the condition, although the readings around it do not.
 // Only readings can show a delay, or that the values of several tags belong together.
 func (i *interlock) missed(change values.Reading) bool {
-	simple := len(i.inputs) == 1 && len(i.comparisons) == 1 && i.condition.Delay() == 0
-	if !simple || change.Tag.TagKey != i.inputs[0].key || !i.isFalse() || change.At.Before(i.falseSince) {
+	hasOneComparison := len(i.inputs) == 1 && len(i.comparisons) == 1
+	if !hasOneComparison || i.condition.Delay() != 0 {
+		return false
+	}
+	happenedWhileFalse := i.isFalse() && !change.At.Before(i.falseSince)
+	if change.Tag.TagKey != i.inputs[0].key || !happenedWhileFalse {
 		return false
 	}
 	matches, typeFits := Compare(i.comparisons[0], change.Value, i.limit(i.comparisons[0]))
@@ -85,7 +95,8 @@ func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.Blind
 
 // setTripped trips the interlock, unless it already is. So the message keeps the first value. A trip by a value replaces a blind one.
 func (i *interlock) setTripped(now time.Time, at onset, message, blindTag string) {
-	if i.trip == nil || (blindTag == "" && !i.trippedByValue()) {
+	isFirstTripByValue := blindTag == "" && !i.trippedByValue()
+	if i.trip == nil || isFirstTripByValue {
 		since := metav1.NewTime(now).Rfc3339Copy()
 		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since, BlindTag: blindTag}
 		i.tripAt = now

@@ -1,5 +1,8 @@
 // Package conditions compares readings with a Unit's interlocks, completeWhen and safeWhen, and with the condition of the current step
 // (E-01, E-03, E-05, E-06, E-09 to E-11). It writes nothing: package outputs acts on its verdicts.
+//
+// An interlock holds the Unit, completeWhen ends its run, and safeWhen proves that its equipment has stopped. A condition is blind while
+// one of its tags has no usable value.
 package conditions
 
 import (
@@ -57,7 +60,7 @@ type Verdict struct {
 	Tolerated []string
 	// CounterProblem is why the counter holds the Unit, such as a fall.
 	CounterProblem string
-	// Count is runtimeapi.ReportedState.Count.
+	// Count is the amount of the run that the server should store.
 	Count runtimeapi.Count
 	// StartBlockers has an entry if completeWhen would refuse an automatic START now.
 	StartBlockers []v1alpha1.UnitBlocker
@@ -80,9 +83,9 @@ type Monitor struct {
 	mu  sync.Mutex
 	set *values.Set
 	run Run
-	// logic is that of the config, with the parameters of the run.
+	// logic has the conditions and sequences of the config, with the parameters of the run filled in.
 	logic plantconfig.Logic
-	// manualID is that of the manual run whose tolerated conditions were set, or "".
+	// manualID is the command ID of the manual run whose tolerated conditions were set, or "".
 	manualID string
 	// counter is nil unless completeWhen has one.
 	counter *counter
@@ -92,9 +95,9 @@ type Monitor struct {
 	// completion is nil without completeWhen. Only a tag without a good value trips it.
 	completion *interlock
 	safeWhen   []*watch
-	// completed is Verdict.Completion.
+	// completed describes completeWhen once it has ended the run, and is otherwise empty.
 	completed string
-	// steps are those that wait: one of the Unit's sequence, and one for each owed stop.
+	// steps are the steps that wait for a condition: one of the Unit's sequence, and one for each stop sequence that is made up later.
 	steps []*Step
 	// qualityDue is when a tag without a good value trips its interlock, or zero.
 	qualityDue time.Time
@@ -103,7 +106,7 @@ type Monitor struct {
 	// previous has the delays of a previous runtime by name, and previousCounts its counts, until the next verdict.
 	previous       map[string]previousDelay
 	previousCounts []runtimeapi.Count
-	// firstTripBy is the time by which the last first cause of a hold had tripped.
+	// firstTripBy is the latest time at which the first cause of the most recent hold can have tripped.
 	firstTripBy time.Time
 	// recorded has the last event of each interlock.
 	recorded map[string]recordedTrip
@@ -133,15 +136,17 @@ func (m *Monitor) apply(set *values.Set) {
 	changed := func(key runtimeapi.TagKey) bool {
 		before := m.set.Config.Tag(key)
 		after := set.Config.Tag(key)
-		sameValue := before != nil && after != nil && before.SameValue(after)
-		return !sameValue || !m.set.Devices[before.IOModule].SameSource(set.Devices[after.IOModule])
+		if before == nil || after == nil {
+			return true
+		}
+		return !before.SameValue(after) || !m.set.Devices[before.IOModule].SameSource(set.Devices[after.IOModule])
 	}
 	unchanged := func(w *watch, condition *v1alpha1.TagCondition) bool {
 		return reflect.DeepEqual(w.condition, condition) && !slices.ContainsFunc(w.keys(), changed)
 	}
 	renewed := func(name string, condition *v1alpha1.TagCondition) *interlock {
 		i := newInterlock(name, condition, now)
-		for _, previous := range m.holding() {
+		for _, previous := range m.holdConditions() {
 			if previous.name != name {
 				continue
 			}
@@ -181,12 +186,12 @@ func (m *Monitor) apply(set *values.Set) {
 	m.set = set
 	m.applyCounter()
 	maps.DeleteFunc(m.recorded, func(name string, _ recordedTrip) bool {
-		return set.Config.Hash != "" && !slices.ContainsFunc(m.holding(), func(i *interlock) bool { return i.name == name })
+		return set.Config.Hash != "" && !slices.ContainsFunc(m.holdConditions(), func(i *interlock) bool { return i.name == name })
 	})
 }
 
-// holding returns the conditions that can hold the Unit: the interlocks and completeWhen.
-func (m *Monitor) holding() []*interlock {
+// holdConditions returns the conditions that can hold the Unit: the interlocks and completeWhen.
+func (m *Monitor) holdConditions() []*interlock {
 	if m.completion == nil {
 		return m.interlocks
 	}
@@ -214,12 +219,13 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, change := range changes {
-		// The permissive has decided about the time before the start.
+		// A change from before the start does not count: the check before START or RESTART has covered that time.
 		if !change.Tag.InCondition || change.At.Before(m.startedAt) {
 			continue
 		}
 		for _, i := range m.interlocks {
-			if i.trip == nil && i.armed(m.run) && i.missed(change) {
+			canTrip := i.trip == nil && i.armed(m.run)
+			if canTrip && i.missed(change) {
 				now := m.clock.Now()
 				i.setTripped(now, onset{change.At, change.At, now}, m.describeValue(i.comparisons[0], change.Value), "")
 				m.Changes.Notify()
@@ -231,7 +237,9 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 // record passes the readings of one request to all conditions.
 func (m *Monitor) record(readings []values.Reading) {
 	for _, i := range m.interlocks {
-		if i.record(readings) && i.met() && i.armed(m.run) && !i.trippedByValue() {
+		met := i.record(readings) && i.met()
+		canTrip := i.armed(m.run) && !i.trippedByValue()
+		if met && canTrip {
 			delay := i.condition.Delay()
 			i.setTripped(m.clock.Now(), onset{i.since, i.falseAt.Add(delay), i.since.Add(delay)}, m.describe(&i.watch), "")
 		}
@@ -243,7 +251,7 @@ func (m *Monitor) record(readings []values.Reading) {
 		w.confirms(readings)
 	}
 	m.recordSteps(readings)
-	for _, i := range m.holding() {
+	for _, i := range m.holdConditions() {
 		i.endBlindTimes(readings)
 	}
 }
@@ -255,7 +263,7 @@ func (m *Monitor) Judge(run Run) Verdict {
 	now := m.clock.Now()
 	m.enter(run, now)
 	m.continueProgress()
-	for _, i := range m.holding() {
+	for _, i := range m.holdConditions() {
 		i.followOffDelay(now)
 	}
 	verdict := Verdict{StartBlockers: m.startBlockers()}
@@ -280,7 +288,7 @@ func (m *Monitor) Judge(run Run) Verdict {
 		verdict.CounterProblem = m.counter.holdCause(run)
 		verdict.Count = m.counter.checkpoint
 	}
-	ordered := slices.Clone(m.holding())
+	ordered := slices.Clone(m.holdConditions())
 	slices.SortStableFunc(ordered, func(a, b *interlock) int { return a.tripAt.Compare(b.tripAt) })
 	m.markSimultaneous(ordered, now)
 	for _, i := range ordered {
@@ -361,10 +369,11 @@ func (m *Monitor) followManual(now time.Time) {
 	}
 	begins := manual.CommandID != m.manualID
 	m.manualID = manual.CommandID
-	for _, i := range m.holding() {
-		i.tolerated = (begins || i.tolerated) && slices.Contains(manual.Tolerated, i.name)
+	for _, i := range m.holdConditions() {
+		mayBeTolerated := begins || i.tolerated
+		i.tolerated = mayBeTolerated && slices.Contains(manual.Tolerated, i.name)
 		if begins && i.tolerated {
-			// A new runtime has not seen the last wave.
+			// A new runtime does not know when the condition was last true, so the whole off delay applies.
 			i.clearsAt = now.Add(offDelay)
 		}
 	}
@@ -377,14 +386,14 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 	blindTooLong := isBlind && !now.Before(blind.tripsAt)
 	// On a slow link, each reading may be too old when it arrives.
 	readSinceTrip := blind.since.After(i.tripAt) && !blindTooLong
-	sees := !isBlind || readSinceTrip
-	cleared := sees && !i.met()
+	hasValues := !isBlind || readSinceTrip
+	cleared := hasValues && !i.met()
 	switch {
 	case !armed, cleared && i.reported:
 		i.trip = nil
 	case blindTooLong:
 		if i.tolerated {
-			// The operator can no longer see whether it gets better.
+			// Without a value, the operator can no longer see whether the tolerated condition gets better.
 			i.tolerated = false
 			i.trip = nil
 		}
@@ -393,7 +402,9 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 	if isBlind && !blindTooLong {
 		m.qualityDue = earliest(m.qualityDue, blind.tripsAt)
 	}
-	if blindTooLong || i.decided(now) || (!armed && !i.readAt.IsZero()) {
+	hasResult := blindTooLong || i.decided(now)
+	readWhileUnarmed := !armed && !i.readAt.IsZero()
+	if hasResult || readWhileUnarmed {
 		i.known = true
 	}
 }

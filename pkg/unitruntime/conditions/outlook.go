@@ -11,7 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// Outlook returns what the last readings show about the next command. It is empty during an automatic run.
+// Outlook returns the conditions that would refuse the next command, by the last readings. Operators get their advice from it.
+// It is empty during an automatic run.
 func (m *Monitor) Outlook() runtimeapi.Outlook {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -22,6 +23,7 @@ func (m *Monitor) Outlook() runtimeapi.Outlook {
 	for _, i := range m.interlocks {
 		switch {
 		case i.unusable():
+			// BlindTags already has its tags.
 		case i.isTrue():
 			outlook.TrueInterlocks = append(outlook.TrueInterlocks, i.name)
 		case !i.isFalse():
@@ -48,7 +50,7 @@ func (m *Monitor) blindTags() []string {
 		}
 	}
 	watches := slices.Clone(m.safeWhen)
-	for _, i := range m.holding() {
+	for _, i := range m.holdConditions() {
 		watches = append(watches, &i.watch)
 	}
 	for _, w := range watches {

@@ -12,14 +12,16 @@ const (
 	maxJump = 3
 )
 
-// pace is how a counter has risen in the present run.
+// pace is how fast a counter, such as a flow meter, has risen in the present run. It shows when the flow has ended, and whether the meter
+// has missed a part of the flow.
 type pace struct {
 	// step and previousStep are the last two rises. An extra reading can split one in two.
 	step, previousStep float64
 	roseAt             time.Time
 	// updateTime is the shortest time between two rises, or 0.
 	updateTime time.Duration
-	// ranAt is the last time at which the run was Running, unless its equipment would fail together with the meter.
+	// ranAt is the last time at which the Unit was Running. It stays zero if the meter's device also switches the equipment, because
+	// the flow then ends when the meter fails.
 	ranAt time.Time
 }
 

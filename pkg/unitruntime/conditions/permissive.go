@@ -9,7 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// Start is a START or RESTART whose permissive is checked.
+// Start is a START or RESTART whose permissive is checked. The permissive is the check of fresh readings before equipment may start: no
+// interlock is true, and the tags of completeWhen and safeWhen can be read.
 type Start struct {
 	runtimeapi.Check
 	// Since is the time from which readings count.
@@ -19,7 +20,8 @@ type Start struct {
 
 // checks reports whether the permissive includes an interlock.
 func (s Start) checks(i *interlock) bool {
-	return !s.Bypassed(i.name) && !(s.Manual && i.ignoredInManual)
+	ignored := s.Manual && i.ignoredInManual
+	return !s.Bypassed(i.name) && !ignored
 }
 
 // PermissiveTags returns the tags that Permissive needs.
@@ -27,7 +29,7 @@ func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var tags []runtimeapi.TagKey
-	for _, i := range m.holding() {
+	for _, i := range m.holdConditions() {
 		if start.checks(i) {
 			tags = append(tags, i.keys()...)
 		}
@@ -68,6 +70,7 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		case tolerates(c):
 			result.Tolerated = append(result.Tolerated, c.name)
 		case start.Manual:
+			// The operator ends a manual run, so completeWhen never refuses it.
 		case m.counter != nil && result.Count == nil:
 			block("", c.name, "two readings of "+m.counter.tag+" do not agree")
 		case start.Command == v1alpha1.CommandStart:

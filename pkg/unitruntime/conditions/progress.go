@@ -9,6 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// This file carries the progress of a run from one runtime to the next: the elapsed delays of conditions, and the counted amount.
+// Otherwise a failover would begin a soak time or a batch again.
+
 // previousDelay is the time in which a previous runtime saw that a comparison was true. Without such a time, from equals until.
 //
 //	previous runtime   false | true ....... |  gap  |  this runtime: true ...
@@ -65,8 +68,9 @@ func (m *Monitor) continueProgress() {
 	if m.previous == nil || m.set.Config.Hash == "" {
 		return
 	}
-	for _, i := range m.holding() {
-		if previous, ok := m.previous[i.name]; ok && m.run.State == isa88.Running && !i.continued {
+	for _, i := range m.holdConditions() {
+		takesDelay := m.run.State == isa88.Running && !i.continued
+		if previous, ok := m.previous[i.name]; ok && takesDelay {
 			i.previous = &previous
 		}
 	}
@@ -91,7 +95,7 @@ func (m *Monitor) Progress() runtimeapi.Progress {
 	} else if n := len(m.previousCounts); n > 0 {
 		progress.Count = m.previousCounts[n-1]
 	}
-	for _, i := range m.holding() {
+	for _, i := range m.holdConditions() {
 		if i.condition.Delay() > 0 && m.run.State == isa88.Running {
 			progress.Delays = append(progress.Delays, i.progress(m.clock.Now()))
 		}

@@ -12,6 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
+// This file makes extra readings, outside the periods of the tags. Only a reading can meet a condition, so a condition needs one at once
+// when it begins, when its delay ends, and after a failed reading.
+
 // Wait requests the extra readings that are due. Then it waits until Judge may have another result, at most for limit. It returns false
 // after ctx has ended and all readings have returned. changed is a subscription of Changes.
 func (m *Monitor) Wait(ctx context.Context, limit time.Duration, changed <-chan struct{}) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// Step is the condition of a step that waits.
+// Step follows the condition for which a step of a sequence waits, such as "until the valve is open".
 type Step struct {
 	monitor *Monitor
 	watch   watch

@@ -20,7 +20,8 @@ const (
 	minGap     = 2 * time.Second
 )
 
-// watch follows one condition. Only readings make it true: one of each tag, from the end of the delay on. The passing of time does not.
+// watch follows one condition. The condition is met when its comparisons have been true for its delay. The passing of time is not enough:
+// each tag needs a reading from the end of the delay or later.
 //
 //	comparisons  false | true .................... | false
 //	delay              |--------|
@@ -68,7 +69,7 @@ type input struct {
 	value    reading.Value
 	readAt   time.Time
 	unusable bool
-	// failedAt is when that reading was requested.
+	// failedAt is when the unusable reading was requested.
 	failedAt time.Time
 	period   time.Duration
 }
@@ -77,7 +78,9 @@ func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
 	w := watch{condition: condition, comparisons: condition.Comparisons(), began: now, falseAt: now}
 	for _, c := range w.comparisons {
 		for _, tag := range []string{c.Tag, c.LimitTag()} {
-			if key := runtimeapi.ParseTagKey(tag); len(w.inputs) == 0 || (tag != "" && w.input(key) == nil) {
+			key := runtimeapi.ParseTagKey(tag)
+			isNewTag := tag != "" && w.input(key) == nil
+			if len(w.inputs) == 0 || isNewTag {
 				w.inputs = append(w.inputs, input{key: key})
 			}
 		}
@@ -163,7 +166,10 @@ func (w *watch) usable(r values.Reading) bool {
 func (w *watch) record(readings []values.Reading) (counts bool) {
 	for _, r := range readings {
 		in := w.input(r.Tag.TagKey)
-		if in == nil || r.At.Before(w.began) || r.At.Before(in.readAt) {
+		if in == nil {
+			continue
+		}
+		if outdated := r.At.Before(w.began) || r.At.Before(in.readAt); outdated {
 			continue
 		}
 		counts = true
@@ -257,7 +263,11 @@ func (w *watch) met() bool { return w.isTrue() && w.readAt.Sub(w.since) >= w.con
 
 // decided reports whether the watch has observed its tags for long enough to have a result.
 func (w *watch) decided(now time.Time) bool {
-	return !w.readAt.IsZero() && (w.wasFalse || w.met() || now.Sub(w.began) >= settleLimit)
+	if w.readAt.IsZero() {
+		return false
+	}
+	hasResult := w.wasFalse || w.met()
+	return hasResult || now.Sub(w.began) >= settleLimit
 }
 
 // due returns when an extra reading is needed, or zero: for the first values, after an unusable one, and at the end of the delay.
@@ -275,8 +285,9 @@ func (w *watch) due(retry time.Duration) time.Time {
 		due = w.since.Add(w.condition.Delay())
 	}
 	requested := !due.IsZero() && !w.requestedAt.Before(due)
+	needsRetry := w.unusable() || requested
 	switch {
-	case retry > 0 && (w.unusable() || requested):
+	case retry > 0 && needsRetry:
 		// The next scheduled reading may come after the fault time.
 		return w.requestedAt.Add(retry)
 	case requested:

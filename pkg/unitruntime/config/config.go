@@ -77,7 +77,9 @@ func (c *Config) CheckReplaces(previous *Config) error {
 	}
 	for _, t := range c.Outputs {
 		old := previous.Tag(t.TagKey)
-		if old != nil && old.HoldValue != nil && previous.problemOf(old) == "" && c.problemOf(t) != "" {
+		wasOutput := old != nil && old.HoldValue != nil
+		wasWritable := wasOutput && previous.problemOf(old) == ""
+		if wasWritable && c.problemOf(t) != "" {
 			return fmt.Errorf("tag %s: %s", t.Path(), c.problemOf(t))
 		}
 	}

@@ -43,16 +43,17 @@ func ParseNext(previous *Config, data []byte) (*Config, error) {
 	}
 	var file configfile.Runtime
 	unknown, err := kjson.UnmarshalStrict(text, &file)
+	unit := ptr.Deref(file.Unit, configfile.Unit{})
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("config file: %w", err)
-	case file.Unit == nil || file.Unit.Name == "" || file.Unit.UID == "":
+	case unit.Name == "" || unit.UID == "":
 		return nil, errors.New(`config file: "unit" must have a name and a UID`)
 	case file.Modules == nil || file.Tags == nil:
 		return nil, errors.New(`config file: "modules" or "tags" is missing; for none, write []`)
 	}
 	sum := sha256.Sum256(data)
-	c := &Config{File: data, Hash: hex.EncodeToString(sum[:]), Unit: *file.Unit, Modules: map[string]Module{}}
+	c := &Config{File: data, Hash: hex.EncodeToString(sum[:]), Unit: unit, Modules: map[string]Module{}}
 	c.Tags = make([]*Tag, 0, len(previous.Tags))
 	c.noteUnknown("config file", errors.Join(unknown...))
 	c.addModules(file.Modules, file.Profiles)
@@ -65,7 +66,7 @@ func ParseNext(previous *Config, data []byte) (*Config, error) {
 	planned.Tags = c.addTags(file.Tags, channels)
 	planned.Sources = c.addSources(file.TagsFrom, channels, previous)
 	c.HoldPlan = planned.HoldPlan(c.specOf).Digest
-	c.placeTags()
+	c.indexTags()
 	c.Published, c.Unpublished = selectTags(c.Tags, c.Unit.Metrics)
 	for _, text := range c.Unit.KeyValues {
 		c.KeyValues = append(c.KeyValues, runtimeapi.ParseTagKey(text))
@@ -75,7 +76,8 @@ func ParseNext(previous *Config, data []byte) (*Config, error) {
 
 // unpack returns the text of a config file. Files that are too large for a ConfigMap are compressed with gzip.
 func unpack(data []byte) ([]byte, error) {
-	if !bytes.HasPrefix(data, []byte{0x1f, 0x8b}) {
+	const gzipMagic = "\x1f\x8b"
+	if !bytes.HasPrefix(data, []byte(gzipMagic)) {
 		return data, nil
 	}
 	unpacked, err := gzip.NewReader(bytes.NewReader(data))
@@ -194,6 +196,7 @@ func (c *Config) addSources(raw []json.RawMessage, channels map[string]plantconf
 		}
 		sources = append(sources, source)
 	}
+	// Tags with the same origin share their settings, which saves memory in a Unit with many equal devices.
 	type origin struct {
 		plantconfig.ChannelsKey
 		channel string
@@ -210,7 +213,8 @@ func (c *Config) addSources(raw []json.RawMessage, channels map[string]plantconf
 		if shared[from] == nil {
 			shared[from] = settingsOf(entry, channels, old)
 		}
-		if old != nil && old.IOModule == entry.IOModule && old.settings == shared[from] {
+		sameModule := old != nil && old.IOModule == entry.IOModule
+		if sameModule && old.settings == shared[from] {
 			c.Tags = append(c.Tags, old)
 		} else {
 			c.Tags = append(c.Tags, &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: shared[from]})
@@ -228,8 +232,8 @@ func settingsOf(entry plantconfig.Tag, channels map[string]plantconfig.Channels,
 	return t.settings
 }
 
-// placeTags sorts the tags, and sets their Index and their uses. It changes only copies, because a previous config may share a tag.
-func (c *Config) placeTags() {
+// indexTags sorts the tags, and sets their Index and their uses. It changes only copies, because a previous config may share a tag.
+func (c *Config) indexTags() {
 	compared := map[runtimeapi.TagKey]bool{}
 	written := map[runtimeapi.TagKey]bool{}
 	for _, r := range c.References {
@@ -238,12 +242,12 @@ func (c *Config) placeTags() {
 	}
 	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
 	for i, t := range c.Tags {
-		placed := *t
-		placed.Index = int32(i)
-		placed.InCondition = compared[t.TagKey]
-		placed.WrittenByStep = written[t.TagKey]
-		if placed != *t {
-			c.Tags[i] = new(placed)
+		indexed := *t
+		indexed.Index = int32(i)
+		indexed.InCondition = compared[t.TagKey]
+		indexed.WrittenByStep = written[t.TagKey]
+		if indexed != *t {
+			c.Tags[i] = new(indexed)
 		}
 	}
 	for i, t := range c.Outputs {

@@ -29,7 +29,7 @@ const (
 type Tag struct {
 	runtimeapi.TagKey
 	IOModule string
-	// Index is the place in Config.Tags.
+	// Index is the position in Config.Tags.
 	Index int32
 	// InCondition is true if an interlock, completeWhen, safeWhen or a step compares the value.
 	InCondition bool
@@ -98,36 +98,63 @@ func newTag(entry *plantconfig.Tag, channels map[string]plantconfig.Channels) *T
 	t.Unit = resolved.EngineeringUnit
 	t.Access = t.Channel.Access
 	t.Limits = resolved.Limits
-	scaled := t.Scaling.On() || resolved.ScaleFrom != ""
-	canCount := t.Channel.DataType == driver.Bool || t.Channel.DataType.Integer()
-	fitsWatchdog := canCount && !scaled
 	noAddress := entry.Address == "" && entry.Channel == ""
-	switch scaling := ptr.Deref(resolved.Scaling, v1alpha1.Scaling{}); {
+	validAccess := slices.Contains([]driver.Access{driver.AccessRead, driver.AccessWrite, driver.AccessReadWrite}, t.Access)
+	validPeriod := t.Period >= minPeriod && t.Period <= maxPeriod
+	switch {
 	case t.IOModule == "" || noAddress:
 		t.Problem = "entry in the config file: ioModule or address or channel is missing"
 	case problem != nil:
 		t.Problem = problem.Error()
-	case t.Access != driver.AccessRead && t.Access != driver.AccessWrite && t.Access != driver.AccessReadWrite:
+	case !validAccess:
 		t.Problem = fmt.Sprintf("access %q must be Read, Write or ReadWrite", t.Access)
-	case t.Period < minPeriod || t.Period > maxPeriod:
+	case !validPeriod:
 		t.Problem = fmt.Sprintf("period %s must be from %s to %s", t.Period, minPeriod, maxPeriod)
-	case ptr.Deref(scaling.Factor, 1) == 0 || !driver.Finite(ptr.Deref(scaling.Factor, 1)) || !driver.Finite(ptr.Deref(scaling.Offset, 0)):
-		t.Problem = "scaling.factor must not be 0, and its numbers must be finite"
-	case scaled && (t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String):
-		t.Problem = fmt.Sprintf("scaling is not possible for dataType %s", t.Channel.DataType)
-	case t.Role != "" && t.Access == driver.AccessRead:
-		t.Problem = "holdValue and role need access Write or ReadWrite"
-	case t.Role != "" && !t.IsLevel() && t.Role != v1alpha1.TagRoleCommand && t.Role != v1alpha1.TagRoleWatchdog:
-		t.Problem = fmt.Sprintf("role %q must be Output, Setpoint, Command or Watchdog", t.Role)
-	case (t.Role == v1alpha1.TagRoleOutput) != (t.HoldValue != nil):
-		t.Problem = "role Output needs holdValue, and no other role can have one"
-	case t.Role == v1alpha1.TagRoleWatchdog && !fitsWatchdog:
-		t.Problem = "role Watchdog needs dataType bool or an integer, without scaling"
+	default:
+		scaled := t.Scaling.On() || resolved.ScaleFrom != ""
+		t.Problem = cmp.Or(t.scalingProblem(ptr.Deref(resolved.Scaling, v1alpha1.Scaling{}), scaled), t.roleProblem(scaled))
 	}
-	if t.Period < minPeriod || t.Period > maxPeriod {
+	if !validPeriod {
 		t.Period = plantconfig.DefaultPeriod
 	}
 	return t
+}
+
+// scalingProblem returns why the tag cannot have its scaling, or "".
+func (t *Tag) scalingProblem(scaling v1alpha1.Scaling, scaled bool) string {
+	factor := ptr.Deref(scaling.Factor, 1)
+	finite := driver.Finite(factor) && driver.Finite(ptr.Deref(scaling.Offset, 0))
+	switch {
+	case factor == 0 || !finite:
+		return "scaling.factor must not be 0, and its numbers must be finite"
+	case scaled && t.isBoolOrString():
+		return fmt.Sprintf("scaling is not possible for dataType %s", t.Channel.DataType)
+	default:
+		return ""
+	}
+}
+
+// roleProblem returns why the tag cannot have its role, or "".
+func (t *Tag) roleProblem(scaled bool) string {
+	roles := []v1alpha1.TagRole{v1alpha1.TagRoleOutput, v1alpha1.TagRoleSetpoint, v1alpha1.TagRoleCommand, v1alpha1.TagRoleWatchdog}
+	canCount := t.Channel.DataType == driver.Bool || t.Channel.DataType.Integer()
+	fitsWatchdog := canCount && !scaled
+	switch {
+	case t.Role != "" && t.Access == driver.AccessRead:
+		return "holdValue and role need access Write or ReadWrite"
+	case t.Role != "" && !slices.Contains(roles, t.Role):
+		return fmt.Sprintf("role %q must be Output, Setpoint, Command or Watchdog", t.Role)
+	case (t.Role == v1alpha1.TagRoleOutput) != (t.HoldValue != nil):
+		return "role Output needs holdValue, and no other role can have one"
+	case t.Role == v1alpha1.TagRoleWatchdog && !fitsWatchdog:
+		return "role Watchdog needs dataType bool or an integer, without scaling"
+	default:
+		return ""
+	}
+}
+
+func (t *Tag) isBoolOrString() bool {
+	return t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String
 }
 
 // Readable reports whether the runtime reads the tag.
@@ -138,7 +165,10 @@ func (t *Tag) Writable() bool { return t.Problem == "" && t.Role != "" }
 
 // Supervised reports whether a decision depends on the tag's value. Only such tags have their readings passed to alarms, conditions and
 // outputs, and they are requested from the device in each period. So a new use of values must be added here.
-func (t *Tag) Supervised() bool { return t.Alarm != nil || t.InCondition || t.Writable() }
+func (t *Tag) Supervised() bool { return t.Compared() || t.Writable() }
+
+// Compared reports whether an alarm or a condition compares the tag's value.
+func (t *Tag) Compared() bool { return t.Alarm != nil || t.InCondition }
 
 // IsLevel reports whether the tag is an Output or a Setpoint. The device keeps the value of such a tag.
 func (t *Tag) IsLevel() bool {
@@ -147,12 +177,13 @@ func (t *Tag) IsLevel() bool {
 
 // HoldsIfLost reports whether the tag is an Output whose readings hold the Unit if the device has lost its value.
 func (t *Tag) HoldsIfLost() bool {
-	return t.Role == v1alpha1.TagRoleOutput && t.OnDifference == v1alpha1.DifferenceRewrite && t.Readable()
+	enforced := t.Role == v1alpha1.TagRoleOutput && t.OnDifference == v1alpha1.DifferenceRewrite
+	return enforced && t.Readable()
 }
 
 // CheckRange returns an error if a number is outside one of the limits. Other texts are checked when they are encoded.
 func (t *Tag) CheckRange(text string, limits []plantconfig.Limit) error {
-	if t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String {
+	if t.isBoolOrString() {
 		return nil
 	}
 	for _, l := range limits {
@@ -165,28 +196,38 @@ func (t *Tag) CheckRange(text string, limits []plantconfig.Limit) error {
 
 // InheritsUnit reports whether the tag has the unit that the device reports. A scaled value has another one.
 func (t *Tag) InheritsUnit() bool {
-	return t.Problem == "" && t.Unit == "" && t.Scaling == driver.Scaling{} && t.Exponent.Address == ""
+	lacksUnit := t.Problem == "" && t.Unit == ""
+	unscaled := t.Scaling == driver.Scaling{} && t.Exponent.Address == ""
+	return lacksUnit && unscaled
 }
 
 // SameOutput reports whether writes to both tags have the same effect.
 func (t *Tag) SameOutput(o *Tag) bool {
-	return t.IOModule == o.IOModule && t.Channel == o.Channel && t.Scaling == o.Scaling
+	sameChannel := t.IOModule == o.IOModule && t.Channel == o.Channel
+	return sameChannel && t.Scaling == o.Scaling
 }
 
 // SameValue reports whether a value of one tag is valid for the other.
 func (t *Tag) SameValue(o *Tag) bool {
-	return t.SameOutput(o) && t.Exponent == o.Exponent && slices.Equal(t.NoValue, o.NoValue) &&
-		slices.Equal(t.ExponentNoValue, o.ExponentNoValue) && t.Whole == o.Whole && slices.Equal(t.WholeNoValue, o.WholeNoValue)
+	if !t.SameOutput(o) || !slices.Equal(t.NoValue, o.NoValue) {
+		return false
+	}
+	sameExponent := t.Exponent == o.Exponent && slices.Equal(t.ExponentNoValue, o.ExponentNoValue)
+	sameWhole := t.Whole == o.Whole && slices.Equal(t.WholeNoValue, o.WholeNoValue)
+	return sameExponent && sameWhole
 }
 
 // SameHold reports whether a confirmed hold value of one tag is valid for the other.
 func (t *Tag) SameHold(o *Tag) bool {
-	return t.SameOutput(o) && ptr.Equal(t.HoldValue, o.HoldValue) && t.Role == o.Role && t.Writable() == o.Writable()
+	sameWrite := t.SameOutput(o) && ptr.Equal(t.HoldValue, o.HoldValue)
+	sameRole := t.Role == o.Role && t.Writable() == o.Writable()
+	return sameWrite && sameRole
 }
 
-// SameTag reports whether two versions of a tag are equal, apart from their places. a may be nil.
+// SameTag reports whether two versions of a tag have the same name, IOModule and settings. a may be nil.
 func SameTag(a, b *Tag) bool {
-	if a == nil || a.TagKey != b.TagKey || a.IOModule != b.IOModule {
+	sameName := a != nil && a.TagKey == b.TagKey
+	if !sameName || a.IOModule != b.IOModule {
 		return false
 	}
 	return a.settings == b.settings || reflect.DeepEqual(a.settings, b.settings)
@@ -211,9 +252,14 @@ func (t *Tag) Shows(raw any, written string) bool {
 	text := t.Display(raw)
 	shown, shownErr := strconv.ParseFloat(text, 64)
 	wanted, wantedErr := strconv.ParseFloat(strings.TrimSpace(written), 64)
-	isNumber := shownErr == nil && wantedErr == nil && dataType != driver.String
-	isMeasurement := isNumber && (t.Scaling.On() || !dataType.Integer())
-	if !isMeasurement || shown == 0 || t.IsHoldValue(raw) {
+	if shownErr != nil || wantedErr != nil {
+		return false
+	}
+	isCodeOrCount := dataType.Integer() && !t.Scaling.On()
+	if dataType == driver.String || isCodeOrCount {
+		return false
+	}
+	if shown == 0 || t.IsHoldValue(raw) {
 		return false
 	}
 	// A converter with 10 bits has steps of a thousandth.
@@ -256,7 +302,8 @@ func SameRaw(sent, reported any) bool {
 func sameFloat(sent, reported float64) bool {
 	const conversionError = 1e-14
 	narrow := float32(sent)
-	if driver.Finite(reported) && (reported == float64(narrow) || reported == driver.Widen(narrow)) {
+	storedAsReal := reported == float64(narrow) || reported == driver.Widen(narrow)
+	if driver.Finite(reported) && storedAsReal {
 		return true
 	}
 	return math.Abs(sent-reported) < min(1, math.Abs(sent)*conversionError)

@@ -12,17 +12,19 @@ import (
 )
 
 const (
+	// tick is how often Run shows that the program is not frozen.
 	tick = maxPause / 4
 	// The file is written every savePeriod while it lacks events, and otherwise every idleSavePeriod.
 	savePeriod     = time.Second
 	idleSavePeriod = 30 * time.Second
 )
 
-// Run notices pauses of the program, ends series, and keeps the file up to date, until ctx ends.
+// Run does the periodic work until ctx ends. It records a gap if the program was frozen, and appends merged events when their time is
+// over. It also saves the unconfirmed events in a file, so that they survive a restart.
 func (l *Log) Run(ctx context.Context) {
 	var saving sync.WaitGroup
 	defer saving.Wait()
-	// A disk that hangs is no pause.
+	// Saving has its own goroutine, so that a disk that hangs does not look like a frozen program.
 	saving.Go(func() { l.keepFile(ctx) })
 	for notify.Tick(ctx, l.clock, tick, nil) {
 		l.mu.Lock()
@@ -31,12 +33,15 @@ func (l *Log) Run(ctx context.Context) {
 	}
 }
 
-// load continues the file of the previous program. Without one, the gap before this program is only longer.
+// load reads the events that the program has saved before its restart. Without a usable file, the journal only shows a longer gap.
 func (l *Log) load() {
 	var saved runtimeapi.EventList
 	data, err := os.ReadFile(l.path)
+	if err != nil || json.Unmarshal(data, &saved) != nil {
+		return
+	}
 	// If the clock went back, the saved times would hide the gap.
-	if err != nil || json.Unmarshal(data, &saved) != nil || saved.Time.After(l.clock.Now()) {
+	if saved.Time.After(l.clock.Now()) {
 		return
 	}
 	for _, e := range saved.Events {
@@ -50,7 +55,10 @@ func (l *Log) keepFile(ctx context.Context) {
 	var saved runtimeapi.EventList
 	for notify.Tick(ctx, l.clock, savePeriod, nil) {
 		l.mu.Lock()
-		due := l.last() != saved.Next.Number || (l.observing && l.clock.Since(saved.Time) >= idleSavePeriod)
+		hasNewEvents := l.last() != saved.Next.Number
+		// The saved time shows after a crash since when the Unit was not observed.
+		savedTimeIsOld := l.observing && l.clock.Since(saved.Time) >= idleSavePeriod
+		due := hasNewEvents || savedTimeIsOld
 		if due {
 			saved = l.list(len(l.waiting))
 		}

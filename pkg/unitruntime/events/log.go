@@ -20,7 +20,7 @@ const (
 	// maxBytes limits the events that wait. A flood of alarms must leave room for trips and steps.
 	maxBytes      = 2 << 20
 	maxAlarmBytes = maxBytes / 4 * 3
-	// listBytes ends a list. JSON can need six times as much.
+	// listBytes limits the events in one response. Escaped as JSON, they can need six times as much.
 	listBytes = runtimeapi.MaxEventListBytes / 8
 	// After maxRepeats equal events in repeatTime, further ones are only counted.
 	maxRepeats = 10
@@ -32,13 +32,15 @@ const (
 	maxPause = time.Second
 )
 
-// Log has the events of one run of the program. No method waits for the disk or the network.
+// Log has the events since the start of the program, until the controllers fetch and confirm them. A period in which events may be
+// missing is itself an event, called a gap. No method waits for the disk or the network.
 type Log struct {
 	clock  clock.Clock
 	bootID string
 	path   string
 
-	mu        sync.Mutex
+	mu sync.Mutex
+	// observing is true while this is the Unit's active runtime.
 	observing bool
 	runID     string
 	// observedAt is the last time at which the program ran and observed the Unit, or that of the previous program, or zero.
@@ -54,11 +56,11 @@ type Log struct {
 
 type seriesKey struct{ kind, runID, subject, outcome, value string }
 
-// series are recent events of one kind.
+// series are recent events of the same kind and subject. They are merged, so that a signal that chatters cannot flood the journal.
 type series struct {
 	endsAt time.Time
 	count  int
-	// merged stands for those that are not in the log yet. It may be nil.
+	// merged is one event for all events of the series that are not in the log yet. It may be nil.
 	merged *runtimeapi.Event
 }
 
@@ -104,7 +106,7 @@ func (l *Log) Add(e runtimeapi.Event) bool {
 	case e.Action == v1alpha1.ActionHoldValues:
 		l.gather(e, l.seriesOf(e, now.Add(gatherTime)))
 	case e.Type == v1alpha1.RecordStep, e.Type == v1alpha1.RecordRun:
-		// Each needs a command.
+		// Only commands cause these events, so they cannot flood the journal.
 		l.append(e)
 	default:
 		l.count(e, l.seriesOf(e, now.Add(repeatTime)))
@@ -197,7 +199,8 @@ func gap(from, until time.Time, message string) runtimeapi.Event {
 	return runtimeapi.Event{Type: v1alpha1.RecordGap, Action: v1alpha1.ActionUnobserved, At: from, Until: until, Message: message}
 }
 
-// catchUp returns the time, and records a gap if the program has stood still. Each method begins with it: any may be the first to wake.
+// catchUp returns the time, and records a gap if the program was frozen. Each method calls it, because any of them may be the first to
+// run after the freeze.
 func (l *Log) catchUp() time.Time {
 	now := l.clock.Now()
 	if l.observing {

@@ -65,7 +65,7 @@ func (r *recorder) recordAlarms(all []runtimeapi.StoredAlarm, now int64) (queuei
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.alarms = all
-	r.note(alarmCountPlace, &queue.Sample{Time: now, Kind: reading.KindInt, Bits: count})
+	r.note(alarmCountIndex, &queue.Sample{Time: now, Kind: reading.KindInt, Bits: count})
 	return r.queueing
 }
 
@@ -73,13 +73,13 @@ func (r *recorder) recordAlarmEvent(event queue.Sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.queueing {
-		r.queue.Add(&queue.Entry{Sample: event, ID: r.layout.metrics[alarmPlace].id})
+		r.queue.Add(&queue.Entry{Sample: event, ID: r.layout.metrics[alarmIndex].id})
 		wakeup.Send(r.queued)
 	}
 }
 
-// allAlarms returns an event for each alarm. They bypass the queue, where a flood would displace the history. Older events from
-// the queue may follow them, but the last one of each alarm is always its present state.
+// allAlarms returns an event with the present state of each alarm, for new subscribers. These events bypass the queue, where a flood
+// would displace the history. Older events from the queue may follow them, but the last event of an alarm is always its present state.
 func (r *recorder) allAlarms() []change {
 	r.mu.Lock()
 	all := r.alarms
@@ -87,7 +87,7 @@ func (r *recorder) allAlarms() []change {
 	now := r.clock.Now().UnixMilli()
 	events := make([]change, len(all))
 	for i, a := range all {
-		events[i] = change{Sample: sampleOfAlarm(a, now), place: alarmPlace}
+		events[i] = change{Sample: sampleOfAlarm(a, now), index: alarmIndex}
 	}
 	return events
 }

@@ -51,9 +51,9 @@ type node struct {
 	settings v1alpha1.UnitPublish
 	changes  notify.Broadcaster
 
-	// current has the last change of each tag. places and handle belong to the subscription.
+	// current has the last change of each tag. indexes and handle belong to the subscription.
 	current map[string]values.Change
-	places  map[string]int
+	indexes map[string]int
 	handle  func([]values.Change)
 
 	mu      sync.Mutex
@@ -175,9 +175,9 @@ func (n *node) setUnit(change func(*Unit)) {
 
 func (n *node) subscribe(tags []*config.Tag, handle func([]values.Change)) func() {
 	n.handle = handle
-	n.places = map[string]int{}
+	n.indexes = map[string]int{}
 	for i, t := range tags {
-		n.places[t.Path()] = i
+		n.indexes[t.Path()] = i
 		if _, exists := n.current[t.Path()]; !exists {
 			n.current[t.Path()] = values.Change{Value: valueOf(n.t, int16(0))}
 		}
@@ -216,8 +216,8 @@ func (n *node) change(tag string, edit func(*values.Change)) {
 	edit(&c)
 	c.At = time.Now()
 	n.current[tag] = c
-	if place, selected := n.places[tag]; selected {
-		c.Index = place
+	if index, selected := n.indexes[tag]; selected {
+		c.Index = index
 		n.handle([]values.Change{c})
 	}
 }
@@ -240,7 +240,7 @@ func (n *node) setStatus(tag string, status driver.StatusCode) {
 func (n *node) count(tags []string, first, last int, pause time.Duration) {
 	changes := make([]values.Change, len(tags))
 	for i, tag := range tags {
-		changes[i].Index = n.places[tag]
+		changes[i].Index = n.indexes[tag]
 	}
 	for number := first; number <= last; number++ {
 		for i := range changes {

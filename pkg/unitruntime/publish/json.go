@@ -20,15 +20,17 @@ const (
 	repeatCheck = 5 * time.Second
 )
 
-// plainJSON is the format JSON. All messages have QoS 1.
+// plainJSON implements format for JSON on the topics state, values, history and alarms. All messages have QoS 1.
+// It builds its payloads by appending, because a Unit can publish 100,000 values a second.
 type plainJSON struct {
 	*sender
 	// prefix is fieldplane/NAMESPACE/UNIT.
-	prefix    string
+	prefix string
+	// checkedAt is the last search for values to repeat.
 	checkedAt time.Time
 	// listedAt is when all alarms were sent.
 	listedAt time.Time
-	// ending is the result of appendJSONEnd for endingOf. The values of one read share it.
+	// ending caches the JSON for the quality and the time of the sample endingOf. The values of one read share it.
 	ending   []byte
 	endingOf queue.Sample
 }
@@ -46,7 +48,7 @@ func (f *plainJSON) start(s *sender) error {
 	return nil
 }
 
-// demand is called before each batch, so it also repeats steady values.
+// demand is called before each batch, so it also repeats the values that have not changed.
 func (f *plainJSON) demand() (ready, rebirth bool) {
 	if f.view.layout != nil && f.clock.Since(f.checkedAt) >= repeatCheck {
 		f.checkedAt = f.clock.Now()
@@ -63,7 +65,7 @@ func (f *plainJSON) birth() error {
 	for index, g := range f.view.groups {
 		if index == unitGroup {
 			// Alarms have their own topic.
-			g.end = alarmPlace
+			g.end = alarmIndex
 		}
 		err := f.publishValues("/values", index, g.end-g.first, func(b []byte, i int) []byte {
 			return f.appendValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i], f.view.sourceTimes.at(g.first+i))
@@ -89,15 +91,16 @@ func (f *plainJSON) data(group int, changes []change, historical bool) error {
 		level = "/history"
 	}
 	err := f.publishValues(level, group, len(changes), func(b []byte, i int) []byte {
-		return f.appendValue(b, f.view.metrics[changes[i].place].name, &changes[i].Sample, changes[i].sourceTime)
+		return f.appendValue(b, f.view.metrics[changes[i].index].name, &changes[i].Sample, changes[i].sourceTime)
 	})
-	if err != nil || historical || group != unitGroup {
+	stateChanged := group == unitGroup && !historical
+	if err != nil || !stateChanged {
 		return err
 	}
 	return f.publishState()
 }
 
-func (f *plainJSON) caughtUp() error { return f.publishAlarms(f.dueAlarms(), false) }
+func (f *plainJSON) caughtUp() error { return f.publishAlarms(f.dueAlarms(), asLive) }
 
 // dueAlarms returns all alarms if it is time to repeat them for new subscribers.
 func (f *plainJSON) dueAlarms() []change {
@@ -134,40 +137,40 @@ func (f *plainJSON) publishAlarms(changes []change, historical bool) error {
 	return f.publishAll(mqtt.Message{Topic: topic, QoS: 1}, len(events), `{"alarms":[`, add, finishList)
 }
 
-func isAlarm(c change) bool { return c.place == alarmPlace }
+func isAlarm(c change) bool { return c.index == alarmIndex }
 
 // finishList closes a list and its object. The last element ends with a comma, too.
 func finishList(b []byte) []byte { return append(b[:len(b)-1], "]}"...) }
 
 func (f *plainJSON) publishState() error {
-	samples := f.view.samples[:alarmPlace]
+	samples := f.view.samples[:alarmIndex]
 	b := append(f.buffer, `{"online":true,"state":`...)
-	b = appendJSONString(b, samples[statePlace].Text)
-	b = appendJSONString(append(b, `,"mode":`...), samples[modePlace].Text)
+	b = appendJSONString(b, samples[stateIndex].Text)
+	b = appendJSONString(append(b, `,"mode":`...), samples[modeIndex].Text)
 	b = append(b, `,"heldByRuntime":`...)
-	b = strconv.AppendBool(b, samples[latchPlace].Bits != 0)
+	b = strconv.AppendBool(b, samples[latchIndex].Bits != 0)
 	b = append(b, `,"safeState":`...)
-	b = appendJSONString(b, samples[safeStatePlace].Text)
-	b = strconv.AppendBool(append(b, `,"stopFailed":`...), samples[stopFailedPlace].Bits != 0)
-	if cause := samples[causePlace].Text; cause != "" {
+	b = appendJSONString(b, samples[safeStateIndex].Text)
+	b = strconv.AppendBool(append(b, `,"stopFailed":`...), samples[stopFailedIndex].Bits != 0)
+	if cause := samples[causeIndex].Text; cause != "" {
 		b = appendJSONString(append(b, `,"hold":{"cause":`...), cause)
-		b = appendJSONString(append(b, `,"object":`...), samples[causeObjectPlace].Text)
-		b = appendJSONString(append(b, `,"message":`...), samples[causeMessagePlace].Text)
+		b = appendJSONString(append(b, `,"object":`...), samples[causeObjectIndex].Text)
+		b = appendJSONString(append(b, `,"message":`...), samples[causeMessageIndex].Text)
 		b = append(b, '}')
 	}
-	if run := samples[runPlace].Text; run != "" {
+	if run := samples[runIndex].Text; run != "" {
 		b = appendJSONString(append(b, `,"runID":`...), run)
 	}
-	if batch := samples[batchPlace].Text; batch != "" {
+	if batch := samples[batchIndex].Text; batch != "" {
 		b = appendJSONString(append(b, `,"batchID":`...), batch)
 	}
-	if parameters := samples[parametersPlace].Text; parameters != "" {
+	if parameters := samples[parametersIndex].Text; parameters != "" {
 		b = append(append(b, `,"parameters":`...), parameters...)
 	}
 	b = append(b, `,"alarmCount":`...)
-	b = strconv.AppendUint(b, samples[alarmCountPlace].Bits, 10)
+	b = strconv.AppendUint(b, samples[alarmCountIndex].Bits, 10)
 	newest := slices.MaxFunc(samples, func(a, b queue.Sample) int { return cmp.Compare(a.Time, b.Time) })
-	b = appendJSONEnd(b, samples[statePlace].Status, newest.Time)
+	b = appendJSONEnd(b, samples[stateIndex].Status, newest.Time)
 	return f.publish(f.stateMessage(b))
 }
 
@@ -197,7 +200,8 @@ func (f *plainJSON) appendValue(b []byte, name string, s *queue.Sample, sourceTi
 		b = append(b, `,"sourceTime":`...)
 		b = strconv.AppendInt(b, sourceTime, 10)
 	}
-	if f.ending == nil || s.Time != f.endingOf.Time || s.Status != f.endingOf.Status {
+	sameEnding := s.Time == f.endingOf.Time && s.Status == f.endingOf.Status
+	if f.ending == nil || !sameEnding {
 		f.endingOf = *s
 		f.ending = append(appendJSONEnd(f.ending[:0], s.Status, s.Time), ',')
 	}
@@ -279,7 +283,9 @@ func appendJSONString(b []byte, text string) []byte {
 	b = append(b, '"')
 	copied := 0
 	for i := range len(text) {
-		if c := text[i]; c < ' ' || c == '"' || c == '\\' {
+		c := text[i]
+		isSyntax := c == '"' || c == '\\'
+		if isControl := c < ' '; isControl || isSyntax {
 			b = append(b, text[copied:i]...)
 			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
 			copied = i + 1

@@ -24,12 +24,13 @@ const (
 	rivalPause = 5 * time.Minute
 )
 
+// These are the states of a link that has not failed. They have the type of a failure, because each state is a reason and a message.
 var (
 	connecting = &mqtt.Error{Reason: v1alpha1.ReasonBrokerConnecting, Message: "the runtime is connecting"}
 	connected  = &mqtt.Error{Reason: v1alpha1.ReasonBrokerConnected, Message: "the runtime publishes"}
 )
 
-// link connects to one target again and again.
+// link keeps a connection to one broker. After a failure, it connects again with a growing pause.
 type link struct {
 	*Publisher
 	target target
@@ -97,8 +98,9 @@ func (l *link) run(ctx context.Context) {
 // Without the server, a runtime cannot know whether another one has taken over. Both have the same client ID, so they would displace each
 // other.
 func mayRetry(reason string, accepted, inContact bool, pause, waited time.Duration) bool {
+	mayBeDisplaced := accepted && !inContact
 	switch {
-	case inContact || !accepted || reason == v1alpha1.ReasonPrimaryHostOffline:
+	case !mayBeDisplaced || reason == v1alpha1.ReasonPrimaryHostOffline:
 		return waited >= min(pause, maxPause)
 	case reason == v1alpha1.ReasonSessionTakenOver:
 		return false

@@ -3,6 +3,8 @@
 //	store ─▶ recorder ─▶ queue ─▶ session ─▶ sparkplug, plainJSON or telemetry ─▶ mqtt
 //
 // The runtime waits only for the recorder, which never waits for the network.
+//
+// The terms are those of Sparkplug: a metric is a published value, and a birth is the set of messages with all present values.
 package publish
 
 import (
@@ -99,7 +101,7 @@ type Publisher struct {
 	status    atomic.Pointer[runtimeapi.Publishing]
 	// enabled and connected are for the metrics.
 	enabled, connected atomic.Bool
-	// nextBdSeq belongs to the link. There is at most one.
+	// nextBdSeq is Sparkplug's number for the next connection. It needs no lock: only the link uses it, and there is at most one link.
 	nextBdSeq uint8
 
 	// applyMu guards the fields below.
@@ -148,7 +150,8 @@ func (p *Publisher) Observe() Unit {
 	defer p.observeMu.Unlock()
 	u := p.options.Unit()
 	u.IsActiveRuntime = u.IsActiveRuntime && !p.stopped
-	if u.State != "" && (!u.IsActiveRuntime || u.Fencing) {
+	otherRuntimeMayPublish := !u.IsActiveRuntime || u.Fencing
+	if u.State != "" && otherRuntimeMayPublish {
 		p.takesOver = true
 	}
 	p.recorder.recordUnit(u)
@@ -204,14 +207,19 @@ type supervisor struct {
 	// unfencedAt is the last time at which this runtime did not wait for a previous runtime.
 	unfencedAt time.Time
 
+	// These fields belong to updateStatus. dropped counts the values that the queue has dropped, most recently at droppedAt.
 	target    target
 	damper    damper
 	dropped   int64
 	droppedAt time.Time
 }
 
+// updateLink stops a link that is no longer wanted, and starts the next one after it has ended.
 func (s *supervisor) updateLink(wanted target, u Unit) {
-	if s.link != nil && (s.link.target != wanted || !u.IsActiveRuntime) {
+	if !u.IsActiveRuntime {
+		wanted = target{}
+	}
+	if s.link != nil && s.link.target != wanted {
 		s.stopping = true
 		s.link.stop()
 	}
@@ -225,8 +233,9 @@ func (s *supervisor) updateLink(wanted target, u Unit) {
 	if !u.IsActiveRuntime || !u.Fencing {
 		s.unfencedAt = s.options.Clock.Now()
 	}
-	waits := u.Fencing && s.options.Clock.Since(s.unfencedAt) < maxFencing
-	if s.link == nil && wanted != (target{}) && u.IsActiveRuntime && !waits {
+	waitsForPreviousRuntime := u.Fencing && s.options.Clock.Since(s.unfencedAt) < maxFencing
+	needsLink := s.link == nil && wanted != target{}
+	if needsLink && !waitsForPreviousRuntime {
 		s.link = s.startLink(wanted, s.takeDelay())
 	}
 }

@@ -146,21 +146,23 @@ func TestJSONServesLateSubscribers(t *testing.T) {
 	})
 }
 
+// All values arrive after a link has dropped its packets for ten minutes without an error.
+//
 // Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#76: "connected" with the cable pulled)
 func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		tags := manyTags(10, testkit.Cases(10, 100))
 		const seconds = 20 + 600
-		places := map[string]int{}
+		indexes := map[string]int{}
 		for i, tag := range tags {
-			places[tag] = i
+			indexes[tag] = i
 		}
 		arrived := make([][seconds + 1]bool, len(tags))
 		replayed := map[int64]int{}
 		s.consumer = mqtttest.NewConsumer(t, func(v mqtttest.Value) {
-			if place, isTag := places[v.Tag]; isTag {
+			if index, isTag := indexes[v.Tag]; isTag {
 				number, _ := strconv.Atoi(fmt.Sprint(v.Value))
-				arrived[place][number] = true
+				arrived[index][number] = true
 			}
 			if v.Historical {
 				replayed[time.Now().Unix()]++
@@ -177,8 +179,8 @@ func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
 		after(90 * time.Second)
 
 		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason())
-		for place, tag := range tags {
-			require.Equal(t, -1, slices.Index(arrived[place][:], false), "a lost value of %s", tag)
+		for index, tag := range tags {
+			require.Equal(t, -1, slices.Index(arrived[index][:], false), "a lost value of %s", tag)
 		}
 		total := 0
 		for _, count := range replayed {
@@ -190,6 +192,8 @@ func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
 	})
 }
 
+// A full queue drops its oldest values, and leaves no hole in the sequence numbers.
+//
 // Req: R-02 (smartme_mqtt#92: a full queue left a hole in seq). The consumer checks each seq.
 func TestOverflowDropsOldestAndKeepsSequence(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {

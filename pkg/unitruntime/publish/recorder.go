@@ -24,7 +24,8 @@ const (
 	repeatAtOnce = 1024
 )
 
-// recorder has the latest sample of each metric, and queues the changes. The store waits for its lock, so never hold it for the network.
+// recorder has the latest sample of each metric, and queues the changes. A metric is a published tag, or a part of the Unit's state.
+// The readers of devices wait for the recorder's lock, so never hold it during network I/O.
 type recorder struct {
 	clock clock.PassiveClock
 	// queued has an element if changes were queued since the last call of next.
@@ -62,9 +63,9 @@ type view struct {
 }
 
 func newRecorder(c clock.PassiveClock) *recorder {
-	r := &recorder{clock: c, queued: make(chan struct{}, 1), layout: unitLayout(), latest: make([]tracked, firstTagPlace)}
-	r.latest[alarmCountPlace].Kind = reading.KindInt
-	r.latest[alarmPlace].Kind = reading.KindString
+	r := &recorder{clock: c, queued: make(chan struct{}, 1), layout: unitLayout(), latest: make([]tracked, firstTagIndex)}
+	r.latest[alarmCountIndex].Kind = reading.KindInt
+	r.latest[alarmIndex].Kind = reading.KindString
 	return r
 }
 
@@ -73,34 +74,35 @@ func (r *recorder) apply(s *Selection) {
 	// Only apply changes the layout, so it needs no lock to read it.
 	next := r.layout.with(s.tags)
 	latest := r.latest
-	var previousPlaces []int32
+	// previousIndexes has the index of each metric in the previous layout, or -1 for a new metric.
+	var previousIndexes []int32
 	if next != r.layout {
 		latest = make([]tracked, len(next.metrics))
-		previousPlaces = make([]int32, len(next.metrics))
+		previousIndexes = make([]int32, len(next.metrics))
 		for i, m := range next.metrics {
-			place, existed := r.layout.places[m.id]
+			index, existed := r.layout.indexes[m.id]
 			if !existed {
-				place = -1
+				index = -1
 				latest[i].Status = driver.StatusBadWaitingForInitialData
 			}
-			previousPlaces[i] = place
+			previousIndexes[i] = index
 		}
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i, place := range previousPlaces {
-		if place >= 0 {
-			latest[i] = r.latest[place]
+	for i, index := range previousIndexes {
+		if index >= 0 {
+			latest[i] = r.latest[index]
 		}
 	}
-	r.sourceTimes = r.sourceTimes.moved(s.target.includeSourceTime, len(latest), previousPlaces)
+	r.sourceTimes = r.sourceTimes.moved(s.target.includeSourceTime, len(latest), previousIndexes)
 	r.layout = next
 	r.latest = latest
 	r.target = s.target
 	r.setActiveRuntime(r.isActiveRuntime)
 	for i := range s.tags {
-		r.setDeadband(firstTagPlace+i, s.deadband(i))
+		r.setDeadband(firstTagIndex+i, s.deadband(i))
 	}
 	if r.target == (target{}) {
 		r.queue.Clear()
@@ -108,9 +110,9 @@ func (r *recorder) apply(s *Selection) {
 	r.queue.SetLimit(s.queueSize)
 }
 
-// setDeadband publishes the change that a previous deadband has held back.
-func (r *recorder) setDeadband(place int, deadband float64) {
-	t := &r.latest[place]
+// setDeadband sets the deadband of a metric. It publishes a change that the previous deadband has held back.
+func (r *recorder) setDeadband(index int, deadband float64) {
+	t := &r.latest[index]
 	if t.deadband == deadband {
 		return
 	}
@@ -120,7 +122,7 @@ func (r *recorder) setDeadband(place int, deadband float64) {
 	t.published = number
 	if heldBack {
 		t.Time = r.clock.Now().UnixMilli()
-		r.enqueue(place, false)
+		r.enqueue(index, false)
 	}
 }
 
@@ -130,8 +132,8 @@ func (r *recorder) record(changes []values.Change) {
 	defer r.mu.Unlock()
 	for i := range changes {
 		c := &changes[i]
-		place := firstTagPlace + c.Index
-		s := queue.Sample{Time: c.At.UnixMilli(), Status: c.Status, Unit: r.latest[place].Unit}
+		index := firstTagIndex + c.Index
+		s := queue.Sample{Time: c.At.UnixMilli(), Status: c.Status, Unit: r.latest[index].Unit}
 		s.Kind, s.Bits, s.Text = c.Value.Parts()
 		if s.Status.Bad() {
 			s.Bits = 0
@@ -144,9 +146,9 @@ func (r *recorder) record(changes []values.Change) {
 			s.Unit = strings.ToValidUTF8(c.Unit[:min(len(c.Unit), maxUnit)], "")
 		}
 		if r.sourceTimes != nil {
-			r.sourceTimes[place] = sourceTimeOf(c)
+			r.sourceTimes[index] = sourceTimeOf(c)
 		}
-		r.note(place, &s)
+		r.note(index, &s)
 	}
 }
 
@@ -160,28 +162,28 @@ func (r *recorder) recordUnit(u Unit) {
 		state.Status = driver.StatusUncertainLastUsableValue
 	}
 	r.setActiveRuntime(u.IsActiveRuntime)
-	noteText := func(place int, text string) {
-		r.note(place, &queue.Sample{Time: now, Kind: reading.KindString, Text: strings.ToValidUTF8(text, "\uFFFD")})
+	noteText := func(index int, text string) {
+		r.note(index, &queue.Sample{Time: now, Kind: reading.KindString, Text: strings.ToValidUTF8(text, "\uFFFD")})
 	}
-	noteBool := func(place int, value bool) {
+	noteBool := func(index int, value bool) {
 		sample := queue.Sample{Time: now, Kind: reading.KindBool}
 		if value {
 			sample.Bits = 1
 		}
-		r.note(place, &sample)
+		r.note(index, &sample)
 	}
-	// A consumer that reacts to the state already has its cause and its run.
-	noteText(causePlace, string(u.Cause.Cause))
-	noteText(causeObjectPlace, u.Cause.Object)
-	noteText(causeMessagePlace, u.Cause.Message)
-	noteText(runPlace, u.RunID)
-	noteText(batchPlace, u.BatchID)
-	noteText(modePlace, u.mode())
-	noteText(parametersPlace, parametersAsJSON(u.Parameters))
-	r.note(statePlace, &state)
-	noteBool(latchPlace, u.Latched)
-	noteBool(stopFailedPlace, u.StopFailed)
-	noteText(safeStatePlace, u.safeState())
+	// The state comes after its cause and its run, so that a consumer that reacts to the state already has them.
+	noteText(causeIndex, string(u.Cause.Cause))
+	noteText(causeObjectIndex, u.Cause.Object)
+	noteText(causeMessageIndex, u.Cause.Message)
+	noteText(runIndex, u.RunID)
+	noteText(batchIndex, u.BatchID)
+	noteText(modeIndex, u.mode())
+	noteText(parametersIndex, parametersAsJSON(u.Parameters))
+	r.note(stateIndex, &state)
+	noteBool(latchIndex, u.Latched)
+	noteBool(stopFailedIndex, u.StopFailed)
+	noteText(safeStateIndex, u.safeState())
 }
 
 func (r *recorder) setActiveRuntime(isActiveRuntime bool) {
@@ -190,12 +192,14 @@ func (r *recorder) setActiveRuntime(isActiveRuntime bool) {
 }
 
 // note queues a sample if it differs enough from the last one. The caller holds the lock.
-func (r *recorder) note(place int, s *queue.Sample) {
-	t := &r.latest[place]
+func (r *recorder) note(index int, s *queue.Sample) {
+	t := &r.latest[index]
 	newUnit := s.Unit != t.Unit
 	sameValue := s.Bits == t.Bits && s.Text == t.Text
-	sameKind := s.Status == t.Status && s.Kind == t.Kind && !newUnit
-	if sameKind && (sameValue || t.suppresses(s)) {
+	sameMeaning := s.Kind == t.Kind && !newUnit
+	sameDetails := sameMeaning && s.Status == t.Status
+	negligible := sameValue || t.suppresses(s)
+	if sameDetails && negligible {
 		t.Bits = s.Bits
 		t.Text = s.Text
 		return
@@ -205,15 +209,15 @@ func (r *recorder) note(place int, s *queue.Sample) {
 		s.Time = r.sampledAt
 	}
 	t.Sample = *s
-	r.enqueue(place, newUnit)
+	r.enqueue(index, newUnit)
 }
 
 // enqueue queues the latest sample of a metric. The caller holds the lock.
-func (r *recorder) enqueue(place int, newUnit bool) {
-	t := &r.latest[place]
+func (r *recorder) enqueue(index int, newUnit bool) {
+	t := &r.latest[index]
 	t.markPublished()
 	if r.queueing {
-		r.queue.Add(&queue.Entry{Sample: t.Sample, SourceTime: r.sourceTimes.at(place), ID: r.layout.metrics[place].id, NewUnit: newUnit})
+		r.queue.Add(&queue.Entry{Sample: t.Sample, SourceTime: r.sourceTimes.at(index), ID: r.layout.metrics[index].id, NewUnit: newUnit})
 		wakeup.Send(r.queued)
 	}
 }
@@ -275,7 +279,9 @@ func (r *recorder) snapshot(v *view) (ok bool) {
 
 // repeat queues the samples that were not published for some time again, with the present time.
 func (r *recorder) repeat(age time.Duration) {
-	for first := 0; r.repeatFrom(first, age); first += repeatAtOnce {
+	first := 0
+	for r.repeatFrom(first, age) {
+		first += repeatAtOnce
 	}
 }
 
@@ -283,12 +289,14 @@ func (r *recorder) repeatFrom(first int, age time.Duration) (more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock.Now().UnixMilli()
-	for place := first; place < min(first+repeatAtOnce, len(r.latest)); place++ {
-		// The clock may have been set back.
-		if t := &r.latest[place]; place != alarmPlace && (now-t.Time >= age.Milliseconds() || t.Time > now) {
+	for index := first; index < min(first+repeatAtOnce, len(r.latest)); index++ {
+		t := &r.latest[index]
+		clockWentBack := t.Time > now
+		due := now-t.Time >= age.Milliseconds() || clockWentBack
+		if due && index != alarmIndex {
 			r.sampledAt = now
 			t.Time = now
-			r.enqueue(place, false)
+			r.enqueue(index, false)
 		}
 	}
 	return first+repeatAtOnce < len(r.latest)

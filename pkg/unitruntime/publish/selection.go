@@ -101,21 +101,21 @@ func deadbandOf(deadbands []v1alpha1.Deadband, path string) float64 {
 
 // The Unit's own metrics are the first in each layout, and its first group. The tags follow.
 const (
-	statePlace = iota
-	latchPlace
-	safeStatePlace
-	causePlace
-	causeObjectPlace
-	causeMessagePlace
-	runPlace
-	batchPlace
-	modePlace
-	parametersPlace
-	stopFailedPlace
-	alarmCountPlace
-	// alarmPlace has events, and no present value.
-	alarmPlace
-	firstTagPlace
+	stateIndex = iota
+	latchIndex
+	safeStateIndex
+	causeIndex
+	causeObjectIndex
+	causeMessageIndex
+	runIndex
+	batchIndex
+	modeIndex
+	parametersIndex
+	stopFailedIndex
+	alarmCountIndex
+	// alarmIndex has events, and no present value.
+	alarmIndex
+	firstTagIndex
 )
 
 // unitGroup is the index of the group with the Unit's own metrics.
@@ -125,8 +125,8 @@ const unitGroup = 0
 type layout struct {
 	metrics []metric
 	groups  []group
-	// places has the index in metrics by ID.
-	places map[uint32]int32
+	// indexes has the index in metrics by ID.
+	indexes map[uint32]int32
 	// lastID is the highest ID that this layout or a previous one has used.
 	lastID uint32
 }
@@ -148,7 +148,7 @@ type group struct {
 }
 
 func unitLayout() *layout {
-	l := &layout{groups: []group{{}}, places: map[uint32]int32{}, lastID: bdSeqAlias}
+	l := &layout{groups: []group{{}}, indexes: map[uint32]int32{}, lastID: bdSeqAlias}
 	l.add("", metric{name: "State", declared: typeString})
 	l.add("", metric{name: "HeldByRuntime", declared: typeBoolean})
 	l.add("", metric{name: "SafeState", declared: typeString})
@@ -175,7 +175,7 @@ func (l *layout) add(controlModule string, m metric) {
 		m.id = l.lastID
 	}
 	m.group = int32(len(l.groups) - 1)
-	l.places[m.id] = int32(len(l.metrics))
+	l.indexes[m.id] = int32(len(l.metrics))
 	l.metrics = append(l.metrics, m)
 	l.groups[m.group].end = len(l.metrics)
 }
@@ -185,13 +185,11 @@ func (l *layout) compare(m metric, t *config.Tag) int {
 	return cmp.Or(strings.Compare(l.groups[m.group].name, t.ControlModule), strings.Compare(m.name, t.Name))
 }
 
-// with returns the layout for some tags. That is l itself if they are the same for a consumer.
+// with returns the layout for sorted tags, in which known tags keep their IDs. It returns l itself if no name or type has changed.
 func (l *layout) with(tags []*config.Tag) *layout {
-	previous := l.metrics[firstTagPlace:]
-	if slices.EqualFunc(previous, tags, func(m metric, t *config.Tag) bool {
-		return l.compare(m,
-			t) == 0 && m.declared == declaredType(t)
-	}) {
+	previous := l.metrics[firstTagIndex:]
+	describes := func(m metric, t *config.Tag) bool { return l.compare(m, t) == 0 && m.declared == declaredType(t) }
+	if slices.EqualFunc(previous, tags, describes) {
 		return l
 	}
 	next := unitLayout()

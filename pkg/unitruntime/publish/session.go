@@ -26,6 +26,12 @@ const (
 	replayTimePerMessage = time.Second / 200
 )
 
+// These are the values for the parameter historical.
+const (
+	asLive    = false
+	asHistory = true
+)
+
 // format makes the topics and payloads of one connection.
 type format interface {
 	// will returns the message for the end of the connection, or the zero message. receive gets the messages of subscriptions.
@@ -35,7 +41,7 @@ type format interface {
 	start(*sender) error
 	// demand returns whether the consumer takes messages now, and whether it has asked for a birth since the last one.
 	demand() (ready, rebirth bool)
-	// birth sends the whole view.
+	// birth sends the present values of all metrics. A consumer needs them before it can use changes.
 	birth() error
 	// data sends changes of one group, if there are any. The view already has those that are not historical.
 	data(group int, changes []change, historical bool) error
@@ -49,8 +55,8 @@ type format interface {
 type change struct {
 	queue.Sample
 	sourceTime int64
-	place      int32
-	// newUnit and newStatus compare it with the view.
+	index      int32
+	// newUnit and newStatus are true if the engineering unit or the status differs from what the consumer knows.
 	newUnit, newStatus bool
 }
 
@@ -93,15 +99,17 @@ func (s *sender) publishAll(m mqtt.Message, count int, begin string, add func(b 
 	return nil
 }
 
-// session sends the queue over one connection.
+// session sends the queue over one connection. It begins with a birth, which has all present values. Then it sends the live changes in
+// batches. In between it replays the backlog, the changes from before the birth, at a limited rate.
 type session struct {
 	sender
 	format format
 	// report gets whether the consumer takes messages.
-	report           func(ready bool)
+	report func(ready bool)
+	// bornAt is the time of the last birth. replayAt is when the next block of the backlog may be sent.
 	bornAt, replayAt time.Time
 
-	// These are the memory for one block.
+	// These buffers are used again for each block.
 	decoded, grouped []change
 	runs             []groupRun
 }
@@ -144,7 +152,8 @@ func (s *session) serve(ctx context.Context) error {
 		}
 		s.recorder.confirm(batch)
 		s.report(ready)
-		if ending && !batch.MoreLive && !batch.MoreBacklog {
+		drained := !batch.MoreLive && !batch.MoreBacklog
+		if ending && drained {
 			return nil
 		}
 		if err := s.await(batch); err != nil {
@@ -172,7 +181,8 @@ func (s *session) await(last queue.Batch) error {
 func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 	now := s.clock.Now()
 	otherLayout, gap := s.recorder.outdated(s.view)
-	birthDue := (rebirth || gap) && now.Sub(s.bornAt) >= rebirthPause
+	consumerLacksValues := rebirth || gap
+	birthDue := consumerLacksValues && now.Sub(s.bornAt) >= rebirthPause
 	if otherLayout || birthDue {
 		s.bornAt = now
 		if !s.recorder.snapshot(&s.view) {
@@ -181,19 +191,19 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 		if err := s.format.birth(); err != nil {
 			return queue.Batch{}, err
 		}
-		if err := s.format.data(unitGroup, s.recorder.allAlarms(), false); err != nil {
+		if err := s.format.data(unitGroup, s.recorder.allAlarms(), asLive); err != nil {
 			return queue.Batch{}, err
 		}
 	}
 	batch := s.recorder.next(s.view, !now.Before(s.replayAt))
 	for _, block := range batch.Live {
-		if err := s.send(block, false); err != nil {
+		if err := s.send(block, asLive); err != nil {
 			return batch, err
 		}
 	}
 	for _, block := range batch.Replay {
 		s.messages = 0
-		if err := s.send(block, true); err != nil {
+		if err := s.send(block, asHistory); err != nil {
 			return batch, err
 		}
 		if earliest := now.Add(-batchTime); s.replayAt.Before(earliest) {
@@ -229,18 +239,19 @@ func (s *session) decode(block *queue.Block, historical bool) {
 	s.decoded = s.decoded[:0]
 	s.runs = s.runs[:0]
 	block.Skipped = 0
-	place := int32(0)
+	index := int32(0)
 	block.Each(func(e *queue.Entry) {
-		// A device usually delivers its tags in their order.
-		if place++; int(place) >= len(s.view.metrics) || s.view.metrics[place].id != e.ID {
+		// A device usually delivers its tags in their order, so try the next metric before the map.
+		index++
+		if int(index) >= len(s.view.metrics) || s.view.metrics[index].id != e.ID {
 			var selected bool
-			if place, selected = s.view.places[e.ID]; !selected {
+			if index, selected = s.view.indexes[e.ID]; !selected {
 				block.Skipped++
 				return
 			}
 		}
-		known := &s.view.samples[place]
-		c := change{Sample: e.Sample, sourceTime: e.SourceTime, place: place}
+		known := &s.view.samples[index]
+		c := change{Sample: e.Sample, sourceTime: e.SourceTime, index: index}
 		if !e.NewUnit {
 			c.Unit = known.Unit
 		}
@@ -248,9 +259,9 @@ func (s *session) decode(block *queue.Block, historical bool) {
 			c.newUnit = c.Unit != known.Unit
 			c.newStatus = c.Status != known.Status
 			*known = c.Sample
-			s.view.sourceTimes.set(int(place), c.sourceTime)
+			s.view.sourceTimes.set(int(index), c.sourceTime)
 		}
-		if group := s.view.metrics[place].group; len(s.runs) == 0 || s.runs[len(s.runs)-1].group != group {
+		if group := s.view.metrics[index].group; len(s.runs) == 0 || s.runs[len(s.runs)-1].group != group {
 			s.runs = append(s.runs, groupRun{group: group, first: int32(len(s.decoded))})
 		}
 		s.decoded = append(s.decoded, c)

@@ -7,31 +7,31 @@ import "github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 // A source time is only passed on. The clock of a device can be wrong in any way, so it never decides an order, an age or a change.
 type sourceTimes []int64
 
-func (s sourceTimes) at(place int) int64 {
+func (s sourceTimes) at(index int) int64 {
 	if s == nil {
 		return 0
 	}
-	return s[place]
+	return s[index]
 }
 
-func (s sourceTimes) set(place int, time int64) {
+func (s sourceTimes) set(index int, time int64) {
 	if s != nil {
-		s[place] = time
+		s[index] = time
 	}
 }
 
-// moved returns the times for a layout with count metrics. previousPlaces is nil for the same layout, and has -1 for a new metric.
-func (s sourceTimes) moved(wanted bool, count int, previousPlaces []int32) sourceTimes {
+// moved returns the times for a layout with count metrics. previousIndexes is nil for the same layout, and has -1 for a new metric.
+func (s sourceTimes) moved(wanted bool, count int, previousIndexes []int32) sourceTimes {
 	if !wanted {
 		return nil
 	}
-	if s != nil && previousPlaces == nil {
+	if s != nil && previousIndexes == nil {
 		return s
 	}
 	next := make(sourceTimes, count)
-	for i, place := range previousPlaces {
-		if place >= 0 {
-			next[i] = s.at(int(place))
+	for i, index := range previousIndexes {
+		if index >= 0 {
+			next[i] = s.at(int(index))
 		}
 	}
 	return next

@@ -21,17 +21,21 @@ const (
 
 var errHostOffline = &mqtt.Error{Reason: v1alpha1.ReasonPrimaryHostOffline, Message: "the primary host application is offline"}
 
-// sparkplug is the format Sparkplug B 3.0. The Unit is the edge node, and each other group is a device.
+// sparkplug implements format for Sparkplug B 3.0. The Unit is the edge node, and each ControlModule is a device.
+// A birth message (NBIRTH, DBIRTH) declares all metrics of the node or a device, and a death message (NDEATH, DDEATH) marks them stale.
 type sparkplug struct {
 	*sender
 	namespace string
 	target    target
 	now       clock.PassiveClock
-	// nextBdSeq outlasts the connection.
+	// bdSeq numbers the connections, so that a consumer can match a death with its birth. nextBdSeq outlasts the connection.
+	// seq numbers the messages since the birth.
 	nextBdSeq  *uint8
 	bdSeq, seq uint8
 
+	// born is true after the first birth. rebirth is true while a consumer waits for another one.
 	born, rebirth bool
+	// hostOnline and hostTimestamp are from the last STATE message of the primary host application.
 	hostOnline    bool
 	hostTimestamp int64
 
@@ -86,8 +90,9 @@ func (f *sparkplug) receive(m mqtt.Message) error {
 			Online    *bool `json:"online"`
 			Timestamp int64 `json:"timestamp"`
 		}
+		valid := json.Unmarshal(m.Payload, &state) == nil && state.Online != nil
 		// An older timestamp belongs to a previous session of the host.
-		if json.Unmarshal(m.Payload, &state) != nil || state.Online == nil || state.Timestamp < f.hostTimestamp {
+		if !valid || state.Timestamp < f.hostTimestamp {
 			return nil
 		}
 		f.hostOnline = *state.Online
@@ -121,10 +126,10 @@ func (f *sparkplug) birth() error {
 	f.dead = make([]bool, len(f.view.groups))
 	f.doubtful = map[int]bool{}
 	f.types = make([]dataType, len(f.view.metrics))
-	for place, m := range f.view.metrics {
-		f.types[place] = m.declared
+	for index, m := range f.view.metrics {
+		f.types[index] = m.declared
 	}
-	now := f.view.samples[statePlace].Time
+	now := f.view.samples[stateIndex].Time
 	rebirth := wireMetric{name: rebirthMetric, dataType: typeBoolean}
 	payload := f.appendBdSeq(f.buffer, bdSeqAlias, now)
 	payload = rebirth.append(payload, &queue.Sample{Time: now, Kind: reading.KindBool})
@@ -148,13 +153,13 @@ func (f *sparkplug) deviceBirth(group int, time int64) error {
 
 // appendDefinitions appends all metrics of a group with their values at a time, and records their types.
 func (f *sparkplug) appendDefinitions(b []byte, group int, time int64) []byte {
-	for place := f.view.groups[group].first; place < f.view.groups[group].end; place++ {
-		sample := f.view.samples[place]
+	for index := f.view.groups[group].first; index < f.view.groups[group].end; index++ {
+		sample := f.view.samples[index]
 		sample.Time = time
-		f.types[place] = typeOf(&sample, f.types[place])
+		f.types[index] = typeOf(&sample, f.types[index])
 		m := wireMetric{
-			name: f.view.metrics[place].name, alias: f.view.metrics[place].id, dataType: f.types[place],
-			sourceTime: f.view.sourceTimes.at(place), withUnit: true,
+			name: f.view.metrics[index].name, alias: f.view.metrics[index].id, dataType: f.types[index],
+			sourceTime: f.view.sourceTimes.at(index), withUnit: true,
 		}
 		b = m.append(b, &sample)
 	}
@@ -166,7 +171,8 @@ func (f *sparkplug) data(group int, changes []change, historical bool) error {
 	if group != unitGroup {
 		topic = f.deviceTopic("DDATA", group)
 	}
-	if group != unitGroup && !historical && f.needsBirth(group, changes) {
+	isLiveDeviceData := group != unitGroup && !historical
+	if isLiveDeviceData && f.needsBirth(group, changes) {
 		if err := f.deviceBirth(group, changes[len(changes)-1].Time); err != nil {
 			return err
 		}
@@ -179,7 +185,7 @@ func (f *sparkplug) data(group int, changes []change, historical bool) error {
 			f.doubtful[group] = true
 		}
 		m := wireMetric{
-			alias: f.view.metrics[c.place].id, dataType: typeOf(&c.Sample, f.types[c.place]),
+			alias: f.view.metrics[c.index].id, dataType: typeOf(&c.Sample, f.types[c.index]),
 			sourceTime: c.sourceTime, historical: historical, withQuality: c.newStatus,
 		}
 		return m.append(b, &c.Sample)
@@ -190,7 +196,7 @@ func (f *sparkplug) data(group int, changes []change, historical bool) error {
 // needsBirth reports whether changes do not fit the last birth of their device.
 func (f *sparkplug) needsBirth(group int, changes []change) bool {
 	for i := range changes {
-		if c := &changes[i]; c.newUnit || typeOf(&c.Sample, f.types[c.place]) != f.types[c.place] {
+		if c := &changes[i]; c.newUnit || typeOf(&c.Sample, f.types[c.index]) != f.types[c.index] {
 			return true
 		}
 	}

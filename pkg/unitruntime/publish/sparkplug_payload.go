@@ -12,6 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/queue"
 )
 
+// This file encodes the protobuf payloads of Sparkplug B. It appends the fields directly, so that a value needs no allocation.
+
 // dataType is a data type of Sparkplug. Metrics use only integers with 64 bits, because decoders disagree about shorter ones.
 type dataType uint8
 
@@ -134,7 +136,9 @@ func (m *wireMetric) append(b []byte, s *queue.Sample) []byte {
 		b = append(b, metricHistorical, 1)
 	}
 	withQuality := m.withQuality || !s.Status.Good()
-	if withUnit := m.withUnit && s.Unit != ""; withUnit || withQuality || m.sourceTime != 0 {
+	withUnit := m.withUnit && s.Unit != ""
+	describesReading := withQuality || m.sourceTime != 0
+	if withUnit || describesReading {
 		b = m.appendProperties(b, s, withUnit, withQuality)
 	}
 	switch {
@@ -199,6 +203,7 @@ func openNested(b []byte, key byte) (_ []byte, start int) {
 	return append(b, key, 0), len(b) + 2
 }
 
+// closeNested fills in the length of a nested message. A length of 128 or more needs more than the reserved byte.
 func closeNested(b []byte, start int) []byte {
 	length := len(b) - start
 	if length < 0x80 {

@@ -14,6 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
+// Each NDEATH has the bdSeq of its birth, also after the number wraps.
+//
 // Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#22: NDEATH had no bdSeq)
 func TestWillMatchesTheBirth(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
@@ -32,6 +34,8 @@ func TestWillMatchesTheBirth(t *testing.T) {
 	})
 }
 
+// An attempt that opens no connection uses no bdSeq.
+//
 // Req: R-02 (eclipse-sparkplug/sparkplug#421: failed dials advanced bdSeq)
 func TestRefusedDialsDoNotAdvanceBdSeq(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
@@ -50,7 +54,9 @@ func TestRefusedDialsDoNotAdvanceBdSeq(t *testing.T) {
 	})
 }
 
-// Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#89: steady tags stayed stale after Rebirth)
+// A requested birth has the present time also for values that have not changed.
+//
+// Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#89: constant tags stayed stale after Rebirth)
 func TestRebirthHasAllValuesWithFreshTimes(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.start("pump/speed", "tank/level")
@@ -102,6 +108,8 @@ func FuzzCommandsCauseNoPanic(f *testing.F) {
 	})
 }
 
+// Nothing is published until a valid STATE message shows that the primary host is online.
+//
 // Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#16: the host's STATE was not recognised)
 func TestValuesWaitForThePrimaryHost(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
@@ -131,6 +139,8 @@ func TestValuesWaitForThePrimaryHost(t *testing.T) {
 	})
 }
 
+// A STATE message with a newer timestamp causes births, and a repeated one does not.
+//
 // Req: R-02 (eclipse-sparkplug/sparkplug#328: a host that is online again needs births)
 func TestNewSessionOfPrimaryHostGetsBirths(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {

@@ -20,15 +20,15 @@ func (f *telemetry) will() mqtt.Message { return mqtt.Message{} }
 
 func (f *telemetry) birth() error {
 	f.listedAt = f.clock.Now()
-	for index, g := range f.view.groups {
+	for group, g := range f.view.groups {
 		var all []change
-		for place := g.first; place < g.end; place++ {
-			if place != alarmPlace {
-				sourceTime := f.view.sourceTimes.at(place)
-				all = append(all, change{Sample: f.view.samples[place], sourceTime: sourceTime, place: int32(place), newStatus: true})
+		for index := g.first; index < g.end; index++ {
+			if index != alarmIndex {
+				sourceTime := f.view.sourceTimes.at(index)
+				all = append(all, change{Sample: f.view.samples[index], sourceTime: sourceTime, index: int32(index), newStatus: true})
 			}
 		}
-		if err := f.data(index, all, false); err != nil {
+		if err := f.data(group, all, asLive); err != nil {
 			return err
 		}
 	}
@@ -65,7 +65,7 @@ func (f *telemetry) appendMembers(b []byte, prefix string, c *change, historical
 		member("Alarm/" + event.Name)
 		return append(b, c.Text...)
 	}
-	name := prefix + f.view.metrics[c.place].name
+	name := prefix + f.view.metrics[c.index].name
 	if !c.Null() {
 		member(name)
 		b = append(appendJSONValue(b, &c.Sample), ',')
@@ -74,11 +74,13 @@ func (f *telemetry) appendMembers(b []byte, prefix string, c *change, historical
 		member(name + "/sourceTime")
 		b = append(strconv.AppendInt(b, c.sourceTime, 10), ',')
 	}
-	if c.Null() || !c.Status.Good() || c.newStatus || historical {
+	isGood := !c.Null() && c.Status.Good()
+	consumerKnowsQuality := !c.newStatus && !historical
+	if !isGood || !consumerKnowsQuality {
 		member(name + "/quality")
 		b = append(appendJSONString(b, qualityName(c.Status)), ',')
 	}
 	return b[:len(b)-1]
 }
 
-func (f *telemetry) caughtUp() error { return f.data(unitGroup, f.dueAlarms(), false) }
+func (f *telemetry) caughtUp() error { return f.data(unitGroup, f.dueAlarms(), asLive) }

@@ -16,6 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
+// However a broker refuses the version of MQTT, the status names spec.publish.protocolVersion.
+//
 // Req: R-02 (eclipse-vertx/vertx-mqtt#132, wialon/gmqtt#45: brokers close the connection without a CONNACK)
 func TestRefusedVersionNamesTheSetting(t *testing.T) {
 	sends := func(packet string) func(net.Conn) {
@@ -100,6 +102,8 @@ func TestLargeCommandKeepsTheConnectionIn311(t *testing.T) {
 	})
 }
 
+// JSON also reaches a broker that refuses retained messages.
+//
 // Req: R-02 (chirpstack/chirpstack-mqtt-forwarder#59)
 func TestBrokerWithoutRetainGetsJSON(t *testing.T) {
 	announced := packets.Properties{RetainAvailable: new(byte(0))}
@@ -149,6 +153,10 @@ func TestClosedHandshakeKeepsTheWillRetained(t *testing.T) {
 	})
 }
 
+// All values arrive after a link has dropped its packets for ten minutes without an error.
+//
+// If a broker hides its size limit, messages get smaller. The status names a birth that cannot be split.
+//
 // Req: R-02 (mqttjs/MQTT.js#768)
 func TestUnannouncedLimitIsKeptOrNamed(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// putDesiredState applies a desired state. It does not refuse unknown fields, because it may be a hold. It then grants no lease.
+// putDesiredState applies a desired state. It accepts unknown fields from a newer server, because a hold must never be refused.
 func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.Error) {
 	var desired runtimeapi.DesiredState
 	unknown, err := kjson.UnmarshalStrict(body, &desired)
@@ -21,7 +21,8 @@ func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.E
 		return nil, wire.Invalid(err.Error())
 	}
 	if len(unknown) > 0 {
-		// They may forbid what this version would start.
+		// The unknown fields may forbid what this version would start. Without Heard, the desired state grants no lease, and the
+		// runtime needs a lease to start equipment.
 		desired.Heard = 0
 	}
 	return s.Unit.PutDesiredState(ctx, desired)

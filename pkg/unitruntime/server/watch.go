@@ -36,7 +36,10 @@ func (s *server) watchTags(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	send := wire.Sender(w)
-	for s.sendTags(req, selection, send) && notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+	for s.sendTags(req, selection, send) {
+		if !notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+			return
+		}
 	}
 }
 
@@ -61,7 +64,9 @@ func (s *server) sendTags(req *http.Request, selection runtimeapi.TagSelection, 
 				return false
 			}
 		}
-		if !event.ObservedAt.IsZero() && !notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+		// Only the last event of a pass through all tags has ObservedAt.
+		passEnded := !event.ObservedAt.IsZero()
+		if passEnded && !notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
 			return false
 		}
 	}

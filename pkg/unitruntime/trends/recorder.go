@@ -16,7 +16,7 @@ import (
 const (
 	// MaxTrends limits the memory of all trends to 16 MiB.
 	MaxTrends = 1300
-	// maxPinned leaves some trends for tags without an alarm.
+	// maxPinned limits the trends that are never evicted. The rest is for tags that clients ask for.
 	maxPinned = MaxTrends - 4*runtimeapi.MaxPatterns
 )
 
@@ -72,7 +72,10 @@ func (r *Recorder) observe(readings []values.Reading) {
 	defer r.mu.Unlock()
 	for _, read := range readings {
 		t := r.byTag[read.Tag.TagKey]
-		if number, ok := read.Value.Number(); ok && t != nil && read.Good {
+		if t == nil || !read.Good {
+			continue
+		}
+		if number, ok := read.Value.Number(); ok {
 			t.record(number, read.At.Sub(r.epoch), read.Tag.Period)
 		}
 	}

@@ -8,16 +8,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// With an OPC UA subscription, one read returns the present value of a tag, and also the changes since the previous read. The store keeps
+// only the present value. This file passes the changes on, so that a short spike still reaches interlocks, alarms and MQTT.
+
 // AddChangeObserver adds a function that gets the Good values that a subscription has reported between two reads, for tags that have an
 // alarm or are in a condition. They may be older than the last reading. Call it before the first read. The function must not block.
 func (s *Store) AddChangeObserver(observer func([]Reading)) {
 	s.changeObservers = append(s.changeObservers, observer)
 }
 
-// convertChanges returns the Good changes of a sample.
+// convertChanges returns the Good changes that came with a sample, in engineering units.
 func (c *cell) convertChanges(sample *driver.Sample, requestedAt time.Time) (changes []Reading) {
 	if c.tag.HasRelated() {
-		// The value of the related channel at the time of a change is not known.
+		// The value is computed from several channels, and the others are not known for the time of a change.
 		return nil
 	}
 	for _, change := range sample.Changes.Samples {
@@ -30,62 +33,68 @@ func (c *cell) convertChanges(sample *driver.Sample, requestedAt time.Time) (cha
 	return changes
 }
 
-// announcePulses passes values to the subscribers that the cell never gets. It returns what the caller must announce after them.
-func (s *Store) announcePulses(c *cell, pulses []Reading, now instant) changeKind {
-	if len(pulses) == 0 || !c.announced.Good() {
+// announceTransients sends transient values of a tag to the store's subscribers, without storing them. If it returns valueChanged, the
+// caller must announce the present value again, even if that is unchanged. Otherwise subscribers would keep the last transient.
+func (s *Store) announceTransients(c *cell, transients []Reading, now instant) changeKind {
+	if len(transients) == 0 || !c.announced.Good() {
 		return unchanged
 	}
 	for _, sub := range s.subscriptions {
-		if sub.places[c.tag.Index] == 0 {
+		if !sub.includes(c) {
 			continue
 		}
-		for i, pulse := range pulses {
-			// Historians keep one value for each millisecond.
-			at := now.time.Add(time.Duration(i-len(pulses)) * time.Millisecond)
-			sub.push(c, Change{Value: pulse.Value, SourceTime: pulse.sourceTime, At: at, OnlyValue: true})
+		for i, transient := range transients {
+			// Historians keep one value for each millisecond, so each transient gets its own, just before now.
+			at := now.time.Add(time.Duration(i-len(transients)) * time.Millisecond)
+			sub.push(c, Change{Value: transient.Value, SourceTime: transient.sourceTime, At: at, OnlyValue: true})
 		}
 	}
 	return valueChanged
 }
 
-// pulsesOf returns the changes before a sample that the values around them do not show. For a number these are at most the lowest and the
-// highest, so that noise does not multiply the messages.
-func (c *cell) pulsesOf(changes []Reading, sample *driver.Sample) (pulses []Reading) {
+// transientsOf returns the changes that a subscriber would miss if it got only the result of each read. For a bool or a string, these are
+// all changes before the present value. For a number, they are only the peaks, so that noise does not multiply the messages.
+func (c *cell) transientsOf(changes []Reading, sample *driver.Sample) []Reading {
 	if len(changes) == 0 {
 		return nil
 	}
-	// The cell may have a value that was requested after some of the changes.
-	before, _, _ := c.tag.Convert(sample.Changes.Before)
-	next, _, _ := c.tag.Convert(*sample)
+	present, _, _ := c.tag.Convert(*sample)
 	if kind, _, _ := changes[0].Value.Parts(); kind == reading.KindBool || kind == reading.KindString {
-		if last := len(changes) - 1; changes[last].Value == next {
+		if last := len(changes) - 1; changes[last].Value == present {
 			return changes[:last]
 		}
 		return changes
 	}
+	// The stored value is not always the one before the changes: an extra read may have come in between.
+	before, _, _ := c.tag.Convert(sample.Changes.Before)
+	return peaksOutside(changes, before, c.value, present)
+}
+
+// peaksOutside returns the lowest and the highest change in their original order, if they are outside the range of the known values.
+func peaksOutside(changes []Reading, known ...reading.Value) (peaks []Reading) {
 	low := math.Inf(1)
 	high := math.Inf(-1)
-	for _, known := range []reading.Value{before, c.value, next} {
-		if n, ok := known.Number(); ok {
+	for _, value := range known {
+		if n, ok := value.Number(); ok {
 			low = min(low, n)
 			high = max(high, n)
 		}
 	}
-	lowest := -1
-	highest := -1
+	lowestIndex := -1
+	highestIndex := -1
 	for i, change := range changes {
 		if n, _ := change.Value.Number(); n < low {
 			low = n
-			lowest = i
+			lowestIndex = i
 		} else if n > high {
 			high = n
-			highest = i
+			highestIndex = i
 		}
 	}
 	for i, change := range changes {
-		if i == lowest || i == highest {
-			pulses = append(pulses, change)
+		if i == lowestIndex || i == highestIndex {
+			peaks = append(peaks, change)
 		}
 	}
-	return pulses
+	return peaks
 }

@@ -8,19 +8,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// concurrentReads is the state of the reads that run concurrently with the urgent ones, one at a time. Their failure does not show that
-// the device is lost: it may ignore one address. So it affects only their own tags, and a check decides.
+// concurrentReads is the state of a reader's second goroutine. That goroutine reads the ordinary tags, one group at a time, so that a long
+// read does not delay urgent tags such as those of interlocks.
+//
+// The failure of such a read does not show that the device is lost, because a device may ignore one address. So it affects only the tags
+// of that read, and the reader then checks the device.
 type concurrentReads struct {
 	todo, done chan *groupRead
 	// busy is true from the start of a read until its result is recorded.
 	busy bool
-	// failed is true from a failure of the link to the next check.
+	// failed is true from a read without a response until the next check of the device.
 	failed bool
 }
 
 // nextConcurrent returns the group that readConcurrently reads next, or nil if it cannot begin a read now.
 func (r *reader) nextConcurrent() *group {
-	if r.concurrent.busy || r.concurrent.failed || r.State().Failing || r.Exchanged() != nil {
+	if r.concurrent.busy || r.readsSuspended() {
 		return nil
 	}
 	_, others := r.lanes()

@@ -33,7 +33,10 @@ const (
 	viaProbe = "probe"
 )
 
-// Device is the open device of an IOModule.
+// Device is the open device of an IOModule, with all that the runtime knows about its health and identity.
+//
+// There are two paths to a device: the runtime's own connection, and through the probe pod that monitors the device. The usual path is the
+// own connection, unless the device has too few connections and is shared. A hold falls back on the other path.
 type Device struct {
 	*device.Monitor
 	// Driver is the usual path to the device.
@@ -78,7 +81,7 @@ type tagList struct {
 	batches *reading.Batches
 	// hasUrgent is true if a reading can hold the Unit.
 	hasUrgent bool
-	// valid ends editGrace after the list was replaced.
+	// valid is canceled editGrace after the list was replaced. That ends long reads of the previous tags.
 	valid      context.Context
 	invalidate context.CancelFunc
 }
@@ -103,7 +106,7 @@ func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.R
 	return d
 }
 
-// share makes the driver, which leads to the probe, use the own connection while the probe is unavailable. d is not in use yet.
+// share wraps Driver, which leads through the probe, so that it falls back on the runtime's own connection. Call it before d is in use.
 func (d *Device) share(line *turns, random *rand.Rand) {
 	d.shared = &sharedPath{
 		device: d, turns: line, address: d.Module().Probe, probe: d.Driver, subscribedAt: map[string]time.Time{},
@@ -112,7 +115,7 @@ func (d *Device) share(line *turns, random *rand.Rand) {
 	d.Driver = sharedDriver{sharedPath: d.shared}
 }
 
-// inherit copies what is known of the same device with previous settings. d is not in use yet.
+// inherit copies what the runtime knew about the same device before an edit of its IOModule. Call it before d is in use.
 func (d *Device) inherit(previous *Device) {
 	d.Inherit(previous.Monitor)
 	d.needsSubscription.Store(previous.needsSubscription.Load())
@@ -125,6 +128,7 @@ func (d *Device) inherit(previous *Device) {
 	d.halt = previous.halt
 }
 
+// configure applies the parts of a new config that need no new connection.
 func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
 	device.SetBaseline(d.Driver, m.Baseline)
 	previous := d.settings.Load()
@@ -155,7 +159,10 @@ func (d *Device) Subscribes() bool { return protocol.Subscribes(&d.Module().Spec
 
 // SameSource reports whether the values of one device are valid for the other. Each may be nil.
 func (d *Device) SameSource(other *Device) bool {
-	return d != nil && other != nil && d.source == other.source
+	if d == nil || other == nil {
+		return false
+	}
+	return d.source == other.source
 }
 
 // OutOfService reports whether the device is out of service now. The config has the end time, so that it also ends without the server.

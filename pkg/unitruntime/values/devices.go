@@ -55,9 +55,10 @@ type Set struct {
 // Devices opens and closes the devices of a Unit. Apply and Close must not run at the same time.
 type Devices struct {
 	options Options
+	// opened counts the opened devices, to give each its own random seed.
 	opened  uint64
 	current atomic.Pointer[Set]
-	// lines has the turns of each host:port that has had a shared IOModule.
+	// lines limits the use of connections that this runtime shares with other pods, by host:port.
 	lines map[string]*turns
 }
 
@@ -86,7 +87,8 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 		sources[name] = &source{problem: next.Errors[name].Error()}
 	}
 
-	// Otherwise frequent edits would hide that a device is lost. Hold values are still written meanwhile.
+	// Let the running calls of edited devices finish. Otherwise frequent edits would hide that a device is lost.
+	// Hold values are still written meanwhile.
 	var edited []*device.Monitor
 	for old := range replacements {
 		edited = append(edited, old.Monitor)
@@ -118,7 +120,8 @@ func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacemen
 	replacements = map[*Device]*Device{}
 	for name, m := range c.Modules {
 		old := previous.Devices[name]
-		if old != nil && m.Err == nil && old.Module().SameConnection(m) {
+		mayReuse := old != nil && m.Err == nil
+		if mayReuse && old.Module().SameConnection(m) {
 			next.Devices[name] = old
 			continue
 		}

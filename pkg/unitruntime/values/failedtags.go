@@ -12,7 +12,7 @@ import (
 // unreadableAfter is how long the reads of a tag must fail until the status names it.
 const unreadableAfter = 5 * time.Second
 
-// failedTags are the tags of a group that had no value in the last response.
+// failedTags summarizes the tags of a group that had no value in the last response. The Unit's status names the first, and counts the rest.
 type failedTags struct {
 	first runtimeapi.TagKey
 	count int

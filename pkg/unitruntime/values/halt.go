@@ -15,7 +15,8 @@ import (
 // haltedAfterResume is how long a device that runs again is still reported as halted. Otherwise a short stop might hold no Unit.
 const haltedAfterResume = 5 * time.Second
 
-// halt follows whether a device reports a failure or a stopped program, or its heartbeat stands still. Only the device itself ends a halt.
+// halt follows whether a device is halted: it answers, but its program does not run, like a PLC in STOP. The device reports that itself,
+// or its heartbeat channel stands still. A halt ends only when the device shows that it runs again, and not when it falls silent.
 type halt struct {
 	// last has the last Readiness and the last Mode that the device has reported, and the Message of its last halt.
 	last driver.Answer
@@ -27,7 +28,7 @@ type halt struct {
 	resumedAt time.Time
 }
 
-// record records the answer to a check.
+// record records the answer to a check. An answer that was overtaken by a newer one can begin a halt, but not end one.
 func (h *halt) record(answer driver.Answer, started time.Time) {
 	if started.Before(h.askedAt) && !answer.Halted() {
 		return
@@ -69,7 +70,7 @@ func (d *Device) followHeartbeat(ctx context.Context) {
 	})
 }
 
-// readOn returns the function that reads the heartbeat on the other path.
+// readOn returns the function that reads the heartbeat through another connection than the usual one.
 func (d *Device) readOn(path driver.Device) device.Read {
 	return func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 		return d.tryRead(ctx, path, channels)

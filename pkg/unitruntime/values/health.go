@@ -21,11 +21,13 @@ const (
 	statusCodeMask driver.StatusCode = 0xFFFF0000
 )
 
-// succeeded reports whether a sample has a current raw value of the device. A noValue counts.
+// succeeded reports whether a sample has a current raw value of the device. That includes a raw value that the tag declares as noValue.
 func succeeded(s driver.Sample) bool {
 	code := s.Status & statusCodeMask
 	outdated := code == driver.StatusUncertainLastUsableValue || code == statusNoCommunicationLastUsableValue
-	return s.Value != nil && s.Err == nil && !code.Bad() && !outdated
+	hasValue := s.Value != nil && s.Err == nil
+	isCurrent := !code.Bad() && !outdated
+	return hasValue && isCurrent
 }
 
 // readError returns nil if a read has at least one value. err is the error of the whole read.

@@ -22,7 +22,8 @@ const (
 	recentIdentity = 500 * time.Millisecond
 )
 
-// identity is what is known of the identity of a device.
+// identity is what the runtime knows about a device's vendor, product and serial number. A device is exchanged if another one answers at
+// its address. Its registers may then mean something else, so the runtime must not use it.
 type identity struct {
 	// reported is the last identity that could be read.
 	reported driver.Identity
@@ -89,10 +90,12 @@ func (d *Device) Verify(ctx context.Context, path driver.Device) error {
 	return d.Exchanged()
 }
 
-// VerifyRecent is Verify on the usual path for frequent writes. It does not wait for a working device that ignores the question.
+// VerifyRecent is a cheaper Verify for frequent writes. While the device works, it trusts a recent identity, and does not ask a device
+// again that has ignored the request for its identity.
 func (d *Device) VerifyRecent(ctx context.Context) error {
 	known := d.currentIdentity()
-	if !d.State().Failing && (known.silent || d.options.Clock.Since(known.askedAt) < recentIdentity) {
+	worthAsking := !known.silent && d.options.Clock.Since(known.askedAt) >= recentIdentity
+	if !d.State().Failing && !worthAsking {
 		return d.Exchanged()
 	}
 	return d.Verify(ctx, d.Driver)
@@ -101,6 +104,9 @@ func (d *Device) VerifyRecent(ctx context.Context) error {
 // Answered reports whether the result of a call concerns only that request, and not the path to the device.
 func Answered(err error) bool {
 	e, typed := errors.AsType[*driver.Error](err)
-	refused := typed && (e.Answered || e.Reason == driver.ReasonConfigurationError || e.Reason == driver.ReasonNotSupported)
-	return err == nil || refused
+	if !typed {
+		return err == nil
+	}
+	invalidRequest := e.Reason == driver.ReasonConfigurationError || e.Reason == driver.ReasonNotSupported
+	return e.Answered || invalidRequest
 }

@@ -2,7 +2,7 @@ package values
 
 import "time"
 
-// epochAge is how long before its start the epoch of a store is. It exceeds every age that decides a quality.
+// A store counts time from its epoch, which is epochAge before its creation. So a moment that was never set is too old for any quality.
 const epochAge = 365 * 24 * time.Hour
 
 // moment is the time since the epoch of a store, by the monotonic clock. It takes a third of the memory of a time.Time, and is compared

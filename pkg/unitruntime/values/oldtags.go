@@ -17,7 +17,8 @@ const (
 	freshAfter = 30 * time.Second
 )
 
-// ageing follows whether the values of a group become too old to be Good.
+// ageing follows whether the values of a group become too old to be Good, because the line is too slow for their period. The Unit's status
+// then names the tags.
 type ageing struct {
 	// readAt is the time from which the age counts.
 	readAt time.Time
@@ -25,7 +26,7 @@ type ageing struct {
 	since, until time.Time
 }
 
-// observe looks at the age of the values.
+// observe begins or extends the time in which the values are too old. It forgets that time after they have stayed fresh.
 func (a *ageing) observe(period time.Duration, now time.Time) {
 	limit := uncertainAfter * period
 	if now.Sub(a.until) > max(freshAfter, limit) {
@@ -60,6 +61,7 @@ func oldTags(groups []*group) string {
 }
 
 // gapAdvice returns the setting with which the groups need fewer requests, such as "spec.modbus.maxReadGap: 12", or "".
+// A read gap is a range of unused addresses that one request reads along with the used ones.
 func gapAdvice(spec *v1alpha1.IOModuleSpec, groups []*group) string {
 	blocksOf := protocol.Of(spec).Blocks
 	if blocksOf == nil {

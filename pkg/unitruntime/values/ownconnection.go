@@ -10,11 +10,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 )
 
+// A shared device has too few connections for all its clients, so runtimes normally use it through its probe. This file is the fallback
+// while the probe is unavailable: each runtime opens its own connection for a short turn, and then leaves it to the others (turns.go).
+
 var errNoTurn = &driver.Error{
 	Reason: driver.ReasonNotMeasured, Err: errors.New("the probe is unavailable, and the device's connection has no time for the request"),
 }
 
-// inTurn makes a call on the runtime's own connection, if its turn comes before waiting ends.
+// inTurn makes a call on the runtime's own connection. The context waiting limits the wait for the turn, and ctx limits the call.
+// refused is true if the device seems to have no free connection, so that another attempt may succeed.
 //
 // Each turn begins with a check. Many devices accept a surplus connection and then close it, so a first write would have no known result.
 func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sharedCall) (refused bool, err error) {
@@ -32,11 +36,11 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 		defer p.keepLogin(own)
 	}
 	if p.turns.accepted(t) {
-		return false, call(own, true)
+		return false, call(own, onOwnConnection)
 	}
 
-	if kind == checks {
-		err = call(own, true)
+	if kind == checkCall {
+		err = call(own, onOwnConnection)
 	} else {
 		_, err = own.Check(ctx)
 	}
@@ -51,15 +55,15 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 		// The timeout has used the turn. The other devices of a gateway must not wait for a second one.
 		p.turns.expire(t)
 	}
-	// A device may ignore only reads.
-	holdWrite := forHold && kind == writes
+	// The write of a hold is sent even after a check without a response, because a device may ignore only reads.
+	holdWrite := forHold && kind == writeCall
 	silent := driver.IsSilence(err) && !holdWrite
 	switch {
-	case kind == checks:
+	case kind == checkCall:
 		return refused, err
 	case !refused && !silent:
-		return false, call(own, true)
-	case kind == writes:
+		return false, call(own, onOwnConnection)
+	case kind == writeCall:
 		cause := fmt.Errorf("not sent: the probe cannot be used, and the own connection fails: %s", driver.CauseOf(err))
 		return refused, &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: cause}
 	default:
@@ -79,7 +83,7 @@ func (p *sharedPath) keepLogin(own driver.Device) {
 // For a lost device, only holds and checks retry. Checks of a silent device do not: each timeout would block the other runtimes.
 func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	forHold := driver.OptionsOf(ctx).Hold
-	mayRecover := kind == checks && !p.silent.Load()
+	mayRecover := kind == checkCall && !p.silent.Load()
 	retries := forHold || mayRecover
 	state := p.device.State()
 	lost := state.Lost() && state.Failing

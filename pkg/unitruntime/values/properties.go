@@ -62,7 +62,8 @@ func (d *Device) followProperties(ctx context.Context) {
 			withoutUnit = slices.DeleteFunc(slices.Clone(current.latest), func(t *config.Tag) bool { return !t.InheritsUnit() })
 		}
 		wait := rangesRetry
-		if len(writable) > 0 && !d.State().Failing && d.updateRanges(ctx, writable) {
+		canReadRanges := len(writable) > 0 && !d.State().Failing
+		if canReadRanges && d.updateRanges(ctx, writable) {
 			wait = rangesPeriod
 		}
 		withoutUnit = d.readUnits(ctx, withoutUnit)

@@ -39,7 +39,7 @@ type qualityInput struct {
 type quality struct {
 	status driver.StatusCode
 	reason string
-	// periods is the age that the reason ends with, or 0.
+	// periods is set if the value is too old. It is the exceeded age in periods of the tag, and completes the text of reason.
 	periods int
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// ignoredStateRest multiplies the duration of a check that did not show the state of the device. The result is the time until the next one.
+// A check that does not show the state of the device is repeated only after ignoredStateRest times its duration.
 const ignoredStateRest = 10
 
 // readGrid is the distance between the times at which reads begin. Devices that are read at the same time share the cost of waking up.
@@ -25,8 +25,8 @@ const pendingRetry = 100 * time.Millisecond
 
 // reader reads the tags of one device by their schedule. The goroutine of run owns its fields, and decides whether the device answers.
 //
-// Urgent tags and checks of the device's state must not wait for a long read. If a device has either, readConcurrently reads its
-// other tags.
+// A check is a short request that shows whether the device answers and its program runs. Urgent tags are those that can hold the Unit.
+// Neither must wait for a long read. So if a device has urgent tags or reports its state, readConcurrently reads its other tags.
 type reader struct {
 	*Device
 	schedule schedule
@@ -36,9 +36,9 @@ type reader struct {
 	followed *settings
 	// stateDue is the time of the next check of a device that can report a halt.
 	stateDue time.Time
-	// unused is true if the device delivered no values at the last judgeGroups.
-	unused     bool
-	concurrent concurrentReads
+	// wasSuspended is the result of readsSuspended at the last judgeGroups.
+	wasSuspended bool
+	concurrent   concurrentReads
 }
 
 // groupRead is one read of a group. It has the group's tags, because an edit may replace them meanwhile.
@@ -163,19 +163,25 @@ func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 	}
 }
 
+// readsSuspended reports whether ordinary reads wait, because the device must pass a check first, or was exchanged for another one.
+func (r *reader) readsSuspended() bool {
+	needsCheck := r.State().Failing || r.concurrent.failed
+	return needsCheck || r.Exchanged() != nil
+}
+
 // judgeGroups updates the tags that the reported state names as unreadable or too old.
 func (r *reader) judgeGroups() {
 	now := r.now()
-	unused := r.State().Failing || r.concurrent.failed || r.Exchanged() != nil
+	suspended := r.readsSuspended()
 	for _, g := range r.schedule.groups {
-		if unused || r.unused {
-			// The line is not the cause.
+		if suspended || r.wasSuspended {
+			// The values are old because they were not requested, and not because the line is slow.
 			g.ageing.readAt = now
 		}
 		g.ageing.observe(g.period, now)
 		g.unfinished = g.unfinished && !r.State().Lost()
 	}
-	r.unused = unused
+	r.wasSuspended = suspended
 	r.unreadableTags.Store(new(unreadableTags(r.schedule.groups)))
 	old := oldTags(r.schedule.groups)
 	r.oldTags.Store(&old)
@@ -210,9 +216,11 @@ func (r *reader) now() time.Time { return r.options.Clock.Now() }
 // state is due, if a concurrent read has failed, or if no tag was due for a probe period.
 func (r *reader) round(ctx context.Context) {
 	failing := r.State().Failing
-	checkDue := r.reportsState() && !r.now().Before(r.stateDue)
-	if failing || r.concurrent.failed || checkDue {
-		if !r.check(ctx) && (r.State().Failing || ctx.Err() != nil) {
+	inDoubt := failing || r.concurrent.failed
+	stateDue := r.reportsState() && !r.now().Before(r.stateDue)
+	needsCheck := inDoubt || stateDue
+	if needsCheck && !r.check(ctx) {
+		if r.State().Failing || ctx.Err() != nil {
 			return
 		}
 	}

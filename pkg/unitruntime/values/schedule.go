@@ -26,12 +26,25 @@ type groupKey struct {
 	notified bool
 }
 
-// keyOf returns the group of a tag. The channels of a combined value must come from one read.
+// keyOf returns the group of a tag.
 func (s *schedule) keyOf(t *config.Tag) groupKey {
+	// Decisions need requested values, and the channels of a combined value must come from one read.
 	polled := t.Supervised() || t.HasRelated()
-	urgentOutput := s.fewOutputs && t.HoldsIfLost()
-	urgentAlarm := s.fewAlarms && s.crowded && t.Alarm != nil
-	return groupKey{t.Period, t.InCondition || urgentOutput || urgentAlarm, t.InCondition, s.subscribes && !polled}
+	return groupKey{period: t.Period, urgent: s.isUrgent(t), inCondition: t.InCondition, notified: s.subscribes && !polled}
+}
+
+// isUrgent reports whether a tag is read before the ordinary ones.
+func (s *schedule) isUrgent(t *config.Tag) bool {
+	switch {
+	case t.InCondition:
+		return true
+	case s.fewOutputs && t.HoldsIfLost():
+		return true
+	case t.Alarm != nil:
+		return s.fewAlarms && s.crowded
+	default:
+		return false
+	}
 }
 
 // driverSchedule describes the reads of the group to a driver.

@@ -22,8 +22,9 @@ var errProbeMayWrite = &driver.Error{
 	Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the probe may still execute an earlier write"),
 }
 
-// sharedPath leads to a device that has more clients than connections. Each call asks the probe first, so a probe that returns gets its
-// connection back at once. While the probe is unavailable, the call uses the runtime's own connection (ownconnection.go).
+// sharedPath leads to a device that has more clients than connections. Normally the device's probe pod has the connection, and makes the
+// calls for all runtimes. While the probe is unavailable, a call uses the runtime's own connection (ownconnection.go). Each call tries
+// the probe first, so a probe that returns gets its connection back at once.
 //
 // No write overtakes another at such a change. After a write without a response, the own connection waits until the probe can no longer
 // execute it, and the probe waits until the own connection is closed.
@@ -32,7 +33,7 @@ type sharedPath struct {
 	turns  *turns
 	// probeUnavailable is the result of the last call of the probe.
 	probeUnavailable atomic.Bool
-	// ownWriteOpen is true from a write without a response on the own connection until that is closed.
+	// ownWriteOpen is true after a write on the own connection got no response, until that connection is closed.
 	ownWriteOpen atomic.Bool
 	// silent is true if the device did not respond when it last began a turn.
 	silent atomic.Bool
@@ -53,13 +54,19 @@ type sharedPath struct {
 type callKind uint8
 
 const (
-	checks callKind = iota
-	reads
-	writes
+	checkCall callKind = iota
+	readCall
+	writeCall
 )
 
 // sharedCall is a call of a driver on one of the two connections.
 type sharedCall func(path driver.Device, own bool) error
+
+// These are the values for the parameter own of a sharedCall.
+const (
+	onOwnConnection = true
+	throughProbe    = false
+)
 
 // setProbe changes the address of the probe. Calls of the previous one are canceled.
 func (p *sharedPath) setProbe(address string) {
@@ -97,12 +104,12 @@ func (p *sharedPath) probeAway() bool {
 	return p.address == "" || p.probeUnavailable.Load()
 }
 
-// onProbe makes a call through the probe. If that is unavailable, the device has got nothing.
+// onProbe makes a call through the probe. If the probe is unavailable, no request has reached the device.
 func (p *sharedPath) onProbe(call sharedCall) (available bool, err error) {
 	p.mu.Lock()
 	probe := p.probe
 	p.mu.Unlock()
-	err = call(probe, false)
+	err = call(probe, throughProbe)
 	available = driver.ReasonOf(err) != driver.ReasonProbeUnavailable
 	p.probeUnavailable.Store(!available)
 	return available, err
@@ -111,7 +118,7 @@ func (p *sharedPath) onProbe(call sharedCall) (available bool, err error) {
 // sharedDriver is a sharedPath as a driver.Device.
 type sharedDriver struct {
 	*sharedPath
-	// withoutProbe is true for the other path of a hold.
+	// withoutProbe is true if all calls use the own connection. A hold falls back on that if its writes through the probe fail.
 	withoutProbe bool
 }
 
@@ -124,7 +131,7 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		mayOvertake := kind == writes && s.ownWriteOpen.Load()
+		mayOvertake := kind == writeCall && s.ownWriteOpen.Load()
 		if !s.withoutProbe && !mayOvertake {
 			if available, err := s.onProbe(call); available {
 				return err
@@ -139,7 +146,7 @@ func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) er
 
 // Check implements driver.Device.
 func (s sharedDriver) Check(ctx context.Context) (answer driver.Answer, err error) {
-	err = s.do(ctx, checks, func(path driver.Device, _ bool) (err error) {
+	err = s.do(ctx, checkCall, func(path driver.Device, _ bool) (err error) {
 		answer, err = path.Check(ctx)
 		return err
 	})
@@ -148,7 +155,7 @@ func (s sharedDriver) Check(ctx context.Context) (answer driver.Answer, err erro
 
 // Identify implements driver.Device.
 func (s sharedDriver) Identify(ctx context.Context) (identity driver.Identity, err error) {
-	err = s.do(ctx, reads, func(path driver.Device, _ bool) (err error) {
+	err = s.do(ctx, readCall, func(path driver.Device, _ bool) (err error) {
 		identity, err = path.Identify(ctx)
 		return err
 	})
@@ -158,7 +165,7 @@ func (s sharedDriver) Identify(ctx context.Context) (identity driver.Identity, e
 // Write implements driver.Device.
 func (s sharedDriver) Write(ctx context.Context, channel driver.Channel, value any) error {
 	d := s.device
-	return s.do(ctx, writes, func(path driver.Device, own bool) error {
+	return s.do(ctx, writeCall, func(path driver.Device, own bool) error {
 		if own && d.probeWriteLeft(ctx) > 0 {
 			return errProbeMayWrite
 		}
@@ -166,6 +173,7 @@ func (s sharedDriver) Write(ctx context.Context, channel driver.Channel, value a
 		err := path.Write(ctx, channel, value)
 		switch {
 		case !driver.MaybeDone(err) || feedsWatchdog(ctx):
+			// The write cannot arrive later, or its order does not matter.
 		case own:
 			s.ownWriteOpen.Store(true)
 		default:

@@ -7,6 +7,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// This file reads a shared device, which has too few connections for all its clients. Normally the read goes through the device's probe.
+// While the probe is unavailable, the runtimes take turns with their own connections (turns.go), so each read must be short.
+
 const (
 	// firstPortion is the number of channels with which a read on the own connection begins. Each may need its own request.
 	firstPortion = 16
@@ -23,7 +26,7 @@ func (s sharedDriver) Read(ctx context.Context, channels []driver.Channel) ([]dr
 		rest := channels[len(samples):]
 		delay := time.Since(began)
 		var next []driver.Sample
-		err := s.do(ctx, reads, func(path driver.Device, own bool) (err error) {
+		err := s.do(ctx, readCall, func(path driver.Device, own bool) (err error) {
 			if !own {
 				next, err = readAll(ctx, path, rest)
 				return err
@@ -43,8 +46,8 @@ func (s sharedDriver) Read(ctx context.Context, channels []driver.Channel) ([]dr
 	return samples, nil
 }
 
-// appendPortion appends the samples of a call that began after a delay.
-// Their requests get new numbers, because equal ones mean one response.
+// appendPortion appends the samples of a portion that began after a delay. It renumbers Sample.Request, because samples with the same
+// number count as parts of one response.
 func appendPortion(samples, next []driver.Sample, delay time.Duration) []driver.Sample {
 	if samples == nil {
 		return next
@@ -82,8 +85,8 @@ func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channel
 	return samples, err
 }
 
-// subscribes reports whether a read takes the second that a subscription needs to begin. Some reads must: a server may refresh only
-// subscribed values, although no check has shown that.
+// subscribes reports whether a read on the own connection creates an OPC UA subscription, which takes about a second of the turn.
+// Some servers refresh only subscribed values, and checks do not always detect that. So reads of conditions subscribe now and then.
 func (p *sharedPath) subscribes(read driver.Options, schedule driver.Schedule) bool {
 	switch d := p.device; {
 	case !d.Subscribes():

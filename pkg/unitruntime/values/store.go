@@ -1,5 +1,8 @@
 // Package values reads the tags of a Unit from their devices. It has the last value and the quality of each tag, and judges whether each
 // device is lost, unreadable, halted or exchanged (P-15, S-15, S-19).
+//
+// A lost device does not answer. An unreadable one answers without values. A halted one does not run its program. An exchanged one has
+// another identity than the expected one.
 package values
 
 import (
@@ -42,7 +45,8 @@ type cell struct {
 	status     driver.StatusCode
 	// announced is the quality that the subscribers know.
 	announced driver.StatusCode
-	sampled   bool
+	// sampled is true after the first result of a read.
+	sampled bool
 	// unanswered is true if the last read got no response.
 	unanswered bool
 	// observed is true if Observe asked for the readings of the tag.
@@ -177,7 +181,9 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	}
 	if status.Bad() {
 		overdue := c.sampled && now.moment-c.askedAt() > badAfter*c.tag.Period
-		current.Silent = c.unanswered || overdue || c.source.problem != "" || c.source.down != outage{}
+		deviceUnusable := c.source.problem != "" || c.source.down != outage{}
+		noResponse := c.unanswered || overdue
+		current.Silent = noResponse || deviceUnusable
 	} else {
 		current.Value = c.value
 	}
@@ -259,28 +265,28 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 	requested := s.instantOf(at)
 	for i, t := range tags {
 		c := s.cellOf(t)
-		sameTag := c != nil && (c.tag == t || c.tag.SameValue(t))
-		sample := &samples[i]
-		if !sameTag || c.source != from {
+		if c == nil || !c.acceptsValueOf(t, from) {
 			continue
 		}
-		afterPulses := unchanged
+		sample := &samples[i]
+		afterTransients := unchanged
 		if sample.Changes != nil && from.halt == "" {
 			reported := c.convertChanges(sample, at)
-			afterPulses = s.announcePulses(c, c.pulsesOf(reported, sample), now)
-			if c.tag.Alarm != nil || c.tag.InCondition {
+			afterTransients = s.announceTransients(c, c.transientsOf(reported, sample), now)
+			if c.tag.Compared() {
 				changes = append(changes, reported...)
 			}
 		}
 		currentAt := instant{requested.time, requested.moment - sample.Age}
 		if currentAt.moment < c.answeredAt || sample.Pending() {
-			s.announce(c, now, afterPulses)
+			// The cell has a newer result, or the subscription has no value yet.
+			s.announce(c, now, afterTransients)
 			continue
 		}
 		c.answeredAt = currentAt.moment
 		delay := min(sample.Delay, now.moment-requested.moment)
 		value, change := c.setSample(sample, instant{currentAt.time.Add(delay), currentAt.moment + delay})
-		s.announce(c, now, max(change, afterPulses))
+		s.announce(c, now, max(change, afterTransients))
 		if c.observed || c.tag.Supervised() {
 			good := c.status.Good() && from.halt == ""
 			r := Reading{Tag: c.tag, At: at, Value: value, Good: good && value.Exists()}
@@ -292,6 +298,12 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 	}
 	s.deliver()
 	return readings, changes
+}
+
+// acceptsValueOf reports whether a value that was requested for a tag at a device is valid for the cell. An edit may have changed both.
+func (c *cell) acceptsValueOf(t *config.Tag, from *source) bool {
+	sameTag := c.tag == t || c.tag.SameValue(t)
+	return sameTag && c.source == from
 }
 
 // setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.
@@ -310,7 +322,8 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 		c.editExtras().message = message
 	}
 	c.sampled = true
-	c.unanswered = status == driver.StatusBadNoCommunication && sample.Err != nil && !sample.Err.Answered
+	linkFailed := sample.Err != nil && !sample.Err.Answered
+	c.unanswered = status == driver.StatusBadNoCommunication && linkFailed
 	c.status = status
 	if !value.Exists() {
 		return value, change
@@ -331,7 +344,9 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 
 // repeats reports whether a sample from a subscription is the Good one that the cell has. Most are, and they need no conversion.
 func (c *cell) repeats(sample *driver.Sample) bool {
-	if sample.Age == 0 || sample.Status != driver.StatusGood || c.status != driver.StatusGood || c.raw == nil {
+	isGoodNotification := sample.Age != 0 && sample.Status == driver.StatusGood
+	hasGoodValue := c.status == driver.StatusGood && c.raw != nil
+	if !isGoodNotification || !hasGoodValue {
 		return false
 	}
 	sameTime := sample.SourceTime.IsZero() || sample.SourceTime.Equal(c.sourceTime)
@@ -370,7 +385,11 @@ func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, t := range tags {
-		if c := s.find(t.TagKey); c != nil && c.tag.SameValue(t) && c.tag.InheritsUnit() && c.extras().unit != samples[i].Unit {
+		c := s.find(t.TagKey)
+		if c == nil || !c.tag.SameValue(t) {
+			continue
+		}
+		if c.tag.InheritsUnit() && c.extras().unit != samples[i].Unit {
 			c.editExtras().unit = samples[i].Unit
 			s.announce(c, s.now(), detailsChanged)
 		}

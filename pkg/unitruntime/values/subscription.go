@@ -23,7 +23,7 @@ const (
 
 // Change is the state of a tag after a change. A read with the same result as the last one is no change.
 type Change struct {
-	// Index is the place of the tag in the argument of Subscribe.
+	// Index is the position of the tag in the argument of Subscribe.
 	Index int
 	// Value is the last usable value in engineering units. It may not exist.
 	Value reading.Value
@@ -44,8 +44,8 @@ type Subscription struct {
 	tags   []*config.Tag
 	handle func([]Change)
 	ended  chan struct{}
-	// places has, by Tag.Index, the place in tags plus 1, or 0.
-	places []int32
+	// positions maps Tag.Index to the tag's position in tags, counted from 1. It has 0 for a tag that is not subscribed.
+	positions []int32
 	// pending are the changes since the store was locked.
 	pending []Change
 }
@@ -62,14 +62,14 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 		close(sub.ended)
 		return sub
 	}
-	sub.places = make([]int32, len(s.cells))
+	sub.positions = make([]int32, len(s.cells))
 	now := s.now()
 	for i, t := range tags {
 		c := s.cells[t.Index]
 		// Other subscribers may not know the effect of age yet.
 		s.announce(c, now, unchanged)
 		c.announced = c.quality(now).status
-		sub.places[t.Index] = int32(i + 1)
+		sub.positions[t.Index] = int32(i + 1)
 		sub.add(c, now, detailsChanged)
 	}
 	s.subscriptions = append(s.subscriptions, sub)
@@ -77,6 +77,8 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 	s.deliver()
 	return sub
 }
+
+func (sub *Subscription) includes(c *cell) bool { return sub.positions[c.tag.Index] != 0 }
 
 // Ended is closed when the subscription has ended. There are no calls after that.
 func (sub *Subscription) Ended() <-chan struct{} { return sub.ended }
@@ -124,11 +126,13 @@ func (s *Store) sweep(tags []*config.Tag) {
 	s.deliver()
 }
 
-// announce notes a change of a cell for its subscribers. It adds a change of the quality. The caller holds the lock, and calls deliver.
+// announce queues a change of a cell for its subscribers. It also detects a new quality, even if kind is unchanged. The caller holds the
+// lock, and calls deliver afterwards.
 func (s *Store) announce(c *cell, now instant, kind changeKind) {
+	// The quality is computed once, and only for a cell with a subscriber.
 	checked := false
 	for _, sub := range s.subscriptions {
-		if sub.places[c.tag.Index] == 0 {
+		if !sub.includes(c) {
 			continue
 		}
 		if !checked {
@@ -157,7 +161,7 @@ func (sub *Subscription) add(c *cell, now instant, kind changeKind) {
 
 // push completes a change of a cell, and adds it to the pending ones.
 func (sub *Subscription) push(c *cell, change Change) {
-	change.Index = int(sub.places[c.tag.Index] - 1)
+	change.Index = int(sub.positions[c.tag.Index] - 1)
 	change.Status = c.announced
 	change.Unit = c.unit()
 	sub.pending = append(sub.pending, change)

@@ -12,7 +12,7 @@ const (
 	minTurn = 250 * time.Millisecond
 	// minLinger is the shortest time for which an unused connection waits for the next call.
 	minLinger = 5 * time.Millisecond
-	// After a refusal, a runtime that has just had its turn pauses for maxRedial. That halves with each turn's time, down to minRedial.
+	// After a refusal, a runtime that has just had its turn pauses for maxRedial. The pause shrinks to minRedial while it waits.
 	minRedial = 20 * time.Millisecond
 	maxRedial = 300 * time.Millisecond
 	// turnRest follows a turn that has used all its time. The runtimes that wait try to connect meanwhile.
@@ -42,10 +42,12 @@ type turn struct {
 	began time.Time
 	// endsAt is zero until the device has accepted the connection. After that time, only the calls of a hold join.
 	endsAt time.Time
+	// linger is how long the connection stays open without a call. calls counts the calls in progress.
 	linger time.Duration
 	calls  int
-	// users have connected in this turn.
-	users   map[*sharedPath]bool
+	// users are the devices that have connected in this turn.
+	users map[*sharedPath]bool
+	// idle ends the turn after linger.
 	idle    *time.Timer
 	closing bool
 	// ended is closed when the next turn may begin.

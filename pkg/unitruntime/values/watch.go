@@ -7,7 +7,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// An event of a watch has at most this number of whole tags, and of numbers.
+// An event of a watch has at most tagsInEvent tags with all their fields. Tags of which only the number has changed are sent in a compact
+// form, at most numbersInEvent.
 const (
 	tagsInEvent    = 250
 	numbersInEvent = 2000
@@ -18,7 +19,7 @@ type Watch struct {
 	*Subscription
 	// The store's lock guards the other fields. unsent has the change of each tag that the client does not know.
 	unsent []changeKind
-	// A pass goes through all tags. next is the place at which it continues, and passBegan the time of its first event.
+	// A pass goes through all tags. next is the index at which it continues, and passBegan the time of its first event.
 	next      int
 	passBegan time.Time
 	// begun is true after the first event.
@@ -39,7 +40,9 @@ func (w *Watch) note(tags []*config.Tag, changes []Change) {
 	for i := range changes {
 		c := &changes[i]
 		kind := detailsChanged
-		if _, isNumber := c.Value.Number(); isNumber && c.OnlyValue && valueStandsAlone(tags[c.Index]) {
+		_, isNumber := c.Value.Number()
+		onlyNumberChanged := isNumber && c.OnlyValue
+		if onlyNumberChanged && valueStandsAlone(tags[c.Index]) {
 			kind = valueChanged
 		}
 		w.unsent[c.Index] = max(w.unsent[c.Index], kind)
@@ -81,7 +84,7 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 		if kind == valueChanged {
 			numbers.add(w.next, c)
 		} else {
-			// The client must get the announced quality. Otherwise it would miss the change back.
+			// Announce the quality that the client gets now. Otherwise the store would not notice when it changes back.
 			s.announce(c, now, unchanged)
 			s.deliver()
 			event.Tags = append(event.Tags, s.tagValue(c, c.quality(now)))
@@ -102,23 +105,32 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 	return event, true
 }
 
-// numberList collects the numbers of an event.
+// numberList collects the compact part of an event. Neighbouring tags with the same source time form a group, whose values are a text such
+// as "1.5,,7". An empty element stands for an unchanged tag.
 type numberList struct {
 	groups []runtimeapi.TagNumbers
-	// text has the values of the last group until it ends. last is the place of the last value.
+	// text has the values of the last group until it ends. last is the index of the last value.
 	text        []byte
 	last, count int
 }
 
-func (l *numberList) add(place int, c *cell) {
-	// A new group takes about as many bytes.
+// fitsLastGroup reports whether the value of the tag with an index can be added to the last group.
+func (l *numberList) fitsLastGroup(index int, c *cell) bool {
+	// Each skipped tag costs a comma, and a new group costs about maxGap bytes.
 	const maxGap = 64
-	if n := len(l.groups); n == 0 || place-l.last > maxGap || !l.groups[n-1].SourceTime.Equal(c.sourceTime) {
-		l.endGroup()
-		l.groups = append(l.groups, runtimeapi.TagNumbers{SourceTime: c.sourceTime, First: place})
-		l.last = place
+	if len(l.groups) == 0 {
+		return false
 	}
-	for ; l.last < place; l.last++ {
+	return index-l.last <= maxGap && l.groups[len(l.groups)-1].SourceTime.Equal(c.sourceTime)
+}
+
+func (l *numberList) add(index int, c *cell) {
+	if !l.fitsLastGroup(index, c) {
+		l.endGroup()
+		l.groups = append(l.groups, runtimeapi.TagNumbers{SourceTime: c.sourceTime, First: index})
+		l.last = index
+	}
+	for ; l.last < index; l.last++ {
 		l.text = append(l.text, ',')
 	}
 	l.text = c.value.Append(l.text)

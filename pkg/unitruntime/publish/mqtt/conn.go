@@ -122,7 +122,8 @@ func Connect(ctx context.Context, o Options) (*Conn, error) {
 	}
 	c.Close()
 	// Only MQTT 5 can show afterwards whether the will was the cause of a closed connection.
-	mayLackRetain := errors.Is(err, errNoRetain) || (errors.Is(err, errClosed) && o.Version != v1alpha1.MQTTVersion311)
+	closedByVersion5 := errors.Is(err, errClosed) && o.Version != v1alpha1.MQTTVersion311
+	mayLackRetain := errors.Is(err, errNoRetain) || closedByVersion5
 	if will.Retain && mayLackRetain {
 		return connectWithoutRetain(ctx, o, secrets, err)
 	}
@@ -152,7 +153,7 @@ func connectWithoutRetain(ctx context.Context, o Options, secrets credentials, c
 		c.Close()
 		return nil, cause
 	}
-	// This will would not replace a retained message.
+	// This connection's will is not retained, so it could not replace a retained "online". Therefore retain nothing.
 	c.retains = false
 	return c, nil
 }
@@ -265,7 +266,8 @@ func (c *Conn) Publish(m Message) error {
 		return Errorf(v1alpha1.ReasonBrokerRefused, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
 			m.Topic, c.maxPacket)
 	}
-	if c.largeTopic == "" && c.hidesLimit && size > MinPacket {
+	mayBeTooLarge := c.hidesLimit && size > MinPacket
+	if mayBeTooLarge && c.largeTopic == "" {
 		c.largeTopic = m.Topic
 	}
 	retain := m.Retain && c.retains
@@ -284,6 +286,7 @@ func (c *Conn) Publish(m Message) error {
 	return nil
 }
 
+// barrier requests a response that confirms all earlier messages. Messages with QoS 0 get no response of their own.
 func (c *Conn) barrier() error {
 	c.unconfirmed = 0
 	id := c.nextID()
@@ -401,7 +404,7 @@ func (c *Conn) explain(err error) error {
 	}
 }
 
-// await sends the buffer, and waits until at most some responses are pending.
+// await sends the buffer, and waits until no more than remaining responses are pending.
 func (c *Conn) await(remaining int) error {
 	if err := c.writer.Flush(); err != nil {
 		return c.writeError(err)

@@ -72,7 +72,8 @@ func readCredentials(read func(key string) ([]byte, error), key string, broker p
 	if chosen.ClientID != "" && !slices.Contains(e.ClientIDs, chosen.ClientID) {
 		return fail("is not for spec.publish.clientID. To allow it, add it to the list clientIDs in the key")
 	}
-	if !broker.TLS && e.Username+e.Password != "" && !e.AllowInsecureAuth {
+	exposesLogin := !broker.TLS && e.Username+e.Password != ""
+	if exposesLogin && !e.AllowInsecureAuth {
 		return fail("is not sent without TLS. Use mqtts://, or set allowInsecureAuth in it")
 	}
 	if e.CA != "" {

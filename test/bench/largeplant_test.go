@@ -51,11 +51,11 @@ func BenchmarkLargePlant(b *testing.B) {
 
 	took := timeUntilAllHolding(b, site.namespace, moduleName(0), devices[0], units)
 	limitRow(b, what+": one fault until all are Holding", took, "ms", atMost(1000))
-	limitRow(b, what+": memory of the server", serverPeak(b), "MiB", atMost(640))
+	limitRow(b, what+": memory of the server", serverPeak(b), "MiB", atMost(550))
 
 	site.command(b, v1alpha1.CommandStart, v1alpha1.UnitRunning)
 	defer startRunawayClient(b, site.namespace, site.names[0])()
-	holds := site.holds(b)
+	holds := site.holds(b, 7)
 	limitRow(b, what+": slowest HOLD, a client runs wild", milliseconds(holds, 1), "ms", atMost(1000))
 	report(b, milliseconds(holds, 0.5), "ms-p50-of-hold", "")
 	report(b, serverPeak(b), "MiB-with-runaway-client", "")
@@ -86,7 +86,8 @@ func startRunawayClient(b *testing.B, site, unit string) (stop func()) {
 	for range listLoops {
 		loops.Go(func() {
 			for ctx.Err() == nil {
-				_, _ = client.IOModules(site).List(ctx, metav1.ListOptions{})
+				// The list is not decoded, because that would take the server's cores.
+				_ = client.RESTClient().Get().UseProtobufAsDefault().Namespace(site).Resource("iomodules").Do(ctx)
 			}
 		})
 	}

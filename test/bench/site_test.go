@@ -134,13 +134,10 @@ func (s *liveSite) commandTo(b *testing.B, name string, command v1alpha1.UnitCom
 }
 
 // holds holds and restarts the first Unit several times. It returns the times from the command to the write at the device.
-func (s *liveSite) holds(b *testing.B) []time.Duration {
+func (s *liveSite) holds(b *testing.B, times int) []time.Duration {
 	b.Helper()
-	const (
-		times = 21
-		// pause lets the server finish the restart. It also spreads the holds over the period of the reads.
-		pause = 170 * time.Millisecond
-	)
+	// pause lets the server finish the restart. It also spreads the holds over the period of the reads.
+	const pause = 170 * time.Millisecond
 	output := s.devices[0].Unit(1)
 	var took []time.Duration
 	for range times {

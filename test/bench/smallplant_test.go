@@ -52,7 +52,7 @@ func BenchmarkSmallPlant(b *testing.B) {
 	assert.Equal(b, first.lost, last.lost, "lost values")
 	assert.GreaterOrEqual(b, last.arrived-first.arrived, size.devices*size.tagsPerDevice*int(window/time.Second-1), "values")
 
-	limitRow(b, what+": HOLD at the device, median", milliseconds(site.holds(b), 0.5), "ms", atMost(25))
+	limitRow(b, what+": HOLD at the device, median", milliseconds(site.holds(b, 21), 0.5), "ms", atMost(25))
 }
 
 // serverWrites returns the bytes that the server has sent to the disk. They include its log, which is a file here.

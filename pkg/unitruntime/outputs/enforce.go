@@ -129,7 +129,13 @@ func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error
 // write writes one hold value. Before that, it sends a stop command or the end of a pulse that has waited too long.
 func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	var next task
-	a.locked(func() { next = due(a.points, a.requests, a.catchUp()) })
+	a.locked(func() {
+		if !p.evidence.leftAt.IsZero() {
+			// The latch must see that the Output has left its hold value, before this write corrects it.
+			a.assessStop(a.now())
+		}
+		next = due(a.points, a.requests, a.catchUp())
+	})
 	overdue := next.action != noAction && a.now().Sub(next.at) >= maxDelay
 	if overdue && a.route == usualRoute {
 		a.do(ctx, a.mode, next)

@@ -12,6 +12,8 @@ const (
 	commandTime = 10 * time.Second
 	// minRequestTime is the shortest timeout of a request of a hold.
 	minRequestTime = 2 * time.Second
+	// maxRequestTime is the longest timeout that an edit sets.
+	maxRequestTime = 30 * time.Second
 	// lossTime is the delay of hold values by one lost probe, runtime or node.
 	lossTime = 10 * time.Second
 	// lostRetry is the pause between two attempts to write to a lost device.

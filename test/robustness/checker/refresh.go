@@ -144,6 +144,10 @@ func holdValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 		report(u.stepDelay()+t.refreshTime(), "%s holds, but %s is not refreshed", u, t)
 	case slices.Contains(m.dueOutputs(u), t):
 		bound := u.stepDelay() + t.module.writeTime() + m.lossDelay() + m.connectionDelay(t.device) + m.returnDelay(u, t)
+		if m.editedWithUnlock(m.before(last.At, configTime)) {
+			// A request keeps the timeout with which it began.
+			bound += maxRequestTime
+		}
 		report(bound, "%s holds, but %s is not refreshed", u, t)
 	case m.onlyServerAway(u, t):
 		report(t.module.writeTime(), "%s holds, but %s is not refreshed without the server", u, t)

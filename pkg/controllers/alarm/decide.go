@@ -107,8 +107,8 @@ func (p *problem) markHandled() {
 	p.handled = true
 	for _, t := range p.consequences {
 		t.handled = true
-		// suppressedBy delays the own Alarm of a consequence after its cause has ended. Two get no delay: an alarm that has only waited
-		// for room in the budget, and a lost value that its cause has never listed.
+		// After a cause has ended, suppressedBy delays the Alarms of its consequences. There is no delay for an alarm that has only waited
+		// for room in the budget, or for a lost value that its cause has never listed.
 		unseenLoss := t.source.Reason == v1alpha1.ReasonValueLost && !t.ripe
 		if p.source.Reason != v1alpha1.ReasonTooManyAlarms && !unseenLoss {
 			t.suppressedBy = p.source

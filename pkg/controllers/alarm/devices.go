@@ -19,7 +19,6 @@ import (
 // These rules find the alarms of devices. An alarm is identified by its source: an object and a reason.
 
 // deviceOf returns the one source for all that the probe and the runtimes report about a device. So their order does not matter.
-
 func deviceOf(module string) v1alpha1.AlarmSpec {
 	return sourceOf(isa18.KindIOModule, module, isa18.ReasonNotOnline)
 }

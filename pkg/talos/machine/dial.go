@@ -96,7 +96,8 @@ var (
 	errNoLeaf = errors.New("the TLS server has no certificate")
 	// errNotRequested: for about 100 ms after its configuration, a node has the cluster's certificate but requests none.
 	errNotRequested = errors.New("the node is starting its API and does not request a client certificate yet")
-	// errClocksDiffer: the node finds the client certificate not valid now. Its own may still be valid, because a control plane signed it.
+	// errClocksDiffer: by the node's clock, the client certificate is not valid. The certificate of a worker does not show a wrong clock,
+	// because a control plane signs it.
 	errClocksDiffer = errors.New("the clocks of node and server differ by more than " + clockSkew.String() + clockAdvice)
 )
 

@@ -72,8 +72,8 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	return d
 }
 
-// cannotLeave reports whether the probe of an IOModule has no other node to go to. It then cannot start on a node that does not reach the
-// device, and report a false Fault. The pod may be nil.
+// cannotLeave reports whether the probe of an IOModule has no other node to go to. Then there is no risk that it reports a false Fault
+// from a node that does not reach the device. The pod may be nil.
 func (p *Plant) cannotLeave(node string, module *v1alpha1.IOModule, probe *corev1.Pod) bool {
 	if module.Spec.ControllerRef != nil {
 		return true

@@ -107,11 +107,11 @@ var consequences = [evidences]consequence{
 	heartbeatStopped:       {state: v1alpha1.ModuleOffline, reason: v1alpha1.ReasonControllerSilent, health: v1alpha1.HealthFailure},
 }
 
-// probeReason returns the reason that the probe reports. If that is invalid or preliminary, it returns the argument otherwise.
-func probeReason(entry *probeapi.ModuleState, otherwise string) string {
+// probeReason returns the reason that the probe reports. If that is invalid or preliminary, it returns fallback.
+func probeReason(entry *probeapi.ModuleState, fallback string) string {
 	measuring := !entry.Found && entry.Reason == probeapi.ReasonMeasuring
 	if measuring || !reasonPattern.MatchString(entry.Reason) {
-		return otherwise
+		return fallback
 	}
 	return entry.Reason
 }
@@ -166,13 +166,13 @@ func probeChannels(c probeapi.ChannelSummary) *int32 {
 	return ptr.To(int32(min(max(c.Count, 0), driver.MaxChannels)))
 }
 
-// health returns the NAMUR NE 107 signal that the probe reports. If that is invalid, it returns the argument otherwise.
-func health(signal driver.Health, otherwise v1alpha1.ModuleHealth) v1alpha1.ModuleHealth {
+// health returns the NAMUR NE 107 signal that the probe reports. If that is invalid, it returns fallback.
+func health(signal driver.Health, fallback v1alpha1.ModuleHealth) v1alpha1.ModuleHealth {
 	switch h := v1alpha1.ModuleHealth(signal); h {
 	case v1alpha1.HealthNormal, v1alpha1.HealthFailure, v1alpha1.HealthFunctionCheck,
 		v1alpha1.HealthOutOfSpecification, v1alpha1.HealthMaintenanceRequired:
 		return h
 	default:
-		return otherwise
+		return fallback
 	}
 }

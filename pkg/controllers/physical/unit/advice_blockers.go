@@ -184,7 +184,7 @@ func (a advisor) interlockFallback(interlock *v1alpha1.Interlock) *v1alpha1.Advi
 	return bypassStep(interlock.Name)
 }
 
-// clearInterlock applies to a tripped interlock that no manual run can clear, because its list allows is empty.
+// clearInterlock applies to a tripped interlock that no manual run can clear, because its field "allows" is empty.
 func (a advisor) clearInterlock() *v1alpha1.UnitAdvice {
 	for _, interlock := range a.blockingInterlocks() {
 		if len(interlock.Allows) == 0 {

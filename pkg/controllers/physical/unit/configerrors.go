@@ -18,7 +18,7 @@ import (
 // This file finds the errors in a Unit's configuration that refuse START, RESTART and RESET. The search is expensive, so it runs only in
 // states that allow one of these commands, and its result is cached.
 
-// needsInvalid reports whether a decision needs facts.invalid: the Unit is in such a state, or is about to arrive in one.
+// needsInvalid reports whether a decision needs facts.invalid: the present or the imminent state allows START, RESTART or RESET.
 func (f facts) needsInvalid() bool {
 	if f.stopPending() {
 		return false

@@ -52,7 +52,7 @@ func (d *decision) setDrifted(m *member, message string, seen []byte) {
 	m.Status.Drift = render.HashOf(difference)[:length]
 }
 
-// foreignStagedHash returns the hash of the configuration for the machine's next boot, if the server did not stage it. Otherwise it is "".
+// foreignStagedHash returns the hash of the configuration for the machine's next boot, if the server does not want it. Otherwise it is "".
 func (m *member) foreignStagedHash() string {
 	if m.running.staged == nil {
 		return ""

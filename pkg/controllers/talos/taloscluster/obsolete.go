@@ -13,7 +13,7 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	if op.Is(v1alpha1.OperationConfigure) && hasRolledBack(m) {
 		return false // The operation shows the rollback until a user acts.
 	}
-	if !m.managed() && d.endsWithApproval(m, op) {
+	if !m.managed() && d.endsWithoutApproval(m, op) {
 		return true
 	}
 	if d.whyExpired(m, op) != "" {
@@ -46,8 +46,8 @@ func isBeforeStop(op *v1alpha1.MachineOperation) bool {
 	return op.In(v1alpha1.StepWaiting, v1alpha1.StepChecking, v1alpha1.StepInstalling, v1alpha1.StepDraining)
 }
 
-// endsWithApproval reports whether an operation ends when its machine loses the approval.
-func (d *decision) endsWithApproval(m *member, op *v1alpha1.MachineOperation) bool {
+// endsWithoutApproval reports whether an operation ends when its machine loses the approval.
+func (d *decision) endsWithoutApproval(m *member, op *v1alpha1.MachineOperation) bool {
 	if leavesCluster(op) {
 		// The server withdraws the approval after the machine has left. Before that, a user has done it to stop the removal.
 		return !d.hasLeft(m)

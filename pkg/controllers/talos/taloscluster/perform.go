@@ -196,7 +196,7 @@ func (o Options) prepare(ctx context.Context, s *observedState, m *member) resul
 		const cannot = "the configuration is not sent, because the machine cannot pull a new image. Check the version and the registry: "
 		return result{reason: v1alpha1.ReasonImagePullFailed, failure: cannot + pulled.failure, pause: refusalPause}
 	}
-	// If the dry run reports no mode, assume that no reboot is needed. Otherwise the machine refuses the real request.
+	// If the dry run reports no mode, assume that no reboot is needed. If that is wrong, the machine refuses the real request.
 	talosReboots := cmp.Or(mode, machine.ModeNoReboot) != machine.ModeNoReboot
 	return result{effect: found, needsReboot: talosReboots || found.Class == kinds.NeedsReboot}
 }

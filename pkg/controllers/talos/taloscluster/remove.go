@@ -38,7 +38,7 @@ func (d *decision) remove(m *member) {
 		// The outage keeps Units from starting, but a long pause has ended it. So the Units must be checked again.
 		d.step(m, v1alpha1.StepDraining, draining)
 	case m.isUp() && len(effects.FinalBlockers()) > 0:
-		// A Unit needs the machine again. The outage refuses only START, but HOLD and STOP also make a Unit active.
+		// A Unit needs the machine again. The outage refuses neither HOLD nor STOP, and both make a Unit active.
 		d.waitToErase(m, effects.FinalBlockers()...)
 	case !m.answers() && stuck:
 		// Free the cluster's lock, because the repair of etcd or of the Kubernetes API needs it.

@@ -92,7 +92,7 @@ func (s *observedState) talosDifference(m *member) string {
 	case target != "":
 		return ""
 	case spec.InstallImage == "" && image == render.InstallerOf(spec, render.MediumOf(m.TalosMachine)):
-		return "" // The image is the default, and no choice of a user.
+		return "" // No user has chosen this image: it is the default.
 	case knownToDiffer(m.reported.TalosVersion, render.ImageVersion(image)):
 		return fmt.Sprintf("the machine runs Talos %s, but its installer image has %s. Set spec.upgrade.talosVersion, or correct the image",
 			m.reported.TalosVersion, render.ImageVersion(image))
@@ -102,7 +102,7 @@ func (s *observedState) talosDifference(m *member) string {
 	return ""
 }
 
-// withdrawObservations sets UpToDate and Drifted to Unknown, because the server does not ask the machine during a pause.
+// withdrawObservations sets Drifted to Unknown, and also UpToDate if it is True. The server does not ask the machine during a pause.
 func (d *decision) withdrawObservations(m *member) {
 	if meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate) {
 		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, d.pausedBy.Message)

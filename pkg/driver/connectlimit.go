@@ -60,7 +60,7 @@ func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, p
 	if err := s.acquire(ctx, suspect); err != nil {
 		reason := ReasonNotMeasured
 		if suspect {
-			// There is no new information, and the last state was no response.
+			// Keep reporting a timeout, because the peer did not respond last time and nothing newer is known.
 			reason = ReasonTimeout
 		}
 		return nil, &Error{Reason: reason, Err: fmt.Errorf("no free slot to connect to %s: %w", peer, err)}
@@ -165,7 +165,7 @@ func (s *Slot) Dial(
 	timer := time.AfterFunc(dialPatience, func() {
 		s.limit.mu.Lock()
 		defer s.limit.mu.Unlock()
-		// The peer may have accepted at this moment.
+		// Keep the slot if the dial has ended just as the timer fired.
 		if s.dialling {
 			s.free()
 		}

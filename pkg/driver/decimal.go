@@ -26,6 +26,7 @@ type number struct {
 // decimalOf returns the shortest decimal that identifies a finite float of 32 or 64 bits.
 func decimalOf(f float64, bits int) number {
 	var buffer [32]byte
+	// For example, 21.5 is printed as 2.15e+01, and becomes 215 × 10^-1.
 	text := strconv.AppendFloat(buffer[:0], math.Abs(f), 'e', -1, bits)
 	end := bytes.IndexByte(text, 'e')
 	exponent, _ := strconv.Atoi(string(text[end+1:]))
@@ -84,7 +85,7 @@ func shifted(r *big.Rat, exponent int) *big.Rat {
 
 // parseExact returns all digits of a text. nearest is the finite float64 of the same text.
 func parseExact(text string, nearest float64) *big.Rat {
-	// A text such as 1e-999999 would take long to calculate.
+	// Skip the exact parsing if the float is 0, because a text such as 1e-999999 would take very long.
 	if nearest != 0 {
 		if exact, ok := new(big.Rat).SetString(text); ok {
 			return exact

@@ -15,6 +15,7 @@ const (
 type doubleDouble struct{ high, low float64 }
 
 // doubleDoubleOf returns an integer exactly.
+// It splits off the lowest 16 bits, so that each part fits into the 53 bits of a float64.
 func doubleDoubleOf(n int64) doubleDouble { return exactSum(float64(n&^0xFFFF), float64(n&0xFFFF)) }
 
 // exactSum returns a + b with its rounding error (Knuth's TwoSum).

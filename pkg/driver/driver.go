@@ -1,5 +1,5 @@
-// Package driver defines the interface of all drivers for industrial protocols (P-13, P-15). It does not depend on Kubernetes. Each
-// protocol has a package with its own Config and an Open function that returns a Device.
+// Package driver defines the interface of all drivers for industrial protocols (requirements P-13, P-15). It does not depend on Kubernetes.
+// Each protocol has a package with its own Config and an Open function that returns a Device.
 package driver
 
 import (

@@ -38,6 +38,7 @@ type readOptionsKey struct{}
 // adds the options that it decides on.
 func WithRead(ctx context.Context, added ReadOptions) context.Context {
 	options := ReadOptionsOf(ctx)
+	// The purposes are ordered by falling importance, and the less important one wins.
 	options.Purpose = max(options.Purpose, added.Purpose)
 	options.Schedule = cmp.Or(added.Schedule, options.Schedule)
 	if added.WithoutWaiting || options.Schedule != (Schedule{}) {

@@ -69,7 +69,7 @@ const (
 	ReasonAccessDenied Reason = "AccessDenied"
 	// ReasonLineOverloaded: the device responds, but its line has no time to check all its devices at their period.
 	ReasonLineOverloaded Reason = "LineOverloaded"
-	// ReasonNotMeasured: this program had no chance to ask the device. The state of the device is Unknown (P-07).
+	// ReasonNotMeasured: this program had no chance to ask the device. The state of the device is Unknown.
 	ReasonNotMeasured Reason = "NotMeasured"
 	// ReasonProbeUnavailable: the probe of the device does not respond, or does not supervise the device.
 	ReasonProbeUnavailable Reason = "ProbeUnavailable"

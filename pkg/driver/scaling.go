@@ -118,10 +118,12 @@ func (s *Scaling) estimate(digits int64, exponent int, rule digitRule) (value fl
 	product := float64(digits) * step.high
 	size := math.Abs(product) + math.Abs(addend.high)
 	if size < safeLimit && divisor.high < safeLimit {
-		// Only the division rounds.
+		// Plain floats are enough: all operands are exact integers, so only the division rounds.
 		return (product + addend.high) / divisor.high, true
 	}
 	if rule == keepAllDigits && size >= safeLimit {
+		// The result may need more than 15 digits. Leave it to math/big if all digits are exact, or if a float64 could give two
+		// neighbouring raw values the same result.
 		mayMergeRawValues := size >= safeLimit*min(math.Abs(step.high), divisor.high)
 		if s.decimal() || mayMergeRawValues {
 			return 0, false

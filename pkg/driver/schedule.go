@@ -67,7 +67,7 @@ func ReadUntilSettled(
 		}
 		results, err := read(ctx, pending)
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			// The wait has taken the time of the request. That is no fault of the device.
+			// Return the pending samples instead of the error: our own waiting has used up the time, which is no fault of the device.
 			break
 		}
 		if err != nil {

@@ -102,13 +102,15 @@ func (r reading) attributeValue(a address.Address, t driver.DataType) (reading, 
 	return reading{code: uint16(code), data: data[:e.size]}, nil
 }
 
-// longTextSize returns the size of the STRING at the beginning of data, or 0 if there is none. Its length has two bytes, and that of a
-// SHORT_STRING one. No text begins with a zero byte, and no whole attribute with a SHORT_STRING has more than 256 bytes.
+// longTextSize returns the size of the STRING at the beginning of data, or 0 if there is none. A STRING begins with a length of two bytes,
+// and a SHORT_STRING with a length of one byte. The device does not report which it is.
 func longTextSize(data []byte, whole bool) int {
 	if len(data) < 2 {
 		return 0
 	}
 	n := int(binary.LittleEndian.Uint16(data))
+	// A second byte of zero must belong to the length, because no text begins with it. In a whole attribute, any length that fits proves a
+	// STRING: the first two bytes of a SHORT_STRING would give a length beyond its end.
 	twoBytes := whole || data[1] == 0
 	plausibleLength := n > 0 && 2+n <= len(data)
 	if !twoBytes || !plausibleLength {

@@ -1,5 +1,5 @@
-// Package ethernetip reads and writes EtherNet/IP devices (P-13). All IOModules with the same host:port and route share one CIP connection
-// with one request at a time.
+// Package ethernetip reads and writes EtherNet/IP devices (requirement P-13). All IOModules with the same host:port and route share one CIP
+// connection with one request at a time.
 //
 // CIP, the Common Industrial Protocol, defines the requests, and EtherNet/IP carries them over TCP. 1756-PM020 is Rockwell's manual for the
 // access to the tags of its Logix controllers.
@@ -16,7 +16,7 @@ import (
 // defaultPort is the registered port for EtherNet/IP explicit messages.
 const defaultPort = "44818"
 
-// defaultTimeout is the default request timeout (P-16).
+// defaultTimeout is the default request timeout.
 const defaultTimeout = time.Second
 
 // Config describes one device.

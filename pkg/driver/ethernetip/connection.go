@@ -56,6 +56,8 @@ func (e *endpoint) openConnection(ctx context.Context, deadline time.Time) error
 
 // mayConcernSize reports whether a device that refuses a Large Forward Open with this status may accept a small one.
 func (s cipStatus) mayConcernSize() bool {
+	// Try the small one after an unknown status, and if the device has not understood the service or its path. The other known statuses
+	// name causes that a smaller size does not cure, such as an empty slot.
 	m, known := openStatuses[s]
 	if !known {
 		return true

@@ -156,7 +156,8 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 		}
 		alwaysRefused := deviceRefused(err) && driver.ReasonOf(err) != driver.ReasonDeviceBusy
 		if !alwaysRefused || len(d.endpoint.route) > 0 {
-			// ListIdentity would return the device at the endpoint, not the one at the end of the route. Its product name may also differ.
+			// Do not fall back to ListIdentity. With a route, it would identify the first device instead of the last. After a temporary
+			// failure, it could change the identity, because its product name may differ.
 			return driver.Identity{}, err
 		}
 	}
@@ -196,7 +197,8 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	if at.PartOfAttribute() {
 		return partOfAttributeError(channel)
 	}
-	// A Logix controller would always refuse the first attempt for an element of a BOOL array.
+	// A hold, which writes the safe values of a Unit, skips the read. But an element that may be in a BOOL array is read first, because a
+	// Logix controller packs such arrays into DWORDs and would refuse the declared type.
 	maySucceedUnread := !d.identityOnly && !at.MayBeBool(channel.DataType)
 	triesFirst := driver.OptionsOf(ctx).Hold && maySucceedUnread
 	if declared := assumedValue(at, channel.DataType); declared != nil && triesFirst {
@@ -250,7 +252,7 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 	case at.Attribute && len(r.data) != len(v.reading.data):
 		return partOfAttributeError(channel)
 	case r.code == codeStructure && r.handle != handleString:
-		// A text overwrites all members, and must not reach into the padding after DATA.
+		// Check that this structure is a string with enough room, because writing a text overwrites all its members.
 		text, _ := value.(string)
 		if err := d.checkStrings(ctx, []*locatedValue{v}, len(text), 0); err != nil {
 			return err
@@ -276,7 +278,7 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 	case e == nil || e.Reason != driver.ReasonNotSupported:
 		return err
 	case v.location.Bit == address.NoBit:
-		// Only Logix controllers are sure to have this service. The channel is the whole number, and it has no other bits.
+		// The device cannot change single bits, so write the whole number. That is safe, because bitOfBool has found no other bits set.
 		return d.writeWhole(ctx, channel, v.location, r, value)
 	default:
 		return &driver.Error{

@@ -243,7 +243,7 @@ func (w *discovery) symbols(program string) ([]symbolInfo, error) {
 	attributes := []uint16{symbolName, symbolType, symbolDimensions, symbolAccess}
 	symbols, err := w.symbolsWith(program, attributes)
 	if deviceRefused(err) {
-		// Controllers before version 18 have no external access.
+		// Ask again without symbolAccess, because controllers before version 18 do not have that attribute.
 		symbols, err = w.symbolsWith(program, attributes[:3])
 	}
 	return symbols, err
@@ -439,7 +439,7 @@ func (w *discovery) add(c driver.ChannelInfo) error {
 	return nil
 }
 
-// index returns the index of the i-th element in brackets. No dimension is 0.
+// index returns the index of the i-th element, such as "[1,0]" for element 3 of a 2×3 array. No dimension may be 0.
 func index(dimensions []uint32, i uint64) string {
 	text := "]"
 	for d := len(dimensions) - 1; d >= 0; d-- {
@@ -553,7 +553,8 @@ func parseTemplateSize(data []byte) (templateSize, error) {
 	if !hasTemplateAttributes(data) {
 		return templateSize{}, fmt.Errorf("%w: no attributes of a structure", errMalformedReply)
 	}
-	// The reported size is in words of four bytes, and includes a header. 1756-PM020 subtracts 23 bytes, which cuts the last name.
+	// The reported size is in words of four bytes, and includes a header. Subtract 20 bytes: the 23 of Rockwell's manual 1756-PM020 would
+	// cut the last name. The rest must have 8 bytes for each member, and then the names.
 	const header = 20
 	words := uint64(binary.LittleEndian.Uint32(data[6:]))
 	members := int(binary.LittleEndian.Uint16(data[14:]))

@@ -200,10 +200,10 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 		return deadline
 	}
 	for {
-		used := e.conn != nil
+		reused := e.conn != nil
 		sent := false
 		err := func() (err error) {
-			if !used {
+			if !reused {
 				if e.conn, deadline, err = e.Dialer.Connect(ctx, d.Timeout, nil); err != nil {
 					return err
 				}
@@ -234,9 +234,10 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 				failure.Reason = refused.reason()
 			}
 		}
+		// Never repeat a write that was sent, unless the device has rejected its session, and so has not executed it.
 		writeSent := sent && q.writes
 		repeatable := !writeSent || isForgotten(err)
-		closedWhileUnused := used && failure.Reason == driver.ReasonConnectionLost
+		closedWhileUnused := reused && failure.Reason == driver.ReasonConnectionLost
 		retry := closedWhileUnused && repeatable
 		if !typed || retry {
 			e.afterFailure(timeout, sent, err)
@@ -295,13 +296,13 @@ func (e *endpoint) establish(ctx context.Context, deadline func() time.Time) err
 		return nil
 	}
 	if e.cip != nil {
-		// The device may already have closed it.
+		// Close the idle connection. Ignore the status of the reply, because the device may have closed it already.
 		if _, err := e.unconnected(ctx, e.forwardClose(), deadline()); err != nil {
 			return fmt.Errorf("closing an idle connection: %w", err)
 		}
 		e.cip = nil
 	}
-	// The device behind a bridge may have been exchanged.
+	// Forget the kind, because the device at the end of the route may have been exchanged while TCP stayed connected.
 	e.kind = unknownKind
 	return e.openConnection(ctx, deadline())
 }
@@ -424,7 +425,8 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 		case response.command == f.command && matching != nil:
 			matched, err = matching(response)
 		case response.command == commandSendUnitData:
-			// Devices ignore the sender context of this command.
+			// Skip this late reply to a connected request. It cannot be matched by its sender context, which devices ignore for this
+			// command.
 		default:
 			matched, err = e.byContext(response)
 		}

@@ -25,6 +25,7 @@ const maxNameplate = 64
 
 // parseIdentity parses vendor, device type, product code, revision, status, serial number and product name.
 func parseIdentity(data []byte) (identity, error) {
+	// The fixed part has 15 bytes. Its last byte is the length of the product name.
 	if len(data) < 15 || len(data) < 15+int(data[14]) {
 		return identity{}, fmt.Errorf("%w: it ends within the identity", errMalformedReply)
 	}

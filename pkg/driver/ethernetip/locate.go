@@ -52,7 +52,7 @@ func (l *locatedValue) mayBeInBoolArray() bool {
 	if l.isWord() || l.readAsBit() {
 		return true
 	}
-	// The index of a BOOL can be beyond the last DWORD.
+	// A refusal leaves it possible too: an array of 64 BOOLs has only two DWORDs, so the controller refuses element 34.
 	return l.refused != nil && l.address.MayBeBool(l.dataType)
 }
 
@@ -159,13 +159,14 @@ func (d *device) checkStrings(ctx context.Context, values []*locatedValue, chara
 		lengthSize = 4
 		padding    = 3
 	)
+	// Each value gets three reads: the last needed element of DATA, LEN, and the whole structure again.
 	var reads []*tagRead
 	for _, v := range values {
 		path := slices.Clip(v.location.Path)
 		elements := max(1, characters, len(v.reading.data)-lengthSize-padding)
 		last := address.Logical(address.Symbol(path, "DATA"), address.SegmentElement, uint32(elements-1))
 		if len(last) > address.MaxPath {
-			// No request can name the member. The structure itself fails the check.
+			// The member's path is too long for a request. Read the structure three times instead, which makes the check below refuse it.
 			reads = append(reads, &tagRead{path: path}, &tagRead{path: path}, &tagRead{path: path})
 			continue
 		}

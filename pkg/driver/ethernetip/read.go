@@ -138,7 +138,7 @@ func (d *device) retryPackets(ctx context.Context, locations []*tagRead) {
 		return
 	}
 	if driver.OptionsOf(ctx).Hold {
-		// A hold has no time for experiments.
+		// Do not delay a hold, which brings equipment into its safe state.
 		return
 	}
 	spares := make([]*tagRead, len(locations))
@@ -193,6 +193,7 @@ func (d *device) readTags(ctx context.Context, remaining []*tagRead, trial time.
 }
 
 // readBatch reads the first tags in one packet. It returns their number, and those that must be read again separately.
+// If the device refuses the packet, it lowers the limit and returns 0, so that the caller tries again with fewer tags.
 func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline time.Time, trial bool) (int, []*tagRead, error) {
 	n := e.countFitting(remaining)
 	if n == 1 {
@@ -211,7 +212,7 @@ func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline
 	if err != nil {
 		trialFailed := trial && ctx.Err() == nil
 		if trialFailed && !e.acceptsMultiple {
-			// A device that does not know such packets may ignore them or close the connection, instead of returning an error.
+			// Read single tags from now on. A device that does not know such packets may ignore them or close the connection.
 			e.ignoresPackets.Store(true)
 			e.limitServices(1)
 		}

@@ -40,6 +40,7 @@ func ParsePath(path, endpoint string) ([]byte, error) {
 		return nil, err
 	}
 	if len(parts)%2 != 0 {
+		// A last part with two colons is a node on Data Highway Plus (DH+), the network of older controllers.
 		if strings.Count(parts[len(parts)-1], ":") == 2 {
 			return nil, errors.New("leads to a DH+ network: PLC-5 and SLC controllers are not supported")
 		}
@@ -66,6 +67,7 @@ func withoutHost(parts []string, endpoint string) ([]string, error) {
 	isEndpoint := err == nil && named == hostPort
 	switch {
 	case !isEndpoint && strings.Count(parts[0], ".") == 3:
+		// With three dots, the first part looks like the IPv4 address of another device.
 		return nil, fmt.Errorf("begins with %q, which is not the endpoint: keep only the PORT,SLOT pairs after it", parts[0])
 	case !isEndpoint || portNames[strings.ToLower(parts[0])] != 0:
 		return parts, nil

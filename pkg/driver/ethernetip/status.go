@@ -159,6 +159,7 @@ type reply struct {
 
 // parseReply parses the reply to a CIP request.
 func parseReply(service gologix.CIPService, data []byte) (reply, error) {
+	// The header has the service, a reserved byte, the general status, and the number of 16-bit words of the extended status.
 	if len(data) < 4 || len(data) < 4+2*int(data[3]) {
 		return reply{}, fmt.Errorf("%w: it ends within the status", errMalformedReply)
 	}

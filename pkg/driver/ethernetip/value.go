@@ -112,7 +112,7 @@ var timeIntegers = map[int]gologix.CIPType{2: gologix.CIPTypeINT, 4: gologix.CIP
 
 // normalize converts the forms of some vendors to elementary types. Of an array it keeps the first element.
 func (r *reading) normalize() {
-	// The type of a BOOL may include its position in a byte (1756-PM020).
+	// Bits 8 to 10 of a BOOL's type code may have its position in a byte (Rockwell manual 1756-PM020). Remove them.
 	if r.code&^0x0700 == uint16(gologix.CIPTypeBOOL) {
 		r.code = uint16(gologix.CIPTypeBOOL)
 	}
@@ -128,7 +128,7 @@ func (r *reading) normalize() {
 	case !hasMoreElements:
 		return
 	case e.kind == boolean:
-		// A single BOOL looks like an array of up to 16 of them, which has one bit for each.
+		// Two bytes can be one padded BOOL, or an array of up to 16 with one bit each. Only more bytes or a higher bit prove an array.
 		r.padded = true
 		r.several = len(r.data) > 2 || binary.LittleEndian.Uint16(r.data) > 1
 		r.data = []byte{r.data[0] & 1}
@@ -312,8 +312,8 @@ func (r reading) bits(e elementary) uint64 {
 	return bits
 }
 
-// bitOfBool returns the bit that a bool changes in a number: bit 0 if no other bit is set. It returns address.NoBit if the bool is the
-// whole value.
+// bitOfBool decides how a bool is written to this value. It returns bit 0 for an integer, and address.NoBit if the whole value is written.
+// It refuses a number other than 0 or 1, whose other bits are in use.
 func (r reading) bitOfBool(attribute bool) (int, error) {
 	e, ok := elementaryOf(r.code)
 	boolTag := e.kind == boolean && !attribute

@@ -73,11 +73,12 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 		defer d.endpoint.disconnectAfterPoll(d)
 		d.verifyNeighbours(ctx, declared, verified, seen, until)
 	}
+	// silences counts the channels in a row whose read has timed out.
 	silences := 0
 	for i, c := range declared {
 		info := c.info()
 		hasTime := i == 0 || time.Now().Before(until)
-		// After a timeout, only another read shows whether the link works.
+		// After a timeout, read even a verified channel: its response shows that the link still works.
 		needsRead := !verified[i] || silences > 0
 		verifiable := d.verify && c.readable()
 		due := needsRead && hasTime
@@ -157,7 +158,7 @@ func (d *device) verifyNeighbours(ctx context.Context, channels []declaredChanne
 		}
 		raw, err := d.fetchPaced(ctx, blockRequest(block))
 		if !answered(err) {
-			// The device may ignore all long reads.
+			// Give up on blocks, because the device may ignore all long reads, and each would cost a timeout.
 			return
 		}
 		if err != nil {
@@ -176,6 +177,7 @@ func (d *device) verifyChannel(ctx context.Context, c declaredChannel, seen *ver
 	value := c.request.Value
 	remaining := value.Size * value.Count
 	for remaining > 0 {
+		// Read as many whole elements as the limit allows, and at least one.
 		n := min(remaining, max(1, d.limits.of(value.Table)/value.Size)*value.Size)
 		raw, err := d.fetchPaced(ctx, readOf(value, n, c.request.order))
 		seen.recordRead(c, raw, err)

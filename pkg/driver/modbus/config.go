@@ -1,5 +1,5 @@
-// Package modbus reads and writes Modbus TCP devices (P-13, P-15). All unit IDs behind a host:port share one connection with one request at
-// a time, because many devices accept only one to four connections.
+// Package modbus reads and writes Modbus TCP devices (requirements P-13, P-15). All unit IDs behind a host:port share one connection with
+// one request at a time, because many devices accept only one to four connections.
 //
 // A call passes these files: read.go and write.go turn channels into requests, endpoint.go waits until the shared line is free,
 // transport.go connects, and transaction.go sends one request and finds its reply.

@@ -104,7 +104,8 @@ func (d *device) checkRequest(n int) request {
 	if n < 0 {
 		return d.probe
 	}
-	// Silent addresses are often neighbours, so alternate between the end and the middle.
+	// Addresses that a device ignores are often neighbours. So go backwards from the end and from the middle in turn: with six channels,
+	// the order is 5, 2, 4, 1, 3, 0.
 	back := n/2 + n%2*((len(others)+1)/2)
 	return others[len(others)-1-back]
 }
@@ -120,11 +121,12 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 		_, err = d.fetchAgainIfBusy(ctx, r, purpose{trial: trial})
 	}
 	if driver.ReasonOf(err) == driver.ReasonNotMeasured && d.endpoint.keepsMissing(d, err) {
-		// The late replies to the unit's reads could keep each of its checks waiting.
+		// Report the unit as silent, although this check measured nothing. Otherwise waiting for late replies could hide its fault for
+		// ever.
 		err = d.endpoint.silenceOf(d.unit)
 	}
 	if rangeOf(r) == rangeOf(d.probe) {
-		// A response for another address does not show that the device has warmed up.
+		// Measure the warm-up time after a connect only with the usual check, because the device may treat other addresses differently.
 		d.evidence.recordCheck(d.endpoint.currentLiveness().connectedAt, started, err)
 	}
 	if err == nil {
@@ -135,7 +137,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 		return driver.Answer{}, err
 	}
 	if !d.declared && failure.Reason != driver.ReasonDeviceFailure {
-		// The device need not have a holding register 0.
+		// Without declared channels, the check reads holding register 0. The device need not have it, so a refusal is no problem.
 		return d.describeLoad(driver.Answer{Health: driver.HealthNormal}), nil
 	}
 	// The device responded. Only the channel is Bad.
@@ -171,6 +173,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 		return driver.Identity{}, err
 	}
 	id := driver.Identity{Vendor: objects[objectVendorName], Revision: objects[objectRevision]}
+	// The low bits of the conformity level are the highest category that the device supports.
 	if conformity&0x0F >= identifyRegular {
 		if _, err := d.identify(ctx, identifyRegular, objects); err != nil && !alwaysRefused(err) {
 			// Leave the product empty. If its code replaced its name this time, the device would seem to have been exchanged.

@@ -119,7 +119,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 	dev.channels = list
 	e, release := d.endpoints.Acquire(at, func() *endpoint {
 		d.opened++
-		// A gateway may still have replies for an earlier endpoint or program, which must have other transaction IDs.
+		// Start at a random transaction ID, because a gateway may still deliver replies to the requests of an earlier endpoint or program.
 		lastID := uint16(maphash.Comparable(d.seed, d.opened))
 		return newEndpoint(at, d.serialLine(at), lastID, d.opened, d.dial, d.connects)
 	})
@@ -156,6 +156,7 @@ func (d *Driver) shareChannels(dev *device, channels []driver.Channel) (_ channe
 	key := listKey{hash.Sum64(), dev.addressing, dev.wordOrder, dev.limits}
 	shared, release := d.declared.Acquire(key, func() channelList { return own })
 	if !slices.Equal(shared.channels, channels) {
+		// Two different lists have the same hash.
 		return own, release
 	}
 	return shared, release

@@ -60,7 +60,8 @@ type unit struct {
 //
 // A silent unit blocks the line for its timeout. These rules keep the other units connected, and still detect in time that the whole
 // endpoint is silent:
-//   - Holds go first, and always get their full timeout. Units that responded last time go next.
+//   - Holds, which bring equipment into its safe state, go first and always get their full timeout.
+//   - Units that responded last time go next.
 //   - After a unit has failed, all silent or doubtful units share one timeout.
 //   - A late reply is recognized by its transaction ID and ignored. Its unit then gets the full timeout. For RTU, see serialLine.
 //   - If a request does not get the line, that counts against the device only if nothing behind the endpoint responded meanwhile.
@@ -250,15 +251,16 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 	waitCtx := ctx
 	cancel := context.CancelFunc(func() {})
 	if deadline, ok := ctx.Deadline(); ok {
-		// With less than its full time, the request could time out although the device works.
+		// Stop waiting early enough to leave time for the request. Otherwise it could time out although the device works.
 		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(driver.RequestTimeout(ctx, d.timeout), time.Until(deadline)/2)))
 	}
 	defer cancel()
+	// hopeless reports whether the whole endpoint has been silent for so long that the unit counts as silent without being asked.
 	hopeless := func() bool {
 		if hold {
 			return false
 		}
-		// The holds of dead units keep the line silent for long. That says nothing about a unit that answered last time.
+		// Keep waiting if holds have used the line and this unit answered last time. The silence may only be that of their dead units.
 		if e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit) {
 			return false
 		}
@@ -266,7 +268,7 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 	}
 	var err error
 	for {
-		// A gateway still works on requests that have timed out, so requests to silent units would pile up.
+		// Before asking a silent unit, let the gateway finish the requests that have timed out. Otherwise they would pile up there.
 		if !hold && !e.awaitGateway(waitCtx, d.unit, hopeless) {
 			err = line.ErrHopeless
 			break
@@ -319,6 +321,7 @@ func (e *endpoint) disconnectAfterPoll(d *device) {
 	if !d.closeAfterPoll {
 		return
 	}
+	// With a canceled context, Acquire succeeds only if the line is free now.
 	withoutWaiting, cancel := context.WithCancel(context.Background())
 	cancel()
 	if e.line.Acquire(withoutWaiting, line.Request{Class: line.Healthy}) == nil {
@@ -334,7 +337,8 @@ func (e *endpoint) keepsMissing(d *device, err error) bool {
 	u := d.unit
 	missing := u.misses >= 3
 	if missing && errors.Is(err, errMustWait) {
-		// After a network outage, a healthy unit also waits once for the replies to the lost requests.
+		// Report the fault only after the longest tolerated delay. After a network outage, a healthy unit also waits that long for the
+		// replies to the lost requests.
 		u.ambiguousSince = cmp.Or(u.ambiguousSince, time.Now())
 		return time.Since(u.ambiguousSince) > toleratedDelay(d.timeout)
 	}
@@ -373,7 +377,7 @@ func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) tim
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.framing == FramingRTU {
-		// In Modbus RTU, a reply after a short slot would delay the next requests of its unit.
+		// Never shorten the slot for Modbus RTU, because a missed reply delays the next requests to its unit.
 		return driver.RequestTimeout(ctx, d.timeout)
 	}
 	if d.unit.slow || driver.OptionsOf(ctx).Hold {

@@ -37,8 +37,8 @@ var (
 	errTooManyStale   = errors.New("too many replies to older requests")
 )
 
-// mayBeginFrame reports whether data, as far as it has come, is a Modbus TCP frame that can follow a request. Such frames are long enough
-// for goburrow's Verify and Decode, which do not check the length.
+// mayBeginFrame reports whether the bytes received so far can be the start of a Modbus TCP frame. It rejects frames that state too short a
+// length, because Verify and Decode of the library goburrow/modbus do not check that.
 func mayBeginFrame(request, data []byte) bool {
 	// The protocol ID and the first byte of the length are zero.
 	for i := 2; i < min(len(data), 5); i++ {
@@ -55,6 +55,7 @@ func mayBeginFrame(request, data []byte) bool {
 	if !validLength || function == 0 {
 		return false
 	}
+	// To distinguish a frame from noise, require a recent transaction ID, or the unit and function of the request.
 	recent := transactionID(request)-transactionID(data) < maxAge
 	sameKind := data[headerSize-1] == request[headerSize-1] && function == request[headerSize]
 	return recent || sameKind
@@ -63,11 +64,12 @@ func mayBeginFrame(request, data []byte) bool {
 // frameSize returns the size of the Modbus TCP frame that begins with a header and a function.
 func frameSize(request, data []byte) int {
 	size := headerSize - 1 + int(binary.BigEndian.Uint16(data[4:]))
+	// Some serial lines return the request itself (an echo). Its header equals that of the request too, but its length is correct.
 	mayBeEcho := bytes.HasPrefix(request, data[:min(len(data), len(request))])
 	copiesHeader := bytes.HasPrefix(data, request[:headerSize+1]) && !mayBeEcho
 	switch function := data[headerSize]; {
 	case function&functionException != 0:
-		// Some devices state another length.
+		// Ignore the length field, because some devices fill it wrongly in exceptions.
 		return exceptionSize
 	case isRead(function) && copiesHeader:
 		// Some devices copy the length of the request. Then only the byte count shows how many bytes must come.

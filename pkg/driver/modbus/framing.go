@@ -100,7 +100,8 @@ func (*tcpFramer) find(request, data []byte) (start, end int) {
 			incomplete = min(incomplete, start)
 			continue
 		}
-		// Noise that looks like the start of a long frame must not hide the reply after it.
+		// Inside an incomplete frame, accept only a frame with our transaction ID. The incomplete one may be noise, and must not hide the
+		// reply.
 		credible := hasRequestID || start < incomplete
 		if complete && credible {
 			return start, start + frameSize(request, rest)
@@ -136,8 +137,8 @@ func confirmsByCopy(pdu []byte) bool {
 	case modbus.FuncCodeWriteSingleCoil, modbus.FuncCodeWriteSingleRegister, modbus.FuncCodeMaskWriteRegister:
 		return true
 	case modbus.FuncCodeReadCoils, modbus.FuncCodeReadDiscreteInputs:
-		// Such a request has four bytes after its function. So has a reply with the byte count 3, where the request has the first byte of
-		// its address.
+		// Such a request has four bytes after its function, and so has a reply with a byte count and three data bytes. They can be equal if
+		// the high byte of the address, which is in the position of the byte count, is 3.
 		return pdu[1] == 3 && replySize(pdu) == 3
 	default:
 		return false

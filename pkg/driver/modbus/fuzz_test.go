@@ -22,10 +22,10 @@ func FuzzSunSpec(f *testing.F) {
 		var reply []byte
 		now := time.Now()
 		for range len(sunSpecStarts) + maxModels + 1 {
-			found, next := search.find(wanted, now)
+			result, found, next := search.nextStep(wanted, now)
 			require.LessOrEqual(t, found.first+found.size, 1<<16)
 			require.LessOrEqual(t, next+2, 1<<16)
-			if next < 0 || found.size > 0 {
+			if result != searchContinues {
 				return
 			}
 			// The last reply repeats without end.

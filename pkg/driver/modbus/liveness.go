@@ -1,7 +1,6 @@
 package modbus
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -81,7 +80,10 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 	case driver.IsSilence(err) && !q.optional:
 		d.unit.responsive = false
 		d.unit.misses++
-		d.unit.responsiveToHolds = d.unit.responsiveToHolds && driver.RequestTimeout(ctx, d.timeout) < defaultTimeout
+		// Missing a very short timeout does not count for holds, because they wait longer.
+		if driver.RequestTimeout(ctx, d.timeout) >= defaultTimeout {
+			d.unit.responsiveToHolds = false
+		}
 	}
 }
 
@@ -116,8 +118,8 @@ func (e *endpoint) silenceOf(u *unit) *driver.Error {
 	}
 }
 
-// nothingAnsweredSince reports whether the whole endpoint is silent. After a connect, a device may need time before it responds. The
-// timeouts of only one neighbour say nothing about a unit that responded last time.
+// nothingAnsweredSince reports whether the whole endpoint has been silent since t, although its connection was ready. If the waiting unit
+// responded last time, at least two units must have timed out, because a single one may just be dead.
 func (e *endpoint) nothingAnsweredSince(t time.Time, waiting *unit) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -154,13 +156,19 @@ func (e *endpoint) recordResult(d *device, slot, elapsed time.Duration, failure 
 		d.unit.blockingTime = elapsed
 		e.gatewayWait = elapsed
 	case failure.Reason == driver.ReasonTimeout:
-		e.liveness.firstSilent = cmp.Or(e.liveness.firstSilent, d.unit)
-		e.liveness.severalSilent = e.liveness.severalSilent || d.unit != e.liveness.firstSilent
+		if e.liveness.firstSilent == nil {
+			e.liveness.firstSilent = d.unit
+		} else if e.liveness.firstSilent != d.unit {
+			e.liveness.severalSilent = true
+		}
 		if slot == d.timeout {
-			// A known silent unit says nothing about the others.
-			e.liveness.inDoubt = e.liveness.inDoubt || !d.unit.suspect
+			// If a unit that worked until now misses its full timeout, the whole gateway may have failed.
+			if !d.unit.suspect {
+				e.liveness.inDoubt = true
+			}
 			d.unit.slow = false
 		}
+		// A unit that has missed only shortened timeouts is excusable: recordReply clears the suspicion if the gateway was just busy.
 		provenSilent := d.unit.suspect && !d.unit.excusable
 		d.unit.excusable = slot < d.timeout && !provenSilent
 		d.unit.suspect = true
@@ -215,6 +223,7 @@ func (e *endpoint) recordSilence(u *unit, sent time.Time) {
 	if time.Since(e.exceptionAt) > slowFor {
 		e.gatewayWait = 0
 	}
+	// Estimate from earlier failures how long the gateway will wait for this unit, and add a quarter as a margin.
 	expected := time.Duration(0)
 	if u.suspect {
 		expected = u.blockingTime

@@ -99,6 +99,7 @@ func (l *load) update(demands []demand, now time.Time) {
 		return
 	}
 	l.at = now
+	// Update the reported load only if it has changed by more than a quarter.
 	if wanted := loadOf(demands, slowdown{1, 1}); wanted > l.reported*5/4 || wanted < l.reported*3/4 {
 		l.reported = wanted
 	}
@@ -135,6 +136,8 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	d.period = period
+	// Pace.Wait becomes the longest time for which another device can block the line. Pace.Period grows if the line is overloaded, or if
+	// this device is dead and its timeouts delay the others.
 	pace := driver.Pace{Period: period}
 	if len(e.devices) < 2 {
 		return pace
@@ -146,6 +149,7 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 		silence       time.Duration
 		anyResponsive bool
 	)
+	// blocked is true if the gateway waits for a missing unit for longer than our timeout.
 	blocked := e.gatewayWait > d.timeout
 	for other := range e.devices {
 		if other.unit.suspect {
@@ -167,7 +171,8 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 		}
 	}
 	e.load.update(demands, now)
-	// While the gateway waits for a missing unit beyond the timeout, working units look silent too.
+	// While the gateway waits for a missing unit beyond the timeout, working units look silent too. So slow down a unit that the gateway
+	// has reported as missing, even if no other unit seems to respond.
 	hidesOthers := blocked && d.unit.gatewayCode != 0
 	dead := lost && d.unit.suspect
 	harmsOthers := anyResponsive || hidesOthers

@@ -30,7 +30,8 @@ func (e *endpoint) awaitPause(ctx context.Context) error {
 	return nil
 }
 
-// expectReply starts the next pause after the expected reply to a canceled request. The caller has the line.
+// expectReply is called after a request was canceled. The device will still reply, so the pause must begin only after the estimated time of
+// that reply. The caller has the line.
 func (e *endpoint) expectReply(d *device) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

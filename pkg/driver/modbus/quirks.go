@@ -53,7 +53,7 @@ type blockEvidence struct {
 func (d *device) Quirks() []quirk.Finding {
 	link := d.endpoint.currentLiveness()
 	if late := d.lateReplies(); late != nil {
-		// Late replies look like lost requests, so the other evidence is misleading.
+		// Report only this finding, because late replies look like lost requests and make the other evidence misleading.
 		return late
 	}
 	e := &d.evidence
@@ -102,7 +102,7 @@ func (d *device) lateReplies() []quirk.Finding {
 	if delay < d.timeout*9/10 {
 		return nil
 	}
-	// The delay may have been longer: the driver listens only before and during its requests.
+	// Propose two seconds more, because the real delay may have been longer: the driver listens only before and during its requests.
 	timeout := delay.Round(time.Second) + 2*time.Second
 	text := fmt.Sprintf("responses come after the timeout of %s, some after about %s", d.timeout, delay.Round(listenPeriod))
 	f := quirk.Set(text, "spec.probe.timeout", min(timeout, maxTimeout).String())
@@ -133,6 +133,7 @@ func setting(evidence, name string, value any) quirk.Finding {
 }
 
 // recordCheck records a check on the connection that began at connectedAt.
+// If the device ignores the check that opened a connection, and answers a later one on the same connection, it needs time to warm up.
 func (e *evidence) recordCheck(connectedAt, started time.Time, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -186,6 +187,7 @@ func (e *evidence) recordBlock(block []span, result blockResult) {
 func (b blockEvidence) findings(limit string) []quirk.Finding {
 	var findings []quirk.Finding
 	if b.answersGaps && b.failedWithGap > b.longest {
+		// Shorter reads with gaps work, so the length is the cause, and not the gap.
 		b.failed = cmp.Or(b.failed, b.failedWithGap)
 	} else if b.failedWithGap > 0 {
 		findings = append(findings, setting("reads that include unused addresses fail", "maxReadGap", 0))
@@ -228,7 +230,9 @@ func (v *verification) recordFloat(raw []byte) {
 			orders = append(orders, order)
 		}
 	}
-	v.floats += min(1, len(orders))
+	if len(orders) > 0 {
+		v.floats++
+	}
 	for _, order := range orders {
 		v.plausible[order]++
 	}
@@ -267,6 +271,8 @@ func (v *verification) addresses(table, other address.Table) []quirk.Finding {
 			Remedy:   fmt.Sprintf("Try the table %s. If the data sheet counts from 1, subtract 1 from each address", other),
 		}}
 	}
+	// If all addresses are too high by one, the device refuses only the last value of each range. Look for that pattern: each refused value
+	// directly follows a readable one, and no readable one follows it.
 	starts := map[int]bool{}
 	ends := map[int]bool{}
 	for _, value := range read {

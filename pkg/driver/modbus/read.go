@@ -136,8 +136,8 @@ func spanOf(r request, channels ...channelRead) span {
 	return span{table: r.Table, function: r.function, first: int(r.Offset), n: int(r.quantity), channels: channels}
 }
 
-// followsInModel reports whether all registers from end to the span are in its SunSpec model. By the length of the model, the device
-// declares that it has them. So values come in one response with their scale factors and with the ID of their model.
+// followsInModel reports whether all registers from end to the span are in the span's SunSpec model. Such a gap is safe to read, because a
+// device has all registers of its models. Values then come in one response with their scale factors.
 func (s *span) followsInModel(end int) bool {
 	at := s.channels[0].request.position
 	return at != nil && at.first < end
@@ -178,7 +178,7 @@ func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tra
 	var ids []driver.Channel
 	if !planned {
 		// The IDs of SunSpec models are read together with their values, because the device may have moved the models.
-		ids = modelIDs(channels)
+		ids = headChannels(channels)
 		samples = append(samples, make([]driver.Sample, len(ids))...)
 		ignored, err := d.findModels(ctx, ids, tracker)
 		if err != nil {
@@ -220,7 +220,10 @@ func (d *device) spans(ctx context.Context, channels []driver.Channel, samples [
 	var all []span
 	for i, channel := range channels {
 		r, err := d.readRequest(channel)
-		if err = cmp.Or(err, ignored[r.Table]); err == nil {
+		if err == nil {
+			err = ignored[r.Table]
+		}
+		if err == nil {
 			if r, err = d.locate(ctx, r, 0); err != nil && !isMissingModel(err) {
 				return nil, err
 			}
@@ -255,6 +258,7 @@ func (d *device) blocks(all []span, gap int, now time.Time) [][]span {
 	d.joins.mu.Lock()
 	defer d.joins.mu.Unlock()
 	var blocks [][]span
+	// begin is the index of the first span of the current block, and end the address after that block.
 	begin := 0
 	end := 0
 	for i := range all {
@@ -315,7 +319,7 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 	case refused == nil:
 		return err
 	case len(block) == 1 || driver.IsRefusal(err, driver.ReasonDeviceBusy, driver.ReasonNotSupported):
-		// These two reasons do not depend on which elements are read.
+		// Splitting cannot help: there is only one span, or the refusal does not depend on the addresses.
 		refuse(block, samples, refused)
 		return nil
 	}

@@ -25,7 +25,7 @@ const (
 // neighbours of the value, inserts the value, and writes all of them back (read-modify-write).
 type rewriter struct {
 	device *device
-	// lock has one element from a read until its write has ended. It also guards the other fields.
+	// lock is a mutex whose wait can be canceled. It is held from the read to the end of the write, and guards the other fields.
 	lock   chan struct{}
 	recent []change
 	// reads counts the answered reads of the present write.
@@ -52,7 +52,8 @@ func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, 
 	outOfTime := driver.ReasonOf(err) == driver.ReasonNotMeasured && !errors.Is(ctx.Err(), context.Canceled)
 	spentOnReads := outOfTime && w.reads > 1
 	if spentOnReads && driver.OptionsOf(ctx).Hold {
-		// The device responds, and each attempt may end like this one. This error makes the hold go on with the next output.
+		// The device responds, but the reads take so long that each retry may run out of time too. Report a configuration error, so that
+		// the hold (which writes the safe values of a Unit) goes on with its next output.
 		return driver.ConfigurationError("not written: the reads of %s took all the time. Raise probe.timeout", plan.Block)
 	}
 	return err
@@ -94,7 +95,8 @@ func (w *rewriter) readAndWrite(ctx context.Context, plan *address.Rewrite, r re
 	return err
 }
 
-// readSettled reads a block until it shows the last write, at most for settleTime. Otherwise a hold could send a user's value again.
+// readSettled reads a block until it shows our recent writes, at most for settleTime. Otherwise we would write an old value of a neighbour
+// back, and could undo the safe value that a hold has just written there.
 func (w *rewriter) readSettled(ctx context.Context, plan *address.Rewrite) ([]uint16, error) {
 	for {
 		w.recent = slices.DeleteFunc(w.recent, func(c change) bool { return time.Since(c.at) >= settleTime })
@@ -171,6 +173,7 @@ func (w *rewriter) readLength(first address.Value) int {
 		// cut is how many registers of the last number the read would have.
 		switch cut := before % value.Size; {
 		case cut >= length:
+			// The number is longer than the limit. Exceed the limit, and read all of it.
 			return length - cut + value.Size
 		case cut > 0:
 			return length - cut
@@ -184,7 +187,10 @@ func insert(values []uint16, r request, data []byte) {
 	word := func(i int) uint16 { return binary.BigEndian.Uint16(data[2*i:]) }
 	switch {
 	case r.Table.Bits():
-		values[0] = min(word(0), 1)
+		values[0] = 0
+		if word(0) != 0 {
+			values[0] = 1
+		}
 	case r.Mask != 0:
 		// The data is an AND mask and an OR mask.
 		values[0] = values[0]&word(0) | word(1)
@@ -218,7 +224,7 @@ func notWritten(plan *address.Rewrite, err error) error {
 		result = *e
 	}
 	if result.Answered && result.Reason != driver.ReasonDeviceBusy {
-		// The device has not refused the value, so a hold must try again.
+		// The device has refused only the read. Do not report that as a refusal of the value, so that a hold tries the write again.
 		result.Reason = driver.ReasonConfigurationError
 		result.Answered = false
 	}

@@ -29,11 +29,13 @@ func (rtuFramer) packager(unit byte) modbus.Packager {
 
 // find looks for a frame with a valid checksum. request is nil between two requests.
 func (f rtuFramer) find(request, data []byte) (start, end int) {
+	// incomplete is the first position at which a frame may begin that has not fully arrived. An end of 0 asks for more bytes.
 	incomplete := len(data)
 	reads := request != nil && isRead(request[1])
 	for ; start < len(data); start++ {
 		rest := data[start:]
 		if request != nil && bytes.HasPrefix(rest, request) {
+			// This is the echo with which some serial lines return each request, or the confirmation of a write.
 			return start, start + len(request)
 		}
 		if !f.asked(rest[0]) {
@@ -41,7 +43,7 @@ func (f rtuFramer) find(request, data []byte) (start, end int) {
 		}
 		switch size := rtuSize(rest); {
 		case reads && bytes.HasPrefix(request, rest):
-			// A part of the echo could look like a reply.
+			// This may be the start of the echo. Wait for the rest, because a part of it could be mistaken for a reply.
 			return min(incomplete, start), 0
 		case size == 0:
 			// No reply begins here.
@@ -50,10 +52,10 @@ func (f rtuFramer) find(request, data []byte) (start, end int) {
 				return start, start + size
 			}
 		case reads && bytes.HasPrefix(rest, replyPrefix(request)):
-			// The data of the reply could look like a frame.
+			// The expected reply has begun. Wait for the rest, because its data could be mistaken for another frame.
 			return min(incomplete, start), 0
 		default:
-			// Noise that looks like the start of a long frame must not hide the reply after it.
+			// Remember this incomplete frame, but search on: it may be noise with the real reply after it.
 			incomplete = min(incomplete, start)
 		}
 	}

@@ -23,8 +23,8 @@ const (
 	slowFor = 10 * time.Minute
 	// overdueFor is how long a request is remembered after its reply should have come.
 	overdueFor = 10 * time.Second
-	// Optional requests wait a little longer, so that the others go first. One more trial of an ignored request waits until a whole read
-	// has had its time. Otherwise trials could follow each other, and the others would wait again.
+	// Optional requests wait optionalDelay longer than others, so that the others go first. The retry of a request that the unit has
+	// ignored waits hopelessDelay longer, which leaves time for a whole read. Otherwise such retries could block the unit all the time.
 	optionalDelay = 2 * listenPeriod
 	hopelessDelay = time.Second
 )
@@ -81,7 +81,8 @@ type lookalikes struct {
 	outdated int
 	// lastReply is the last frame that was counted as a reply to one of the requests.
 	lastReply []byte
-	// hopeless is true if the last request is another trial of an ignored one. Silent addresses must not slow down the others.
+	// hopeless is true if the last request is the retry of one that the unit has ignored. A reply is then unlikely, so the wait for it is
+	// not extended, and once overdue it casts no doubt on other replies.
 	hopeless bool
 	// The requests become overdue at overdueAt, when limit has passed since the last request or reply.
 	limit     time.Duration
@@ -143,7 +144,8 @@ func (u *serialUnit) recentDelay(now time.Time) time.Duration {
 	return u.longestDelay
 }
 
-// prefixOf returns the first bytes of each reply to a request. A new read can get a reply of any size.
+// prefixOf returns the bytes with which a reply to a request must begin. For a read whose reply may have a wrong size, such as a new one,
+// these are only unit and function. They are bytes 0 and 1 of every frame.
 func (u *serialUnit) prefixOf(request []byte) []byte {
 	rightSize, answered := u.rightSize[string(request)]
 	alwaysIgnored := !answered && u.ignored[string(request)]
@@ -211,6 +213,7 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 		own = &lookalikes{prefix: prefix, firstSent: now}
 		u.unanswered = append(u.unanswered, own)
 	}
+	// Keep the shorter prefix, which matches the replies to all requests of the group.
 	own.prefix = own.prefix[:min(len(own.prefix), len(prefix))]
 	own.count++
 	own.request = request
@@ -264,7 +267,8 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 	switch {
 	case fitsCurrent && len(expected) > 1:
 		if isRead(current.request[1]) {
-			// All reads of this function wait now. Otherwise two refused reads could keep each other ambiguous for ever.
+			// Shorten the prefix to unit and function, so that all such reads wait. Otherwise two refused reads, whose exceptions look the
+			// same, could keep each other ambiguous for ever.
 			current.prefix = current.request[:rtuHead]
 		}
 		return ambiguousReply
@@ -274,7 +278,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 		return u.attributeToCurrent(frame, current, ownReply, now)
 	case len(expected) == 1:
 		u.recordLate(expected[0], frame, earliest, now)
-		// Other replies may wait in the same queue.
+		// Extend the wait, because more late replies may be queued behind this one.
 		expected[0].overdueAt = now.Add(expected[0].limit)
 	case len(expected) > 1:
 		// The frame fits several older requests, so all of them stay unanswered.
@@ -283,11 +287,11 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 	case current == nil:
 	// No request explains the frame.
 	case isRead(frame[1]) && bytes.HasPrefix(current.request, frame[:rtuHead]):
-		// The size has changed, or this is a stray frame and the reply follows.
+		// Unit and function match, but the size does not. Skip the frame, because it may be a stray one, but accept any size from now on.
 		u.rightSize[string(current.request)] = false
 		current.prefix = current.request[:rtuHead]
 	case sameAddress(frame, current.request):
-		// The unit confirms another value.
+		// The unit confirms the address with another value. Accept the frame as the reply, so that the write fails with that mismatch.
 		return u.attributeToCurrent(frame, current, ownReply, now)
 	}
 	return otherReply
@@ -337,7 +341,7 @@ func (u *serialUnit) recordReply(frame []byte, latency time.Duration) (mayBeCopy
 
 // recordLate records a reply to one of the requests. Only the last reply shows that the first request was not lost.
 func (u *serialUnit) recordLate(l *lookalikes, frame []byte, earliest, now time.Time) {
-	// If a copy counted, the next request would get the reply that is still on its way.
+	// Do not count a duplicate of the last frame. Otherwise the next request would get the reply that is still on its way.
 	if !bytes.Equal(frame, l.lastReply) {
 		l.count--
 	}

@@ -36,7 +36,8 @@ type model struct {
 	id uint16
 	// first is the register with the ID. size is the number of registers, with ID and length.
 	first, size int
-	// device counts the common models up to this model. It is above 1 for a device behind another one.
+	// device is the number of the physical device that owns the model, counted from 1. Each common model begins a new device. For example,
+	// an inverter (1) also lists the models of the meter (2) that is wired to it.
 	device int
 }
 
@@ -46,7 +47,8 @@ func (m model) head() uint32 { return uint32(m.id)<<16 | uint32(m.size-2) }
 // position is where the model of an address was found.
 type position struct {
 	model
-	// proof has the models whose heads show that the position is still right: this one, and earlier ones that could be taken for it.
+	// proof has the models whose heads are checked after a read: this one, and the earlier ones with the same size or a wanted ID. If the
+	// chain changed, such a model could be mistaken for this one.
 	proof []model
 }
 
@@ -70,42 +72,65 @@ type modelSearch struct {
 	endedAt time.Time
 }
 
-// find returns the wanted model of the device. If it is not found yet, find returns the register where the search continues, or -1 after
-// its end.
-func (m *models) find(wanted address.Model, now time.Time) (at position, next int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+// find returns the position of the wanted model, or false if the search has not reached it.
+func (s *modelSearch) find(wanted address.Model) (position, bool) {
 	index := 0
-	var common model
-	for i, found := range m.found {
-		if found.id == address.CommonModel {
-			common = found
+	var lastCommon model
+	for i, candidate := range s.found {
+		if candidate.id == address.CommonModel {
+			lastCommon = candidate
 		}
-		if !wanted.Includes(found.id) {
+		if !wanted.Includes(candidate.id) {
 			continue
 		}
-		if at.model = found; wanted.Common {
-			at.model = common
+		target := candidate
+		if wanted.Common {
+			// An address such as sunspec:1@203:50 means the common model before model 203. A faulty device may have none.
+			target = lastCommon
 		}
-		if index == wanted.Index && at.size > 0 {
-			at.proof = slices.DeleteFunc(slices.Clone(m.found[:i+1]), func(other model) bool {
-				mayBeMistaken := other.size == found.size || wanted.Includes(other.id)
-				return other != at.model && !mayBeMistaken
-			})
-			return at, 0
+		if index == wanted.Index && target != (model{}) {
+			at := position{model: target}
+			for _, other := range s.found[:i+1] {
+				mayBeMistaken := other.size == candidate.size || wanted.Includes(other.id)
+				if other == target || mayBeMistaken {
+					at.proof = append(at.proof, other)
+				}
+			}
+			return at, true
 		}
 		index++
 	}
-	if !m.endedAt.IsZero() && now.Sub(m.endedAt) < searchPeriod {
-		return position{}, -1
+	return position{}, false
+}
+
+// searchOutcome is what is known about one model.
+type searchOutcome int
+
+const (
+	modelFound searchOutcome = iota
+	modelAbsent
+	searchContinues
+)
+
+// nextStep returns the position of the wanted model with modelFound, or the register to read next with searchContinues. If a search has
+// ended without the model, it returns modelAbsent for searchPeriod, and then starts a new search.
+func (m *models) nextStep(wanted address.Model, now time.Time) (_ searchOutcome, _ position, next int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if at, ok := m.find(wanted); ok {
+		return modelFound, at, 0
 	}
 	if !m.endedAt.IsZero() {
+		if now.Sub(m.endedAt) < searchPeriod {
+			return modelAbsent, position{}, 0
+		}
 		m.modelSearch = modelSearch{}
 	}
 	if !m.marked && m.starts == 0 {
+		// This is the first step of a search.
 		m.next = sunSpecStarts[0]
 	}
-	return position{}, m.next
+	return searchContinues, position{}, m.next
 }
 
 // record continues the search with the data of the two registers at next. data is nil if the device refuses to read them.
@@ -115,6 +140,7 @@ func (m *models) record(next int, data []byte, now time.Time) {
 	if next != m.next || !m.endedAt.IsZero() {
 		return // Another call was faster.
 	}
+	// Treat a refused read like the end of the chain.
 	head := uint32(address.EndOfModels) << 16
 	if data != nil {
 		head = binary.BigEndian.Uint32(data)
@@ -187,13 +213,13 @@ func (d *device) locate(ctx context.Context, r request, trial time.Duration) (re
 		return r, nil
 	}
 	for {
-		found, next := d.unit.models.find(wanted, time.Now())
+		result, found, next := d.unit.models.nextStep(wanted, time.Now())
 		switch {
-		case next < 0:
+		case result == modelAbsent:
 			return r, missingModel("the device has no SunSpec model %s. It has %s", wanted, &d.unit.models)
-		case found.size > 0 && int(r.Offset)+int(r.quantity) > found.size:
+		case result == modelFound && int(r.Offset)+int(r.quantity) > found.size:
 			return r, missingModel("model %d of the device has only the registers 0 to %d", found.id, found.size-1)
-		case found.size > 0:
+		case result == modelFound:
 			r.position = &found
 			r.Table = address.Holding
 			r.function = functions[address.Holding]
@@ -211,7 +237,7 @@ func (d *device) locate(ctx context.Context, r request, trial time.Duration) (re
 // tableErrors has the reason why a table cannot be read.
 type tableErrors map[address.Table]error
 
-// findModels searches for the models of modelIDs. It returns an error for each table whose search the device ignores.
+// findModels searches for the models of headChannels. It returns an error for each table whose search the device ignores.
 func (d *device) findModels(ctx context.Context, ids []driver.Channel, tracker *backoff.Tracker) (tableErrors, error) {
 	heads := d.parse(ids)
 	ignored := tableErrors{}
@@ -232,9 +258,9 @@ func readOfHead(register int) request {
 	return readOf(address.Value{Table: address.Holding, Offset: uint16(register)}, 2, ABCD)
 }
 
-// confirmModels checks that no model has moved before its values were read. The samples from firstID on are the heads of modelIDs. A head
-// that is not older than the values needs no further request.
-func (d *device) confirmModels(ctx context.Context, all []span, samples []driver.Sample, firstID int) error {
+// confirmModels checks that no model has moved before its values were read. The samples from index firstHead on belong to headChannels. If
+// a head was read with the values or after them, it is proof enough. Other heads are read again.
+func (d *device) confirmModels(ctx context.Context, all []span, samples []driver.Sample, firstHead int) error {
 	heads := map[int]driver.Sample{}
 	// needed has the number of the last response that depends on each model.
 	needed := map[model]uint32{}
@@ -245,7 +271,7 @@ func (d *device) confirmModels(ctx context.Context, all []span, samples []driver
 			if c.request.position == nil || busy {
 				continue
 			}
-			if c.index >= firstID {
+			if c.index >= firstHead {
 				heads[s.first] = sample
 			}
 			for _, m := range c.request.position.proof {
@@ -272,8 +298,8 @@ func (d *device) confirmModels(ctx context.Context, all []span, samples []driver
 	return nil
 }
 
-// modelIDs returns the channels with the IDs and lengths of the SunSpec models that other channels use.
-func modelIDs(channels []driver.Channel) []driver.Channel {
+// headChannels returns the channels with the IDs and lengths of the SunSpec models that other channels use.
+func headChannels(channels []driver.Channel) []driver.Channel {
 	var ids []driver.Channel
 	for _, channel := range channels {
 		wanted, ok := address.ModelOf(channel.Address)
@@ -290,9 +316,9 @@ func modelIDs(channels []driver.Channel) []driver.Channel {
 
 // checkModel is the check of a device whose first channel is in a SunSpec model. It reads the head of that model.
 func (d *device) checkModel(ctx context.Context) error {
-	samples, err := d.readAll(ctx, modelIDs([]driver.Channel{{Address: d.probe.String()}}))
+	samples, err := d.readAll(ctx, headChannels([]driver.Channel{{Address: d.probe.String()}}))
 	if driver.IsSilence(err) {
-		// The model may have moved, and some devices ignore requests for missing registers.
+		// Search again next time, because the model may have moved, and some devices ignore requests for missing registers.
 		d.unit.models.forget()
 	}
 	if err != nil || samples[0].Err == nil {
@@ -301,7 +327,8 @@ func (d *device) checkModel(ctx context.Context) error {
 	if !isMissingModel(samples[0].Err) {
 		return samples[0].Err
 	}
-	// The device was not asked. Any response shows that it is connected.
+	// The model is known to be absent, so the read may have sent nothing. Send a request now: any response shows that the device is
+	// connected.
 	_, err = d.fetch(ctx, readOfHead(sunSpecStarts[0]), purpose{})
 	if !answered(err) {
 		return err
@@ -309,25 +336,29 @@ func (d *device) checkModel(ctx context.Context) error {
 	return &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: samples[0].Err.Err}
 }
 
-// commonIndex returns the first common model that describes a declared channel, or -1 without a SunSpec channel. It is above 0 for a device
-// behind another one. The order of the channels must not change the identity.
+// noCommonModel is the result of commonIndex for a device without SunSpec channels.
+const noCommonModel = -1
+
+// commonIndex returns which common model identifies the declared channels, such as 0 for an inverter and 1 for its meter. If the channels
+// belong to several devices, it returns the lowest index, so that the order of the channels does not change the identity.
 func (d *device) commonIndex(ctx context.Context) (int, error) {
 	var indexes []int
 	var missing error
-	for _, c := range d.parse(modelIDs(d.channels.channels)) {
+	for _, c := range d.parse(headChannels(d.channels.channels)) {
 		r, err := d.locate(ctx, c.request, d.timeout)
 		switch {
 		case err == nil && r.position != nil:
 			indexes = append(indexes, max(0, r.position.device-1))
 		case isMissingModel(err):
-			// The identity of the device in front would look like another device.
+			// If no model is found at all, fail instead of identifying the first device of the chain. Otherwise the IOModule of a missing
+			// meter would get the identity of its inverter, and the meter would seem to have been exchanged.
 			missing = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.Unwrap(err)}
 		case err != nil:
 			return 0, err
 		}
 	}
 	if len(indexes) == 0 {
-		return -1, missing
+		return noCommonModel, missing
 	}
 	return slices.Min(indexes), nil
 }
@@ -342,10 +373,11 @@ func (d *device) modelsMoved() error {
 // identifySunSpec returns the identity in a common model, or an empty one. Only a scan asks devices without a SunSpec channel,
 // because some devices stop working when they are asked for a missing register.
 func (d *device) identifySunSpec(ctx context.Context, index int) (driver.Identity, error) {
-	if index < 0 && !d.scan {
+	if index == noCommonModel && !d.scan {
 		return driver.Identity{}, nil
 	}
 	common := fmt.Sprintf("sunspec:1[%d]", max(0, index))
+	// These registers have the manufacturer, the product, the serial number and the version.
 	samples, err := d.readAll(ctx, []driver.Channel{
 		{Address: common + ":2", DataType: driver.String, Count: 16, WordOrder: string(ABCD)},
 		{Address: common + ":18", DataType: driver.String, Count: 16, WordOrder: string(ABCD)},

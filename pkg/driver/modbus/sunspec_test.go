@@ -187,8 +187,8 @@ func TestSunSpecSearchEnds(t *testing.T) {
 			var m models
 			requests := 0
 			for {
-				_, next := m.find(address.Model{First: 103, Last: 103}, now)
-				if next < 0 {
+				result, _, next := m.nextStep(address.Model{First: 103, Last: 103}, now)
+				if result == modelAbsent {
 					break
 				}
 				m.record(next, c.replies[min(requests, len(c.replies)-1)], now)
@@ -198,7 +198,7 @@ func TestSunSpecSearchEnds(t *testing.T) {
 			if c.models != "" {
 				assert.Equal(t, c.models, m.String())
 			}
-			_, next := m.find(address.Model{First: 103, Last: 103}, now.Add(searchPeriod))
+			_, _, next := m.nextStep(address.Model{First: 103, Last: 103}, now.Add(searchPeriod))
 			assert.Equal(t, 40000, next)
 		})
 	}

@@ -58,6 +58,7 @@ func (t *transaction) Send(request []byte) ([]byte, error) {
 	t.sent = time.Now()
 	await := t.awaitNumbered
 	if e.serial != nil {
+		// The write of a hold brings equipment into its safe state, so it does not wait for late replies to older requests.
 		urgent := t.query.writes && driver.OptionsOf(t.ctx).Hold
 		if !urgent && e.serial.mustWait(request, t.query, t.sent) {
 			return nil, errMustWait
@@ -99,7 +100,11 @@ func (t *transaction) awaitNumbered() ([]byte, error) {
 			return nil, t.explain(err)
 		}
 		own := transactionID(frame) == transactionID(t.frames.request)
-		t.recordFrame(own, own || e.recordLateReply(frame))
+		expected := true
+		if !own {
+			expected = e.recordLateReply(frame)
+		}
+		t.recordFrame(own, expected)
 		if own {
 			return normalized(frame), nil
 		}
@@ -116,6 +121,7 @@ func (t *transaction) awaitSerial(current *lookalikes) ([]byte, error) {
 		if err != nil {
 			return nil, t.explain(err)
 		}
+		// Some writes are confirmed with a copy of the request. Trust such a copy only if we know whether the line echoes.
 		confirmedByCopy := t.query.writes && bytes.Equal(frame, t.frames.request)
 		if confirmedByCopy && !e.knowsEcho() {
 			t.received = true
@@ -186,9 +192,10 @@ func (t *transaction) recordFrame(own, expected bool) {
 	e := t.endpoint
 	t.received = own
 	e.hasHarmlessNoise = e.hasHarmlessNoise || t.frames.noise > 0
-	e.recordReply(!own || time.Since(t.sent) > minSlot, expected)
+	gatewayWasBusy := !own || time.Since(t.sent) > minSlot
+	e.recordReply(gatewayWasBusy, expected)
 	if !own && t.ctx.Err() == nil {
-		// The gateway starts to work on this request now.
+		// Restart the timeout, because the gateway has just finished an older request and only now begins with this one.
 		_ = e.conn.socket.SetReadDeadline(time.Now().Add(t.slot))
 	}
 }
@@ -196,13 +203,14 @@ func (t *transaction) recordFrame(own, expected bool) {
 // explain returns the error of a request whose connection has failed with err before the reply was complete.
 func (t *transaction) explain(err error) error {
 	e := t.endpoint
-	// The first bytes of a connection may be a banner.
+	// Do not record noise during the first request, because a serial server may greet a new connection with a banner.
 	if t.frames.noise > 0 && e.conn.requests > 0 {
 		e.recordNoise()
 	}
 	if e.serial == nil {
 		unread, _ := e.conn.reader.Peek(e.conn.reader.Buffered())
-		// Without a checksum, the next bytes would be taken for the rest of a frame.
+		// If a frame has begun, set received, which closes the connection. Modbus TCP has no checksum, so the next reply would otherwise be
+		// taken for the rest of this frame.
 		id := t.frames.request[:2]
 		beginsReply := bytes.Contains(unread, id) || bytes.HasSuffix(unread, id[:1])
 		t.received = len(unread) >= headerSize || beginsReply
@@ -256,7 +264,7 @@ func (e *endpoint) discardUnread() error {
 	if e.serial == nil {
 		return nil
 	}
-	// A read whose deadline has passed would return nothing.
+	// Allow one millisecond, because a read whose deadline has passed does not even return the bytes that have arrived.
 	if err := e.conn.socket.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
 		return err
 	}

@@ -57,7 +57,8 @@ func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSinc
 		return nil
 	}
 	if driver.OptionsOf(ctx).Hold {
-		// A hold dials by itself, unless an equally patient dial has failed while it waited.
+		// A hold (which writes the safe values of a Unit) must not fail because of a dial with a shorter timeout. It reuses only the
+		// failure of another hold with at least its timeout, and only if that happened while it waited.
 		equallyPatient := f.hold && f.device.timeout >= d.timeout
 		if !equallyPatient || f.at.Before(waitingSince) {
 			return nil
@@ -97,7 +98,8 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			if reused {
 				continue
 			}
-			// The serial server may have another client. A request would make the next ones wait for its reply.
+			// The new connection has failed at once, perhaps because the serial server has another client. Send nothing, because later
+			// requests would have to wait for the missing reply.
 			return driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
 		}
 		if q.writes {
@@ -160,6 +162,7 @@ func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot t
 	if errors.Is(err, errMustWait) || ambiguousRead {
 		return notMeasured("unit %d at %s %w", d.unit.id, e.address, errMustWait)
 	}
+	// If the caller's deadline has ended a read well before its timeout, do not count that against the device.
 	cutShort := errors.Is(ctx.Err(), context.DeadlineExceeded) && result.elapsed < slot*9/10
 	inconclusive := cutShort && !errors.Is(err, errNotModbus)
 	if inconclusive && !q.writes {
@@ -205,7 +208,7 @@ func (e *endpoint) afterFailure(timeout time.Duration, result outcome) {
 	silent := result.unansweredBecause(driver.ReasonTimeout)
 	patience := timeout * 19 / 10 // just under two timeouts
 	if e.conn.followsSilence {
-		// A new connection did not help. The reply of a slow gateway would never come on a connection that is closed each time.
+		// Reconnecting has not helped, so keep this connection longer. A slow gateway can never reply if we close each connection early.
 		patience = max(patience, maxBlocked)
 	}
 	if silent && time.Since(e.conn.silentSince)-e.busyFor() < patience {
@@ -287,7 +290,7 @@ func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, budget tim
 	switch {
 	case err == nil || t.reply == nil:
 	case q.writes:
-		// The library's text has the written value. It would change the status with each write of a watchdog.
+		// Replace the library's error, which includes the written value. It would change the status with each write of a watchdog.
 		err = fmt.Errorf("%w: it does not confirm the write", errMalformedReply)
 	case isRead(q.function):
 		err = &sizeError{have: dataSize(t.reply.Data, q.size), want: q.size}
@@ -295,7 +298,7 @@ func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, budget tim
 	return outcome{err: err, elapsed: time.Since(started), received: t.received}
 }
 
-// dataSize returns the size of the data in the reply to a read. If that is the wanted one, it returns the size that the reply states.
+// dataSize returns the wrong size to report for a rejected reply: the number of its data bytes or, if that is right, its byte count field.
 func dataSize(reply []byte, want int) int {
 	if len(reply) == 1+want {
 		return int(reply[0])

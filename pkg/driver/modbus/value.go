@@ -53,7 +53,7 @@ func (r *request) sample(raw []byte) driver.Sample {
 	number := bitsOf(raw, r.order)
 	if r.Mask != 0 {
 		mask := r.ordered(r.Mask)
-		number = number & uint64(mask) >> bits.TrailingZeros16(mask)
+		number = (number & uint64(mask)) >> bits.TrailingZeros16(mask)
 	}
 	if r.DataType == driver.Bool {
 		return driver.Sample{Value: number != 0}

@@ -29,6 +29,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	if channel.Access == driver.AccessRead {
 		return driver.ChannelError(channel, driver.ConfigurationError("it is declared as %s", channel.Access))
 	}
+	// Apply the rules for writable channels, even if this one declares no access.
 	written := channel
 	written.Access = driver.AccessWrite
 	if err := address.Check(written, d.addressing); err != nil {
@@ -78,7 +79,8 @@ func (d *device) writeRegister(ctx context.Context, r request, data []byte) erro
 	}
 	err := d.write(ctx, modbus.FuncCodeWriteSingleRegister, r, data)
 	if d.writes.RegisterFunction == 0 && isUnknownFunction(err) {
-		// The refusal had no effect, and FC 16 changes the same register.
+		// The user has not chosen a function, so try FC 16. That is safe: the refused write had no effect, and both change the same
+		// register.
 		return withAdvice(d.write(ctx, modbus.FuncCodeWriteMultipleRegisters, r, data), "Some devices need modbus.writeBlocks")
 	}
 	return withAdvice(err, needs("registerWriteFunction: 16"))
@@ -185,6 +187,7 @@ func (d *device) checkFlag(ctx context.Context, channel driver.Channel, r reques
 		// The register cannot be read, so it is write-only too.
 		return nil
 	}
+	// A hold writes the safe values of a Unit, which is urgent. It skips this check if the read must wait or gets no response.
 	awaitsLostReply := driver.OptionsOf(ctx).Hold && errors.Is(err, errMustWait)
 	if awaitsLostReply || d.tracker.WritesUnread(ctx, err) {
 		return nil

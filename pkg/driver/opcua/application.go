@@ -44,7 +44,7 @@ func NewApplication(name, uri string, now time.Time) (*Application, error) {
 		// OPC 10000-6, 6.2.2 requires the identifiers. They also distinguish certificates with the same name.
 		SubjectKeyId:   keyID[:20],
 		AuthorityKeyId: keyID[:20],
-		// After a loss of power, the clock of a controller may begin years ago.
+		// Begin the validity far in the past, because a controller's clock may be reset by years after a loss of power.
 		NotBefore: time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC),
 		NotAfter:  now.AddDate(applicationYears, 0, 0),
 		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageContentCommitment | x509.KeyUsageKeyEncipherment |

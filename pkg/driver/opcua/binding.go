@@ -71,6 +71,7 @@ func readBinding(c Config, hostPort string, get func(key string) ([]byte, error)
 
 // allows checks the certificate that the server must prove before it receives the credential.
 func (b binding) allows(server *x509.Certificate) error {
+	// Without a key, there is no credential to protect. If the binding names the endpoint, it accepts any certificate there.
 	if b.key == "" || b.endpoint {
 		return nil
 	}

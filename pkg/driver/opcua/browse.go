@@ -250,6 +250,7 @@ func (b *browser) references(ctx context.Context, nodes []nodeID) ([][]reference
 		indices[i] = i
 	}
 	// If the server runs out of continuation points, browse again only as many nodes at once as it has points, and then one at a time.
+	// So there are up to three passes. The second uses the same batch as the first, after restrict has made it smaller.
 	for _, size := range []*batch{&b.browse, &b.browse, {size: 1, limit: 1}} {
 		var retries []int
 		err := inBatches(ctx, size, indices, func(part []int) error {
@@ -318,7 +319,7 @@ func (b *browser) browseOnce(ctx context.Context, nodes []nodeID, indices []int,
 		return nil, err
 	}
 	for _, index := range indices {
-		// The other nodes may have taken all continuation points. Only a separate Browse can show that.
+		// Browse a node again if its result may be cut off, because the other nodes of the request may have taken all continuation points.
 		mayBeCut := len(indices) > 1 && pages.endsAfterFullPage(index)
 		if pages.missed[index] || mayBeCut {
 			retries = append(retries, index)
@@ -388,8 +389,10 @@ func (r *pagedResults) fetchRest(ctx context.Context) error {
 			}
 			after += len(r.references[p.index])
 		}
-		if emptyRounds++; after > before {
+		if after > before {
 			emptyRounds = 0
+		} else {
+			emptyRounds++
 		}
 		if emptyRounds > maxRoundsWithoutReference*(1+len(r.points)) {
 			return b.session.malformed("endless continuation points")

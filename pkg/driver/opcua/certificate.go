@@ -73,6 +73,7 @@ func rsaKeyOf(bits element) *rsa.PublicKey {
 	if len(bits.content) == 0 {
 		return nil
 	}
+	// Skip the first byte of the bit string, which is the number of unused bits.
 	key, _ := cutElement(bits.content[1:], 0)
 	modulus := key.child(0)
 	exponent := key.child(1)
@@ -94,6 +95,7 @@ func dayOf(e element) time.Time {
 	case e.tag != tagUTCTime || len(e.content) == 0:
 		return time.Time{}
 	case e.content[0] < '5':
+		// A UTCTime has a year of two digits: 00 to 49 mean 2000 to 2049 (RFC 5280).
 		century = "20"
 	default:
 		century = "19"
@@ -153,6 +155,7 @@ func cutElement(data []byte, nesting int) (e element, rest []byte) {
 		return e, rest[min(2, len(rest)):]
 	}
 	if length > longForm {
+		// In the long form, the low bits are the number of bytes that follow with the real length.
 		digits := data[:min(length-longForm, len(data))]
 		data = data[len(digits):]
 		length = 0

@@ -34,7 +34,7 @@ const (
 	// maxUnexpected limits the bytes that a server sends between two expected replies. A few late replies are normal. A server that sends
 	// without end could use up a core of the probe.
 	maxUnexpected = 2 * maxMessage
-	// unexpectedChunk is added for each chunk, besides its size.
+	// unexpectedChunk is added to the count of unexpected bytes for each chunk, so that a flood of empty chunks reaches the limit too.
 	unexpectedChunk = 1 << 10
 
 	headerSize   = 12
@@ -311,7 +311,7 @@ func (c *channel) receive(kind string, final byte, message []byte, last *uint32)
 	c.received += len(d.b)
 	switch final {
 	case chunkContinued:
-		// Empty parts also cost time.
+		// Count each part against the limit, so that a server cannot send empty parts without end.
 		if c.unexpected += unexpectedChunk; c.unexpected > maxUnexpected {
 			return fmt.Errorf("%w: too many parts", errMalformed)
 		}
@@ -413,7 +413,7 @@ func (c *channel) exchange(ctx context.Context, kind string, request any, sessio
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	if !time.Now().Before(deadline) {
-		// Sending would fail, and close the channel for all other calls.
+		// Do not send after the deadline, because a failed send closes the channel for all other calls.
 		return nil, context.DeadlineExceeded
 	}
 
@@ -440,7 +440,7 @@ func (c *channel) exchange(ctx context.Context, kind string, request any, sessio
 	c.mu.Unlock()
 
 	if err := c.send(kind, id, body, deadline); err != nil {
-		// A partial message may have been sent, so the peer could not understand later ones.
+		// Close the channel: a part of the message may have been sent, so the peer could not understand later ones.
 		c.fail(err)
 		return nil, err
 	}

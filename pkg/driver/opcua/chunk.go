@@ -135,7 +135,7 @@ func verifyChunk(signed []byte, header int, algorithm *uapolicy.EncryptionAlgori
 
 // maxBodySize returns the maximum size of a message's part in one chunk.
 func (c *channel) maxBodySize(algorithm *uapolicy.EncryptionAlgorithm) int {
-	capacity := c.chunkSize - headerSize - 4
+	capacity := c.chunkSize - headerSize - 4 // the token ID has 4 bytes
 	switch c.security.mode {
 	case ModeSign:
 		return capacity - algorithm.SignatureLength() - sequenceSize
@@ -215,6 +215,7 @@ func pad(plain []byte, signature, block int, long bool) []byte {
 		sizes = 2
 	}
 	n := (block - (len(plain)+sizes+signature)%block) % block
+	// The size byte and the n bytes of padding all have the value n. A long size has its high byte at the end.
 	for range n + 1 {
 		plain = append(plain, byte(n))
 	}

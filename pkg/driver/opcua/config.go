@@ -1,4 +1,5 @@
-// Package opcua reads, writes and browses OPC UA servers (P-13). IOModules with the same endpoint, security and identity share one session.
+// Package opcua reads, writes and browses OPC UA servers (requirement P-13). IOModules with the same endpoint, security and identity share
+// one session.
 //
 // From top to bottom: a device is one IOModule. Its connection opens a session, and opens it again after a loss. The session is a login on
 // a secure channel, which sends chunks over TCP. The connection's monitor subscribes to all values that are read.

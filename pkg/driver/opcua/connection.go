@@ -17,7 +17,7 @@ const (
 	// credentialsPeriod is how often the credentials are checked while a connection is open.
 	credentialsPeriod = time.Second
 	// firstBackoff and maxBackoff limit the delay after a server has refused us. The server may count attempts and lock the user. A
-	// returning device must be Online within 15 s (P-16), so the delay must be shorter.
+	// returning device must be Online within 15 s, so the delay must be shorter.
 	firstBackoff = time.Second
 	maxBackoff   = 8 * time.Second
 	// openBound is how many timeouts it may take to open a session, besides the slowSteps. Waiting calls still end with their own timeout.
@@ -129,7 +129,7 @@ func (c *connection) Shutdown() {
 		s.end(c.opener.config.Timeout)
 	}
 	c.workers.Wait()
-	// An attempt may have attached its session meanwhile.
+	// Detach again, because an attempt may have attached its session meanwhile.
 	c.monitor.detach()
 }
 
@@ -144,7 +144,7 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	joined := a.started.Before(called) && !driver.OptionsOf(ctx).Hold
 	select {
 	case <-a.done:
-		// An older attempt may have lost its Hello in a network outage that is over.
+		// Try again, because the older attempt may have lost its first message in a network outage that is now over.
 		if joined && a.timedOut() {
 			return c.acquire(ctx)
 		}
@@ -301,7 +301,7 @@ func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, l
 		if err != nil {
 			return nil, err
 		}
-		// The next steps cost both sides much more than the dial.
+		// A slow dial has lost its slot. Get one again, because the handshake costs both sides much more than the dial.
 		if err := slot.Reacquire(ctx); err != nil {
 			_ = conn.Close()
 			return nil, err
@@ -373,7 +373,7 @@ func (c *connection) replace(s *session) {
 // reason. After two without any reply, the peer may have lost the connection.
 func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Duration) bool {
 	limit := max(timeout*19/10, c.holdTimeout())
-	// A slow server may be busy with a handshake, also that of another client. A new connection would only add one more.
+	// Also allow the time of one handshake: a slow server may be busy with that of another client, and reconnecting would add one more.
 	busyLimit := max(limit, timeout+min(s.handshake, slowHandshake))
 	if !driver.OptionsOf(ctx).Hold {
 		return s.silentFor() >= busyLimit && !s.renewalBlocks()
@@ -381,7 +381,7 @@ func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Dur
 	if s.renewalBlocks() {
 		limit = busyLimit
 	}
-	// After a part of a reply, the next request would fail too.
+	// A hold also gives up a connection that is stuck in the middle of a reply, because its next request would fail there too.
 	return s.silentFor() >= limit || s.withinChunk.Load()
 }
 

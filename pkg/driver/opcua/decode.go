@@ -61,7 +61,8 @@ func (d *decoder) decode(target any) bool {
 	return d.err == nil
 }
 
-// decodeResponse is decode for the rest of a reply. gopcua gets an empty header, because the real one has an ExtensionObject.
+// decodeResponse decodes a reply whose header is already consumed. gopcua expects a header, so it gets one of zeros. The real header has an
+// ExtensionObject, which is unsafe to pass to decode.
 func (d *decoder) decodeResponse(target ua.Response) bool {
 	const emptyHeaderSize = 24
 	d.b = slices.Concat(make([]byte, emptyHeaderSize), d.b)

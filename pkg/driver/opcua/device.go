@@ -180,7 +180,8 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		}
 		return err
 	})
-	// The server may ignore only the reads of this node. A hold then writes a whole node with its declared type.
+	// A hold writes the safe values of a Unit, and must not fail because the server ignores reads of this node. So after a timeout it uses
+	// the declared type, unless the address names only a part of the node.
 	mayWriteUnread := a.Parts == nil && driver.OptionsOf(ctx).Hold
 	if mayWriteUnread && driver.IsSilence(err) {
 		request, err = unreadWrite(channel.DataType, value)
@@ -190,7 +191,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	}
 	timeout := d.timeout
 	if !driver.OptionsOf(ctx).Hold && prepared.renewalBlocks() {
-		// A renewal of the security token has begun after the read, and a small PLC answers nothing meanwhile.
+		// Wait longer, because a renewal of the security token has begun, and a small PLC answers nothing meanwhile.
 		timeout += slowHandshake
 	}
 	return withChannelName(channel, d.connection.do(ctx, timeout, onlyOnce, func(ctx context.Context, s *session) error {
@@ -310,7 +311,7 @@ func (d *device) typeOf(ctx context.Context, s *session, at *location) (ua.TypeI
 	case samples[1].bad():
 		return 0, statusError(samples[1].status)
 	}
-	// The node may be write-only, or have no value yet.
+	// The value shows no type, because the node is write-only or has no value yet. Use the node's DataType attribute instead.
 	declared, _ := samples[1].value.(nodeID)
 	types, err := newBrowser(s, d.timeout).builtins(ctx, []nodeID{declared})
 	if err != nil {

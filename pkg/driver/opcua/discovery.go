@@ -49,7 +49,10 @@ type variable struct {
 	declared   *driver.Channel
 }
 
-// visit is a node to browse. variable is its index among the discovered variables, or -1.
+// noVariable marks the visit of an object.
+const noVariable = -1
+
+// visit is a node to browse. variable is its index among the discovered variables, or noVariable.
 type visit struct {
 	node     nodeID
 	at       *position
@@ -118,7 +121,7 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 	}
 	list.Truncated = truncated || b.incomplete > 0
 
-	// A variable without a namespace URI has no address if its index means another namespace.
+	// Drop variables that no address can name: their namespace has no URI, and its index is already bound to another namespace.
 	bound, table := d.observe(b.session)
 	all = slices.DeleteFunc(all, func(v variable) bool {
 		index := int(v.node.Namespace)
@@ -193,7 +196,7 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 	if len(channels) == 0 {
 		return nil
 	}
-	// Only the types of the values matter.
+	// Do not subscribe, because only the types of the values matter.
 	samples, err := d.Read(driver.WithRead(ctx, driver.ReadOptions{WithoutSubscription: true}), channels)
 	if err != nil {
 		return err
@@ -201,7 +204,7 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 	for i, sample := range samples {
 		item := &items[owners[i]]
 		if sample.Err != nil {
-			// The item already has the name of the channel.
+			// Unwrap the error to remove the channel's name, which the item already has.
 			item.Problem = sample.Err.Reason
 			item.Message = cmp.Or(errors.Unwrap(sample.Err.Err), sample.Err.Err).Error()
 			continue
@@ -226,7 +229,7 @@ func rank(c driver.ChannelInfo) int {
 func search(ctx context.Context, b *browser, limit int) (all []variable, truncated bool, err error) {
 	until := time.Now().Add(browsingTime)
 	visited := map[nodeID]struct{}{numeric(nodeObjects): {}, numeric(nodeServer): {}}
-	level := []visit{{node: numeric(nodeObjects), variable: -1}}
+	level := []visit{{node: numeric(nodeObjects), variable: noVariable}}
 	for depth := 0; len(level) > 0; depth++ {
 		var next []visit
 		for part := range slices.Chunk(level, browseSlice) {
@@ -244,7 +247,7 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 			for i, from := range part {
 				for _, r := range references[i] {
 					if r.kind == numeric(referenceHasProperty) {
-						if property := slices.Index(describing[:], r.name); property >= 0 && from.variable >= 0 {
+						if property := slices.Index(describing[:], r.name); property >= 0 && from.variable != noVariable {
 							all[from.variable].properties[property] = r.target
 						}
 						continue
@@ -259,7 +262,7 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 						truncated = true
 						continue
 					}
-					to := visit{node: r.target, at: &position{parent: from.at, name: r.name}, variable: -1}
+					to := visit{node: r.target, at: &position{parent: from.at, name: r.name}, variable: noVariable}
 					if r.class == classVariable {
 						if len(all) == limit {
 							truncated = true
@@ -274,8 +277,8 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 			}
 		}
 		if len(all) == limit {
-			// From here on, only the properties of discovered variables are needed.
-			next = slices.DeleteFunc(next, func(v visit) bool { return v.variable < 0 && truncated })
+			// Once the list is known to be truncated, skip objects. Still browse the variables, to find their properties.
+			next = slices.DeleteFunc(next, func(v visit) bool { return v.variable == noVariable && truncated })
 		}
 		level = next
 	}

@@ -26,7 +26,8 @@ func encodingOf(request any) uint16 {
 	return ua.ServiceTypeID(request)
 }
 
-// responseTo returns the encoding of the response to a request. All services number them in the same way (OPC 10000-6, Annex A).
+// responseTo returns the encoding ID of the response to a request. It is always 3 higher, such as 634 for the 631 of Read (OPC 10000-6,
+// Annex A).
 func responseTo(request any) uint32 { return uint32(encodingOf(request)) + 3 }
 
 // encode encodes a quickRequest or a ua.Request with its type and header.
@@ -73,7 +74,7 @@ func appendNodeID(b []byte, n nodeID) []byte {
 	}
 }
 
-// appendText appends a string, null if it is empty.
+// appendText appends a string with its length. An empty string is sent as null, which has the length -1.
 func appendText(b []byte, text string) []byte {
 	if text == "" {
 		return append(b, 255, 255, 255, 255)

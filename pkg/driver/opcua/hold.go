@@ -57,6 +57,8 @@ func (c *connection) connectForHold(ctx context.Context, timeout time.Duration) 
 		case <-other.done:
 		case <-ctx.Done():
 		case <-time.After(time.Until(other.started.Add(timeout))):
+			// The other attempt has used up the hold's timeout. Cancel it if its own timeout is longer, so that the hold can make a new
+			// one.
 			if other.timeout > timeout {
 				other.cancel(&driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("interrupted, because a hold connects again")})
 				select {

@@ -82,10 +82,12 @@ func (d *device) serial(ctx context.Context, s *session) (string, error) {
 	serial := samples[0].nameplate()
 	for _, sample := range samples {
 		if isUnknownNode(sample.status) {
+			// The cached node no longer exists, so browse again next time.
 			s.serials.Store(nil)
 		}
 		if sample.nameplate() != serial {
-			// The server has several devices, and none of them is the IOModule. That also applies while only one can be read.
+			// Report no serial number, because the server has several devices and none stands for the whole IOModule. An unreadable number
+			// counts as different too.
 			return "", nil
 		}
 	}

@@ -94,7 +94,7 @@ func (it *item) begin(result itemResult, now time.Time) {
 	}
 }
 
-// fallBack makes reads count without a monitored item, at the latest from a time.
+// fallBack stops waiting for the monitored item: at the latest from the given time, results of plain reads are returned to readers.
 func (it *item) fallBack(from time.Time) {
 	if !it.readable(from) {
 		it.readableAt = from
@@ -111,7 +111,7 @@ func (it *item) compare(read sample, requestedAt, completeAt time.Time) (missed 
 	notified := notifiedValue(it.latest)
 	same := sameValue(read, notified) || sameText(read, notified)
 	if same || !usable(driver.StatusCode(notified.status)) {
-		// The doubt stays: a value that alternates also equals a frozen notification at times.
+		// Cancel the deadline, but leave a doubted item doubted. A value that alternates equals a frozen notification at times.
 		it.deadline = time.Time{}
 		return false
 	}
@@ -194,6 +194,7 @@ func (e *entry) changesAt(now time.Time) *driver.Changes {
 	changes := &driver.Changes{Before: *e.before}
 	for i, c := range e.changes {
 		e.changes[i].served = true
+		// The age is at least 1 ns, because 0 would mean that the value was read during this call.
 		c.sample.Age = max(now.Sub(c.after), 1)
 		changes.Samples = append(changes.Samples, c.sample)
 	}
@@ -221,8 +222,8 @@ func (e *entry) update(value sample) bool {
 	return e.latest.Value != previous.Value || e.latest.Status != previous.Status
 }
 
-// thin removes the oldest change that has neither the lowest nor the highest value. So a short peak beyond a limit is never removed.
-func (e *entry) thin() (removed change) {
+// dropOneChange removes the oldest change that has neither the lowest nor the highest value. So a reader still sees a short peak.
+func (e *entry) dropOneChange() (removed change) {
 	numbers := make([]float64, len(e.changes))
 	var good []float64
 	for i, c := range e.changes {

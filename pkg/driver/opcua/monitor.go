@@ -119,7 +119,7 @@ func (r *caller) sampling(forCondition bool) time.Duration {
 }
 
 func newMonitor(timeout time.Duration) *monitor {
-	// An IOModule's timeout that is too short must not keep the reads of a hold pending.
+	// Enforce minTimeout. With a shorter one, creating items could keep failing, and the reads that wait for them would stay pending.
 	return &monitor{timeout: max(timeout, minTimeout), wake: make(chan struct{}, 1), written: map[attribute]time.Time{}}
 }
 
@@ -202,6 +202,7 @@ func (m *monitor) serve(
 	samples = d.SamplePool.New(len(channels))
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// An empty reader has no entries, so all its channels are read.
 	r := &caller{}
 	hasItems := s == m.session && len(m.items) > 0
 	if hasItems && !driver.ReadOptionsOf(ctx).WithoutSubscription {
@@ -258,14 +259,14 @@ func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, current boo
 		return 0, false
 	}
 	hasValue := it.latest != nil && usable(e.latest.Status)
-	// The refreshed value of a new item may still be on its way.
+	// Do not use a new item until all notifications of its settling time have arrived, because its refreshed value may still be on its way.
 	if !hasValue || !it.live(m.completeAt) {
 		return 0, false
 	}
 	age = max(now.Sub(m.completeAt)+it.sampling, 1)
 	// The usual age counts too, so that a reader does not change between notifications and reads all the time.
 	usualAge := 2*m.timing.keepAlive + it.sampling
-	// The value must still be Good when the next read ends.
+	// Accept an age of at most one and a half periods, so that the value is still Good when the next read ends.
 	return age, max(age, usualAge) <= e.reader.Period*3/2
 }
 
@@ -324,7 +325,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 			if result.attribute == m.evidence.suspect.attribute && m.byAttribute[result.attribute] == nil {
 				m.evidence.recordUnmonitored(&m.evidence.suspect, result.reply)
 			}
-			m.evidence.qualify(&samples[result.index])
+			m.evidence.markIfMayBeFrozen(&samples[result.index])
 		}
 		return
 	}
@@ -339,13 +340,13 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 	sampling := r.sampling(driver.OptionsOf(ctx).Condition)
 	for _, result := range results {
 		if result.reply.unanswered != nil && r.entries[result.channel] == nil {
-			// The node could also hold up the request that creates its item.
+			// Do not monitor a node without a response, because it could also hold up the request that creates its item.
 			continue
 		}
 		sample := &samples[result.index]
 		e := m.entryOf(r, result, sampling, requestedAt)
 		if e == nil {
-			m.evidence.qualify(sample)
+			m.evidence.markIfMayBeFrozen(sample)
 			continue
 		}
 		e.usedUntil = now.Add(r.Period + keptFor)
@@ -361,7 +362,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 		case !it.readable(requestedAt) && !m.readsBack(ctx, it):
 			*sample = driver.PendingSample()
 		case !it.live(requestedAt) || it.sampling > max(2*r.Period, maxSampling):
-			m.evidence.qualify(sample)
+			m.evidence.markIfMayBeFrozen(sample)
 		}
 	}
 }
@@ -445,11 +446,12 @@ func (m *monitor) queue(e *entry, c change) {
 	const alwaysKept = 3
 	mustSaveMemory := m.queued > maxQueued && len(e.changes) > alwaysKept
 	if len(e.changes) > maxChanges || mustSaveMemory {
-		m.queued -= e.thin().size()
+		m.queued -= e.dropOneChange().size()
 	}
 }
 
-// forget records that the server no longer monitors an item. Reads go on, unless the server may need the item. The caller holds mu.
+// forget records that the server no longer monitors an item. Plain reads of a live item stay valid, unless the value may freeze without the
+// item. Then reads are pending until there is a new item. The caller holds mu.
 func (m *monitor) forget(it *item, now time.Time) {
 	mayFreeze := m.evidence.needsSubscription() || now.Sub(m.completeAt) >= m.timing.lifetime
 	if it.live(now) && !mayFreeze {
@@ -499,7 +501,7 @@ func (m *monitor) sweep(now time.Time) {
 func (m *monitor) publishing() time.Duration {
 	interval := maxPublishing
 	for _, r := range m.readers {
-		// No interval is short enough for the fastest readers, so they use Read requests.
+		// Ignore readers that would need less than minPublishing. They use Read requests instead.
 		if r.Period/5 >= minPublishing {
 			interval = min(interval, r.Period/5)
 		}

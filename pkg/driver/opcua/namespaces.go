@@ -54,7 +54,7 @@ func (s *session) storeNamespaces(array sample) error {
 	for _, element := range elements[:min(len(elements), maxNamespaces)] {
 		uri, _ := element.(string)
 		if len(uri) > maxNamespaceURI {
-			// The URI would be part of every address in its namespace.
+			// Drop such a long URI, because it would become part of every address in its namespace. Those addresses then use the index.
 			uri = ""
 		}
 		uris = append(uris, uri)
@@ -136,6 +136,7 @@ func (x *indexes) resolve(s *session, a address.Address) (address.Address, *driv
 		return a, deviceError(driver.ReasonConfigurationError,
 			"the server has moved namespace %q to ns=%d: write the address with nsu=", t.uris[given], given)
 	default:
+		// The namespace has moved to another index. Search both lists, because uri may be OwnNamespace or a real URI.
 		if index = max(slices.Index(t.portable, uri), slices.Index(t.uris, uri)); index < 0 {
 			return a, deviceError(driver.ReasonConfigurationError, "ns=%d means namespace %q, which the server no longer has", given, uri)
 		}

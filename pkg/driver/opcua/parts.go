@@ -129,8 +129,11 @@ func (d *device) locate(ctx context.Context, s *session, addresses map[locationK
 	list.add(attribute{node: numeric(nodeNamespaceArray), id: ua.AttributeIDValue, elements: "1"})
 	candidates := map[locationKey][]address.Address{}
 	for id, a := range addresses {
-		if candidates[id] = a.Shorter(); a.Parts != nil {
+		if a.Parts != nil {
 			candidates[id] = []address.Address{a}
+		} else {
+			// In s=Motor.Speed[2], the node may be Motor.Speed or Motor. The longest one that the server knows is used.
+			candidates[id] = a.Shorter()
 		}
 		for _, candidate := range candidates[id] {
 			list.add(dataTypeOf(candidate.Node))
@@ -146,6 +149,7 @@ func (d *device) locate(ctx context.Context, s *session, addresses map[locationK
 	for id := range addresses {
 		found[id] = &location{refused: statusError(ua.StatusBadNodeIDUnknown), until: time.Now().Add(retryAfter)}
 		for _, candidate := range candidates[id] {
+			// The attribute is already in the list, so add only returns its index.
 			reply := samples[list.add(dataTypeOf(candidate.Node))]
 			if reply.unanswered != nil {
 				found[id] = &location{refused: errNoResponse, until: time.Now().Add(d.timeout)}
@@ -198,7 +202,8 @@ func (p *location) part(v variant) (_ variant, err error) {
 		}
 		switch part := p.parts[i]; {
 		case part.Index != nil:
-			v, err = elementAt(v, part, i == 0 && !p.wholeArray)
+			selectedByServer := i == 0 && !p.wholeArray
+			v, err = elementAt(v, part, selectedByServer)
 		case part.Member != "":
 			v, err = p.layout.structure.member(v, part.Member)
 		default:

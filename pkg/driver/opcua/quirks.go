@@ -17,7 +17,7 @@ import (
 const (
 	// A value is suspect if it changes as soon as it is monitored. Before that, it must have been 0, or constant for restTime.
 	restTime = time.Minute
-	// One suspect in suspectShare items is evidence. Fewer can be chance.
+	// The server counts as faulty if at least one in suspectShare items is suspect. Fewer values can change by chance.
 	suspectShare = 20
 )
 
@@ -103,15 +103,16 @@ func (e *evidence) recordRefusal(cause error) {
 
 var errNotRefreshed = errors.New("the server refreshes only subscribed values: enable spec.opcua.subscriptions, or raise its limits")
 
-// qualify makes a Good sample Uncertain if the server refreshes values only for subscribers.
-func (e *evidence) qualify(sample *driver.Sample) {
+// markIfMayBeFrozen makes a Good sample Uncertain if the server refreshes values only for subscribers.
+func (e *evidence) markIfMayBeFrozen(sample *driver.Sample) {
 	if e.needsSubscription() && sample.Status.Good() {
 		sample.Status = driver.StatusUncertainLastUsableValue
 		sample.Err = &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true, Err: errNotRefreshed}
 	}
 }
 
-// expectChange records that a node is about to be written, which explains a change.
+// expectChange forgets the last read of a node that is about to be written. Otherwise our own write would look like a frozen value that
+// changes once it is monitored.
 func (m *monitor) expectChange(written attribute) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -34,7 +34,7 @@ func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (
 		return invalid == nil
 	}
 	if !slices.ContainsFunc(channels, isValid) {
-		// There is no reason to connect.
+		// All channels are invalid, so report that without connecting.
 		for _, channel := range channels {
 			_, invalid := parseChannel(channel)
 			samples = append(samples, driver.Refused(invalid))
@@ -206,7 +206,8 @@ func (d *device) readChannels(
 	known := results[:0]
 	for _, r := range results {
 		r.reply = replies[r.position]
-		// Nothing confirms the layout with which the changes of an unreadable member were decoded.
+		// Keep the changes that the subscription has reported. Drop those of an unreadable member of a structure, because only a successful
+		// read confirms the layout with which they were decoded.
 		unconfirmed := r.location.isMember() && r.reply.bad()
 		if c := samples[r.index].Changes; c != nil && !unconfirmed {
 			changes[r.index] = c
@@ -216,6 +217,8 @@ func (d *device) readChannels(
 			known = append(known, r)
 			continue
 		}
+		// The server does not know the node. Forget a cached location, or else search for a shorter node: s=Motor.Speed may be a member of
+		// s=Motor.
 		a, _ := parseChannel(r.channel)
 		a, _ = d.resolve(s, a)
 		if id := keyOf(r.channel.Address, a); r.location != nil {
@@ -264,7 +267,7 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 	}
 	checked := replies[len(values):]
 	if !ordered {
-		// The checks prove nothing unless the server has read them after the values.
+		// Read the checks again, because they prove nothing unless the server has read them after the values.
 		if checked, _, err = d.readAttributes(ctx, s, checks.all); err != nil {
 			return nil, err
 		}
@@ -279,6 +282,7 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 			return nil, errOutdated
 		}
 	}
+	// An alias is a server's own name for a built-in type. Check below that each still means the same type.
 	aliases := map[nodeID]ua.TypeID{}
 	for position, at := range members {
 		for _, source := range at.sources() {

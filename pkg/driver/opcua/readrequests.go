@@ -40,7 +40,7 @@ func (s *session) readSize(ctx context.Context, n int, timeout time.Duration) (i
 	s.reads.mu.Lock()
 	size := s.reads.batch.size
 	learned := time.Since(s.reads.learnedAt) < limitKept
-	// A hold must not wait for the request of another device.
+	// Unlock before asking the server, so that an urgent read does not wait for the request of another device.
 	s.reads.mu.Unlock()
 	alwaysAccepted := n <= 2 && size == 0
 	if learned || alwaysAccepted {
@@ -157,7 +157,7 @@ func (r *nodeReader) responds(ctx context.Context, within time.Duration) bool {
 // The requests outlast the call. The caller must pass them to endStalls.
 func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*flight {
 	flights := make([]*flight, len(attributes))
-	// In a mixed order, no wave has many more dead nodes than the server has already taken.
+	// Shuffle the nodes to spread the dead ones evenly. Then no wave has many more dead nodes than the server has already coped with.
 	order := rand.New(rand.NewPCG(0, 0)).Perm(len(attributes)) //nolint:gosec // The order is no secret, and must be repeatable.
 	for wave := 2; len(order) > 0; wave = min(2*wave, maxWave) {
 		n := min(wave, len(order))
@@ -165,8 +165,11 @@ func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*
 			flights[i] = r.start(r.ctx, attributes[i:][:1])
 		}
 		flights[order[n-1]].succeeds(waveGap)
-		if order = order[n:]; len(order) > 0 && !r.responds(ctx, r.timeout) {
-			r.stalls.narrow.CompareAndSwap(false, ctx.Err() == nil)
+		order = order[n:]
+		if len(order) > 0 && !r.responds(ctx, r.timeout) {
+			if ctx.Err() == nil {
+				r.stalls.queueFilled.Store(true)
+			}
 			break
 		}
 	}
@@ -197,7 +200,7 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 	options := driver.ReadOptionsOf(ctx)
 	r := &nodeReader{connection: d.connection, session: s, timeout: driver.RequestTimeout(ctx, d.timeout), began: time.Now()}
 	r.trial = options.Purpose == driver.ForExamination
-	// The values must arrive before the previous ones are three periods old.
+	// Wait only half a period or timeout, so that single reads can still deliver values before the previous ones are three periods old.
 	r.patience = min(r.timeout, cmp.Or(options.Schedule.Period, r.timeout)) / 2
 	// But a request is not overdue while it takes less than twice the slowest recent response.
 	r.patience = min(r.timeout, max(r.patience, 2*r.stalls.recordDuration(0)))
@@ -208,12 +211,14 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 		if err != nil {
 			return nil, false, err
 		}
-		worked := s.silentFor() == 0
+		respondedBefore := s.silentFor() == 0
 		badAt := time.Now().Add(r.timeout)
 		whole := r.start(ctx, attributes[:n])
 		if r.isStuck(ctx, whole, n, badAt) {
 			r.readStuck(ctx, attributes, indexes, samples, badAt)
-			if whole.end(0); whole.err == nil {
+			// Give up the whole request, but use its response if that has arrived meanwhile.
+			whole.end(0)
+			if whole.err == nil {
 				r.store(whole, attributes, indexes, samples)
 			}
 			return samples, false, cmp.Or(ctx.Err(), s.failure())
@@ -226,7 +231,7 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 			continue
 		case whole.err != nil:
 			var repeated bool
-			lost := worked && !isStatus(whole.err)
+			lost := respondedBefore && !isStatus(whole.err)
 			if lost && !r.trial {
 				repeated = d.lostAgain(whole)
 			}
@@ -249,6 +254,7 @@ func (d *device) lostAgain(f *flight) bool {
 }
 
 // recordLoss keeps a request that closes the connection or blocks the server from doing that in each period.
+// It halves the size of later reads if the size may be the cause. Otherwise a repeated loss makes the nodes stall.
 func (r *nodeReader) recordLoss(attributes []attribute, repeated, oversized bool) {
 	mayBeTooLarge := len(attributes) > minReadLimit && r.session.failure() != nil
 	sizeIsSuspect := repeated || oversized

@@ -166,7 +166,8 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 	}()
 	secured := security{policy: o.config.SecurityPolicy, mode: o.config.SecurityMode}
 	if o.config.showsCertificate() {
-		if secured.local = secrets.application; secured.local == nil {
+		secured.local = secrets.application
+		if secured.local == nil {
 			if secured.local, err = o.driver.application(); err != nil {
 				return nil, &driver.Error{Reason: driver.ReasonConfigurationError, Err: fmt.Errorf("our own certificate: %w", err)}
 			}
@@ -206,6 +207,7 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 		s.certificate = lost.certificate
 		s.nonce = lost.nonce
 		if err = o.activate(ctx, s, secured, secrets); isStatus(err) {
+			// The server refuses to resume the session, so create a new one.
 			resumes = false
 			s.authentication = nil
 			s.offer = offer
@@ -223,7 +225,7 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 	// Subtract the four round trips, so that a slow link does not count as a slow server.
 	s.handshake = max(0, time.Since(c.acknowledgedAt)-4*s.latency)
 	if resumes && slices.Equal(lost.namespaces(), s.namespaces()) {
-		// The subscription goes on, and its changes were decoded with these locations.
+		// Keep the known locations of addresses, because the subscription goes on and its changes were decoded with them.
 		s.locations = lost.locations
 	}
 	return s, nil
@@ -380,7 +382,8 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 			// Some servers do not repeat their endpoints. Use the usual policy ID.
 			s.offer = &ua.EndpointDescription{Server: &ua.ApplicationDescription{}}
 		}
-		// Servers may omit the certificate if only the password is encrypted.
+		// With policy None, the response may lack the certificate that encrypts the password. Look in the chosen endpoint, then among the
+		// trusted certificates, and then in the other endpoints.
 		if len(s.certificate) == 0 {
 			s.certificate = bytes.Clone(leafOf(s.offer.ServerCertificate))
 		}
@@ -551,6 +554,7 @@ func (o opener) tokenPolicy(secured security, offer *ua.EndpointDescription, hav
 	if len(offer.UserIdentityTokens) == 0 && o.config.Identity == Anonymous {
 		return "Anonymous", PolicyNone, nil
 	}
+	// weak is the fallback: a token policy with broken encryption or, failing that, with none.
 	var weak *ua.UserTokenPolicy
 	weakPolicy := PolicyNone
 	needsCertificate := false

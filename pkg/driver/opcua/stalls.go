@@ -31,8 +31,8 @@ var errNoResponse = &driver.Error{
 
 // stalls has the nodes that hold up each request that includes them, such as those of a dead PLC behind a gateway. Reads leave them out.
 type stalls struct {
-	// narrow is true if single reads have filled the server's queue. Trials then end with the first node that has no response.
-	narrow atomic.Bool
+	// queueFilled is true if single reads have filled the server's queue. Trials then end with the first node that has no response.
+	queueFilled atomic.Bool
 
 	mu sync.Mutex
 	// nodes is nil unless retryStalled runs.
@@ -100,14 +100,15 @@ func (s *stalls) recordDuration(took time.Duration) time.Duration {
 	return s.slowest
 }
 
-// inTurn returns the stalled nodes in the order of their names, and the index of the next one to try. Without any, the trials end.
+// inTurn returns the stalled nodes sorted by name, and the index of the next one to try. The groups take turns, and so do the nodes within
+// a group. If no node is left, it resets the state, and retryStalled ends.
 func (s *stalls) inTurn() (attributes []attribute, next int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.nodes, func(_ nodeID, n *stall) bool { return time.Since(n.wantedAt) > stallKept })
 	if len(s.nodes) == 0 {
 		s.nodes = nil
-		s.narrow.Store(false)
+		s.queueFilled.Store(false)
 		return nil, 0
 	}
 	all := slices.Collect(maps.Values(s.nodes))
@@ -155,7 +156,7 @@ func (c *connection) retryStalled(timeout time.Duration) {
 		if len(all) == 0 {
 			return
 		}
-		// Checks report the errors of the link.
+		// Ignore errors of the link here, because the device's regular checks report them.
 		_ = c.do(c.ctx, timeout, onlyOnce, func(_ context.Context, s *session) error {
 			r := &nodeReader{connection: c, session: s, timeout: timeout, patience: timeout}
 			if r.retry(all[next:][:1]) {
@@ -168,7 +169,7 @@ func (c *connection) retryStalled(timeout time.Duration) {
 
 // retryOthers tries more nodes after one was answered. The nodes of one PLC usually have similar names.
 func (r *nodeReader) retryOthers(all []attribute, answered int) {
-	if !r.stalls.narrow.Load() {
+	if !r.stalls.queueFilled.Load() {
 		r.retry(slices.Delete(all, answered, answered+1))
 		return
 	}
@@ -196,7 +197,8 @@ func (r *nodeReader) endStalls(singles []*flight, attributes []attribute) bool {
 			continue
 		}
 		waiting.Go(func() {
-			if f.end(r.timeout); f.err == nil && !r.lateAndBad(f, 0) {
+			f.end(r.timeout)
+			if f.err == nil && !r.lateAndBad(f, 0) {
 				r.stalls.recordDuration(f.took)
 				r.stalls.end(attributes[i].node)
 				answered.Store(true)

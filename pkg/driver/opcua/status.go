@@ -130,7 +130,7 @@ func linkError(err error, hostPort, step string) *driver.Error {
 	return driver.LinkError(err, "%s", where)
 }
 
-// atStep returns an error of connecting. Nothing that the server reports then is a response to the request.
+// atStep returns the error of one step of connecting. It clears Answered, because the caller's own request has not reached the server yet.
 func atStep(err error, hostPort, step string) *driver.Error {
 	e := *linkError(err, hostPort, step)
 	e.Answered = false

@@ -71,9 +71,10 @@ func structureDefinition(value any) *structure {
 
 // structures reads the definitions of data types and of their nested types. Types without a description are missing in the result.
 func (b *browser) structures(ctx context.Context, types []nodeID) (map[nodeID]*structure, error) {
-	// The abstract type Structure has no members. Its values have their own type.
+	// Mark the abstract type Structure as known, so that it is not read. It has no members: each of its values names its own type.
 	all := map[nodeID]*structure{numeric(uint32(ua.TypeIDExtensionObject)): nil}
 	var fields []*structureField
+	// Each round reads one level of nesting, and collects the types of the next one.
 	for range maxDepth {
 		var attributes []attribute
 		for _, t := range types {
@@ -260,6 +261,7 @@ func (d *structureDecoder) field(f structureField, keep bool, depth int) variant
 		d.fail()
 		return variant{}
 	}
+	// The rank is the number of dimensions of an array. Lower values count as a single value.
 	if f.rank < 1 {
 		return variant{typeID: f.builtin, value: d.element(f, keep, depth)}
 	}
@@ -296,6 +298,7 @@ func (d *structureDecoder) length(f structureField) int {
 		return d.count(size)
 	}
 	dimensions := d.count(4)
+	// The product begins at 1, except that a matrix without dimensions has no elements.
 	n := int64(min(dimensions, 1))
 	for range dimensions {
 		if n *= int64(d.u32()); n*int64(size) > int64(len(d.b)) {

@@ -67,7 +67,8 @@ type worker struct {
 // run subscribes while there are items, until ctx or the session ends.
 func (w *worker) run(ctx context.Context, afterFailure bool) {
 	if afterFailure {
-		// The call that has opened the session goes first, because the server may close the connection again.
+		// Wait briefly, so that the call that has opened the session can finish. Subscribing may make the server close the connection
+		// again.
 		select {
 		case <-ctx.Done():
 		case <-time.After(quick):
@@ -189,12 +190,16 @@ func (w *worker) end(ctx context.Context, cause error) {
 func (w *worker) causedBySubscription(ctx context.Context, fromServer, worked bool) bool {
 	// This comes first, because the next session may already have ended ctx.
 	if closed := w.session.failure(); closed != nil {
-		// A server may close the connection because of a request that it does not support.
+		// Blame the subscription if it has never worked, because a server may close the connection at a request that it does not support.
 		return !worked && driver.ReasonOf(linkError(closed, "", "")) != driver.ReasonTimeout
 	}
-	if ctx.Err() != nil || fromServer {
-		return ctx.Err() == nil
+	if ctx.Err() != nil {
+		return false
 	}
+	if fromServer {
+		return true
+	}
+	// If the server answers another request, the link works.
 	_, err := w.session.readState(ctx, w.timeout)
 	return err == nil || isStatus(err)
 }
@@ -296,6 +301,7 @@ func (w *worker) takeDue() (items []*item, requests []itemRequest) {
 	slices.SortStableFunc(items, func(a, b *item) int { return cmp.Compare(a.wanted, b.wanted) })
 	items = items[:min(len(items), w.batch.size)]
 	for _, it := range items {
+		// Skip 0 after an overflow.
 		w.lastHandle = max(w.lastHandle+1, 1)
 		it.state = itemRequested
 		it.handle = w.lastHandle
@@ -316,7 +322,7 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 	if err != nil && !refused {
 		return err
 	}
-	// A slow link is no reason for small batches.
+	// Subtract the latency, so that only a slow server shrinks the batch, and not a slow link.
 	w.batch.adjust(time.Since(started) - w.session.latency)
 	repeat := false
 	if refused && tooLarge(err) {
@@ -327,6 +333,7 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 	defer w.mu.Unlock()
 	now := time.Now()
 	if !slices.ContainsFunc(w.items, func(it *item) bool { return it.state == itemAbsent && !it.due(now) }) {
+		// No refused item waits for a retry, so the last refusal no longer applies.
 		w.evidence.refusal = ""
 	}
 	for i, it := range items {
@@ -340,7 +347,8 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 		w.forget(it, now)
 		if !repeat {
 			it.deadline = now.Add(itemPause)
-			// The other items show meanwhile whether the server refreshes values only for subscribers.
+			// Use plain reads only after settleTime. By then, the other items have shown whether the server refreshes values only for
+			// subscribers.
 			it.fallBack(now.Add(settleTime))
 			w.evidence.recordRefusal(status)
 		}

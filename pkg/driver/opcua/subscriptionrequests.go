@@ -66,7 +66,8 @@ func (s *session) createSubscription(ctx context.Context, interval, timeout time
 	return id, t, d.err
 }
 
-// deleteSubscription deletes a subscription. If that fails, the subscription ends with its lifetime, or shows itself by a message.
+// deleteSubscription deletes a subscription. It ignores errors: the subscription then expires, or the worker deletes it again when it
+// receives one of its messages.
 func (s *session) deleteSubscription(ctx context.Context, id uint32, timeout time.Duration) {
 	request := &ua.DeleteSubscriptionsRequest{SubscriptionIDs: []uint32{id}}
 	_, _ = s.request(ctx, request, timeout)
@@ -168,6 +169,7 @@ func (s *session) publish(ctx context.Context, received []*ua.SubscriptionAcknow
 	return m, d.err
 }
 
+// message decodes the response to a Publish request. The argument of each d.count is the smallest size of an element in bytes.
 func (d *decoder) message() (m message) {
 	m.subscription = d.u32()
 	d.take(4 * d.count(4)) // available sequence numbers
@@ -189,7 +191,7 @@ func (d *decoder) message() (m message) {
 			status := decoder{b: data.body}
 			m.ended = status.status()
 		default:
-			// The notification could have changes.
+			// Fail instead of skipping an unknown kind of notification, because it could contain changes.
 			d.fail()
 		}
 		if d.err != nil {
@@ -236,6 +238,7 @@ func notifiedValue(encoded []byte) sample {
 	)
 	d := decoder{b: encoded}
 	s := d.dataValue(0)
+	// If the overflow is the only info bit, also clear the flag that announces info bits.
 	if s.status&(hasInfo|infoBits) == hasInfo|overflow {
 		s.status &^= hasInfo
 	}
@@ -251,10 +254,11 @@ type sequence struct {
 
 // accept reports whether no message is missing before m.
 func (s *sequence) accept(m message) bool {
+	// After an overflow, sequence numbers continue with 1, not 0.
 	next := max(s.last+1, 1)
 	complete := !s.begun || m.sequence == next
 	if m.keepAlive {
-		// Some servers repeat the last number.
+		// A keep-alive should have the next number. Also accept the last one, which some servers send instead.
 		return complete || m.sequence == s.last
 	}
 	*s = sequence{last: m.sequence, begun: true}

@@ -92,7 +92,8 @@ func (c *channel) keepRenewing(timeout time.Duration) {
 	}
 }
 
-// renew requests a new token. After a refusal, only a new channel can get one.
+// renew requests a new token. After a timeout, keepRenewing tries again. Other failures close the channel, because only a new channel can
+// get a token then.
 func (c *channel) renew(timeout time.Duration) {
 	r := &renewal{started: time.Now(), done: make(chan struct{})}
 	c.renewal.Store(r)
@@ -106,6 +107,7 @@ func (c *channel) renew(timeout time.Duration) {
 }
 
 // renewalBlocks reports whether a pending renewal explains the server's silence. A small PLC answers nothing while it computes.
+// The renewal explains the silence only if the silence has not begun earlier.
 func (c *channel) renewalBlocks() bool {
 	r := c.renewal.Load()
 	return r != nil && c.silentFor() <= time.Since(r.started)

@@ -58,6 +58,7 @@ func (t trust) storedCertificate() []byte {
 	case t.thumbprint != "":
 		return nil
 	case len(candidates) == 1, !candidates[0].IsCA && candidates[1].IsCA:
+		// It is the only certificate, or the only one that is not a CA: those are sorted last.
 		return candidates[0].Raw
 	default:
 		return nil
@@ -159,7 +160,7 @@ const maxSubject = 256
 func identifyCertificate(certificate []byte) *driver.Certificate {
 	parsed := readCertificate(certificate)
 	described := &driver.Certificate{Thumbprint: thumbprint(certificate), Subject: clip(parsed.Subject.String(), maxSubject)}
-	// JSON has no other years.
+	// Omit an expiry that is missing (year 1), or that JSON cannot encode (after 9999).
 	if expiry := parsed.NotAfter.UTC(); expiry.Year() > 1 && expiry.Year() <= 9999 {
 		described.ExpiresAt = expiry
 	}

@@ -87,6 +87,7 @@ func (b Blocks) firstRequest(values []value) request {
 	var r request
 	end := 0
 	for i, v := range values {
+		// next is the request with v added. It replaces r unless it is too large. end is the address after the current block.
 		next := r
 		far := v.First > end+b.Gap.Value && !v.Dense
 		continuesArea := i > 0 && v.Area == values[i-1].Area
@@ -130,6 +131,7 @@ func (b Blocks) betterGap(groups []locatedGroup, load float64) (Setting, bool) {
 	present := b.rate(groups)
 	best := b.Gap
 	lowest := present
+	// The load is proportional to the rate of requests. Widen the gap until load × lowest / present is at most wantedLoad.
 	for b.Gap.Value < b.MaxGap && load*lowest > wantedLoad*present {
 		b.Gap.Value++
 		if rate := b.rate(groups); rate < lowest {

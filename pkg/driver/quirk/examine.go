@@ -59,6 +59,7 @@ type examination struct {
 func (x Examiner) Examine(ctx context.Context, groups []Group) []Finding {
 	ctx = driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForExamination, WithoutSubscription: true})
 	if x.Blocks.Locate == nil {
+		// The driver does not join addresses. Treat each channel as its own block, and read listSize of them at once.
 		x.Blocks.PerRequest = listSize
 		x.Blocks.Locate = func(c driver.Channel) (Span, bool) {
 			return Span{Area: c.Address, Limit: Setting{Value: listSize}}, true
@@ -70,7 +71,8 @@ func (x Examiner) Examine(ctx context.Context, groups []Group) []Finding {
 	}
 	e.forEachRequest(func(r request) bool { return e.examineResponse(ctx, r) })
 	if e.Blocks.Gap.Field != "" {
-		// Zero fill and shifts affect the end of a block, so the last values come first.
+		// First compare only the last value of each request, and then all. A device that fills a block with zeros or shifts its values gets
+		// the end wrong, so the quick pass finds these faults.
 		e.forEachRequest(func(r request) bool { return e.examineValues(ctx, r, len(r.values)-1) })
 		e.forEachRequest(func(r request) bool { return e.examineValues(ctx, r, 0) })
 		e.examineLoad()
@@ -82,7 +84,8 @@ func (x Examiner) Examine(ctx context.Context, groups []Group) []Finding {
 	return e.findings
 }
 
-// forEachRequest calls examine for the requests of all groups. If that reports a change of the plan, the same values are planned again.
+// forEachRequest calls examine for the requests of all groups. examine returns true if it has changed a setting or found a faulty channel.
+// The same values are then examined again, with the new settings and without faulty channels.
 func (e *examination) forEachRequest(examine func(request) (changed bool)) {
 	isFaulty := func(v value) bool { return e.faulty[v.channel] }
 	for i := range e.groups {

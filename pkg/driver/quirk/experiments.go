@@ -43,6 +43,7 @@ func (e *examination) findWitness(ctx context.Context) bool {
 			return true
 		}
 	}
+	// No read has worked. The check stays the witness, if the device answers it.
 	return !e.Lost
 }
 
@@ -154,7 +155,7 @@ func (e *examination) examineValues(ctx context.Context, r request, downTo int) 
 	read := func(values []value) []driver.Sample {
 		samples := make([]driver.Sample, len(values))
 		if err := e.sendTwice(ctx, e.readOf(values, &samples)); err != nil {
-			// The device may answer only whole blocks. Each further trial would block its line.
+			// End the examination: the device may answer only whole blocks, and each further single read would block its line.
 			e.ended = err
 		}
 		return samples
@@ -164,8 +165,9 @@ func (e *examination) examineValues(ctx context.Context, r request, downTo int) 
 		together := []any{whole[i].Value}
 		singly := read(r.values[i : i+1])[0].Value
 		alone := []any{singly}
-		for n := 2; n < comparisons && apart(together, alone); n++ {
-			// In this order (Thue-Morse), neither a trend nor a cycle of the process separates the two kinds of reads.
+		for n := 2; n < comparisons && rangesDisjoint(together, alone); n++ {
+			// Mix block reads (B) and single reads (S) in the Thue-Morse order B S S B S B B S. With simple alternation, a value that
+			// oscillates in the plant could look like a difference between the two kinds.
 			if bits.OnesCount(uint(n))%2 == 0 {
 				whole = read(r.values)
 				together = append(together, whole[i].Value)
@@ -173,7 +175,7 @@ func (e *examination) examineValues(ctx context.Context, r request, downTo int) 
 				alone = append(alone, read(r.values[i : i+1])[0].Value)
 			}
 		}
-		if apart(together, alone) {
+		if rangesDisjoint(together, alone) {
 			const wrong = "values are wrong: %s is %v in a block, but %v if it is read singly"
 			changed = e.shorten(r, 1, fmt.Sprintf(wrong, describe(r.values[i].channel), whole[i].Value, singly))
 			e.findings[len(e.findings)-1].Type = TypeWrongValues
@@ -183,8 +185,8 @@ func (e *examination) examineValues(ctx context.Context, r request, downTo int) 
 	return false
 }
 
-// apart reports whether all values of one list are below all of the other. It returns false if a value is missing.
-func apart(a, b []any) bool {
+// rangesDisjoint reports whether all values of one list are below all of the other. It returns false if a value is missing.
+func rangesDisjoint(a, b []any) bool {
 	var ranks []float64
 	for _, v := range slices.Concat(a, b) {
 		if v == nil {
@@ -223,6 +225,7 @@ func (e *examination) shorten(r request, size int, evidence string) (changed boo
 				}
 			}
 		}
+		// Remove an earlier finding that proposed the previous limit, which has now failed too.
 		replaced := Set("", limit.Field, limit.Value).Patch
 		e.findings = slices.DeleteFunc(e.findings, func(f Finding) bool { return f.Patch == replaced })
 		e.findings = append(e.findings, Set(evidence, limit.Field, size))

@@ -1,5 +1,5 @@
-// Package s7 reads and writes Siemens PLCs with the S7 protocol over ISO-on-TCP (F-14). All IOModules with the same host:port and TSAPs
-// share one connection with one request at a time.
+// Package s7 reads and writes Siemens PLCs with the S7 protocol over ISO-on-TCP (requirement F-14). All IOModules with the same host:port
+// and TSAPs share one connection with one request at a time.
 package s7
 
 import (
@@ -66,6 +66,7 @@ func (c Config) TSAPs() (local, remote TSAP, err error) {
 		if uint(c.Rack) > maxRack || uint(c.Slot) > maxSlot {
 			return 0, 0, driver.ConfigurationError("rack must be from 0 to %d, and slot from 0 to %d", maxRack, maxSlot)
 		}
+		// The second byte of the remote TSAP has the rack in its upper three bits, and the slot in the lower five.
 		return clientTSAP, TSAP(otherConnection | c.Rack<<5 | c.Slot), nil
 	}
 	if local, err = ParseTSAP(c.LocalTSAP); err != nil {

@@ -24,8 +24,7 @@ type device struct {
 	declared []driver.Channel
 	// checked has the first byte of each readable channel.
 	checked []address.Position
-	// reads tracks the reads of memory, and lists the requests for system status lists. Both keep ignored requests from delaying the
-	// others.
+	// These trackers keep a request that the CPU ignores from delaying the others. One is for memory, and one for system status lists.
 	reads, lists backoff.Tracker
 	refused      refusedValues
 	// responses numbers the responses to reads.
@@ -84,7 +83,7 @@ func (d *device) checkedPosition(alternative int) address.Position {
 	last := len(d.checked) - 1
 	switch {
 	case last < 0:
-		// Without channels, MB0 shows whether the CPU permits reads.
+		// Without channels, read the first byte of the flag memory (MB0), which shows whether the CPU permits reads.
 		return address.Position{Area: address.Flags}
 	case alternative == checkLastChannel:
 		return d.checked[last]
@@ -111,6 +110,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 	if err != nil && refused == nil {
 		return driver.Answer{}, err
 	}
+	// Report a refused address only if the user has declared it.
 	if err == nil && len(d.checked) > 0 {
 		refused = items[0].refused
 	}

@@ -91,7 +91,7 @@ func (e *endpoint) send(ctx context.Context, timeout time.Duration, q exchange) 
 	if e.conn == nil {
 		if err := e.connectWithRetries(ctx, timeout); err != nil {
 			e.drop()
-			// A CPU that has just hung up may reject the next connection.
+			// A rejected connection is no outage, because a CPU that has just hung up at a request for a list may reject the next one.
 			if driver.ReasonOf(err) != driver.ReasonPathRejected {
 				e.lists.recordOutage()
 			}
@@ -124,7 +124,8 @@ func (e *endpoint) failureOf(err error) *driver.Error {
 	return driver.LinkError(err, "%s", e.address)
 }
 
-// connectWithRetries gives a CPU that has hung up one timeout to free its connection. Otherwise asking for a list could fail a write.
+// connectWithRetries connects, and retries for one timeout after the CPU has hung up at a request for a status list. The CPU may need that
+// time to free the old connection, and a write must not fail because of that.
 func (e *endpoint) connectWithRetries(ctx context.Context, timeout time.Duration) error {
 	for {
 		err := e.connect(ctx, timeout)

@@ -39,7 +39,8 @@ func frameOf(header, data []byte) []byte {
 	return append(append(frame, header...), data...)
 }
 
-// connectFrame returns the request for a connection. A LOGO! 7 needs the TSAPs before the size.
+// connectFrame returns the request for a connection between two TSAPs, which are like ports. Keep the order of the parameters: the Siemens
+// LOGO! 7 controller needs the TSAPs before the size.
 func connectFrame(local, remote TSAP) []byte {
 	parameters := []byte{
 		parameterLocalTSAP, 2, byte(local >> 8), byte(local),

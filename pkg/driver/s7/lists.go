@@ -98,7 +98,7 @@ func noSuchList(id uint16) error {
 }
 
 func parseList(id uint16, list []byte) ([][]byte, error) {
-	// The high byte of the ID only selects records.
+	// Compare only the low byte of the ID, because the high byte only selects records of the list.
 	if len(list) < listPrefix || list[1] != byte(id) {
 		return nil, malformed("another status list")
 	}
@@ -117,11 +117,12 @@ func (d *device) readList(ctx context.Context, id uint16, trial time.Duration) (
 	}
 	shortTrial := trial != 0 && trial < d.module.Timeout
 	fetch := func(ask func(pdu) (pdu, error)) (err error) {
-		// The list may have turned out to be missing while this request waited, or with its first attempt.
+		// Check again, because the list may have turned out to be missing while this request waited, or in its first attempt.
 		if support.lacks(id) {
 			return noSuchList(id)
 		}
 		records, err = fetchList(id, ask)
+		// A timeout that we have shortened does not show that the CPU lacks the list.
 		impatient := shortTrial && driver.LinkReason(err) == driver.ReasonTimeout
 		switch {
 		case err == nil || driver.RefusalOf(err) != nil:

@@ -12,8 +12,9 @@ const (
 	listPause       = time.Hour
 )
 
-// listSupport finds out whether a CPU has system status lists. A LOGO! has none, and hangs up when it is asked for one. The settings do not
-// show that: its TSAPs also lead to an S7-1500, whose STOP must be noticed.
+// listSupport finds out by trying whether a CPU has system status lists, which report its identity and mode. A Siemens LOGO! has none, and
+// closes the connection when it is asked. The IOModule's settings cannot decide this: the same ones can reach an S7-1500, which must be
+// asked so that its STOP mode is noticed.
 //
 // A list that the CPU has answered once is always requested.
 type listSupport struct {
@@ -46,6 +47,7 @@ func (s *listSupport) recordFailure(id uint16) {
 func (s *listSupport) recordOutage() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// One failure is too few for lacks, but enough for inDoubt.
 	s.failures = min(s.failures, 1)
 }
 

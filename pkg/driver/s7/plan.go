@@ -57,8 +57,8 @@ type limits struct {
 	pdu, gap int
 }
 
-// item returns the size of the longest block, which is even. Only a STRING can be longer.
-func (l limits) item() int { return (l.pdu - readOverhead) &^ 1 }
+// maxBlockSize returns how many bytes fit into a response, rounded down to an even number. Only a STRING can be longer.
+func (l limits) maxBlockSize() int { return (l.pdu - readOverhead) &^ 1 }
 
 // join joins sorted values into blocks. Values that were refused get their own blocks.
 func (l limits) join(values []channelValue, refused map[span]time.Time) []block {
@@ -68,10 +68,11 @@ func (l limits) join(values []channelValue, refused map[span]time.Time) []block 
 		b := block{span: span{Position: values[i].Position}, refusedAt: refused[values[i].span()]}
 		for ; i < len(values); i++ {
 			v := &values[i]
-			size := max(b.size, v.Offset-b.Offset+min(v.Size, l.item()))
+			size := max(b.size, v.Offset-b.Offset+min(v.Size, l.maxBlockSize()))
 			sameArea := v.Area == b.Area && v.Block == b.Block
 			near := sameArea && v.Offset <= b.end()+l.gap
-			fits := near && size <= l.item()
+			fits := near && size <= l.maxBlockSize()
+			// Never mix refused values with others, because the CPU would refuse the whole block.
 			onlyOneRefused := len(refused) > 0 && refused[v.span()].IsZero() != b.refusedAt.IsZero()
 			if !fits || onlyOneRefused {
 				break

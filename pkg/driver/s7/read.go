@@ -55,7 +55,7 @@ func (r reading) read(ctx context.Context, blocks []block, trial time.Duration) 
 	case refused == nil:
 		return err
 	case refused.Reason == driver.ReasonAccessDenied || refused.Reason == driver.ReasonDeviceBusy:
-		// These two reasons do not depend on the items.
+		// Do not split the request, because these two refusals do not depend on the addresses.
 		r.refuse(refused, blocks...)
 		return nil
 	case len(blocks) > 1:
@@ -110,6 +110,7 @@ func (r reading) store(ctx context.Context, b block, data []byte, response uint3
 		v := &b.values[i]
 		raw := data[v.Offset-b.Offset:]
 		raw = raw[:min(len(raw), v.Size)]
+		// Only a STRING can be longer than its block. It needs more requests if its current length (byte 1) goes beyond the block.
 		longText := len(raw) < v.Size && address.TextHeader+int(raw[1]) > len(raw)
 		if !longText {
 			r.samples[v.index] = decode(&v.Value, raw)
@@ -127,7 +128,7 @@ func (r reading) readLongText(ctx context.Context, v *address.Value, trial time.
 	var texts [2][]byte
 	for i := range texts {
 		for s := (span{Position: v.Position}); len(texts[i]) < v.Size; s.Offset += s.size {
-			s.size = min(r.item(), v.Size-len(texts[i]))
+			s.size = min(r.maxBlockSize(), v.Size-len(texts[i]))
 			part, err := r.fetchSpan(ctx, s, trial)
 			if refused := driver.RefusalOf(err); refused != nil {
 				return driver.Refused(refused), nil

@@ -10,6 +10,7 @@ import (
 )
 
 // decode returns the sample for the bytes of a value. The bytes of a STRING may end after its current length.
+// A STRING has its declared length in byte 0, its current length in byte 1, and then the characters.
 func decode(v *address.Value, raw []byte) driver.Sample {
 	switch v.DataType {
 	case driver.Bool:
@@ -60,6 +61,7 @@ func writeRequest(v address.Value, value any) (pdu, error) {
 		if err != nil {
 			return pdu{}, fmt.Errorf("the text %w", err)
 		}
+		// Skip the declared length, and write the current length and the characters.
 		v.Offset++
 		return writeBytesRequest(v.Position, append([]byte{byte(len(raw))}, raw...)), nil
 	case !fits:

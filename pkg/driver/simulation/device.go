@@ -1,5 +1,5 @@
-// Package simulation provides devices without a network (P-13). Their declared channels follow curves that depend only on the seed, and
-// keep written values.
+// Package simulation provides devices without a network (requirement P-13). Their declared channels follow curves that depend only on the
+// seed, and keep written values.
 package simulation
 
 import (

@@ -1,7 +1,7 @@
 // Package address parses the addresses of values in EtherNet/IP devices: tags of Logix controllers, such as Program:Main.Tag[2].Member, and
 // attributes of CIP objects, such as 4/100/3[6]. Admission and the driver share it, so that every accepted address can be read.
 //
-// Req: F-02
+// It implements requirement F-02.
 package address
 
 import (
@@ -293,6 +293,8 @@ func Outputs(channel driver.Channel) ([]driver.Output, error) {
 	if address.Attribute || wholeElement {
 		return outputs, nil
 	}
+	// The tag may be a BOOL array, so add a second output for its DWORD and bit. The prefix "BOOLs " keeps that output from overlapping the
+	// elements of ordinary arrays.
 	word := address.Element
 	bit := address.Bit
 	singleBool := element || channel.DataType == driver.Bool
@@ -310,7 +312,8 @@ func IsName(name string) bool {
 		digit := c >= '0' && c <= '9'
 		allowedLater := c == ':' || digit
 		switch {
-		// Omron allows letters of all languages. The limits of the length must also apply to the key, which is in lower case.
+		// Accept letters of all languages, as Omron does. Exclude those whose lower case has another size in UTF-8, so that the lower-case
+		// key obeys the same length limits.
 		case c == '_', unicode.IsLetter(c) && utf8.RuneLen(unicode.ToLower(c)) == utf8.RuneLen(c):
 		case i > 0 && allowedLater:
 		default:

@@ -89,8 +89,8 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 	// responds is true once the device has answered during this read.
 	responds := false
 	if suspects > 1 || allFailedBefore {
-		// The whole device may be dead. One check finds that out sooner than many trials.
-		// A device that garbles only its replies to checks must stay readable.
+		// Check first whether the whole device is dead, which is quicker than many trials. Ignore a protocol error, so that a device that
+		// garbles only its replies to checks stays readable.
 		if _, err := t.Check(ctx); err != nil && driver.ReasonOf(err) != driver.ReasonProtocolError {
 			return err
 		}
@@ -119,7 +119,8 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 		if f.count > 0 || failedNow {
 			t.record(key{r.Key(f.index), driver.OptionsOf(ctx).Hold}, f.count, min(took, timeout), err)
 		}
-		// A device that has just ignored one request, and responds again, may ignore more.
+		// If the device has recently ignored a request and responds now, it may ignore others too. A new failure then makes only its own
+		// samples Bad, and does not end the read.
 		ignoresSome := responds && suspects > 0
 		expected := ignoresSome && driver.IsUnusable(err)
 		switch {
@@ -162,7 +163,9 @@ func (t *Tracker) plan(ctx context.Context, r Requests) (order []failure, suspec
 			retryAt = order[i].retryAt
 		}
 	}
-	slices.SortStableFunc(order, func(a, b failure) int { return cmp.Or(min(a.count, 2)-min(b.count, 2), a.retryAt.Compare(b.retryAt)) })
+	// The groups are 0 for working requests, 1 for suspects, and 2 for all others.
+	group := func(f failure) int { return min(f.count, 2) }
+	slices.SortStableFunc(order, func(a, b failure) int { return cmp.Or(group(a)-group(b), a.retryAt.Compare(b.retryAt)) })
 	return order, suspects, retryAt
 }
 
@@ -182,6 +185,7 @@ func (t *Tracker) record(k key, count int, took time.Duration, err error) {
 // Check implements driver.Device. After a check without a response, the next one asks for another address.
 func (t *Tracker) Check(ctx context.Context) (driver.Answer, error) {
 	t.mu.Lock()
+	// After 0, 1, 2, 3, 4, 5 misses, send the check that is 0, 1, 2, 0, 3, 4 positions after the one that worked last.
 	n := t.working
 	if t.misses%checkRound != 0 {
 		n += t.misses - t.misses/checkRound
@@ -215,8 +219,8 @@ func (t *Tracker) recordCheck(ctx context.Context, n int, err error) (recheck bo
 	return recheck
 }
 
-// WritesUnread reports whether a write is sent although the read before it failed with err. That applies to holds of a device that
-// has answered its last check: it may ignore only reads.
+// WritesUnread reports whether a write is sent although the read that prepares it has failed with err. That applies to a hold, which writes
+// safe values, if the device has answered its last check. Such a device may ignore only the read.
 func (t *Tracker) WritesUnread(ctx context.Context, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

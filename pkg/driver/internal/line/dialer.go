@@ -23,6 +23,7 @@ type Dialer struct {
 // the peer is the cause of the error.
 func (d *Dialer) Connect(ctx context.Context, timeout time.Duration, onFailure func(*driver.Error)) (net.Conn, time.Time, error) {
 	timeout = driver.RequestTimeout(ctx, timeout)
+	// Unreachable peers wait longer for a slot to connect, except for a hold, which brings equipment into its safe state.
 	suspect := d.Unreachable && !driver.OptionsOf(ctx).Hold
 
 	deadline := time.Now().Add(timeout)
@@ -59,6 +60,7 @@ func InterruptOnCancel(ctx context.Context, conn net.Conn) (stop func()) {
 	interrupted := make(chan struct{})
 	unregister := context.AfterFunc(ctx, func() {
 		defer close(interrupted)
+		// A deadline in the past ends blocked reads and writes at once.
 		_ = conn.SetDeadline(time.Unix(1, 0))
 	})
 	return func() {

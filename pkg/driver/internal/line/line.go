@@ -90,13 +90,14 @@ type Request struct {
 	Interrupt context.CancelCauseFunc
 }
 
-// goesBefore reports whether r overtakes an older request. A device that has ignored one write must not wait for all dead ones.
+// goesBefore reports whether r overtakes an older request.
 func (r Request) goesBefore(older Request) bool {
 	if r.Class == HoldSuspect && older.Class == HoldSuspect {
+		// Prefer the device with fewer misses, so that one that has ignored a single write does not wait for all dead ones.
 		return r.Misses < min(older.Misses, deadAfter)
 	}
 	if r.Class == Suspect && older.Class == Suspect {
-		// These requests soon stop waiting. In the order of arrival, the same ones could lose each time.
+		// Prefer the device that was asked longest ago. These requests soon give up, so by arrival the same ones could lose each time.
 		return r.AskedAt.Before(older.AskedAt)
 	}
 	return r.Class < older.Class
@@ -179,10 +180,11 @@ func (l *Line) poll(w *waiter) bool {
 func patience(hold, current Request) time.Duration {
 	limit := driver.MinHoldTimeout
 	if current.Class <= HoldRead || current.Class == hold.Class {
-		// Otherwise the holds of two slow devices would interrupt each other for ever.
+		// Give another hold at least the timeout of the waiting one. Otherwise the holds of two slow devices would interrupt each other for
+		// ever.
 		limit = max(limit, hold.Timeout)
 	}
-	// A request with exactly this timeout ends by itself.
+	// Add PollPeriod, so that a request with exactly this timeout ends by itself and is not interrupted.
 	return max(limit, current.Usual*3/2) + PollPeriod
 }
 

@@ -107,7 +107,7 @@ func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time
 	}
 	moreUrgent := options.Condition && !f.forCondition
 	if moreUrgent && driver.IsSilence(f.err) {
-		// The device may ignore only the less urgent request.
+		// Send the read of a condition, such as an interlock, anyway. The device may have ignored only the less urgent request.
 		return nil
 	}
 	return f.err

@@ -274,6 +274,7 @@ func parseBase(text string, addressing Addressing) (p parsed, rule string) {
 	case len(text) != 5 && len(text) != 6:
 		return p, `must be a reference number of five or six digits, such as "40001"`
 	}
+	// The first digit selects the table, and the others count from 1: both 40001 and 400001 are holding:0.
 	base := 10000
 	if len(text) == 6 {
 		base = 100000

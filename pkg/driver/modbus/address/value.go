@@ -179,6 +179,7 @@ func (v Value) PartlyOverwrites(declared []Value) int {
 		if v.Mask != 0 {
 			return slices.Contains(indivisibleTypes, c.DataType)
 		}
+		// The write is partial if it begins or ends inside an element of the channel.
 		return (first-begin)%c.Size != 0 || (end-begin)%c.Size != 0
 	})
 }
@@ -203,6 +204,7 @@ func registers(t driver.DataType) int {
 // wireBit returns the position of a bit in the register that the device sends.
 func wireBit(bit int, wordOrder string) int {
 	if swapsBytes(wordOrder) {
+		// Move to the same bit of the other byte: 3 becomes 11, and 11 becomes 3.
 		return bit ^ 8
 	}
 	return bit
@@ -301,6 +303,7 @@ func Part(channel driver.Channel, suffix string, addressing Addressing, wordOrde
 			return channel, &Error{"address", named, fmt.Sprintf("must end at bit %d: a bit field is in one register", 16*word+15)}
 		}
 		if channel.WordOrder != "CDAB" && channel.WordOrder != "DCBA" {
+			// The most significant register comes first, so count from the end.
 			word = v.Size - 1 - word
 		}
 		part.offset += word

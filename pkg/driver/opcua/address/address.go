@@ -4,7 +4,7 @@
 //
 // A NodeId with a string may itself end in [3] or .Speed. The node is then the longest prefix of the address that the server knows.
 //
-// Req: F-02
+// It implements requirement F-02.
 package address
 
 import (
@@ -225,6 +225,7 @@ func parseNumber(text string) (uint32, bool) {
 }
 
 // Shorter returns the other interpretations of the address: a shorter node with more parts, longest node first.
+// For s=Motor.Speed[2], these are the node Motor.Speed with [2], and the node Motor with .Speed[2].
 func (a Address) Shorter() []Address {
 	if a.Node.Kind != 's' || a.Parts != nil {
 		return nil

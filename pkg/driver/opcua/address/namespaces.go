@@ -6,9 +6,9 @@ import "slices"
 // between redundant servers that have the same nodes.
 const OwnNamespace = "(application URI)"
 
-// Bind returns the URIs that namespace indexes mean, after a server has reported its current ones. An index in bound keeps its URI. Another
-// index gets its current URI, unless that URI has an index already: two addresses of one node would hide two writers of one output.
-// An index without a URI is "".
+// Bind returns the URI that each namespace index means, after a server has reported its current list. An index in bound keeps its URI.
+// Another index gets its current URI, unless that URI is already bound. Otherwise one node would have two addresses, and two writers of
+// that node would not be detected. An index without a URI is "".
 func Bind(bound, current []string) []string {
 	next := slices.Clone(bound)
 	for i, uri := range current {

@@ -1,4 +1,4 @@
-// Package address parses the absolute addresses of Siemens PLCs (F-14). Admission and the driver both use it.
+// Package address parses the absolute addresses of Siemens PLCs (requirement F-14). Admission and the driver both use it.
 package address
 
 import (
@@ -70,7 +70,8 @@ var (
 	partForm = regexp.MustCompile(`^` + partPattern + `$`)
 	// The groups of addressForm are: 1 data block and 2 its width, or 3 area and 4 its width; then 5 byte, 6 bit, and 7 part.
 	addressForm = regexp.MustCompile(`^%?(?:DB(\d{1,7})\.DB([XBWD])|([IEQAMV])([XBWD]?)) *(\d{1,7})(\.\d{1,2})?(` + partPattern + `)$`)
-	// peripheralForm matches the addresses that bypass the process image.
+	// peripheralForm matches direct accesses to I/O modules, such as PIW256 or IW256:P. timerForm matches timers and counters, such as T5.
+	// Neither is supported: the patterns only select the error message.
 	peripheralForm = regexp.MustCompile(`^%?P[IEQA][BWD]? *\d|:P$`)
 	timerForm      = regexp.MustCompile(`^%?[TCZ] *\d+$`)
 )
@@ -109,6 +110,7 @@ func parse(text string) (notation, error) {
 	case n.Area == DataBlocks && !validBlock:
 		return n, fmt.Errorf("must have a data block from 1 to %d", maxBlock)
 	case n.letter != "" && n.letter != "X":
+		// After a byte or word, as in MW10.3, the bit is a part of the integer. Leave it to parsePart.
 		rest = bit + rest
 	case bit == "" || number(bit[1:]) > 7:
 		return n, fmt.Errorf("needs a bit from 0 to 7 or a width, such as %s.0 or %s. Q1 of a LOGO! is Q0.0", n.format("X"), n.format("W"))

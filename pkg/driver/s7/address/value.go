@@ -71,6 +71,7 @@ func (n notation) resolve(dataType driver.DataType, count int) (Value, error) {
 		if cmp.Or(dataType, driver.Bool) != driver.Bool {
 			return Value{}, fmt.Errorf("is a bit, but dataType is %s: set it to bool, or remove .%d", dataType, n.bit)
 		}
+		// For a bit of an integer, such as MW10.3, first resolve the integer with its default type. Value.at then selects the bit.
 		dataType = ""
 	}
 	dataType = cmp.Or(dataType, defaultTypes[n.letter])

@@ -30,6 +30,7 @@ func RuntimeLoad(config plantconfig.Config, specs map[string]*v1alpha1.IOModuleS
 		if spec != nil && tag.RefreshPeriod != nil {
 			load.ReadsPerSecond += requestsPerRefresh / periodOf(tag.RefreshPeriod).Seconds()
 		}
+		// A write-only tag causes no periodic requests, so it adds no load. A watchdog is the exception: it is written all the time.
 		noTraffic := tag.Access == v1alpha1.AccessWrite && tag.Role != v1alpha1.TagRoleWatchdog
 		if spec == nil || noTraffic {
 			continue

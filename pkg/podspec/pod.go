@@ -1,5 +1,5 @@
-// Package podspec builds the pods of io-probe (P-10) and unit-runtime (P-15). The shared probes of a namespace and the probe of a
-// Controller differ only in their nodes and their owner.
+// Package podspec builds the pods of io-probe (requirement P-10) and unit-runtime (requirement P-15). The shared probes of a namespace and
+// the probe of a Controller differ only in their nodes and their owner.
 package podspec
 
 import (
@@ -141,12 +141,12 @@ type Pod struct {
 
 // Labels returns the labels of a pod and its ConfigMap.
 func Labels(kind Kind) map[string]string {
-	runs := programOf(kind)
+	prog := programOf(kind)
 	return map[string]string{
-		"app.kubernetes.io/name": runs.name,
+		"app.kubernetes.io/name": prog.name,
 		ManagedByLabel:           ManagedBy,
-		runs.label:               string(kind),
-		// A restored pod would connect to devices with an old config, and without a server that supervises it.
+		prog.label:               string(kind),
+		// Keep the objects out of Velero backups: a restored pod would connect to devices with an old config, and without supervision.
 		"velero.io/exclude-from-backup": "true",
 	}
 }
@@ -178,7 +178,8 @@ func Build(p Pod) *corev1.Pod {
 	}
 	apply(p.Template, pod)
 	limitHeap(&pod.Spec.Containers[0])
-	// The hash covers the administrator's requests, but not the size.
+	// Compute the hash with the smallest size, and set the real size afterwards. So a change of the size does not change the hash, which
+	// would replace the pod. Requests from the administrator's template do change it.
 	SetSize(pod, p.Template, Smallest)
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, ConfigHashAnnotation, p.ConfigHash)
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, SpecHashAnnotation, specHash(pod.Spec))
@@ -194,9 +195,9 @@ func limitHeap(container *corev1.Container) {
 }
 
 func spec(p Pod) corev1.PodSpec {
-	runs := programOf(p.Kind)
+	prog := programOf(p.Kind)
 	args := []string{
-		"--config=" + runs.configDir + "/" + ConfigKey,
+		"--config=" + prog.configDir + "/" + ConfigKey,
 		"--tls-dir=" + tlsDir,
 		"--credentials-dir=" + credentialsDir,
 		fmt.Sprintf("--listen=$(POD_IP):%d", APIPort),
@@ -204,7 +205,7 @@ func spec(p Pod) corev1.PodSpec {
 		"--namespace=$(POD_NAMESPACE)",
 	}
 	mounts := []corev1.VolumeMount{
-		{Name: "config", MountPath: runs.configDir, ReadOnly: true},
+		{Name: "config", MountPath: prog.configDir, ReadOnly: true},
 		{Name: "tls", MountPath: tlsDir, ReadOnly: true},
 		{Name: "credentials", MountPath: credentialsDir, ReadOnly: true},
 	}
@@ -221,8 +222,8 @@ func spec(p Pod) corev1.PodSpec {
 		}}},
 	}
 	env := []corev1.EnvVar{fromField("POD_IP", "status.podIP"), fromField("POD_NAMESPACE", "metadata.namespace")}
-	if runs.state != "" {
-		args = append(args, "--state-file="+stateDir+"/"+runs.state, "--pod-uid=$(POD_UID)")
+	if prog.state != "" {
+		args = append(args, "--state-file="+stateDir+"/"+prog.state, "--pod-uid=$(POD_UID)")
 		env = append(env, fromField("POD_UID", "metadata.uid"))
 		mounts = append(mounts, corev1.VolumeMount{Name: "state", MountPath: stateDir})
 		// It survives a restart of the container, but not the pod.
@@ -236,7 +237,7 @@ func spec(p Pod) corev1.PodSpec {
 		Tolerations:                   tolerations(p.NodeName),
 		AutomountServiceAccountToken:  ptr.To(false),
 		EnableServiceLinks:            ptr.To(false),
-		TerminationGracePeriodSeconds: ptr.To(runs.grace),
+		TerminationGracePeriodSeconds: ptr.To(prog.grace),
 		SecurityContext: &corev1.PodSecurityContext{
 			RunAsNonRoot:   ptr.To(true),
 			RunAsUser:      ptr.To[int64](nonRootID),
@@ -244,20 +245,20 @@ func spec(p Pod) corev1.PodSpec {
 			SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 		},
 		Containers: []corev1.Container{{
-			Name:            runs.name,
+			Name:            prog.name,
 			Image:           p.Image,
 			ImagePullPolicy: corev1.PullIfNotPresent,
-			Command:         []string{runs.name},
+			Command:         []string{prog.name},
 			Args:            args,
 			Env:             env,
 			Ports: []corev1.ContainerPort{
 				{Name: "api", ContainerPort: APIPort, Protocol: corev1.ProtocolTCP},
 				{Name: "health", ContainerPort: HealthPort, Protocol: corev1.ProtocolTCP},
 			},
-			// A CPU limit would delay checks. The delays would look like faults of the devices.
+			// Set no CPU limit: throttling would delay checks, and the delays would look like faults of the devices.
 			Resources: corev1.ResourceRequirements{
 				Limits: corev1.ResourceList{
-					corev1.ResourceMemory: resource.MustParse(runs.memory),
+					corev1.ResourceMemory: resource.MustParse(prog.memory),
 				},
 			},
 			LivenessProbe:  healthCheck("/livez", livenessSeconds),

@@ -32,6 +32,7 @@ func RuntimeName(unit string) string {
 	if len(unit) <= maxReadable {
 		return runtimePrefix + unit
 	}
+	// A part of a DNS name must not end with "-" or ".". Replace these characters with zeros, which keeps the length.
 	readable := strings.TrimRight(unit[:maxReadable], "-.")
 	readable += strings.Repeat("0", maxReadable-len(readable))
 	sum := sha256.Sum256([]byte(unit))

@@ -2,7 +2,6 @@ package podspec
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -63,7 +62,12 @@ func WantedSizeOf(pod *corev1.Pod) Size {
 }
 
 func sizeNamed(name string) Size {
-	return max(Smallest, Size(slices.IndexFunc(classes, func(c class) bool { return c.name == name })))
+	for size, c := range classes {
+		if c.name == name {
+			return Size(size)
+		}
+	}
+	return Smallest
 }
 
 // Load is the work that a config gives to a probe or a runtime.
@@ -85,10 +89,11 @@ type Load struct {
 const (
 	baseMilliCPU = 9
 	readMilliCPU = 0.2
-	// deviceMilliCPU is the cost of waking up. With more than wakingDevices, the program is often awake already.
+	// deviceMilliCPU is the cost of waking the process up for one device. Only the first wakingDevices devices count, because with more of
+	// them the process is often awake already.
 	deviceMilliCPU = 0.25
 	wakingDevices  = 100
-	// consumerShare is what a watch or MQTT adds to the time for values.
+	// consumerShare is the fraction of Load.ValueTime that each consumer of the values adds: a watching client, or MQTT.
 	consumerShare = 0.5
 
 	baseMemory    = 28 * mib

@@ -100,7 +100,7 @@ func apply(template corev1.PodTemplateSpec, pod *corev1.Pod) {
 	if len(template.Spec.ImagePullSecrets) > 0 {
 		pod.Spec.ImagePullSecrets = []corev1.LocalObjectReference{{Name: PullSecret}}
 	}
-	// A pod that can run only on one node already tolerates all taints.
+	// Skip the selector and the tolerations for a pod with an affinity: it is pinned to one node, and already tolerates all taints.
 	if pod.Spec.Affinity == nil {
 		pod.Spec.NodeSelector = merge(template.Spec.NodeSelector, pod.Spec.NodeSelector)
 		pod.Spec.Tolerations = append(pod.Spec.Tolerations, template.Spec.Tolerations...)

@@ -22,6 +22,7 @@ func (s *survey) addAmount(unit *v1alpha1.Unit) {
 			instruction: "Check the batch before you use it.", details: counted + ". It was not observed, or the stop came late.",
 		})
 	}
+	// A batch that is stopped or aborted is given up, so an uncertain amount needs no alarm.
 	end := isa88.HoldOf(stateOf(unit))
 	abandoned := end == isa88.Stopped || end == isa88.Aborted
 	if run.Count.Uncertain && !abandoned {

@@ -1,4 +1,5 @@
-// Package alarm keeps an Alarm for each problem that needs an operator. docs/reference/alarms.md lists the sources.
+// Package alarm keeps an Alarm for each problem that needs an operator (requirements ). docs/reference/alarms.md lists the
+// sources.
 //
 //	objects, reports of runtimes ─▶ rules ─▶ survey ─▶ tracks ─▶ problems within the budget ─▶ decide ─▶ Alarms
 //
@@ -40,8 +41,8 @@ import (
 const Name = "alarm"
 
 const (
-	// pause is the time from a change until its alarms are stored. The hold that the change causes is stored first.
-	pause = 250 * time.Millisecond
+	// batchDelay is the time from a change until its alarms are stored. The hold that the change causes is stored first.
+	batchDelay = 250 * time.Millisecond
 	// writesPerSecond limits the writes of all namespaces together.
 	writesPerSecond = 100
 	// writesPerBatch is the number of Alarms that a namespace may write before the next one is served.
@@ -169,7 +170,8 @@ func watchKind[T interface {
 	return work.OnChange(objects, func(before, after T) {
 		object := cmp.Or(after, before)
 		apply := func(s *survey) {
-			if object == after {
+			// A deleted object has no findings.
+			if exists := object == after; exists {
 				add(s, object)
 			}
 		}
@@ -184,6 +186,7 @@ func watchKind[T interface {
 			return
 		}
 		n := c.watchLocked(s.namespace, subject, apply)
+		// Remember the findings that are alarms at once, because the object may change again before the next survey.
 		for source, f := range s.findings {
 			if f.wait == 0 {
 				n.seen[source] = f
@@ -192,6 +195,7 @@ func watchKind[T interface {
 	})
 }
 
+// watchRuntime makes the next survey read what the runtime of a Unit reports.
 func (c *Controller) watchRuntime(unit types.NamespacedName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,6 +210,7 @@ func (c *Controller) pollProblems() {
 			found[namespace] = append(found[namespace], p)
 		}
 	}
+	// An Alarm needs a namespace. Drop the server's own problems if Options.Namespace is empty.
 	delete(found, "")
 	c.problems.Store(&found)
 	c.mu.Lock()
@@ -224,7 +229,7 @@ func (c *Controller) watchLocked(name string, subject v1alpha1.AlarmSpec, apply 
 }
 
 func (c *Controller) enqueue(namespace string) {
-	c.queue.AddAfter(types.NamespacedName{Namespace: namespace}, pause)
+	c.queue.AddAfter(types.NamespacedName{Namespace: namespace}, batchDelay)
 }
 
 func (c *Controller) namespace(name string) *namespace {

@@ -51,12 +51,12 @@ func (c change) rank() int {
 // decide returns the next write for each source that needs one, the most urgent first. It marks the tracks that are handled.
 func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm) []change {
 	var changes []change
-	others := maps.Clone(stored)
+	unchanged := maps.Clone(stored)
 	add := func(next change) {
 		changes = append(changes, next)
-		delete(others, next.source)
+		delete(unchanged, next.source)
 	}
-	starting := c.startedAt.Add(startTime).Sub(s.now)
+	startupLeft := c.startedAt.Add(startTime).Sub(s.now)
 	for _, p := range problems {
 		if p.needsBeginning() {
 			p.handled = false
@@ -66,27 +66,30 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 			switch status := p.refresh(); {
 			case p.ended(), reflect.DeepEqual(status, p.stored.Status):
 			// The loop below ends the Alarm, or nothing has changed.
-			case starting > 0 && isOnlyMilder(&status, &p.stored.Status):
-				// A new leader finds consequences and Units again. That must not ask for a new acknowledgement.
-				s.recheckIn(starting)
+			case startupLeft > 0 && isOnlyMilder(&status, &p.stored.Status):
+				// Delay the write: a new leader has not found all consequences yet. If it stored the milder status now, the Alarm would
+				// get worse again a moment later, and ask for a new acknowledgement.
+				s.recheckIn(startupLeft)
 			default:
 				add(change{source: p.source, stored: p.stored, status: &status})
 			}
 		}
 		for _, t := range p.consequences {
-			if t.listed() {
+			if t.hasActiveAlarm() {
 				add(change{source: t.source, stored: t.stored, absorbedBy: p})
 			}
 		}
 	}
-	for _, source := range slices.SortedFunc(maps.Keys(others), compareSources) {
+	// End or delete the stored Alarms that have no write so far, if their problem is over.
+	for _, source := range slices.SortedFunc(maps.Keys(unchanged), compareSources) {
 		alarm := stored[source]
 		ofDeletedUnit := source.Kind == isa18.KindUnit && s.Units.Get(s.namespace, source.Name) == nil
 		orphaned := ofDeletedUnit && !alarm.Active()
 		if status, changed := retire(alarm, all[source], s.now); changed {
 			add(change{source: source, stored: alarm, status: status})
 		} else if orphaned && len(stored) > maxAlarms {
-			// NotSafe is exempt from the budget, so Units that are created and deleted again could fill the store.
+			// Delete the Alarm without an acknowledgement. NotSafe is exempt from the budget, so Units that are created and deleted again
+			// could otherwise fill the store.
 			add(change{source: source, stored: alarm})
 		}
 	}
@@ -109,7 +112,7 @@ func (p *problem) markHandled() {
 		t.handled = true
 		// After a cause has ended, suppressedBy delays the Alarms of its consequences. There is no delay for an alarm that has only waited
 		// for room in the budget, or for a lost value that its cause has never listed.
-		unseenLoss := t.source.Reason == v1alpha1.ReasonValueLost && !t.ripe
+		unseenLoss := t.source.Reason == v1alpha1.ReasonValueLost && !t.waitOver
 		if p.source.Reason != v1alpha1.ReasonTooManyAlarms && !unseenLoss {
 			t.suppressedBy = p.source
 		}
@@ -121,8 +124,9 @@ func (t *track) needsBeginning() bool {
 	if t.stored == nil || t.follows(t.stored.Status.OccurrenceID, timeOf(t.stored.Status.RaisedAt)) {
 		return true
 	}
+	// A runtime keeps reporting an occurrence after its end. The stored Alarm has the same id here, so it must not begin again.
 	storedAsEnded := t.ended() && t.id != ""
-	return !t.listed() && !storedAsEnded
+	return !t.hasActiveAlarm() && !storedAsEnded
 }
 
 // begin returns the status of a new occurrence, which may have ended.
@@ -132,13 +136,14 @@ func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
 		previous = p.stored.Status
 	}
 	if p.source.Reason == isa18.ReasonHeld {
-		// The next hold may have any other cause.
+		// Do not inherit the shelf (the operator's temporary silencing), because the new hold may have another cause.
 		previous.Shelf = nil
 	}
 	at := p.beganAt()
 	id := p.id
 	if id == "" {
 		id = newID()
+		// A new occurrence must begin after the previous one. If the object's time does not, use the time when the problem was found.
 		if !at.After(timeOf(previous.RaisedAt)) {
 			at = times.Later(at, p.foundAt)
 		}
@@ -176,7 +181,7 @@ func (p *problem) hidesNewProblem(count int32) bool {
 	}
 	return slices.ContainsFunc(p.consequences, func(t *track) bool {
 		isStored := func(c v1alpha1.AlarmConsequence) bool { return c.Source == t.source }
-		mayBeIndependent := t.ripe && !t.onlyConsequence
+		mayBeIndependent := t.waitOver && !t.onlyConsequence
 		return mayBeIndependent && !slices.ContainsFunc(stored.Consequences, isStored)
 	})
 }
@@ -190,7 +195,7 @@ func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 	status.Consequences = nil
 	status.ConsequenceCount = 0
 	for _, t := range p.consequences {
-		if !t.ripe {
+		if !t.waitOver {
 			continue
 		}
 		status.ConsequenceCount++

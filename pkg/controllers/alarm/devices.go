@@ -46,7 +46,8 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 		return
 	}
 	explanation := explain.Module(module)
-	starting := explanation.Passes && s.mayStillPass(module)
+	// Passes means that the state normally ends by itself. Until the probe has a result, leave the Alarms as they are.
+	starting := explanation.Passes && s.probeMayStillStart(module)
 	if starting || status.Reason == "" {
 		s.keep(deviceOf(module.Name))
 		s.keep(probeOf(module))
@@ -55,15 +56,17 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 	if explanation.Passes {
 		explanation.Todo = cmp.Or(explanation.Todo, "Check the pod of the probe.")
 	}
-	// Users can look the reason up in the documentation.
+	// The details begin with the reason, so that users can look it up in the documentation.
 	f := s.deviceFinding(module, explanation, strings.TrimSuffix(status.Reason+": "+status.Message, ": "))
 	f.since = timeOf(status.LastTransitionTime)
 	switch {
 	case status.State == v1alpha1.ModuleFault:
-		f.group = lineOf(module, status.Reason)
+		f.group = gatewayGroupOf(module, status.Reason)
 	case status.Reason == string(driver.ReasonConfigurationError):
 		f.wait = settleTime
 	default:
+		// No probe measures the device, so the alarm of the probe is the cause. Unless the IOModule is Offline, give the probe time to
+		// start.
 		if status.State != v1alpha1.ModuleOffline {
 			f.wait = settleTime
 			f.mayBeStarting = true
@@ -74,9 +77,9 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 	s.raise(deviceOf(module.Name), f)
 }
 
-// mayStillPass reports whether the probe of an IOModule still has time to start. After that time it needs an alarm: a probe that never
-// starts may hold no Unit, and so would go unnoticed.
-func (s *survey) mayStillPass(module *v1alpha1.IOModule) bool {
+// probeMayStillStart reports whether the probe of an IOModule still has time to start. After that time it needs an alarm: a probe that
+// never starts may hold no Unit, and so would go unnoticed.
+func (s *survey) probeMayStillStart(module *v1alpha1.IOModule) bool {
 	since := module.Status.LastTransitionTime
 	if since == nil {
 		return true
@@ -133,11 +136,11 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 		fmt.Sprintf("The runtime of %s reports: %s", unit.Name, cmp.Or(c.ProblemMessage, c.Reason, "no values")))
 	f.wait = verdictTime
 	f.causes = nodeOf(module)
-	f.group = lineOf(module, c.Reason)
+	f.group = gatewayGroupOf(module, c.Reason)
 	if probeMayBeCause(c) {
 		f.causes = append(f.causes, probeOf(module))
 		if module.Status.State == v1alpha1.ModuleUnknown {
-			// The device may be well.
+			// Wait longer: the probe has no result, so the device itself may work.
 			f.wait = settleTime
 			f.mayBeStarting = true
 		}
@@ -159,7 +162,7 @@ func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Ex
 	if description := module.Spec.Description; description != "" {
 		f.details = strings.TrimSuffix(description, ".") + ". " + details
 	}
-	// The Units of an IOModule and their states change without an event of the IOModule.
+	// Check again later: the priority depends on the states of the Units, which change without an event of the IOModule.
 	s.recheckIn(settleTime)
 	units := s.Index.UnitsOf(types.NamespacedName{Namespace: s.namespace, Name: module.Name})
 	requiredInRun := func(key types.NamespacedName) bool {
@@ -172,8 +175,8 @@ func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Ex
 	return f
 }
 
-// lineOf returns the group of the devices behind one gateway, unless the reason shows that the gateway answers.
-func lineOf(module *v1alpha1.IOModule, reason string) string {
+// gatewayGroupOf returns the group of the devices behind one gateway, unless the reason shows that the gateway answers.
+func gatewayGroupOf(module *v1alpha1.IOModule, reason string) string {
 	if reason == string(driver.ReasonUnitNotResponding) {
 		return ""
 	}

@@ -18,8 +18,8 @@ import (
 
 // These rules find the alarm Held of a Unit. A trip is a tripped interlock. It is blind if its tag has no good value.
 
-// withHold is the time after the beginning of a hold in which a further trip is no new occurrence.
-const withHold = 2 * time.Second
+// sameHoldWindow is the time after the beginning of a hold in which a further trip is no new occurrence.
+const sameHoldWindow = 2 * time.Second
 
 // addHeld adds the one alarm for all that keeps a run from continuing. STOP and ABORT end a hold, but do not clear an interlock.
 func (s *survey) addHeld(unit *v1alpha1.Unit) {
@@ -30,6 +30,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	beganAutomatically := automatic && hold.Cause() != v1alpha1.HoldCauseOperator
 	trips := s.tripsOf(unit)
 	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), details: describeCauses(hold.Causes)}
+	// An interlock that trips during a hold begins a new occurrence of the alarm, so that the operator notices it.
 	later := laterTrip(&hold, trips)
 	f.since = timeOf(later.TrippedAt)
 	f.recurs = true
@@ -42,7 +43,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	case held && beganAutomatically:
 		f.since = cmp.Or(f.since, timeOf(hold.StartedAt))
 		f.summary = summarizeHold(unit, trips, later.Name)
-		// After a repair, the status no longer shows that an interlock was blind.
+		// Keep the first summary, because after a repair the status no longer shows that an interlock was blind.
 		f.keepsSummary = true
 		f.immediate = true
 		f.instruction = cmp.Or(plantconfig.AdvisedSteps(unit), "Check that the equipment stops.")
@@ -50,6 +51,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 			f.priority = v1alpha1.AlarmLow
 		}
 	case len(trips) > 0:
+		// An interlock has tripped, but the Unit is not in an automatic hold.
 		f.summary = summarizeTrip(unit, trips[0])
 		f.instruction = cmp.Or(plantconfig.AdvisedSteps(unit), "Remove the cause.")
 		var causes []v1alpha1.UnitHoldCause
@@ -115,8 +117,8 @@ func (s *survey) tripsOf(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
 		inEffect := slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
 			return i.Name == trip.Name && unit.BypassAt(i.Name, s.now) == nil
 		})
-		isNew := inUse(unit) && trip.BlindTag == ""
-		equipmentRuns := isNew || trip.IdleActivity != ""
+		trippedInUse := inUse(unit) && trip.BlindTag == ""
+		equipmentRuns := trippedInUse || trip.IdleActivity != ""
 		needsAlarm := equipmentRuns || concernsRun(unit, trip.Name)
 		return !inEffect || !needsAlarm
 	})
@@ -155,7 +157,7 @@ func indexOfTrip(trips []v1alpha1.TrippedInterlock, name string) int {
 // laterTrip returns the last interlock whose own condition has tripped it well after the hold began, or the zero value.
 func laterTrip(hold *v1alpha1.UnitHold, trips []v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	var last v1alpha1.TrippedInterlock
-	after := timeOf(hold.StartedAt).Add(withHold)
+	after := timeOf(hold.StartedAt).Add(sameHoldWindow)
 	for _, trip := range trips {
 		byOwnCondition := trip.BlindTag == "" && !trip.Simultaneous
 		if at := timeOf(trip.TrippedAt); byOwnCondition && at.After(after) {
@@ -203,11 +205,14 @@ func summarizeHold(unit *v1alpha1.Unit, trips []v1alpha1.TrippedInterlock, later
 	case cause.Cause == v1alpha1.HoldCauseOutput:
 		why += " has lost its value"
 	case cause.Cause == v1alpha1.HoldCauseSystem, cause.Object == v1alpha1.ObjectCompleteWhen:
-		why = cmp.Or(map[string]string{
+		texts := map[string]string{
 			v1alpha1.ObjectRuntime: "its runtime was lost", v1alpha1.ObjectSupervision: "it was not supervised",
 			v1alpha1.ObjectOutputs: "its last stop is in doubt", v1alpha1.ObjectHoldPlan: "an edit removes outputs",
 			v1alpha1.ObjectStore: "a backup was restored", v1alpha1.ObjectCompleteWhen: "the end of its run is unknown",
-		}[why], why)
+		}
+		if text, known := texts[cause.Object]; known {
+			why = text
+		}
 	case trip >= 0 && trips[trip].BlindTag != "":
 		why = trips[trip].BlindTag + " has no value"
 	default:

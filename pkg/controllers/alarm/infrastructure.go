@@ -74,7 +74,7 @@ func hasLostContact(phase talos.MachinePhase, readyReason string) bool {
 		talos.ReasonEndpointInvalid, talos.ReasonLeavingMaintenance:
 		return phase == talos.MachineRunning
 	}
-	// Only a machine that has run gets this reason. Its phase is Failed.
+	// This reason needs no check of the phase (which is Failed), because only a machine that has run gets it.
 	return readyReason == talos.ReasonBackInMaintenance
 }
 
@@ -110,7 +110,7 @@ func (s *survey) addCluster(cluster *talos.TalosCluster) {
 		}
 	}
 	if upgrades := cluster.Status.Upgrade; upgrades != nil {
-		// If both have failed, the alarm names Talos.
+		// Add Talos first: both upgrades share one alarm, and the first finding wins.
 		addUpgrade("Talos", upgrades.Talos)
 		addUpgrade("Kubernetes", upgrades.Kubernetes)
 	}

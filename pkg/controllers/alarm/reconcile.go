@@ -29,7 +29,7 @@ const (
 	longestYield = 10 * time.Second
 	// longestSleep limits the wait for the end of a shelf, because the system time can change.
 	longestSleep = time.Minute
-	// restFactor limits the share of the worker's time that one namespace gets for its rules: it rests for this multiple of their time.
+	// restFactor keeps one namespace from using all the time of the worker: after a survey of 10 ms, the next one waits 40 ms.
 	restFactor = 4
 )
 
@@ -43,9 +43,9 @@ type write struct {
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	n := c.namespace(key.Namespace)
 	now := c.Clock.Now()
-	othersFirst := c.yields() || now.Before(n.restsUntil)
+	othersFirst := c.yieldsToUnits() || now.Before(n.restsUntil)
 	if othersFirst || c.awaitsCache(n) {
-		return work.After(pause), nil
+		return work.After(batchDelay), nil
 	}
 	s := c.survey(ctx, n, now)
 	stored := map[v1alpha1.AlarmSpec]*v1alpha1.Alarm{}
@@ -69,11 +69,12 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	n.restsUntil = now.Add((1 + restFactor) * c.Clock.Since(now))
 
 	written, err := c.apply(ctx, n, changes)
+	// Alarms come first. Update the counts in the Units only if the batch was not full.
 	if written < writesPerBatch {
 		err = cmp.Or(err, c.storeCounts(ctx, n.name, stored, s))
 	}
-	if written > 0 || c.yields() {
-		s.recheckIn(pause)
+	if written > 0 || c.yieldsToUnits() {
+		s.recheckIn(batchDelay)
 	}
 	c.forgetIfQuiet(n)
 	return work.After(s.recheck), err
@@ -98,10 +99,12 @@ func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *s
 			return nil
 		})
 		if err != nil {
+			// The rules have panicked. Leave the Alarms of the subject as they are, and try again.
 			s.keep(subject)
 			s.recheckIn(settleTime)
 		}
 		c.mu.Lock()
+		// Keep watching if an event has replaced the rules meanwhile: the new rules have not run yet.
 		if s.results == before && n.watched[subject] == watched[subject] {
 			delete(n.watched, subject)
 		}
@@ -110,8 +113,8 @@ func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *s
 	return s
 }
 
-// yields reports whether the worker leaves the store to the Units.
-func (c *Controller) yields() bool {
+// yieldsToUnits reports whether the worker must pause, so that its writes do not delay a Unit that waits for a hold or a command.
+func (c *Controller) yieldsToUnits() bool {
 	if !c.UrgentWaits() {
 		c.yieldingSince = time.Time{}
 		return false
@@ -141,7 +144,7 @@ func (c *Controller) apply(ctx context.Context, n *namespace, changes []change) 
 		if next.absorbedBy != nil && !next.absorbedBy.handled {
 			continue
 		}
-		if attempts == writesPerBatch || c.yields() {
+		if attempts == writesPerBatch || c.yieldsToUnits() {
 			break
 		}
 		if err := c.limiter.Wait(ctx); err != nil {
@@ -188,7 +191,8 @@ func (c *Controller) write(ctx context.Context, namespace, name string, next cha
 func (c *Controller) dismiss(n *namespace, units []string) {
 	dismissed := map[string][]string{}
 	for _, t := range n.tracks {
-		if t.id == "" || t.listed() {
+		// Skip occurrences that no runtime has reported, and active Alarms, which still need the write of their end.
+		if t.id == "" || t.hasActiveAlarm() {
 			continue
 		}
 		if t.handled || t.onlyConsequence {
@@ -245,7 +249,7 @@ func (c *Controller) storeCounts(ctx context.Context, namespace string, stored m
 		if work.IgnoreNotFound(err) != nil {
 			return err
 		}
-		s.recheckIn(pause)
+		s.recheckIn(batchDelay)
 	}
 	return nil
 }

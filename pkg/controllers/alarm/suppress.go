@@ -33,7 +33,7 @@ type problem struct {
 
 func (p *problem) suppress(t *track) {
 	p.consequences = append(p.consequences, t)
-	if t.ripe && t.priority.Rank() < p.urgency.Rank() {
+	if t.waitOver && t.priority.Rank() < p.urgency.Rank() {
 		p.urgency = t.priority
 	}
 }
@@ -42,16 +42,19 @@ func (p *problem) suppress(t *track) {
 func problemsOf(all tracks) []*problem {
 	sorted := slices.SortedFunc(maps.Values(all), compareTracks)
 	causes := causesOf(sorted, all)
+	// raised has the tracks that get an Alarm if they are the root of a tree.
 	raised := map[*track]bool{}
 	for _, t := range sorted {
 		raised[t] = t.due && all.needsAlarm(t)
 	}
 	for _, t := range sorted {
+		// An immediate finding, such as a hold, must be visible now. So raise its root, even if the delay of the root has not passed.
 		if t.immediate && !t.ended() {
 			causes[t] = all.visibleCause(t, causes, raised)
 			raised[rootOf(t, causes)] = true
 		}
 	}
+	// Make a problem of each raised root, then attach all other tracks to their roots.
 	byRoot := map[*track]*problem{}
 	var problems []*problem
 	for _, t := range sorted {
@@ -96,7 +99,7 @@ func (all tracks) visibleCause(t *track, causes map[*track]*track, raised map[*t
 }
 
 // needsAlarm reports whether a track has an Alarm, or needs one unless a cause suppresses it.
-func (all tracks) needsAlarm(t *track) bool { return t.listed() || all.standsAlone(t) }
+func (all tracks) needsAlarm(t *track) bool { return t.hasActiveAlarm() || all.standsAlone(t) }
 
 // standsAlone reports whether a track without a cause needs an Alarm.
 func (all tracks) standsAlone(t *track) bool {
@@ -110,10 +113,14 @@ func (all tracks) standsAlone(t *track) bool {
 // causesOf returns the direct cause of each suppressed track.
 func causesOf(sorted []*track, all tracks) map[*track]*track {
 	causes := map[*track]*track{}
-	// The first of a group must not change when a later one is more urgent.
+	// Sort by age instead of priority, so that the first track of a group stays the cause when a more urgent one joins.
 	byAge := slices.Clone(sorted)
 	slices.SortStableFunc(byAge, func(a, b *track) int {
-		return cmp.Or(trueFirst(a.listed(), b.listed()), trueFirst(!a.ended(), !b.ended()), a.beganAt().Compare(b.beganAt()))
+		return cmp.Or(
+			trueFirst(a.hasActiveAlarm(), b.hasActiveAlarm()),
+			trueFirst(!a.ended(), !b.ended()),
+			a.beganAt().Compare(b.beganAt()),
+		)
 	})
 	firsts := map[string][]*track{}
 	for _, t := range byAge {
@@ -142,12 +149,12 @@ func (t *track) suppresses(consequence *track) bool {
 	switch {
 	case t == nil, t.shelved(), consequence.shelved():
 		return false
-	case consequence.listed() && consequence.source.Reason == isa18.ReasonHeld:
-		// A hold outlasts its cause, so it would sound a second time.
+	case consequence.hasActiveAlarm() && consequence.source.Reason == isa18.ReasonHeld:
+		// Keep an existing Alarm Held. A hold outlasts its cause, so a suppressed Alarm would be raised again after the repair.
 		return false
-	case consequence.listed():
+	case consequence.hasActiveAlarm():
 		bothActive := !t.ended() && !consequence.ended()
-		return bothActive && t.ripe
+		return bothActive && t.waitOver
 	case consequence.ended():
 		causeCanShowIt := !t.ended() || !t.handled
 		return causeCanShowIt && !consequence.handled

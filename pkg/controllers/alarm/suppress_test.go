@@ -212,7 +212,7 @@ func TestFloodStaysWithinTheBudgetOfItsNamespace(t *testing.T) {
 		p.report(site, flood...)
 		p.wait(time.Second)
 		p.report("other", p.above("t0"))
-		p.wait(2 * pause)
+		p.wait(2 * batchDelay)
 		assert.Len(t, p.alarms("other"), 1)
 		p.wait(time.Minute)
 		assert.Equal(t, budgetLow, len(p.names()))

@@ -1,7 +1,6 @@
 package alarm
 
 import (
-	"cmp"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -78,6 +77,7 @@ type survey struct {
 	// recheck is the time until the rules may have another result without an event, or 0.
 	recheck time.Duration
 	// results counts the calls of raise, keep and recheckIn.
+	// A subject whose rules make no such call needs no further surveys.
 	results int
 }
 
@@ -111,7 +111,9 @@ func (s *survey) keeps(source v1alpha1.AlarmSpec) bool {
 func (s *survey) recheckIn(delay time.Duration) {
 	s.results++
 	delay = max(delay, time.Millisecond)
-	s.recheck = min(cmp.Or(s.recheck, delay), delay)
+	if s.recheck == 0 || delay < s.recheck {
+		s.recheck = delay
+	}
 }
 
 func sourceOf(kind, name, reason string) v1alpha1.AlarmSpec {
@@ -136,7 +138,7 @@ func summarize(name string, forms ...string) string {
 			return strings.Replace(form, "NAME", name, 1)
 		}
 	}
-	// Similar names often differ only at their ends.
+	// Cut out the middle, because similar names often differ only at their ends.
 	half := max(room-1, 0) / 2
 	return strings.Replace(forms[len(forms)-1], "NAME", name[:half]+"…"+name[len(name)-half:], 1)
 }

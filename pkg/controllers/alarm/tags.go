@@ -32,7 +32,7 @@ func (s *survey) addRuntime(name string) {
 	if unit == nil {
 		return
 	}
-	// The loss of an IOModule that is not required changes the report, but not the Unit.
+	// Check for missing IOModules here and not in addUnit: the loss of an optional one changes the runtime's report, but not the Unit.
 	s.addMissingDevices(unit)
 	contacts := s.Contacts(key)
 	active := slices.IndexFunc(contacts, func(c runtimelink.Contact) bool { return knowsAlarms(&c, unit) })
@@ -42,11 +42,14 @@ func (s *survey) addRuntime(name string) {
 	}
 	reported := &contacts[active].Reported
 	s.reporting = append(s.reporting, name)
-	alarms := reported.Alarms[:min(len(reported.Alarms), max(maxFindings-len(s.findings), runtimeapi.MaxAlarms))]
+	// Each Unit may add MaxAlarms alarms, and more while the survey has room.
+	limit := max(maxFindings-len(s.findings), runtimeapi.MaxAlarms)
+	alarms := reported.Alarms[:min(len(reported.Alarms), limit)]
 	if reported.AlarmCount > len(alarms) {
 		s.keep(tagsOf(name))
 		s.raise(tooMany(s.namespace))
 	}
+	// blind has the IOModules that an active alarm names as the reason for a missing value.
 	blind := map[string]bool{}
 	for i := range alarms {
 		s.addTag(unit, &alarms[i])
@@ -57,7 +60,8 @@ func (s *survey) addRuntime(name string) {
 	holding := s.holdingDevices(unit)
 	for i := range reported.Modules {
 		c := &reported.Modules[i]
-		// A blind condition can hold the Unit a moment before its device counts as failed.
+		// A missing value can hold the Unit a moment before its device counts as failed. Treat the device as failed already, so that its
+		// alarm can explain the hold.
 		silent := c.Known && !c.Answers
 		failing := silent || c.Problem == runtimeapi.DeviceWithoutValues
 		hasHeld := failing && slices.Contains(holding, c.Name)
@@ -89,7 +93,7 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 		f.causes = outer
 		f.onlyConsequence = a.Cause.Limit != "" && outer != nil
 	case v1alpha1.ReasonBadMeasurement:
-		// Sensors that fail together share a cable, a card or a power supply.
+		// Group them as one problem: sensors that fail together usually share a cable, a card or a power supply.
 		f.group = unit.Name + "/" + a.Reason
 		f.wait = verdictTime
 		if module := a.Cause.IOModule; module != "" {
@@ -98,7 +102,8 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 			f.wait = 0
 		}
 	case v1alpha1.ReasonValueLost:
-		// A device that has restarted loses all its values, and they block the RESTART of a held Unit.
+		// Group them, because a device that restarts loses all its values at once. They block the RESTART of a held Unit, so
+		// the alarm Held covers them.
 		f.group = unit.Name + "/" + a.Reason
 		f.causes = []v1alpha1.AlarmSpec{sourceOf(isa18.KindUnit, unit.Name, isa18.ReasonHeld)}
 		f.wait = verdictTime

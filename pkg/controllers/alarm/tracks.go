@@ -18,8 +18,8 @@ type track struct {
 	stored *v1alpha1.Alarm
 	// foundAt is the time of the first survey with the occurrence.
 	foundAt time.Time
-	// ripe is true once the problem has lasted for finding.wait.
-	ripe bool
+	// waitOver is true once the problem has lasted for finding.wait.
+	waitOver bool
 	// suppressedBy is the source whose Alarm has suppressed the track since the last survey, or the zero value.
 	suppressedBy v1alpha1.AlarmSpec
 	// suppressedAt is the last time at which the track was suppressed.
@@ -35,15 +35,15 @@ type tracks map[v1alpha1.AlarmSpec]*track
 
 func (t *track) beganAt() time.Time { return cmp.Or(t.since, t.foundAt) }
 
-// listed reports whether the source has an active Alarm.
-func (t *track) listed() bool { return t.stored != nil && t.stored.Active() }
+// hasActiveAlarm reports whether the source has an active Alarm.
+func (t *track) hasActiveAlarm() bool { return t.stored != nil && t.stored.Active() }
 
 func (t *track) shelved() bool { return t.stored != nil && t.stored.Status.Shelf != nil }
 
 // add continues the track of a finding, or begins one.
 func (all tracks) add(source v1alpha1.AlarmSpec, f finding, now time.Time) {
 	if t := all[source]; t == nil || f.follows(t.id, t.since) {
-		all[source] = &track{source: source, foundAt: now, ripe: f.wait == 0}
+		all[source] = &track{source: source, foundAt: now, waitOver: f.wait == 0}
 	}
 	all[source].finding = f
 }
@@ -62,9 +62,9 @@ func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alar
 		switch {
 		case found:
 		// The problem continues.
-		case t.ripe && unknown(source):
+		case t.waitOver && unknown(source):
 		// The rules cannot judge the source now.
-		case t.ripe && neverShown:
+		case t.waitOver && neverShown:
 			// The problem has ended before its Alarm was written. The operator must still see it.
 			t.until = cmp.Or(t.until, s.now)
 		default:
@@ -90,7 +90,8 @@ func (all tracks) resumeStored(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, un
 		}
 		resume(source, storedFinding(&alarm.Status))
 		for _, c := range alarm.Status.Consequences {
-			// The Units that this device holds must not get their own Alarms while a new leader waits for its state.
+			// Also resume suppressed devices. Otherwise the Units that they hold would get their own Alarms until the devices report
+			// again.
 			hasAlarm := stored[c.Source] != nil && stored[c.Source].Active()
 			if c.Source.Kind == isa18.KindIOModule && !hasAlarm {
 				causes := []v1alpha1.AlarmSpec{source}
@@ -115,22 +116,22 @@ func (all tracks) recordSuppression(t *track, now time.Time) {
 
 // setDue applies the waits of a track. A consequence gets time to end with its cause, so that a repair raises no alarm.
 func (t *track) setDue(s *survey, startedAt time.Time) {
-	if t.ended() || t.listed() {
-		t.ripe = true
+	if t.ended() || t.hasActiveAlarm() {
+		t.waitOver = true
 		t.due = true
 		return
 	}
-	ripeAt := t.foundAt.Add(t.wait)
+	waitEndsAt := t.foundAt.Add(t.wait)
 	dueAt := t.suppressedAt.Add(settleTime)
 	if t.mayBeStarting {
-		ripeAt = times.Later(ripeAt, startedAt.Add(startTime))
+		waitEndsAt = times.Later(waitEndsAt, startedAt.Add(startTime))
 		dueAt = t.suppressedAt.Add(startTime)
 	}
-	t.ripe = !s.now.Before(ripeAt)
-	t.due = t.ripe && !s.now.Before(dueAt)
+	t.waitOver = !s.now.Before(waitEndsAt)
+	t.due = t.waitOver && !s.now.Before(dueAt)
 	switch {
-	case !t.ripe:
-		s.recheckIn(ripeAt.Sub(s.now))
+	case !t.waitOver:
+		s.recheckIn(waitEndsAt.Sub(s.now))
 	case !t.due:
 		s.recheckIn(dueAt.Sub(s.now))
 	}
@@ -138,6 +139,7 @@ func (t *track) setDue(s *survey, startedAt time.Time) {
 
 // awaitsReports reports whether a new leader may not have found the problem of a source again, because no object stores it.
 func (s *survey) awaitsReports(source v1alpha1.AlarmSpec, startedAt time.Time) bool {
+	// left is the remaining time for reports. Other kinds get none, because their status has the problem.
 	left := startedAt.Sub(s.now)
 	switch source.Kind {
 	case isa18.KindIOModule:

@@ -217,7 +217,7 @@ func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 	case unit.Status.MonitorOnly:
 		return r.reason == isa18.ReasonRuntimeNotReady || r.reason == v1alpha1.ReasonValuesTooOld
 	default:
-		// Without a runtime, no tag raises its alarm.
+		// Report a missing runtime even at rest, because without it no tag can raise an alarm.
 		notReady := meta.IsStatusConditionFalse(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady)
 		return r.reason == isa18.ReasonRuntimeNotReady && notReady
 	}
@@ -250,6 +250,7 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), rule.summary), instruction: instructionFor(c.Reason),
 			details: notice.Sentence(c.Message), since: c.LastTransitionTime.Time, wait: settleTime,
 		}
+		// Adjust the priority and the delay, and name the alarms that would explain this one, and so suppress it.
 		switch rule.reason {
 		case isa18.ReasonReconcileFailed:
 			f.priority = v1alpha1.AlarmHigh

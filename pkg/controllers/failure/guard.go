@@ -39,7 +39,8 @@ func (t *Tracker) NewContext(ctx context.Context, controller string) context.Con
 // step succeeds. The caller tries again. Without a tracker in the context, as in tests, the panic continues.
 func Guard(ctx context.Context, step string, object Object, call func() error) error {
 	var err error
-	// A *panics.Error that call returns belongs to the object of an inner Guard.
+	// Report only a panic of call itself. If call returns a *panics.Error, an inner Guard has reported it for another object, and this
+	// object counts as healthy.
 	if caught := panics.Try(func() { err = call() }); caught != nil {
 		report(ctx, step, object, caught)
 		return caught

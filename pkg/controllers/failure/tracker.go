@@ -1,4 +1,4 @@
-// Package failure limits a panic in a controller to the object that caused it, and tracks the objects that failed (I-09).
+// Package failure limits a panic in a controller to the object that caused it, and tracks the objects that failed (requirement I-09).
 //
 // A panic in work for many objects fails all of them. Go cannot catch a stack overflow or a lack of memory, so input needs limits.
 package failure
@@ -132,6 +132,7 @@ func (t *Tracker) Empty() bool {
 func (t *Tracker) Find(object Object, matches func(Source) bool) (first Failure, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// A failure may concern the object itself, its kind in the namespace, or its kind in all namespaces.
 	for _, scope := range []Object{object, {Kind: object.Kind, Namespace: object.Namespace}, {Kind: object.Kind}} {
 		for source, f := range t.failures[scope] {
 			if !matches(source) {

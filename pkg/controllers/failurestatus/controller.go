@@ -1,5 +1,5 @@
-// Package failurestatus writes the condition ReconcileFailed of all kinds (I-09). It reads only the metadata and the conditions of an
-// object, so it works for objects that other controllers cannot handle.
+// Package failurestatus writes the condition ReconcileFailed of all kinds (requirement I-09). It reads only the metadata and the
+// conditions of an object, so it works for objects that other controllers cannot handle.
 package failurestatus
 
 import (

@@ -18,7 +18,7 @@ func (p *Processor) clusters(ctx context.Context, mark Mark) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("talosclusters: %w", err)
 	}
-	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.pause(ctx, name, mark) })
+	return changeEach(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.pause(ctx, name, mark) })
 }
 
 // mayUpgrade reports whether the server could change the version of a machine. A complete upgrade of Talos counts too: if the machines got

@@ -23,13 +23,13 @@ func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("talosmachines: %w", err)
 	}
-	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.machine(ctx, name, mark) })
+	return changeEach(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.machine(ctx, name, mark) })
 }
 
 // unusedApproval reports whether the server would configure or update the machine because of an approval in the snapshot.
 func unusedApproval(m *v1alpha1.TalosMachine, mark Mark) bool {
-	approvedSince := m.Status.Approval != nil && mark.precedes(m, &m.Status.Approval.ApprovedAt)
-	if !ptr.Deref(m.Spec.Approved, false) || approvedSince {
+	approvedAfterRestore := m.Status.Approval != nil && mark.precedes(m, &m.Status.Approval.ApprovedAt)
+	if !ptr.Deref(m.Spec.Approved, false) || approvedAfterRestore {
 		return false
 	}
 	if m.Status.Configuration == nil || m.Status.Configuration.AppliedAt == nil {
@@ -69,8 +69,8 @@ func stopOperation(status *v1alpha1.TalosMachineStatus, mark Mark, now metav1.Ti
 
 func (p *Processor) machine(ctx context.Context, name types.NamespacedName, mark Mark) (changed bool, err error) {
 	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		did, err := p.withdraw(ctx, name, mark)
-		changed = changed || did
+		withdrawn, err := p.withdraw(ctx, name, mark)
+		changed = changed || withdrawn
 		return work.IgnoreNotFound(err)
 	})
 	if err != nil {

@@ -22,7 +22,7 @@ func (p *Processor) modules(ctx context.Context) (int, error) {
 		return 0, fmt.Errorf("IOModules: %w", err)
 	}
 	patch := []byte(`{"status":{"timedOverrides":null}}`)
-	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) {
+	return changeEach(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) {
 		options := metav1.PatchOptions{FieldManager: fieldManager}
 		_, err := modules(name.Namespace).Patch(ctx, name.Name, types.MergePatchType, patch, options, "status")
 		return err == nil, work.IgnoreNotFound(err)

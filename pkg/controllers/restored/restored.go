@@ -1,4 +1,4 @@
-// Package restored processes a store that was restored from a snapshot, before any controller starts.
+// Package restored processes a store that was restored from a snapshot, before any controller starts (requirement A-02).
 //
 // The plant has changed since the snapshot, so the stored state must not trigger any action. Active Units are held, and upgrades are
 // paused. Commands, approvals and operations that were not executed become void, and their users must send them again. Timed overrides
@@ -63,11 +63,12 @@ func (m Mark) String() string {
 
 // precedes reports whether the restore came before a change of an object. It returns false if that is not certain.
 func (m Mark) precedes(object metav1.Object, at *metav1.Time) bool {
-	// The two clocks may differ, so the resourceVersion decides. Times in objects have whole seconds.
+	// The time is not enough, because the clocks may differ. The resourceVersion must also show a write after the restore.
 	revision, err := strconv.ParseInt(object.GetResourceVersion(), 10, 64)
 	if err != nil || revision <= m.Revision {
 		return false
 	}
+	// Compare whole seconds, because times in objects have no fractions.
 	return at != nil && !at.Time.Before(m.RestoredAt.Truncate(time.Second))
 }
 
@@ -162,14 +163,17 @@ func listNames[List listObject, Item metav1.Object](
 				names = append(names, work.Key(object))
 			}
 		}
-		if options.Continue = objects.GetContinue(); options.Continue == "" {
+		options.Continue = objects.GetContinue()
+		if options.Continue == "" {
 			return names, nil
 		}
 	}
 }
 
-// each calls a function for every object and returns the number of changed objects.
-func each(ctx context.Context, objects []types.NamespacedName, do func(context.Context, types.NamespacedName) (bool, error)) (int, error) {
+// changeEach calls a function for every object and returns the number of changed objects.
+func changeEach(
+	ctx context.Context, objects []types.NamespacedName, do func(context.Context, types.NamespacedName) (bool, error),
+) (int, error) {
 	var (
 		mu      sync.Mutex
 		changed int
@@ -180,14 +184,14 @@ func each(ctx context.Context, objects []types.NamespacedName, do func(context.C
 	for _, object := range objects {
 		running.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-			var did bool
+			var didChange bool
 			var err error
-			if caught := panics.Try(func() { did, err = do(ctx, object) }); caught != nil {
+			if caught := panics.Try(func() { didChange, err = do(ctx, object) }); caught != nil {
 				err = fmt.Errorf("%s: %w. Correct or delete this object", object, caught)
 			}
 			cancel()
 			mu.Lock()
-			if did {
+			if didChange {
 				changed++
 			}
 			if err != nil {

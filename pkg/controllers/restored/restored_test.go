@@ -328,7 +328,7 @@ func TestOnlyOldCommandsAndWritesBecomeVoid(t *testing.T) {
 					u.Status.Writes[1].RequestedAt = u.Status.Writes[0].RequestedAt
 				}
 			})
-			_, changed := restoredStore().unitAfter(unit, mark)
+			_, changed := restoredStore().applyRestore(unit, mark)
 			assert.True(t, changed, "have no change, want one")
 			command := unit.Status.LastCommand
 			void := command.Outcome == physical.CommandSuperseded && strings.HasPrefix(command.Message, explained)
@@ -451,7 +451,7 @@ func TestConflictsAndDeletionsAreHandled(t *testing.T) {
 // Req: I-09
 func TestPanicIsReportedWithItsObject(t *testing.T) {
 	objects := []types.NamespacedName{{Namespace: "site", Name: "mixer"}}
-	_, err := each(t.Context(), objects, func(context.Context, types.NamespacedName) (bool, error) { panic("bug") })
+	_, err := changeEach(t.Context(), objects, func(context.Context, types.NamespacedName) (bool, error) { panic("bug") })
 	assert.ErrorContains(t, err, "site/mixer")
 }
 

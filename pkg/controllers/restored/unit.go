@@ -23,14 +23,14 @@ import (
 // than the snapshot. A write now gives the Unit a higher revision.
 func (p *Processor) units(ctx context.Context, mark Mark) (int, error) {
 	needsUpdate := func(unit *v1alpha1.Unit) bool {
-		_, changed := p.unitAfter(unit, mark)
+		_, changed := p.applyRestore(unit, mark)
 		return changed
 	}
 	names, err := listNames(ctx, p.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List, needsUpdate)
 	if err != nil {
 		return 0, fmt.Errorf("units: %w", err)
 	}
-	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.unit(ctx, name, mark) })
+	return changeEach(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.unit(ctx, name, mark) })
 }
 
 func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Mark) (changed bool, err error) {
@@ -40,7 +40,7 @@ func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Ma
 		if err != nil {
 			return work.IgnoreNotFound(err)
 		}
-		message, wanted := p.unitAfter(unit, mark)
+		message, wanted := p.applyRestore(unit, mark)
 		if !wanted {
 			return nil
 		}
@@ -59,15 +59,15 @@ func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Ma
 	return changed, nil
 }
 
-// unitAfter updates the status of a Unit after a restore. It returns the message for users and whether the status changed.
-func (p *Processor) unitAfter(unit *v1alpha1.Unit, mark Mark) (message string, changed bool) {
+// applyRestore updates the status of a Unit after a restore. It returns the message for users and whether the status changed.
+func (p *Processor) applyRestore(unit *v1alpha1.Unit, mark Mark) (message string, changed bool) {
 	now := metav1.NewTime(p.Clock.Now())
 	previous := unit.Status.State
 	message, changed = hold(unit, mark, now, p.NewID)
 	if voidCommand(unit, mark) {
 		changed = true
 	}
-	if closeWrites(unit, mark) {
+	if markWritesUncertain(unit, mark) {
 		changed = true
 	}
 	if unit.Status.RestoreID != mark.ID {
@@ -121,8 +121,9 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 			status.Hold = &v1alpha1.UnitHold{StartedAt: &now}
 		}
 		if len(status.Hold.Causes) >= v1alpha1.MaxHoldCauses {
-			// The first cause began the hold.
-			status.Hold.Causes = slices.Delete(status.Hold.Causes, 1, len(status.Hold.Causes)-v1alpha1.MaxHoldCauses+2)
+			// Make room for one more cause. Remove the oldest ones, except the first, which explains why the hold began.
+			excess := len(status.Hold.Causes) + 1 - v1alpha1.MaxHoldCauses
+			status.Hold.Causes = slices.Delete(status.Hold.Causes, 1, 1+excess)
 		}
 		status.Hold.Causes = append(status.Hold.Causes, cause)
 		status.Hold.Episode = newID()
@@ -163,8 +164,9 @@ func voidCommand(unit *v1alpha1.Unit, mark Mark) bool {
 	return true
 }
 
-// closeWrites makes the writes in the snapshot uncertain. Their tags may have been written again, so no runtime must expect their values.
-func closeWrites(unit *v1alpha1.Unit, mark Mark) (changed bool) {
+// markWritesUncertain marks the writes in the snapshot as uncertain. Their tags may have been written again, so a runtime must not expect
+// their values.
+func markWritesUncertain(unit *v1alpha1.Unit, mark Mark) (changed bool) {
 	for i := range unit.Status.Writes {
 		write := &unit.Status.Writes[i]
 		if write.Outcome == v1alpha1.WriteUncertain {

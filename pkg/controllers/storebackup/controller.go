@@ -1,5 +1,5 @@
-// Package storebackup takes the backups of fieldplane's own store and journal (L-07, R-04). It reports them in a ConfigMap in the server's
-// namespace.
+// Package storebackup takes the backups of fieldplane's own store and journal (requirements L-07, R-04). It reports them in a ConfigMap in
+// the server's namespace.
 //
 // RBAC in the host cluster: secrets get; configmaps get, create, update.
 package storebackup
@@ -72,9 +72,9 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	if c.Secret != "" {
-		// A previous leader must not report old times.
+		// Remove the samples at the end, so that a replica that is no longer the leader exports no stale times.
 		defer c.Metrics.reset()
-		// The alert needs a sample, also if the status cannot be read.
+		// Export "due now" until the status is read, so that the alert for overdue backups also fires if that read keeps failing.
 		c.Metrics.set(time.Time{}, c.Clock.Now())
 		c.loop.Queue.Add(types.NamespacedName{Name: ConfigMapName})
 		c.loop.Queue.Add(types.NamespacedName{Name: journalKey})

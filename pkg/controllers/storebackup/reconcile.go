@@ -35,7 +35,7 @@ const (
 
 // reconcile takes a backup of the store or of the journal, if one is due.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
-	// The backups of a wrong store would replace those of the right one.
+	// Stop if the store no longer belongs to this installation, because its backups would replace those of the right store.
 	installation, err := c.Installation(ctx)
 	if err != nil {
 		return work.Again{}, err

@@ -59,6 +59,7 @@ func (l *Loop) attempt(ctx context.Context, job Job, now time.Time, retries int)
 		// Each retry begins with another member, because a slow one can use all the time.
 		member := source.Members[(retries+i)%len(source.Members)]
 		saved, err := backup.Take(ctx, settings, source.Folder, now, source.Keep, member.Snapshot)
+		// Try another member only if the snapshot has failed. It would not help against an error of the storage target.
 		if _, ofTarget := errors.AsType[*backup.TargetError](err); saved != nil || ofTarget {
 			return saved, err
 		}

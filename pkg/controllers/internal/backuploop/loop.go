@@ -1,5 +1,5 @@
-// Package backuploop takes the backups of the store and of clusters (L-07). It decides when an attempt begins, how it is repeated, and what
-// its result is called. A controller supplies the etcd, and stores the result.
+// Package backuploop takes the backups of the store and of clusters (requirement L-07). It decides when an attempt begins, how it is
+// repeated, and what its result is called. A controller supplies the etcd, and stores the result.
 package backuploop
 
 import (
@@ -24,7 +24,7 @@ const (
 	FirstRetry = 30 * time.Second
 	LastRetry  = 15 * time.Minute
 
-	// checkPeriod is the longest wait for a due time. Timers do not notice that the clock was set.
+	// checkPeriod is the longest sleep before the due time is checked again, because timers do not notice that the clock was set.
 	checkPeriod = time.Minute
 	// recordTimeout bounds the write of a result.
 	recordTimeout = 10 * time.Second
@@ -87,5 +87,6 @@ func (l *Loop) Step(ctx context.Context, key types.NamespacedName, now time.Time
 	if saved == nil {
 		return work.Backoff(), nil
 	}
+	// The next reconcile finds the due time of the following backup.
 	return work.After(time.Second), nil
 }

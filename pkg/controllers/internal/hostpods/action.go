@@ -1,4 +1,4 @@
-// Package hostpods keeps the pods and ConfigMaps of io-probe and unit-runtime in the host cluster (P-11).
+// Package hostpods keeps the pods and ConfigMaps of io-probe and unit-runtime in the host cluster (requirement P-11).
 //
 // Decide is pure: it compares a pod with the one that a controller wants. Objects writes to the host cluster.
 package hostpods
@@ -83,6 +83,7 @@ func Decide(have, want *corev1.Pod, node NodeHealth, silent time.Duration, now t
 	if remaining := NodeLostAfter - silent; remaining > 0 {
 		wait = max(wait, min(remaining, silenceCheck))
 	}
+	// Never replace a pod that is pinned to the lost node, because its successor could not run elsewhere.
 	pinned := pinnedAsWanted(have, want)
 	if !pinned {
 		wait = max(wait, RecreateInterval-now.Sub(have.CreationTimestamp.Time))

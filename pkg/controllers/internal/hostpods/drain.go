@@ -49,14 +49,14 @@ func Draining(nodes caches.Nodes, pod *corev1.Pod) bool {
 
 // HasDestination reports whether a ready node other than its own would take a pod. It does not know whether that node has room.
 func HasDestination(nodes caches.Nodes, pod *corev1.Pod) bool {
-	return slices.ContainsFunc(nodes.All(), func(node *corev1.Node) bool { return takes(node, pod) })
+	return slices.ContainsFunc(nodes.All(), func(node *corev1.Node) bool { return isDestination(node, pod) })
 }
 
 // Destinations returns the sorted names of the ready nodes, other than its own, that would take a pod.
 func Destinations(nodes caches.Nodes, pod *corev1.Pod) []string {
 	var names []string
 	for _, node := range nodes.All() {
-		if takes(node, pod) {
+		if isDestination(node, pod) {
 			names = append(names, node.Name)
 		}
 	}
@@ -64,7 +64,8 @@ func Destinations(nodes caches.Nodes, pod *corev1.Pod) []string {
 	return names
 }
 
-func takes(node *corev1.Node, pod *corev1.Pod) bool {
+// isDestination reports whether a pod could move to a node. The probe of a Controller is pinned, so it never can.
+func isDestination(node *corev1.Node, pod *corev1.Pod) bool {
 	if node.Name == pod.Spec.NodeName || podspec.IsOurs(pod, podspec.Controller) {
 		return false
 	}

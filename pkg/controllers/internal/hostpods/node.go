@@ -27,7 +27,7 @@ func NodeOf(ctx context.Context, host kubernetes.Interface, nodes caches.Nodes, 
 	if node := nodes.Get("", name); node != nil {
 		return HealthOf(node), nil
 	}
-	// The cache may not have a new node yet.
+	// Ask the API server before the node counts as deleted, because the cache may not have a new node yet.
 	node, err := host.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return NodeHealth{Lost: true, Reason: fmt.Sprintf("node %s does not exist", name)}, nil
@@ -111,7 +111,7 @@ func WhyNoNode(cached caches.Nodes, selector map[string]string, pinned string) s
 
 // TerminatingSince returns when the deletion of a namespace began, or the zero time.
 func TerminatingSince(namespaces caches.Namespaces, name string) time.Time {
-	// An unknown namespace is new or deleted. The first create shows which.
+	// A namespace that is not in the cache counts as not terminating, because it may be new. If it is gone, creating objects fails.
 	namespace := namespaces.Get("", name)
 	if namespace == nil || namespace.DeletionTimestamp == nil {
 		return time.Time{}

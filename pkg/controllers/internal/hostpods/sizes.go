@@ -43,16 +43,20 @@ func NewRoom(objects Objects, template corev1.PodTemplateSpec, c clock.PassiveCl
 	return &Room{objects: objects, template: template, clock: c, withdrawn: map[types.NamespacedName]withdrawal{}}
 }
 
-// Create is like Objects.CreatePod. If there is no room, it tries smaller sizes down to least, and why explains that to users.
+// Create is like Objects.CreatePod. If there is no room, it tries smaller sizes down to minSize.
+// If the pod starts smaller than wanted, why has the explanation for users.
 func (r *Room) Create(
-	ctx context.Context, program types.NamespacedName, want *corev1.Pod, least podspec.Size,
+	ctx context.Context, program types.NamespacedName, want *corev1.Pod, minSize podspec.Size,
 ) (foreign *corev1.Pod, why string, err error) {
 	wanted := podspec.SizeOf(want)
 	size := wanted
 	if last, found := r.lastWithdrawal(program); found {
-		size = min(wanted, max(least, last.size-1))
+		// The scheduler found no room for the previous pod, so begin one size below it.
+		nextSmaller := max(minSize, last.size-1)
+		size = min(wanted, nextSmaller)
 		why = NoRoom(want)
 	}
+	// While the host cluster refuses the pod, for example because of a quota, try the next smaller size.
 	for ; ; size-- {
 		pod := want.DeepCopy()
 		if size < wanted {
@@ -60,7 +64,7 @@ func (r *Room) Create(
 			metav1.SetMetaDataAnnotation(&pod.ObjectMeta, podspec.WantedSizeAnnotation, wanted.String())
 		}
 		foreign, err = r.objects.CreatePod(ctx, pod)
-		if !IsRefusal(err) || !r.shrinks(pod, least) {
+		if !IsRefusal(err) || !r.shrinks(pod, minSize) {
 			break
 		}
 		why = Refused(pod, err)
@@ -72,14 +76,14 @@ func (r *Room) Create(
 	return nil, fmt.Sprintf("The pod starts with size %s. %s", size, why), nil
 }
 
-// Withdraw deletes a pod that finds no room, if it is larger than least. The next Create then tries the next smaller size.
-func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, least podspec.Size) error {
+// Withdraw deletes a pod that finds no room, if it is larger than minSize. The next Create then tries the next smaller size.
+func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, minSize podspec.Size) error {
 	if !LacksRoom(have) || have.DeletionTimestamp != nil {
 		return nil
 	}
 	built := want.DeepCopy()
 	podspec.SetSize(built, r.template, podspec.SizeOf(have))
-	if !r.shrinks(built, least) {
+	if !r.shrinks(built, minSize) {
 		return nil
 	}
 	r.mu.Lock()

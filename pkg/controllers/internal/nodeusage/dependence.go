@@ -18,8 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// patience is the time after which a step of a move counts as stuck.
-const patience = 2 * time.Minute
+// stuckAfter is the time after which a step of a move counts as stuck.
+const stuckAfter = 2 * time.Minute
 
 // dependence is what one active Unit needs of one node: its runtime, or the probes of its devices. Before the node can be taken out of
 // service, these must move, or the Unit must be held.
@@ -66,6 +66,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 		case probe != nil && probe.Spec.NodeName == name:
 			d.add(probe, cmp.Or(p.probeBlocker(u, module, probe), p.reachBlocker(u, active, module, probe)))
 		case p.healthOf(name).Drain != "" && p.awaitsProbe(module, probe):
+			// The probe may have just left this node. Keep the node in use until the new probe reports.
 			d.add(nil, "")
 		}
 	}
@@ -110,15 +111,15 @@ func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 
 // switchoverBlocker returns why the move of a runtime is stuck, or "".
 func (p *Plant) switchoverBlocker(u activeUnit) string {
-	// A standby runtime that finds no room gets another try with a smaller size.
+	// Report an unschedulable standby runtime only after a delay, because it first gets another try with a smaller size.
 	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	unschedulable := deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable
 	if unschedulable && p.lasts(deployed.LastTransitionTime, hostpods.RecreateInterval) {
 		return "its next runtime cannot start: " + deployed.Message
 	}
 	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isActiveRuntime(pod) && pod.DeletionTimestamp == nil })
-	standbyOverdue := i >= 0 && p.lasts(u.runtimes[i].CreationTimestamp, patience)
-	// A switchover waits for the end of a sequence.
+	standbyOverdue := i >= 0 && p.lasts(u.runtimes[i].CreationTimestamp, stuckAfter)
+	// The move is not stuck while a sequence runs, because a switchover waits for its end.
 	if !standbyOverdue || runsSequence(u.Unit) {
 		return ""
 	}
@@ -140,17 +141,18 @@ func (p *Plant) probeBlocker(u activeUnit, module *v1alpha1.IOModule, probe *cor
 	if u.runsOnOverride(module) {
 		return fmt.Sprintf("probe %s cannot move: the override of %s would end", probe.Name, module.Name)
 	}
-	if c := u.supervisionProblem(); c != nil && p.lasts(c.LastTransitionTime, patience) {
+	if c := u.supervisionProblem(); c != nil && p.lasts(c.LastTransitionTime, stuckAfter) {
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, c.Message)
 	}
 	if blocker := p.switchoverBlocker(u); blocker != "" && p.needsProbeForNow(u) {
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, blocker)
 	}
+	// Before a probe moves, a helper pod pulls its image on the next node. The move is stuck if that takes too long.
 	image := p.Probes.Get(probe.Namespace, networkprobe.ImagePodName(probe.Name))
 	if image == nil || !hostpods.Draining(p.Nodes, probe) {
 		return ""
 	}
-	if !networkprobe.HasImage(image) && p.lasts(image.CreationTimestamp, patience) {
+	if !networkprobe.HasImage(image) && p.lasts(image.CreationTimestamp, stuckAfter) {
 		return fmt.Sprintf("probe %s cannot move: no other node starts its image. See pod %s", probe.Name, image.Name)
 	}
 	return ""
@@ -205,7 +207,7 @@ func (p *Plant) awaitsProbe(module *v1alpha1.IOModule, probe *corev1.Pod) bool {
 		return probe == nil || probe.Status.Phase == corev1.PodPending
 	}
 	since := module.Status.LastTransitionTime
-	return since != nil && !p.lasts(*since, patience)
+	return since != nil && !p.lasts(*since, stuckAfter)
 }
 
 func (p *Plant) healthOf(name string) hostpods.NodeHealth {

@@ -20,7 +20,7 @@ import (
 // rest. HOLD would interrupt their sequences, or write all hold values again.
 func (p *Plant) Hold(ctx context.Context, key types.NamespacedName, reason string) error {
 	units := p.Client.Units(key.Namespace)
-	// The cache may not show the last HOLD yet.
+	// Read the store, because the cache may not show the last HOLD yet.
 	unit, err := units.Get(ctx, key.Name, metav1.GetOptions{})
 	if err == nil && isa88.Holdable(isa88.State(unit.Status.State)) {
 		_, err = units.Command(ctx, key.Name, &v1alpha1.UnitCommand{

@@ -33,7 +33,7 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 			case u.runsOnOverride(module) || p.needsProbeForNow(u):
 				return networkprobe.Move{}, false
 			case u.usesProbe(module) && runsSequence(u.Unit):
-				// A step fails if the probe ends during its write.
+				// Wait for the end of the sequence: its steps write through the probe, and would fail if the probe ended.
 				return networkprobe.Move{}, false
 			case mayAnswer(module) && u.needsCheck(module):
 				address, _ := protocol.Connection(&module.Spec)
@@ -44,6 +44,7 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 	move := networkprobe.Move{Devices: sets.List(devices.Delete(""))}
 	for _, u := range active {
 		if node := u.provenNode(probe); node != "" {
+			// The probe cannot move if two Units need it on different nodes.
 			if move.Node != "" && move.Node != node {
 				return networkprobe.Move{}, false
 			}
@@ -60,6 +61,7 @@ func mayAnswer(module *v1alpha1.IOModule) bool {
 
 // usesProbe reports whether the Unit's runtime uses the probe's connection to a device.
 func (u activeUnit) usesProbe(module *v1alpha1.IOModule) bool {
+	// The stuck pod of a previous runtime counts as one more client of the device.
 	return u.lacksConnections(module.Name, u.hasStuckPod)
 }
 
@@ -91,7 +93,8 @@ func (u activeUnit) provenNode(probe *corev1.Pod) string {
 
 // reachBlocker returns why a probe cannot move to the only node that is known to reach the device of an IOModule, or "".
 func (p *Plant) reachBlocker(u activeUnit, active []activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
-	// The next node of a runtime that is about to move is not known yet.
+	// finalNode returns the node that a Unit's runtime proves. It returns "" if no proof is needed, or if the runtime is about to move,
+	// because its next node is not known yet.
 	finalNode := func(unit activeUnit) string {
 		node := unit.provenNode(probe)
 		if node == "" {

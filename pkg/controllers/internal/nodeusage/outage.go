@@ -24,7 +24,7 @@ import (
 // may take 10 s more to store the new state.
 const expiredCommand = 30 * time.Second
 
-// Outages finds the Units that must not start because an operation stops a machine (L-11).
+// Outages finds the Units that must not start because an operation stops a machine.
 //
 // A START is stored before LiveBlockers reads the outages. An outage is stored before Settled reads the commands. So at least one of
 // them sees the other.

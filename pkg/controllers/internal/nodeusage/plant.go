@@ -1,5 +1,5 @@
 // Package nodeusage finds out what the Nodes of the host cluster do for the Units, and what keeps runtimes and probes from leaving one
-// without a hold (L-03). Except for the last check of the Units, it reads only caches.
+// without a hold (requirement L-03). Except for the last check of the Units, it reads only caches.
 package nodeusage
 
 import (
@@ -90,7 +90,7 @@ func (p *Plant) On(node string) evacuation.Usage {
 		}
 	}
 	for _, pod := range slices.Concat(p.Probes.All(), p.Runtimes.All()) {
-		// After an eviction, such a pod would start on the same node again.
+		// Also keep pods that no other node takes, because after an eviction they would start on the same node again.
 		staysAnyway := pod.Spec.NodeName == node && !hostpods.HasDestination(p.Nodes, pod)
 		ours := podspec.IsProbe(pod) || podspec.IsOurs(pod, podspec.Unit)
 		if staysAnyway && ours {

@@ -17,17 +17,17 @@ import (
 // Max is the maximum length of a text in bytes. The API refuses longer Events.
 const Max = 1000
 
-const more = "…"
+const ellipsis = "…"
 
-// details are the parts of errors that differ at each try. The slow pattern is applied only to a text that contains the mark.
-var details = []struct {
-	mark    string
-	pattern *regexp.Regexp
-	instead string
+// volatileParts are the parts of errors that differ at each try. The slow pattern is applied only to a text that contains the mark.
+var volatileParts = []struct {
+	mark        string
+	pattern     *regexp.Regexp
+	replacement string
 }{
-	// The local address of a connection: its port is another one each time.
+	// The local address of a connection has a new port each time: "10.0.0.1:51234->10.0.0.2:502" becomes "10.0.0.2:502".
 	{"->", regexp.MustCompile(`[\w.:%\[\]]+:\d+->`), ""},
-	// A certificate that is not valid now.
+	// The error for an expired certificate has the time: "current time 2026-01-02T03:04:05Z is after" becomes "now is after".
 	{"current time ", regexp.MustCompile(`current time \S+ is `), "now is "},
 	// Modbus TCP numbers its messages.
 	{"transaction id ", regexp.MustCompile(`transaction id '\d+' does not match request '\d+'`),
@@ -36,9 +36,9 @@ var details = []struct {
 
 // Stable returns a text without details that differ at each try. Otherwise each retry writes the status again. Logs have the details.
 func Stable(text string) string {
-	for _, detail := range details {
+	for _, detail := range volatileParts {
 		if strings.Contains(text, detail.mark) {
-			text = detail.pattern.ReplaceAllString(text, detail.instead)
+			text = detail.pattern.ReplaceAllString(text, detail.replacement)
 		}
 	}
 
@@ -56,10 +56,10 @@ func Cut(text string, limit int) string {
 		return text
 	}
 
-	return strings.ToValidUTF8(text[:limit-len(more)], "") + more
+	return strings.ToValidUTF8(text[:limit-len(ellipsis)], "") + ellipsis
 }
 
-// Redacted returns a bounded text without the secrets of a bundle. Errors should not contain secrets. This is the last check (T-15).
+// Redacted returns a bounded text without the secrets of a bundle. Errors should not contain secrets. This is the last check.
 func Redacted(text string, bundle *secrets.Bundle) string {
 	return Bounded(render.Redact(text, bundle))
 }
@@ -67,7 +67,8 @@ func Redacted(text string, bundle *secrets.Bundle) string {
 // Sentence returns a text that begins with a capital letter.
 func Sentence(text string) string { return prose.Capitalize(text) }
 
-// Nameplate limits an identity to printable characters and the length that drivers use. A pod in the namespace of a tenant reports it.
+// Nameplate limits an identity to printable characters and the length that drivers use. The identity is untrusted, because a pod in the
+// namespace of a tenant reports it.
 func Nameplate(identity v1alpha1.DeviceIdentity) *v1alpha1.DeviceIdentity {
 	for _, text := range []*string{&identity.Vendor, &identity.Product, &identity.Serial, &identity.Revision} {
 		*text = Printable(*text, plantconfig.MaxIdentityField)

@@ -5,7 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Reference returns the subject of an Event. Objects from informers have no kind.
+// Reference returns the subject of an Event. The caller passes apiVersion and kind, because objects from informers lack them.
 func Reference(apiVersion, kind string, object metav1.Object) *corev1.ObjectReference {
 	return &corev1.ObjectReference{
 		APIVersion: apiVersion, Kind: kind,

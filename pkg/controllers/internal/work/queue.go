@@ -60,8 +60,10 @@ func (q Queue) UrgentWaits() bool {
 // order is the order in which keys leave a queue.
 type order struct {
 	mu sync.Mutex
-	// marked keys are urgent when they are added next. taken keys were urgent when they left.
-	marked, taken map[types.NamespacedName]bool
+	// marked keys are urgent when they are added next.
+	marked map[types.NamespacedName]bool
+	// poppedUrgent keys were urgent when a worker got them. If the reconcile fails, its retry is urgent too.
+	poppedUrgent map[types.NamespacedName]bool
 	// waiting has each key in the queue, and whether it is urgent. A key that becomes urgent while it waits is in both lines.
 	waiting       map[types.NamespacedName]bool
 	urgentWaiting int
@@ -72,7 +74,7 @@ var _ workqueue.Queue[types.NamespacedName] = &order{}
 
 func newOrder() *order {
 	return &order{
-		marked: map[types.NamespacedName]bool{}, taken: map[types.NamespacedName]bool{}, waiting: map[types.NamespacedName]bool{},
+		marked: map[types.NamespacedName]bool{}, poppedUrgent: map[types.NamespacedName]bool{}, waiting: map[types.NamespacedName]bool{},
 		urgent: line{keys: map[string][]types.NamespacedName{}}, other: line{keys: map[string][]types.NamespacedName{}},
 	}
 }
@@ -86,7 +88,7 @@ func (o *order) mark(key types.NamespacedName) {
 func (o *order) retry(key types.NamespacedName) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.taken[key] {
+	if o.poppedUrgent[key] {
 		o.marked[key] = true
 	}
 }
@@ -94,7 +96,7 @@ func (o *order) retry(key types.NamespacedName) {
 func (o *order) succeed(key types.NamespacedName) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	delete(o.taken, key)
+	delete(o.poppedUrgent, key)
 }
 
 // Touch implements workqueue.Queue: a key that waits was added again.
@@ -148,15 +150,15 @@ func (o *order) Pop() types.NamespacedName {
 	}
 	delete(o.waiting, key)
 	delete(o.marked, key)
-	delete(o.taken, key)
+	delete(o.poppedUrgent, key)
 	if urgent {
 		o.urgentWaiting--
-		o.taken[key] = true
+		o.poppedUrgent[key] = true
 	}
 	return key
 }
 
-// line holds keys. One key of each namespace leaves it in turn.
+// line is a round-robin queue: it returns the oldest key of each namespace in turn.
 type line struct {
 	// namespaces have keys in the line; the first is next.
 	namespaces []string
@@ -179,6 +181,7 @@ func (l *line) pop(waits func(types.NamespacedName) bool) (types.NamespacedName,
 		for len(keys) > 0 && !waits(keys[0]) {
 			keys = keys[1:]
 		}
+		// Remove the first key. A namespace with further keys goes to the end of the line.
 		if len(keys) <= 1 {
 			delete(l.keys, namespace)
 		} else {

@@ -45,7 +45,7 @@ func TestUrgentKeysGoFirstWithFairQueueing(t *testing.T) {
 		}
 		assert.Equal(t, want, strings.Join(got, " "), what)
 		o := q.order
-		assert.LessOrEqual(t, len(o.waiting)+len(o.marked)+len(o.taken)+o.urgentWaiting, 0, what)
+		assert.LessOrEqual(t, len(o.waiting)+len(o.marked)+len(o.poppedUrgent)+o.urgentWaiting, 0, what)
 		assert.False(t, q.UrgentWaits(), what)
 	}
 	add("a/1 a/2 a/3")

@@ -36,12 +36,12 @@ func Follow(ctx context.Context, sources ...Source) (stop func(), synced bool, e
 			remove()
 		}
 	}
-	var have []cache.InformerSynced
+	var syncChecks []cache.InformerSynced
 	for _, s := range sources {
 		if s.subscribe != nil {
 			unsubscribe, hasSynced := s.subscribe()
 			undo = append(undo, unsubscribe)
-			have = append(have, hasSynced)
+			syncChecks = append(syncChecks, hasSynced)
 			continue
 		}
 		handler := newGuarded(ctx, s.Handler)
@@ -50,11 +50,11 @@ func Follow(ctx context.Context, sources ...Source) (stop func(), synced bool, e
 			stop()
 			return func() {}, false, fmt.Errorf("add an event handler: %w", err)
 		}
-		// It fails only for the registration of another informer.
+		// Ignore the error: RemoveEventHandler fails only for the registration of another informer.
 		undo = append(undo, func() { _ = s.Informer.RemoveEventHandler(registration) }, handler.stop)
-		have = append(have, registration.HasSynced)
+		syncChecks = append(syncChecks, registration.HasSynced)
 	}
-	return stop, cache.WaitForCacheSync(ctx.Done(), have...), nil
+	return stop, cache.WaitForCacheSync(ctx.Done(), syncChecks...), nil
 }
 
 // Synced returns a source that ignores events. The controller only waits until the informer has all objects.

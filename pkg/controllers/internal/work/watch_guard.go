@@ -66,6 +66,7 @@ func (g *guarded) handle(subject any, e *event) {
 		missed.retry.Stop()
 		e.pause = missed.pause
 		// Handlers skip unchanged fields, so they must compare with the last version that they handled.
+		// The exception is a deletion after a failed add, which would otherwise have no object at all.
 		if missed.before != nil || e.after != nil {
 			e.before = missed.before
 		}
@@ -91,7 +92,7 @@ func (g *guarded) deliver(object failure.Object, e *event) {
 	case err == nil:
 		return
 	case e.after == nil:
-		// No user can correct a deleted object.
+		// Give up on a failed deletion event, because no user can correct a deleted object.
 		failure.Clear(g.ctx, step, object)
 	default:
 		g.failed[object] = e

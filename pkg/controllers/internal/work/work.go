@@ -95,7 +95,7 @@ func (w Workers) next(ctx context.Context, q Queue) bool {
 		q.AddRateLimited(key)
 
 		if panics.Is(err) && again.after > 0 {
-			// The other objects of the key do not wait for the one that failed.
+			// A key can stand for several objects. Keep its schedule, so that the backoff for one does not delay the others.
 			q.AddAfter(key, again.after)
 		}
 	case err != nil: // The controller stops.

@@ -1,5 +1,5 @@
 // Package activeunits keeps a ConfigMap that lists the namespaces with Units that are active or not safe. The ValidatingAdmissionPolicy
-// that protects these namespaces from deletion reads it (S-05).
+// that protects these namespaces from deletion reads it (requirement S-05).
 //
 // RBAC in the host cluster: configmaps get, create, update.
 package activeunits

@@ -59,7 +59,8 @@ func namespaces(units []*v1alpha1.Unit) (data map[string]string, omitted int) {
 	for _, namespace := range slices.Sorted(maps.Keys(names)) {
 		slices.Sort(names[namespace])
 		text := shortlist.Join(names[namespace], maxNamed)
-		if size += len(namespace) + len(text); size > maxBytes {
+		size += len(namespace) + len(text)
+		if size > maxBytes {
 			omitted++
 			continue
 		}

@@ -1,4 +1,4 @@
-// Package controlmodule reports in the status of each ControlModule whether its references resolve (P-14).
+// Package controlmodule reports in the status of each ControlModule whether its references resolve (requirement P-14).
 package controlmodule
 
 import (

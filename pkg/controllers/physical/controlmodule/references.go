@@ -37,7 +37,7 @@ func resolve(
 	for _, name := range plantconfig.ModulesOf(controlModule) {
 		if target := module(name); target != nil {
 			channels[name] = plantconfig.ChannelsOf(&target.Spec)
-			// Admission cannot check a heartbeat whose profile comes later.
+			// Check the heartbeat here too, because admission cannot if the DeviceProfile is created after the IOModule.
 			invalid = append(invalid, plantconfig.Messages(channels[name].CheckHeartbeat(field.NewPath("IOModule "+name, "heartbeat")))...)
 		} else {
 			missing = append(missing, "there is no IOModule "+name)

@@ -1,5 +1,5 @@
-// Package devicescan runs DeviceScans (F-08). Each scan has a pod and a ConfigMap of its own, which are deleted when it has ended. At most
-// one scan of a namespace runs at a time, so the pod always has the same name.
+// Package devicescan runs DeviceScans (requirement F-08). Each scan has a pod and a ConfigMap of its own, which are deleted when it has
+// ended. At most one scan of a namespace runs at a time, so the pod always has the same name.
 //
 // RBAC in the host cluster: that of package networkprobe.
 package devicescan

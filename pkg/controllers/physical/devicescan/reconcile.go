@@ -37,20 +37,20 @@ const PodName = "device-scan"
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	namespace := key.Name
 	if !hostpods.TerminatingSince(c.Namespaces, namespace).IsZero() {
-		// The host cluster deletes all objects of the namespace and refuses new ones.
+		// Do nothing: the host cluster deletes all objects of the namespace and refuses new ones.
 		return work.Again{}, nil
 	}
 	scans := c.Scans.In(namespace)
 	current := next(scans)
 	pod, configMap := c.deployed(namespace)
 	// Another scan may begin when the pod of the last one has ended.
-	remaining, err := c.deleteExcept(ctx, current, pod, configMap)
+	hasLeftovers, err := c.deleteExcept(ctx, current, pod, configMap)
 	if err != nil {
 		return work.Again{}, err
 	}
 	after := time.Duration(0)
-	if remaining {
-		// The node may be lost before the pod has ended.
+	if hasLeftovers {
+		// Check again later: if the node is lost before the pod has ended, the pod must be deleted by force.
 		after = hostpods.NodeLostAfter
 	}
 	if len(scans) == 0 {
@@ -63,7 +63,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		errs = append(errs, failure.Guard(ctx, "scan", failure.Of(scan), func() (err error) {
 			status := scan.Status.DeepCopy()
 			switch {
-			case scan == current && remaining:
+			case scan == current && hasLeftovers:
 				status.Message = "The pod of the last scan is being deleted"
 			case scan == current:
 				after, err = c.advance(ctx, scan, status, pod, configMap)
@@ -112,20 +112,21 @@ func (c *Controller) deployed(namespace string) (*corev1.Pod, *corev1.ConfigMap)
 	return pod, configMap
 }
 
-// deleteExcept deletes the pod and the ConfigMap if they do not belong to a scan. It reports whether there were any.
+// deleteExcept deletes the pod and the ConfigMap unless they belong to scan, which may be nil. It reports whether there were such
+// leftovers of another scan.
 func (c *Controller) deleteExcept(
 	ctx context.Context, scan *v1alpha1.DeviceScan, pod *corev1.Pod, configMap *corev1.ConfigMap,
-) (remaining bool, err error) {
+) (hasLeftovers bool, err error) {
 	belongs := func(object metav1.Object) bool { return scan != nil && metav1.IsControlledBy(object, scan) }
 	if pod != nil && !belongs(pod) {
-		remaining = true
+		hasLeftovers = true
 		err = c.objects.RetirePod(ctx, c.Nodes, pod, "its scan has ended")
 	}
 	if configMap != nil && !belongs(configMap) {
-		remaining = true
+		hasLeftovers = true
 		err = errors.Join(err, c.objects.DeleteConfigMap(ctx, configMap))
 	}
-	return remaining, err
+	return hasLeftovers, err
 }
 
 // advance creates the pod of a scan, or asks it for its progress. It returns the time until the next step.
@@ -153,8 +154,8 @@ func (c *Controller) advance(
 	})
 
 	// A pod with another configuration may ask devices that are in use now. It is deleted below.
-	current := pod != nil && pod.Annotations[podspec.ConfigHashAnnotation] == want.Annotations[podspec.ConfigHashAnnotation]
-	if current && canAnswer(pod) {
+	upToDate := pod != nil && pod.Annotations[podspec.ConfigHashAnnotation] == want.Annotations[podspec.ConfigHashAnnotation]
+	if upToDate && canAnswer(pod) {
 		result, err := c.Ask(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(podspec.APIPort)))
 		if err == nil {
 			c.record(status, result, len(used))
@@ -165,7 +166,7 @@ func (c *Controller) advance(
 
 	node := hostpods.NodeHealth{}
 	if pod != nil {
-		// A scan ends soon, so an upgrade does not interrupt it.
+		// Accept the spec of the existing pod, so that an upgrade of the server does not interrupt a scan. It ends soon anyway.
 		hostpods.KeepSpec(pod, want)
 		if node, err = hostpods.NodeOf(ctx, c.Host, c.Nodes, pod); err != nil {
 			return 0, err

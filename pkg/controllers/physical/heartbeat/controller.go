@@ -1,4 +1,4 @@
-// Package heartbeat sends the heartbeats of simulation Controllers whose spec.heartbeat is Managed (P-05).
+// Package heartbeat sends the heartbeats of simulation Controllers whose spec.heartbeat is Managed (requirement P-05).
 //
 // It writes only status.lastAlive. With External the simulator writes it, with Suspended no one does.
 package heartbeat

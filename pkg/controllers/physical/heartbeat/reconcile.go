@@ -44,7 +44,7 @@ func (c *Controller) remaining(key types.NamespacedName, controller *v1alpha1.Co
 	due, known := c.due[key]
 	c.mu.Unlock()
 	if known && due.uid == controller.UID {
-		// A write that timed out can appear in the cache after its repetition was scheduled.
+		// Also keep the interval after the stored heartbeat: a write that timed out may have succeeded, and reach the cache only now.
 		if last := controller.Status.LastAlive; last != nil && !last.After(now) {
 			return max(due.at.Sub(now), last.Add(interval).Sub(now))
 		}
@@ -53,7 +53,7 @@ func (c *Controller) remaining(key types.NamespacedName, controller *v1alpha1.Co
 	if controller.Status.LastAlive == nil {
 		return 0
 	}
-	// A time in the future comes from another clock.
+	// Treat a time in the future as now, because it comes from another clock.
 	last := controller.Status.LastAlive.Time
 	if last.After(now) {
 		last = now

@@ -54,6 +54,7 @@ func (a *assignments) set(probe types.NamespacedName, content assignment) []type
 		}
 		delete(listed, name)
 	}
+	// The loop above has removed the previous names from listed, so the remaining ones are new.
 	for name := range listed {
 		key := types.NamespacedName{Namespace: probe.Namespace, Name: name}
 		a.modules[key] = append(a.modules[key], probe)

@@ -19,6 +19,7 @@ import (
 
 // compareWithBaseline completes the baseline in a new status, and sets the conditions that show differences from it.
 func compareWithBaseline(status *v1alpha1.IOModuleStatus, module *v1alpha1.IOModule, result assessment, now metav1.Time) {
+	// set makes a condition True, or removes it if the reason is empty.
 	set := func(conditionType, reason, message string) {
 		if reason == "" {
 			meta.RemoveStatusCondition(&status.Conditions, conditionType)
@@ -53,22 +54,23 @@ func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStat
 }
 
 // namespaceDifference explains a namespace that is gone, or else one that has moved. Without either, the reason is empty.
-func namespaceDifference(bound, current []string) (reason, message string) {
-	for index, uri := range bound {
-		// Index 0 is always the namespace of the OPC UA standard.
+// An OPC UA address names its namespace by index ("ns=2") or by URI ("nsu=urn:plc"). The arguments are URIs by index.
+func namespaceDifference(baseline, current []string) (reason, message string) {
+	for index, uri := range baseline {
+		// Skip index 0, because it is always the namespace of the OPC UA standard.
 		hasBaseline := index > 0 && uri != ""
 		if !hasBaseline || uri == address.URIAt(current, index) {
 			continue
 		}
-		moved := slices.Index(current, uri)
-		if moved < 0 {
+		newIndex := slices.Index(current, uri)
+		if newIndex < 0 {
 			return v1alpha1.ReasonNamespaceMissing,
 				fmt.Sprintf("ns=%d means %s, which the server no longer has. Restore it, or write these addresses with nsu=", index, uri)
 		}
 		if reason == "" {
 			reason = v1alpha1.ReasonNamespaceMoved
 			message = fmt.Sprintf("ns=%d still means %s, which the server now has at index %d. Write new addresses with nsu=",
-				index, uri, moved)
+				index, uri, newIndex)
 		}
 	}
 	return reason, message

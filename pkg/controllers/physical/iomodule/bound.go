@@ -15,8 +15,9 @@ import (
 // lifePeriod is the time after which a simulation Controller without heartbeat counts as dead.
 const lifePeriod = 30 * time.Second
 
-// assessBound is assess for an IOModule with a Controller.
-func (c *Controller) assessBound(module *v1alpha1.IOModule) (result assessment, keep bool, after time.Duration) {
+// assessBound assesses an IOModule with a Controller. It also returns whether the stored status stays as it is, and the time until the
+// next check, or 0.
+func (c *Controller) assessBound(module *v1alpha1.IOModule) (result assessment, keepStatus bool, after time.Duration) {
 	name := ""
 	if module.Spec.ControllerRef != nil {
 		name = module.Spec.ControllerRef.Name
@@ -29,7 +30,7 @@ func (c *Controller) assessBound(module *v1alpha1.IOModule) (result assessment, 
 		e = weighController(controller)
 	}
 	if e == controllerReady {
-		result, keep = c.assessProbed(module, controller)
+		result, keepStatus = c.assessProbed(module, controller)
 	} else {
 		result = conclude(e, nil)
 		result.observedGeneration = module.Generation
@@ -37,7 +38,7 @@ func (c *Controller) assessBound(module *v1alpha1.IOModule) (result assessment, 
 		result.confirmed = e == heartbeatRecent && c.heartbeats.heard(controller)
 	}
 	result.controllerFound = controllerFoundCondition(e, name, module.Namespace)
-	return result, keep, after
+	return result, keepStatus, after
 }
 
 // controllerFoundCondition returns the condition ControllerFound.
@@ -57,7 +58,7 @@ func controllerFoundCondition(e evidence, name, namespace string) *metav1.Condit
 // weighController returns the evidence from the Controller of a network IOModule. A probe that answers counts even if its node sends
 // no heartbeat.
 func weighController(controller *v1alpha1.Controller) evidence {
-	// A Controller that is being deleted loses its probe.
+	// A Controller that is being deleted counts as missing, because it loses its probe.
 	if controller == nil || controller.DeletionTimestamp != nil {
 		return controllerNotFound
 	}
@@ -80,7 +81,7 @@ func (c *Controller) weighHeartbeat(controller *v1alpha1.Controller, state v1alp
 	if controller.Status.LastAlive == nil {
 		return heartbeatNeverSeen, 0
 	}
-	// The age of a heartbeat from the future is unknown.
+	// A heartbeat of unknown age (its timestamp is in the future) does not count as recent.
 	if age, known := c.heartbeats.age(controller); known && age < lifePeriod {
 		return heartbeatRecent, lifePeriod - age
 	}

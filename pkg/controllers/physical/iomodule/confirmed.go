@@ -13,8 +13,8 @@ func (c *Controller) Confirmed(key types.NamespacedName, uid types.UID) bool {
 	if module == nil || module.UID != uid {
 		return false
 	}
-	result, keep, _ := c.assess(module)
-	if keep {
+	result, awaitsProbe, _ := c.assess(module)
+	if awaitsProbe {
 		return false
 	}
 	return result.confirmed && result.state == v1alpha1.ModuleOnline

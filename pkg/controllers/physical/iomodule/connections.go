@@ -54,7 +54,7 @@ func (c *connections) since(module *v1alpha1.IOModule) int64 {
 	if !ok || known.uid != module.UID {
 		return module.Generation
 	}
-	// The cache has a new version before its event arrives.
+	// Compare the settings again, because the cache can have a new version before observe gets its event.
 	if module.Generation > known.since && !plantconfig.SameDevice(known.spec, &module.Spec) {
 		return module.Generation
 	}

@@ -1,5 +1,5 @@
 // Package iomodule keeps the status of every IOModule. The state of a network IOModule comes from its probe, that of a simulated IOModule
-// from the heartbeat of its Controller (P-04 to P-07).
+// from the heartbeat of its Controller (requirements P-04 to P-07).
 //
 // Data flow: assignment (the probe that lists the IOModule) → stream (the results of that probe) → evidence → assessment → status.
 //
@@ -70,7 +70,7 @@ type Controller struct {
 
 	assignments *assignments
 	heartbeats  *heartbeats
-	paces       *paces
+	writeLimits *writeLimits
 	connections *connections
 	streams     *streams
 	unstored    *unstored
@@ -92,7 +92,7 @@ func New(o Options) *Controller {
 		events:      hostpods.NewEvents(o.Recorder, o.Clock),
 		assignments: newAssignments(),
 		heartbeats:  newHeartbeats(o.Clock),
-		paces:       newPaces(o.Clock),
+		writeLimits: newWriteLimits(o.Clock),
 		connections: newConnections(),
 		unstored:    &unstored{modules: map[types.NamespacedName]bool{}, changed: o.UnstoredChanged},
 		detections:  newDetections(o.Clock),
@@ -126,7 +126,7 @@ func (c *Controller) followProbes(ctx context.Context) {
 	work.Workers{
 		Object: failure.Pod.Named, Count: 1, Timeout: reconcileTimeout,
 		Reconcile: func(_ context.Context, probe types.NamespacedName) (work.Again, error) {
-			// A stream outlives the reconcile that starts it.
+			// Use the controller's context, because a stream outlives the reconcile that starts it.
 			c.streams.ensure(ctx, probe, c.podOf(probe))
 			return work.Again{}, nil
 		},
@@ -182,7 +182,7 @@ func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
 		c.detections.forget(work.Key(cmp.Or(after, before)))
 	}
 	if after == nil {
-		c.paces.forget(work.Key(before))
+		c.writeLimits.forget(work.Key(before))
 		return
 	}
 	c.enqueue(work.Key(after))

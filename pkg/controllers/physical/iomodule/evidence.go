@@ -78,8 +78,9 @@ type consequence struct {
 	fromProbe bool
 }
 
-// consequences maps evidence to status. Online and Fault are measured, Offline is determined, and all else is Unknown, which
-// has no health. carriedOver and controllerReady have no entry: the first keeps the status, the second is not final.
+// consequences maps evidence to status. Online and Fault come from a probe or a heartbeat, and Offline from a stopped heartbeat. All other
+// evidence gives Unknown, without a health. carriedOver has no entry because it keeps the stored status, and controllerReady has none
+// because the evidence from the probe replaces it.
 var consequences = [evidences]consequence{
 	notListed:          {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	tooLarge:           {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonConfigurationError)},

@@ -51,6 +51,7 @@ func (h *heartbeats) age(controller *v1alpha1.Controller) (age time.Duration, kn
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	last := h.see(controller)
+	// If the timestamp was in the future when it arrived, count from its arrival instead.
 	if last.beat.After(last.seen) {
 		return h.clock.Since(last.seen), last.heard
 	}

@@ -131,11 +131,12 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 	}
 	f := facts{uid: module.UID, connectionSince: c.connections.since(module)}
 	var probe types.NamespacedName
-	if probe, f.listed = c.assignments.probeOf(work.Key(module), owner); f.listed {
+	probe, f.listed = c.assignments.probeOf(work.Key(module), owner)
+	if f.listed {
 		f.pod = c.podOf(probe)
 		scheduledForController := controller != nil && f.pod.node != ""
 		if scheduledForController && f.pod.node != networkprobe.NodeOf(controller) {
-			// The Controller has another node now, and its probe is not there yet.
+			// Ignore this pod: the Controller has another node now, and its probe is not there yet.
 			f.pod = podFacts{}
 		}
 		f.nodeLost = c.lostNode(f.pod.node)
@@ -156,6 +157,7 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 	}
 	result = conclude(e, f.entry)
 	result.observedGeneration = module.Generation
+	// If the probe has an entry that does not count, it is for previous connection settings or for a deleted IOModule.
 	result.otherDevice = e == notLoaded && f.entry != nil
 	result.confirmed = e == connected
 	if f.pod.uid != "" {
@@ -236,7 +238,7 @@ func explainUnschedulable(module *v1alpha1.IOModule, controller *v1alpha1.Contro
 	return fmt.Sprintf("no node takes probe %s", probe)
 }
 
-// lostNode returns why a node is lost, or "". An unknown node may be new.
+// lostNode returns why a node is lost, or "". A node that is not in the cache does not count as lost, because it may be new.
 func (c *Controller) lostNode(name string) string {
 	node := c.Nodes.Get("", name)
 	if node == nil {

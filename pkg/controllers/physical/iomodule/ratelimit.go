@@ -21,24 +21,24 @@ const (
 	returnInterval = time.Second
 )
 
-// paces delays the writes of IOModules that change too often.
-type paces struct {
+// writeLimits delays the writes of IOModules that change too often.
+type writeLimits struct {
 	clock clock.PassiveClock
 
 	mu      sync.Mutex
-	modules map[types.NamespacedName]*pace
+	modules map[types.NamespacedName]*writeLimit
 }
 
-// pace is the remaining allowance of an IOModule.
-type pace struct{ chatter, returns bucket }
+// writeLimit is the remaining allowance of an IOModule.
+type writeLimit struct{ chatter, returns bucket }
 
-func newPaces(c clock.PassiveClock) *paces {
-	return &paces{clock: c, modules: map[types.NamespacedName]*pace{}}
+func newWriteLimits(c clock.PassiveClock) *writeLimits {
+	return &writeLimits{clock: c, modules: map[types.NamespacedName]*writeLimit{}}
 }
 
 // wait returns how long a write of the status must wait. If it returns 0, it has counted the write. These writes never wait: a change to
 // Fault, the first result after an edit, and the states Unknown and Offline, which no probe controls.
-func (p *paces) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleStatus) time.Duration {
+func (p *writeLimits) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleStatus) time.Duration {
 	measured := after.State == v1alpha1.ModuleOnline || after.State == v1alpha1.ModuleFault
 	newFault := before.State != after.State && after.State == v1alpha1.ModuleFault
 	urgent := newFault || before.ObservedGeneration != after.ObservedGeneration
@@ -49,7 +49,10 @@ func (p *paces) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleS
 	defer p.mu.Unlock()
 	allowance := p.modules[key]
 	if allowance == nil {
-		allowance = &pace{bucket{burst: chatterBurst, interval: chatterInterval}, bucket{burst: returnBurst, interval: returnInterval}}
+		allowance = &writeLimit{
+			chatter: bucket{burst: chatterBurst, interval: chatterInterval},
+			returns: bucket{burst: returnBurst, interval: returnInterval},
+		}
 		p.modules[key] = allowance
 	}
 	if before.State == after.State {
@@ -59,7 +62,7 @@ func (p *paces) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleS
 }
 
 // forget removes a deleted IOModule.
-func (p *paces) forget(key types.NamespacedName) {
+func (p *writeLimits) forget(key types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.modules, key)
@@ -78,6 +81,7 @@ func (b *bucket) take(now time.Time) time.Duration {
 	if b.full.Before(now) {
 		b.full = now
 	}
+	// Each token that is taken moves full one interval ahead. The bucket is empty when full is burst intervals away.
 	after := b.full.Add(b.interval)
 	if wait := after.Sub(now) - time.Duration(b.burst)*b.interval; wait > 0 {
 		return wait

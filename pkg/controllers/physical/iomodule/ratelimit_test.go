@@ -16,7 +16,7 @@ import (
 // Req: P-06, P-12, P-16
 func TestFrequentChangesAreWrittenRarely(t *testing.T) {
 	c := clocktesting.NewFakeClock(begin())
-	p := newPaces(c)
+	p := newWriteLimits(c)
 	key := nn(ns, "flow")
 	status := func(state v1alpha1.ModuleState, generation int64) *v1alpha1.IOModuleStatus {
 		return &v1alpha1.IOModuleStatus{State: state, ObservedGeneration: generation}

@@ -18,14 +18,14 @@ import (
 
 // reconcile stores the status of an IOModule. If it cannot store a failure of the device, Unstored reports that to the controller unit.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
-	detected, repeat := c.detections.take(key)
-	after, failed, err := c.updateStatus(ctx, key, detected)
+	detected, restoreDetection := c.detections.take(key)
+	after, deviceFailed, err := c.updateStatus(ctx, key, detected)
 	if err != nil {
-		repeat()
+		restoreDetection()
 	}
-	// A conflict only means that the cache is behind. The retry follows at once, and the store keeps other writers away until then.
+	// Do not report a conflict as an unstored failure: it only means that the cache is behind, and the retry follows at once.
 	if !apierrors.IsConflict(err) {
-		c.unstored.set(key, failed && err != nil)
+		c.unstored.set(key, deviceFailed && err != nil)
 	}
 	return work.After(after), err
 }
@@ -34,18 +34,18 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 // It returns the time until the next reconcile, and whether the device has failed: its state has changed, and is not Online.
 func (c *Controller) updateStatus(
 	ctx context.Context, key types.NamespacedName, detected time.Time,
-) (after time.Duration, failed bool, err error) {
+) (after time.Duration, deviceFailed bool, err error) {
 	module := c.Modules.ByKey(key)
 	if module == nil {
 		return 0, false, nil
 	}
-	result, keep, after := c.assess(module)
-	if keep {
+	result, keepStatus, after := c.assess(module)
+	if keepStatus {
 		return 0, false, nil
 	}
 	now := c.Clock.Now()
 	if out := module.OutOfServiceAt(now); out != nil {
-		// No event reports the end of the out-of-service period.
+		// Reconcile again when the out-of-service period ends, because no event reports that.
 		if remaining := out.Until.Sub(now); after == 0 || remaining < after {
 			after = remaining
 		}
@@ -54,14 +54,14 @@ func (c *Controller) updateStatus(
 	if equality.Semantic.DeepEqual(status, module.Status) {
 		return after, false, nil
 	}
-	if wait := c.paces.wait(key, &module.Status, &status); wait > 0 {
+	if wait := c.writeLimits.wait(key, &module.Status, &status); wait > 0 {
 		return wait, false, nil
 	}
 	if before := module.Status.State; before != status.State {
 		klog.FromContext(ctx).Info("Module", "module", klog.KObj(module), "before", before, "state", status.State, "reason", status.Reason)
 	}
-	failed = status.State != v1alpha1.ModuleOnline && status.State != module.Status.State
-	if failed {
+	deviceFailed = status.State != v1alpha1.ModuleOnline && status.State != module.Status.State
+	if deviceFailed {
 		c.detections.failed(key, detected)
 	}
 	updated := module.DeepCopy()
@@ -70,14 +70,14 @@ func (c *Controller) updateStatus(
 	if err == nil {
 		c.reportDifferences(module, &status)
 	}
-	return after, failed, work.IgnoreNotFound(err)
+	return after, deviceFailed, work.IgnoreNotFound(err)
 }
 
 // assess returns the assessment of an IOModule, whether the status stays as it is, and the time until the next check.
-func (c *Controller) assess(module *v1alpha1.IOModule) (result assessment, keep bool, after time.Duration) {
+func (c *Controller) assess(module *v1alpha1.IOModule) (result assessment, keepStatus bool, after time.Duration) {
 	if !networkprobe.Monitors(module) {
 		return c.assessBound(module)
 	}
-	result, keep = c.assessProbed(module, nil)
-	return result, keep, 0
+	result, keepStatus = c.assessProbed(module, nil)
+	return result, keepStatus, 0
 }

@@ -52,7 +52,7 @@ func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 		result.health = health(entry.Health, c.health)
 	}
 	if c.state == v1alpha1.ModuleFault {
-		// A device that does not answer has no valid outputs.
+		// Ignore the reported health: a device that does not answer has no valid outputs.
 		result.health = v1alpha1.HealthFailure
 	}
 	result.identity = probeIdentity(entry.Identity)
@@ -68,7 +68,7 @@ func nextStatus(module *v1alpha1.IOModule, result assessment, now metav1.Time) v
 	result.message = notice.Stable(result.message)
 	status := *module.Status.DeepCopy()
 	if status.LastTransitionTime == nil {
-		// An IOModule begins as Unknown. This time shows that it was never measured.
+		// An IOModule is Unknown from its creation, so use that time. It shows that the device was never measured.
 		status.LastTransitionTime = new(cmp.Or(module.CreationTimestamp, now))
 	}
 	if status.State != result.state {

@@ -101,7 +101,7 @@ func (s *streams) ensure(ctx context.Context, probe types.NamespacedName, pod po
 	go func() {
 		defer close(st.done)
 		failure.GuardLoop(ctx, s.clock, "stream", failure.Pod.Named(probe), func(ctx context.Context) {
-			// A panic may have lost a change.
+			// Reconcile all IOModules of the probe at each start, because a panic in the previous run may have lost a change.
 			s.changedAll(probe)
 			s.run(ctx, probe, st)
 		})
@@ -154,7 +154,7 @@ func (s *streams) failed(probe types.NamespacedName, st *stream, err error) {
 		s.distrusted(probe.Namespace)
 	}
 	s.mu.Lock()
-	// checkSilence handles the other changes.
+	// Handle only changes to and from distrusted here. checkSilence notices that a probe has become silent.
 	trustChanges := (next == distrusted) != (st.heard == distrusted)
 	changes := trustChanges && s.clock.Since(st.last) > silence
 	if changes {

@@ -45,7 +45,7 @@ func (c *Controller) ensureClientCertificate(ctx context.Context, modules []*v1a
 	}}
 	keyPair, err := c.clientKeyPair(ctx, secret.DeepCopy())
 	if err == nil {
-		// An invalid Secret removes the published certificate, which pods no longer use.
+		// If the Secret is invalid, publish an empty certificate, because the pods no longer use the previous one.
 		certificate, invalid := protocol.ClientCertificate(keyPair)
 		if invalid != nil {
 			invalid = fmt.Errorf("correct key %s of Secret %s: %w", protocol.ClientKeyPairKey, secret.Name, invalid)
@@ -94,7 +94,8 @@ func (c *Controller) publishClientCertificate(ctx context.Context, meta metav1.O
 	return err
 }
 
-// isRejected reports whether a device refuses the client certificate. Then its Secret may have changed, which no informer watches.
+// isRejected reports whether a device refuses the client certificate. The controller then reads the Secret again, because it may have
+// changed, and no informer watches it.
 func isRejected(module *v1alpha1.IOModule) bool {
 	return module.Status.Reason == string(driver.ReasonClientCertificateRejected)
 }

@@ -1,6 +1,6 @@
-// Package networkprobe keeps the probes of each namespace (P-04, P-06, P-08, P-09, P-11). Network IOModules without a Controller share a
-// probe for each node selector. Each Controller with network IOModules has its own probe. A probe is a pod and a ConfigMap. All probes of a
-// namespace are planned together, because IOModules may move between them.
+// Package networkprobe keeps the probes of each namespace (requirements P-04, P-06, P-08, P-09, P-11). Network IOModules without a
+// Controller share a probe for each node selector. Each Controller with network IOModules has its own probe. A probe is a pod and a
+// ConfigMap. All probes of a namespace are planned together, because IOModules may move between them.
 //
 // RBAC in the host cluster: pods and configmaps get, list, watch, create, update, patch, delete; nodes get, list, watch;
 // namespaces get, list, watch; events create, patch; and what the namespace's certificate needs.
@@ -48,7 +48,8 @@ type Options struct {
 	Controllers caches.Controllers
 	// Silence returns the time since a probe last answered.
 	Silence hostpods.Silence
-	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
+	// CertificateErrors has the namespaces in which a peer refused a certificate. Each triggers a check of the Secrets, which no informer
+	// watches.
 	CertificateErrors *work.Topic[string]
 	// Problems takes the reasons why probes have no pod.
 	Problems *Problems
@@ -131,8 +132,8 @@ func (c *Controller) controllerChanged(before, after *v1alpha1.Controller) {
 	}
 }
 
-// deployedChanged handles the pods and ConfigMaps of probes. It also reads the labels of the previous version, because a user may have
-// removed them. An object of another owner may have had the name of a probe.
+// deployedChanged handles the pods and ConfigMaps of probes. It also looks at the previous version, because a user may have removed the
+// labels. A foreign object with the name of a probe counts too, because its deletion frees the name.
 func (c *Controller) deployedChanged(before, after metav1.Object) {
 	if _, isConfigMap := before.(*corev1.ConfigMap); isConfigMap && after == nil {
 		c.Problems.Set(work.Key(before), "")

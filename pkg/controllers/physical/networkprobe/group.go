@@ -70,7 +70,7 @@ func groups(modules []*v1alpha1.IOModule, controllers map[string]*v1alpha1.Contr
 			g.base = controllerBaseName(ref.Name)
 		}
 		if byBase[g.base] == nil {
-			// With &g, each IOModule would allocate a group, also one that is left out.
+			// Store a copy. With &g, the variable would be allocated on the heap for every IOModule.
 			byBase[g.base] = new(g)
 		}
 		byBase[g.base].modules = append(byBase[g.base].modules, module)
@@ -129,6 +129,8 @@ func shardName(base string, n int) string {
 }
 
 // shardPattern matches the results of shardName. Its groups are the base name and the optional number.
+// Examples: "network-io-probe", "network-io-probe-0a1b2c3d4e-2", "controller-io-probe-cell-0a1b2c3d4e". The number has at most
+// hashLength-2 digits, so that it cannot be mistaken for a hash.
 var shardPattern = regexp.MustCompile(
 	fmt.Sprintf(`^(%[1]s(?:-[0-9a-f]{%[3]d})?|%[2]s-[a-z0-9.-]+-[0-9a-f]{%[3]d})(?:-([1-9][0-9]{0,%[4]d}))?$`,
 		BaseName, ControllerBaseName, hashLength, hashLength-3))

@@ -55,15 +55,16 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	case !hostpods.Outdated(have, want):
 		return after, nil
 	}
-	wanted := imagePod(configMap, want)
-	wanted.Spec.NodeName = have.Spec.NodeName
+	wantedImagePod := imagePod(configMap, want)
+	wantedImagePod.Spec.NodeName = have.Spec.NodeName
 	// The image pod needs nearly nothing, and must also fit on a full node.
-	wanted.Spec.Containers[0].Resources.Requests = corev1.ResourceList{
+	wantedImagePod.Spec.Containers[0].Resources.Requests = corev1.ResourceList{
 		corev1.ResourceCPU: resource.MustParse("1m"), corev1.ResourceMemory: resource.MustParse("1Mi"),
 	}
 	misplaced := image != nil && image.Spec.NodeName != have.Spec.NodeName
-	pulled, err := c.pull(ctx, have, image, wanted, misplaced)
+	pulled, err := c.pull(ctx, have, image, wantedImagePod, misplaced)
 	if pulled && c.Rollout.Begin(c.objects.Program, work.Key(want)) {
+		// The caller replaces a pod whose spec differs. If only the size differs, it would keep the pod, so delete it here.
 		if hostpods.SameSpec(have, want) {
 			return 0, c.objects.DeletePod(ctx, have, "its devices need a larger size")
 		}
@@ -117,19 +118,19 @@ func (c *Controller) endReplacement(ctx context.Context, image, probe *corev1.Po
 
 // pull starts an image pod, so that a kubelet pulls the image while the probe runs. It reports whether the node is prepared.
 // So a probe is away only for the time of a restart, and an image that cannot be pulled replaces no probe.
-func (c *Controller) pull(ctx context.Context, probe, image, wanted *corev1.Pod, misplaced bool) (pulled bool, err error) {
+func (c *Controller) pull(ctx context.Context, probe, image, wantedImagePod *corev1.Pod, misplaced bool) (pulled bool, err error) {
 	switch {
 	case image == nil:
 		var foreign *corev1.Pod
-		if foreign, err = c.objects.CreatePod(ctx, wanted); foreign != nil {
-			err = apierrors.NewForbidden(corev1.Resource("pods"), wanted.Name, errors.New(nameConflict("Pod", wanted.Name)))
+		if foreign, err = c.objects.CreatePod(ctx, wantedImagePod); foreign != nil {
+			err = apierrors.NewForbidden(corev1.Resource("pods"), wantedImagePod.Name, errors.New(nameConflict("Pod", wantedImagePod.Name)))
 		}
 		if err != nil {
 			c.events.Warn(notice.Reference("v1", "Pod", probe), v1alpha1.ReasonProbeImageNotPulled,
 				"The probe keeps its image. "+notice.Sentence(err.Error()))
 		}
 		return false, err
-	case misplaced || !hostpods.SameSpec(image, wanted):
+	case misplaced || !hostpods.SameSpec(image, wantedImagePod):
 		return false, c.objects.ForceDeletePod(ctx, image, "the probe needs another image or node")
 	case HasImage(image):
 		return isPrepared(image), nil
@@ -144,10 +145,11 @@ func (c *Controller) pull(ctx context.Context, probe, image, wanted *corev1.Pod,
 // HasImage reports whether the container of an image pod has started. Then the node has the image.
 // The phase does not show this: the kubelet also sets Failed if the node has no room for the pod.
 func HasImage(image *corev1.Pod) bool {
-	for _, status := range image.Status.ContainerStatuses {
-		return status.State.Running != nil || status.State.Terminated != nil
+	if len(image.Status.ContainerStatuses) == 0 {
+		return false
 	}
-	return false
+	state := image.Status.ContainerStatuses[0].State
+	return state.Running != nil || state.Terminated != nil
 }
 
 // reportPull sends an Event if the kubelet cannot start the image pod.

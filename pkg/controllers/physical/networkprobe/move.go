@@ -42,6 +42,7 @@ type Move struct {
 // leave moves a shared probe away from its drained node, if it can. Otherwise the probe also keeps its spec: a new pod would start on a
 // node that is not checked.
 func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, image, have, want *corev1.Pod) (time.Duration, error) {
+	// Make the caller keep the running pod. This is deferred, because the image pod must be built from the unchanged want.
 	defer hostpods.KeepSpec(have, want)
 	move, allowed := c.PlanMove(have)
 	nodes := slices.DeleteFunc(hostpods.Destinations(c.Nodes, have), func(node string) bool { return move.Node != "" && node != move.Node })
@@ -73,6 +74,7 @@ func (c *Controller) checkingImagePod(configMap *corev1.ConfigMap, want *corev1.
 func (c *Controller) prepareNode(ctx context.Context, probe, image, wanted *corev1.Pod, nodes []string) (prepared bool, err error) {
 	failed := strings.Fields(probe.Annotations[failedNodesAnnotation])
 	untried := without(nodes, failed...)
+	// After all nodes have failed, begin a new round with all of them.
 	if len(untried) == 0 {
 		untried = nodes
 		failed = nil
@@ -113,7 +115,8 @@ func hasFailed(image *corev1.Pod) bool {
 	return image.Status.Phase == corev1.PodFailed && !isPrepared(image)
 }
 
-// rejectNode records that an image pod has failed on its node. The pod of the last node stays for a while, for its log.
+// rejectNode records that an image pod has failed on its node, and deletes the pod. If no untried node is left, it keeps the pod for
+// retryNodesAfter, so that users can read its log.
 func (c *Controller) rejectNode(ctx context.Context, probe, image *corev1.Pod, failed, untried []string) error {
 	problem := probe.Annotations[MoveProblemAnnotation]
 	if len(without(untried, image.Spec.NodeName)) == 0 {

@@ -40,7 +40,7 @@ type shard struct {
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	namespace := key.Name
 	if !hostpods.TerminatingSince(c.Namespaces, namespace).IsZero() {
-		// The host cluster deletes all objects of the namespace and refuses new ones.
+		// Do nothing: the host cluster deletes all objects of the namespace and refuses new ones.
 		return work.Again{}, nil
 	}
 	modules := c.Modules.In(namespace)
@@ -68,7 +68,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	// Delete probes first, then update those that lose IOModules. Many devices accept only one connection, so the previous probe of an
 	// IOModule must disconnect before the new one connects.
 	errs := append(failed, c.deleteExcept(ctx, shards, configMaps, pods))
-	// Before the pods, so that they have the certificate for their first connection.
+	// Create the client certificate before the pods, so that they have it for their first connection.
 	after := c.ensureClientCertificate(ctx, modules)
 	if len(shards) == 0 {
 		return work.Again{}, errors.Join(errs...)
@@ -142,6 +142,7 @@ func (c *Controller) plan(
 	controllers map[string]*v1alpha1.Controller,
 	contents map[string][]string,
 ) ([]shard, error) {
+	// listed has the current IOModules by group and shard number.
 	listed := map[string]map[int][]string{}
 	for name, names := range contents {
 		base, n, ok := parseName(name)
@@ -168,7 +169,8 @@ func (c *Controller) plan(
 			if profile := profiles[i.profile]; profile != nil {
 				i.profileSize = len(profile) + len(i.profile) + len(`"":,`)
 			}
-			if size := i.size + i.profileSize; !newShardFill().add(i) {
+			if fitsAlone := newShardFill().add(i); !fitsAlone {
+				size := i.size + i.profileSize
 				c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "IOModule", module), v1alpha1.ReasonConfigTooLarge,
 					fmt.Sprintf("The spec takes %d bytes in the configuration of a probe. The limit is %d: shorten it",
 						size, MaxConfigBytes))
@@ -179,6 +181,7 @@ func (c *Controller) plan(
 			specs[module.Name] = &plantconfig.WithProfile(module, c.Profiles.Get(module.Namespace, i.profile)).Spec
 			items = append(items, i)
 		}
+		// Distribute the IOModules over shards, and build the config file of each shard.
 		byShard := map[int][]string{}
 		assigned := assign(items, listed[g.base])
 		for _, i := range items {
@@ -296,7 +299,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 	d := hostpods.Decide(have, want, node, silent, c.Clock.Now())
 	switch d.Action {
 	case hostpods.Create:
-		// A pod that is too small is reported when it runs.
+		// Ignore the explanation of a reduced size here: mayGrow warns about it when the pod runs.
 		foreign, _, err := c.room.Create(ctx, work.Key(want), want, podspec.Smallest)
 		if foreign != nil {
 			problem = nameConflict("Pod", want.Name)
@@ -314,7 +317,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 			fmt.Sprintf("%s. A new probe starts on another node", notice.Sentence(d.Reason)))
 		return "", d.After, c.objects.ForceDeletePod(ctx, have, d.Reason)
 	case hostpods.Wait:
-		// DeletionTimestamp is the end of the grace period.
+		// Report the deletion as stuck only NodeLostAfter after the end of the grace period, which is DeletionTimestamp.
 		if remaining := hostpods.NodeLostAfter - c.Clock.Since(have.DeletionTimestamp.Time); remaining > 0 {
 			return "", hostpods.Earliest(d.After, remaining), nil
 		}

@@ -31,18 +31,19 @@ type item struct {
 // An IOModule stays in its shard, with two exceptions. If a shard becomes too large, its largest IOModules move. If the first shard is
 // empty, it gets the IOModules of the next one, so that the probe without a number in its name always exists.
 func assign(items []item, listed map[int][]string) map[string]int {
-	owner := map[string]int{}
+	// If two shards list an IOModule, the lower one counts.
+	currentShard := map[string]int{}
 	for n, names := range listed {
 		for _, name := range names {
-			if o, ok := owner[name]; !ok || n < o {
-				owner[name] = n
+			if o, ok := currentShard[name]; !ok || n < o {
+				currentShard[name] = n
 			}
 		}
 	}
-	promoted := promotedShard(items, owner)
+	promoted := promotedShard(items, currentShard)
 
 	fill := map[int]*shardFill{}
-	at := func(n int) *shardFill {
+	fillOf := func(n int) *shardFill {
 		if fill[n] == nil {
 			fill[n] = newShardFill()
 		}
@@ -50,13 +51,14 @@ func assign(items []item, listed map[int][]string) map[string]int {
 	}
 	assigned := make(map[string]int, len(items))
 	var unassigned []item
+	// Keep the items in their current shards, smallest first, so that the largest ones are left over if a shard is full.
 	bySize := slices.SortedStableFunc(slices.Values(items), func(a, b item) int { return cmp.Compare(a.size, b.size) })
 	for _, i := range bySize {
-		n, ok := owner[i.name]
+		n, ok := currentShard[i.name]
 		if n == promoted {
 			n = 1
 		}
-		if !ok || !at(n).add(i) {
+		if !ok || !fillOf(n).add(i) {
 			unassigned = append(unassigned, i)
 			continue
 		}
@@ -66,8 +68,8 @@ func assign(items []item, listed map[int][]string) map[string]int {
 	first := 1
 	for _, i := range unassigned {
 		n := first
-		for !at(n).add(i) {
-			if at(n).count >= MaxModules && n == first {
+		for !fillOf(n).add(i) {
+			if fillOf(n).count >= MaxModules && n == first {
 				first++
 			}
 			n++
@@ -78,10 +80,10 @@ func assign(items []item, listed map[int][]string) map[string]int {
 }
 
 // promotedShard returns the lowest shard that has IOModules, or 0. It becomes the first shard.
-func promotedShard(items []item, owner map[string]int) int {
+func promotedShard(items []item, currentShard map[string]int) int {
 	lowest := 0
 	for _, i := range items {
-		n, listed := owner[i.name]
+		n, listed := currentShard[i.name]
 		if !listed {
 			continue
 		}

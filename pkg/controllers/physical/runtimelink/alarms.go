@@ -77,7 +77,7 @@ func flooded(reported *runtimeapi.ReportedState) bool {
 func StoredAlarms(
 	alarms caches.Alarms, modulesOf func(unit types.NamespacedName) []string,
 ) func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
-	// The other objects of a namespace have one key, because few of them have an Alarm.
+	// Index the Alarms by Unit. Those of all other objects share one key for each namespace, because they are few.
 	alarmsOf := alarms.Index("unit", func(alarm *v1alpha1.Alarm) types.NamespacedName {
 		if alarm.Spec.Kind == isa18.KindUnit {
 			return types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Name}
@@ -134,7 +134,7 @@ func (s *session) syncAlarms(ctx context.Context) {
 			return
 		case <-s.alarmWakeups:
 		}
-		// The pause comes first, because it has usually passed and then needs no timer.
+		// Wait for the rest of the pause since the last exchange. Usually it has passed, and no timer is needed.
 		if !wire.Sleep(ctx, s.clock, alarmPause-s.clock.Since(last)) {
 			return
 		}
@@ -156,8 +156,10 @@ type sentAlarms struct {
 func (s *session) sendAlarms(ctx context.Context) error {
 	reported := s.state().Reported
 	stored, known := s.storedAlarms(s.unit)
-	// Read the dismissed ones last: an Alarm is deleted after its dismissal.
+	// Read the dismissed occurrences after the stored Alarms. An Alarm is dismissed before it is deleted, so in this order it cannot be
+	// missing from both lists.
 	next := sentAlarms{runtimeapi.StoredAlarms{Alarms: stored, Dismissed: ptr.Deref(s.dismissed.Load(), nil)}, reported.AlarmsRevision}
+	// A new runtime also gets the alarms of the previous one. Send nothing until that list is final.
 	if !reported.AlarmsKnown && known {
 		next.Previous, known = s.progresses.previousAlarms(s.pod)
 	}
@@ -189,7 +191,7 @@ func (s *session) fetchAlarms(ctx context.Context) error {
 
 // receiveAlarms handles a reported state, and keeps its alarms for the next runtime. The caller holds mu.
 func (s *session) receiveAlarms(reported runtimeapi.ReportedState) {
-	// A runtime that steps down reports its last list.
+	// A runtime that steps down reports its list one last time. Treat that list as known, so that the next runtime gets it.
 	last := reported.SteppedDown && s.alarms.BootID == reported.Runtime.BootID
 	reported.AlarmsKnown = reported.AlarmsKnown || last
 	s.alarms.receive(&reported)

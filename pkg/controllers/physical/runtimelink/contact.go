@@ -75,7 +75,7 @@ func (c *Controller) End(unit types.NamespacedName, pod types.UID) bool {
 	c.mu.Lock()
 	s := c.sessions[unit][pod]
 	c.mu.Unlock()
-	// The next reconcile creates the session.
+	// Without a session, the pod must stay for now. The next reconcile creates the session.
 	return s != nil && s.end()
 }
 
@@ -102,6 +102,7 @@ func (c *Controller) sessionsOf(unit types.NamespacedName) []*session {
 // checkContacts reports runtimes that fell silent or accept no desired state.
 func (c *Controller) checkContacts(ctx context.Context) {
 	work.Every(ctx, c.Clock, contactCheck, func() {
+		// Advance the listening clock, which treats a long time between two readings as a stall of the server.
 		c.listening.now()
 		for _, s := range c.all() {
 			s.check()
@@ -131,7 +132,8 @@ func (c *Controller) forgetGone() {
 			contact := s.state()
 			return !contact.Renewing && contact.LeaseLeft == 0
 		})
-		if c.gone[unit] = sessions; len(sessions) == 0 {
+		c.gone[unit] = sessions
+		if len(sessions) == 0 {
 			delete(c.gone, unit)
 		}
 	}

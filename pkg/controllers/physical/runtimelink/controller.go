@@ -1,5 +1,5 @@
 // Package runtimelink connects the server to the runtimes of Units: it receives their reported states and sends them the desired state from
-// the Unit's controller (P-16b). It brings their events into the journal. It makes no decisions.
+// the Unit's controller (requirement P-16b). It brings their events into the journal (requirement R-07). It makes no decisions.
 //
 // RBAC in the host cluster: pods get, list, watch.
 package runtimelink
@@ -107,7 +107,7 @@ func New(o Options) *Controller {
 		gone:          map[types.NamespacedName][]*session{},
 		coverages:     map[types.UID]*coverage{},
 	}
-	// Sessions only look Units up, so the cache must be complete first.
+	// The handler for Units is empty. It only makes the controller wait for that cache, in which the sessions look Units up.
 	c.sources = []work.Source{work.OnChange(o.Pods, c.podChanged), work.OnChange(o.Units, func(_, _ *v1alpha1.Unit) {})}
 	return c
 }

@@ -41,7 +41,8 @@ type coverage struct {
 	ended bool
 }
 
-// closeCoverages forgets the deleted Units whose runtimes are gone or silent. No next runtime can report their last gap.
+// closeCoverages forgets the deleted Units whose runtimes are gone or silent. It records their last gap itself, because no next runtime
+// will report it.
 func (c *Controller) closeCoverages() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,6 +71,7 @@ func (c *coverage) state() (until time.Time, ended bool) {
 // cover records that the journal has the events of this runtime before a time, and whether these were its last.
 func (s *session) cover(until time.Time, ended bool) {
 	s.mu.Lock()
+	// A runtime covers no time after it was replaced. replacedAt is zero if it was not.
 	until = times.Earlier(until, cmp.Or(s.replacedAt, until))
 	s.mu.Unlock()
 	c := s.coverage
@@ -83,9 +85,11 @@ func (s *session) cover(until time.Time, ended bool) {
 }
 
 // gapBefore returns the gap before a runtime began to observe its Unit, or an empty event if there is none.
+// began is the event with which the runtime reports that beginning, and began.Until is its time.
 func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCreated time.Time) (gap runtimeapi.Event, err error) {
 	from, ended := s.coverage.state()
 	from = times.Later(from, began.At)
+	// A quick switchover is no gap. While that is not known yet, return an error, so that the caller tries again.
 	if began.Outcome == runtimeapi.OutcomeSwitchover {
 		if ended && began.Until.Sub(from) < maxSwitchover {
 			return gap, nil

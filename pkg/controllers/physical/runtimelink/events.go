@@ -64,7 +64,8 @@ func (s *session) syncEvents(ctx context.Context) {
 			if err != nil && ctx.Err() == nil {
 				log.V(1).Info("Could not store the events of the runtime", "err", err.Error())
 			}
-			// The next request confirms the events. After an error, the next heartbeat is the next attempt.
+			// Ask again after any events, because the next request confirms to the runtime that they are stored. After an error, wait for
+			// the next wakeup.
 			more = count > 0
 			if !wire.Sleep(ctx, s.clock, eventPause) {
 				return
@@ -81,7 +82,7 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 	awaitsDesired := unit != nil && s.lastDesired == nil
 	s.mu.Unlock()
 	if awaitsDesired {
-		// Only the desired state shows whether this runtime was replaced.
+		// Wait for the first desired state. It shows whether this runtime was replaced, and so which events are duplicates.
 		return 0, nil
 	}
 	asked := s.clock.Now()
@@ -94,19 +95,23 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 	if unit != nil {
 		created = unit.CreationTimestamp.Time
 	}
-	// The runtime has read its clock between the request and the response. A correct clock needs no correction.
+	// Convert the runtime's times to the server's clock. The runtime has read list.Time between asked and now, so clamp it to that
+	// interval, and shift all times by the difference. For a correct clock, the difference is zero.
 	answered := times.Earlier(times.Later(list.Time, asked), now)
 	corrected := func(t time.Time) time.Time {
 		if t.IsZero() {
 			return t
 		}
-		return times.Earlier(times.Later(answered.Add(t.Sub(list.Time)), created), now)
+		shifted := answered.Add(t.Sub(list.Time))
+		// No event can be older than its Unit, or in the future.
+		return times.Earlier(times.Later(shifted, created), now)
 	}
 	var found []*v1alpha1.JournalRecord
 	ended := false
 	for _, e := range list.Events[:min(len(list.Events), runtimeapi.MaxEvents)] {
 		e.At = corrected(e.At)
 		e.Until = corrected(e.Until)
+		// Gap events with the actions Began and Ended mark when this runtime began and ceased to observe. They are not stored themselves.
 		if e.Type == v1alpha1.RecordGap && e.Action == v1alpha1.ActionBegan {
 			if e, err = s.gapBefore(ctx, e, created); err != nil {
 				return 0, err
@@ -144,7 +149,8 @@ func recordOf(unit types.NamespacedName, uid types.UID, e runtimeapi.Event) *v1a
 	text := func(reported string) string { return notice.Printable(reported, maxEventText) }
 	owner := uid
 	if e.Type == v1alpha1.RecordAlarm {
-		// A Unit continues the Alarms of a deleted one with the same name, whose runtime may still record them too.
+		// Identify the record by the Unit's name, so that it is stored only once: a Unit continues the Alarms of a deleted one with the
+		// same name, whose runtime may still record them too.
 		owner = "name/" + types.UID(unit.Name)
 	}
 	record := &v1alpha1.JournalRecord{

@@ -1,7 +1,6 @@
 package runtimelink
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net"
@@ -53,7 +52,7 @@ func (c *Controller) reconcile(ctx context.Context, unit types.NamespacedName) (
 	if c.startSessions(ctx, unit, pods, deleting) || changed {
 		c.Changed(unit)
 	}
-	// After a timeout, some pods have no session yet.
+	// Return a timeout as an error, so that a retry starts the sessions that are still missing.
 	return work.Again{}, ctx.Err()
 }
 
@@ -67,7 +66,9 @@ func (c *Controller) startSessions(
 		if c.sessions[unit][uid] != nil || ctx.Err() != nil {
 			continue
 		}
-		c.coverages[pod.unitUID] = cmp.Or(c.coverages[pod.unitUID], &coverage{unit: unit})
+		if c.coverages[pod.unitUID] == nil {
+			c.coverages[pod.unitUID] = &coverage{unit: unit}
+		}
 		s := &session{
 			unit:        unit,
 			pod:         pod,
@@ -118,7 +119,7 @@ func (c *Controller) podsOf(unit types.NamespacedName) (pods map[types.UID]podFa
 		case pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed:
 			ended[pod.UID] = true
 		case pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != "":
-			// Facts are compared with ==, which also compares the time zone.
+			// Use UTC, because podFacts are compared with ==, which also compares the time zone.
 			facts := podFacts{name: pod.Name, uid: pod.UID, address: pod.Status.PodIP, created: pod.CreationTimestamp.UTC()}
 			if owner := metav1.GetControllerOf(pod); owner != nil {
 				facts.unitUID = owner.UID

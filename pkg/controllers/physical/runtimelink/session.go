@@ -222,6 +222,7 @@ func (s *session) current() *runtimeapi.DesiredState {
 		desired.Skipped = before.Skipped
 		desired.Run = before.Run
 		desired.FailedStop = before.FailedStop
+		// If the runtime already reports Aborting, keep its revision. Otherwise the revision would grow with each request.
 		if before == s.reported.Desired && before.State == isa88.Aborting {
 			desired.Revision = before.Revision
 			break
@@ -307,7 +308,7 @@ func (s *session) sendDesired(ctx context.Context) error {
 	s.interrupt = nil
 	if err == nil {
 		s.lastAcceptedAt = s.clock.Now()
-		// The rest of the response can be older than the stream.
+		// Use only the uptime for the lease, because the rest of the response can be older than the stream.
 		s.hear(response.Runtime)
 	}
 	s.mu.Unlock()
@@ -329,7 +330,7 @@ func (s *session) follow(ctx context.Context) {
 		Received: func(reported runtimeapi.ReportedState, first bool) {
 			s.receive(reported)
 			if first {
-				// The runtime may have restarted without a desired state.
+				// Send the desired state at once, because the runtime may have restarted and lost it.
 				s.wake()
 			}
 		},
@@ -365,11 +366,13 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	}
 	s.lastReportedAt = s.clock.Now()
 	s.hear(reported.Runtime)
-	// A runtime without the Unit's configuration cannot accept a desired state, and another pod would be no better.
+	// Count the report as an answer also if the runtime lacks the Unit's configuration. It cannot accept a desired state then, but a
+	// failover to another pod would not help.
 	if s.accepts() || reported.Runtime.UID != s.desired.UID {
 		s.answeredAt = s.listening.now()
 	}
-	// A new runtime is active only after it has got the previous progress. A replaced runtime may still believe that it is active.
+	// Record only the progress of the active runtime, which has taken over the previous progress. Skip a replaced runtime, although it may
+	// still believe that it is active.
 	replaced := s.lastDesired != nil && s.lastDesired.ActiveRuntime != string(s.pod.uid)
 	if actsAsActive(&reported) && !replaced {
 		s.progresses.record(s.pod.unitUID, reported.Progress)

@@ -57,6 +57,8 @@ func (a advisor) adviceRules() []adviceRule {
 type advisor struct {
 	*draft
 	// command is the result of nextCommand, and blocked has the blockers of its automatic form.
+	// The next command is START, RESTART or RESET, or "" if the state allows none of them. Its automatic form executes the Unit's
+	// sequence, and its manual form does not.
 	command v1alpha1.UnitCommandName
 	blocked []v1alpha1.UnitBlocker
 	// available has the commands that the server would accept now.
@@ -67,12 +69,13 @@ type advisor struct {
 func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 	a := advisor{draft: d, command: nextCommand(d.state())}
 	if a.command != "" {
-		a.blocked = d.standingBlockers(a.command, automaticForm)
+		a.blocked = d.predictedBlockers(a.command, automaticForm)
 		a.offer(a.command, automaticForm, a.blocked)
-		a.offer(a.command, manualForm, d.standingBlockers(a.command, manualForm))
+		a.offer(a.command, manualForm, d.predictedBlockers(a.command, manualForm))
 	}
+	// A state that allows RESET also allows a manual START.
 	if a.command == v1alpha1.CommandReset {
-		a.offer(v1alpha1.CommandStart, manualForm, d.standingBlockers(v1alpha1.CommandStart, manualForm))
+		a.offer(v1alpha1.CommandStart, manualForm, d.predictedBlockers(v1alpha1.CommandStart, manualForm))
 	}
 	monitoring := d.monitorOnly && d.state() == isa88.Idle
 	if monitoring || d.unit.DeletionTimestamp != nil {

@@ -72,8 +72,10 @@ func (a advisor) clearByHand() *v1alpha1.UnitAdvice {
 		return nil
 	}
 	advice := a.adviseOnAllows(tripped)
-	if operate := len(advice.Steps) - 1; advice.Steps[operate].Action == v1alpha1.AdviceOperate {
-		advice.Steps = slices.Insert(advice.Steps, operate, manualStep(command))
+	// The operator can switch tags only in a manual run, so insert the command that begins one before that step.
+	last := len(advice.Steps) - 1
+	if advice.Steps[last].Action == v1alpha1.AdviceOperate {
+		advice.Steps = slices.Insert(advice.Steps, last, manualStep(command))
 	}
 	return advice
 }
@@ -237,7 +239,7 @@ func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
 	if len(a.blocked) == 0 {
 		return nil
 	}
-	// A run that needs a manual RESTART waits for its other blockers.
+	// Prefer another blocker to NoRunToContinue: a manual RESTART avoids that one, but the others must be removed first.
 	blocker := a.blocked[0]
 	if blocker.Reason == v1alpha1.ReasonNoRunToContinue {
 		blocker = a.blocked[len(a.blocked)-1]

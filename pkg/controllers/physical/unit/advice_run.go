@@ -21,7 +21,7 @@ const restartFailsWithin = 10 * time.Second
 // endManualRun leads back to the automatic run if that can continue.
 func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
 	finish := checkStep("", "Finish the work by hand.")
-	blockers := a.standingBlockers(v1alpha1.CommandRestart, automaticForm)
+	blockers := a.predictedBlockers(v1alpha1.CommandRestart, automaticForm)
 	lasting := findBlocker(blockers, v1alpha1.ReasonNoRunToContinue, v1alpha1.ReasonModuleOutOfService)
 	if lasting != nil || a.blindTagOfCommand(v1alpha1.CommandRestart) != "" {
 		return a.newRun(a.resetStep(), finish)
@@ -29,7 +29,8 @@ func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
 	return adviceOf(finish, commandStep(v1alpha1.CommandHold, ""), commandStep(v1alpha1.CommandRestart, " to continue the run"))
 }
 
-// skipResetSequence applies if the sequence has failed, or if no run has left anything to reset.
+// skipResetSequence advises a manual RESET, which executes no steps. It applies if the reset sequence has failed, or if the Unit was
+// stopped from Idle and has nothing to reset.
 func (a advisor) skipResetSequence() *v1alpha1.UnitAdvice {
 	skip := manualStep(v1alpha1.CommandReset)
 	stoppedFromIdle := a.heldIn(v1alpha1.UnitIdle)
@@ -79,7 +80,7 @@ func (a advisor) resetFailed() bool {
 	}
 }
 
-// finishByHand applies after a hold in Completing. The batch is finished, and RESET could discard it.
+// finishByHand applies after a hold in Completing. It advises a manual RESTART, because RESET could discard the finished batch.
 func (a advisor) finishByHand() *v1alpha1.UnitAdvice {
 	if !a.heldIn(v1alpha1.UnitCompleting) || !a.acceptsManual(v1alpha1.CommandRestart) {
 		return nil
@@ -225,7 +226,7 @@ func instructionOf(interlock *v1alpha1.Interlock) string {
 func (a advisor) proceed() *v1alpha1.UnitAdvice {
 	switch a.command {
 	case v1alpha1.CommandReset:
-		// An interlock does not block a RESET without steps, but its alarm needs the instruction.
+		// Show the instruction of a tripped interlock even though it does not block a RESET without steps: the alarm quotes this advice.
 		if trips := a.interlockBlockers(a.tripped()); len(trips) > 0 {
 			name := trips[0].Object
 			return a.newRun(a.resetStep(), checkStep(name, instructionOf(a.interlock(name))))

@@ -115,7 +115,7 @@ func (a advisor) newRun(reset v1alpha1.AdviceStep, checks ...v1alpha1.AdviceStep
 	return adviceOf(append(steps, reset, commandStep(v1alpha1.CommandStart, ""))...)
 }
 
-// finishMessages makes each message a sentence that a status can store. Parts come from the runtime, which may be compromised.
+// finishMessages makes each message a sentence. It limits characters and length, because parts come from the untrusted runtime.
 func finishMessages(advice *v1alpha1.UnitAdvice) {
 	finish := func(step *v1alpha1.AdviceStep) {
 		step.Object = notice.Printable(step.Object, maxReportedText)

@@ -48,6 +48,7 @@ func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 		return nil
 	}
 	if advice := a.adviseOnDevices(); advice != nil {
+		// A device that answers may refuse its stop only because its watchdog is not fed. CLEAR makes the runtime feed it again.
 		mayNeedWatchdog := a.moduleNamed(advice.Next().Object).connection.answers && !a.status.FailedStop.Latched()
 		if mayNeedWatchdog && a.clearAcceptance() == v1alpha1.ClearAllowed {
 			advice.Fallback = onlyIf("it needs its watchdog first", commandStep(v1alpha1.CommandClear, ""))
@@ -79,7 +80,9 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 	}
 	const why = "Find out why it does not stop."
 	stop := plantconfig.RepeatedStop(a.status.State)
-	if repeated := a.status.LastTransitionTime.Before(storedTime(holdCommand(&a.status).RequestedAt)); repeated {
+	// A stop command that is newer than the present state has repeated the stop already.
+	lastStopAt := storedTime(holdCommand(&a.status).RequestedAt)
+	if a.status.LastTransitionTime.Before(lastStopAt) {
 		return adviseRepair("", why+" "+string(stop)+" repeats the stop.", a.stopFallback())
 	}
 	advice := adviceOf(checkStep("", why), commandStep(stop, " to repeat the stop"))
@@ -90,16 +93,16 @@ func (a advisor) repeatStop() *v1alpha1.UnitAdvice {
 // stopFallback returns the fallback for equipment that never shows its safe state, or nil.
 func (a advisor) stopFallback() *v1alpha1.AdviceStep {
 	outstanding := a.runtime.reported.Outstanding
-	// A hold value without a reason is still on its way, as after each repeated stop.
-	output := slices.IndexFunc(outstanding, func(w runtimeapi.HoldWrite) bool { return w.Supervised() && w.Reason != "" })
+	// Find an output whose hold value has failed. One without a reason is still being written, as after each repeated stop.
+	failedOutput := slices.IndexFunc(outstanding, func(w runtimeapi.HoldWrite) bool { return w.Supervised() && w.Reason != "" })
 	tag := a.supervisedTag(a.outlook().UnsafeTags)
 	switch {
-	case output < 0 && tag != "":
+	case failedOutput < 0 && tag != "":
 		return bypassStep(tag)
 	case a.clearAcceptance() == v1alpha1.ClearNeedsOverride && !holdCommand(&a.status).Override:
 		return overrideStep("it needs its watchdog to stop", v1alpha1.CommandClear)
-	case output >= 0:
-		return outOfServiceStep(outstanding[output].IOModule)
+	case failedOutput >= 0:
+		return outOfServiceStep(outstanding[failedOutput].IOModule)
 	default:
 		return a.overrideFallback()
 	}

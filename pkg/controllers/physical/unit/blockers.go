@@ -77,16 +77,17 @@ func (d *draft) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBl
 		trips = d.withoutExcused(trips, d.toleratedBy(c))
 	}
 	measured := d.interlockBlockers(trips)
+	// The permissive is the runtime's fresh reading for this command. An automatic command that needs none uses the last readings.
 	if permissive := d.permissive(); permissive != nil && len(measured) == 0 {
 		measured = reportedBlockers(permissive.Blockers)
-	} else if checkOf(d.unit) == nil && c.ManualFor == nil {
+	} else if permissiveRequestOf(d.unit) == nil && c.ManualFor == nil {
 		measured = append(measured, d.readingBlockers()...)
 	}
 	return d.blockers(c, append(measured, d.unconfirmedModules()...))
 }
 
-// standingBlockers returns the blockers that a command would get now, by the last readings.
-func (d *draft) standingBlockers(command v1alpha1.UnitCommandName, manual bool) []v1alpha1.UnitBlocker {
+// predictedBlockers returns the blockers that a command would get now, by the last readings.
+func (d *draft) predictedBlockers(command v1alpha1.UnitCommandName, manual bool) []v1alpha1.UnitBlocker {
 	c := &v1alpha1.UnitCommandRecord{Command: command, Manual: manual}
 	if manual && beginsRun(command) {
 		c.ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
@@ -126,6 +127,7 @@ func (d *draft) setBlockers() {
 	if sameBlockers && equality.Semantic.DeepEqual(advice, d.status.Advice) {
 		return
 	}
+	// If nothing else in the status changes, delay the write until blockerPause has passed.
 	if d.blockersPausedFor > 0 && equality.Semantic.DeepEqual(d.status, d.unit.Status) {
 		d.recheckIn(d.blockersPausedFor)
 		return
@@ -176,7 +178,7 @@ func (d *draft) unitBlockers() []v1alpha1.UnitBlocker {
 		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Message: message})
 	}
 	if d.unsupervised != "" {
-		// The runtime would not get the desired state.
+		// Refuse the command, because the server sends no desired state for a running Unit that it cannot supervise.
 		add(v1alpha1.ConditionReconcileFailed, d.unsupervised)
 	}
 	if d.unit.DeletionTimestamp != nil {
@@ -262,7 +264,7 @@ func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 		reason, message = d.planProblem()
 	}
 	if reason != "" {
-		// Only a runtime with the Unit's hold plan can check interlocks and execute steps.
+		// Allow an override only for a Unit without conditions and sequences, because these need a runtime with the current configuration.
 		withoutLogic := !plantconfig.LogicOf(&d.unit.Spec).HasConditions() && d.unit.Spec.Sequences == nil
 		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: d.runtime.pod, Overridable: withoutLogic, Message: message})
 	}

@@ -111,7 +111,7 @@ func TestHoldHasNoBlockers(t *testing.T) {
 		for _, name := range []v1alpha1.UnitCommandName{v1alpha1.CommandHold, v1alpha1.CommandStop, v1alpha1.CommandAbort} {
 			f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleFault))
 			f.unit.Status.LastCommand = command(name)
-			assert.False(t, f.needsInvalid(), "%s in %s", name, state)
+			assert.False(t, f.needsConfigErrors(), "%s in %s", name, state)
 			assert.Empty(t, decide(f).status.Blockers, "%s in %s", name, state)
 		}
 	}

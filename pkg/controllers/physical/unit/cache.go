@@ -15,7 +15,7 @@ import (
 type objectCache struct {
 	newestUnits   *newest[*v1alpha1.Unit]
 	newestModules *newest[*v1alpha1.IOModule]
-	invalid       *invalidCache
+	invalid       *configErrorCache
 	desired       *desiredStates
 }
 
@@ -23,7 +23,7 @@ func newObjectCache() *objectCache {
 	return &objectCache{
 		newestUnits:   newNewest[*v1alpha1.Unit](),
 		newestModules: newNewest[*v1alpha1.IOModule](),
-		invalid:       &invalidCache{results: map[types.NamespacedName]*invalidResult{}},
+		invalid:       &configErrorCache{results: map[types.NamespacedName]*configErrorResult{}},
 		desired:       &desiredStates{last: map[types.NamespacedName]runtimeapi.DesiredState{}},
 	}
 }

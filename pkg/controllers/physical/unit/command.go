@@ -32,11 +32,11 @@ func pendingCommand(status *v1alpha1.UnitStatus) *v1alpha1.UnitCommandRecord {
 	return nil
 }
 
-// executeAlways executes a pending command that does not depend on the devices. Of these, only CLEAR expires.
-func (d *draft) executeAlways() {
+// executeNonMovingCommand executes a pending command that does not depend on the devices. Of these, only CLEAR expires.
+func (d *draft) executeNonMovingCommand() {
 	c := d.pending()
 	if c == nil || setsInMotion(d.unit, c) {
-		return // executeIfReady executes these, after the check for faults
+		return // executeMovingCommand executes these, after the check for faults
 	}
 	before := d.state()
 	next, ok := d.nextState(c)
@@ -55,7 +55,7 @@ func (d *draft) executeAlways() {
 	case before == isa88.Idle:
 		d.stopFromIdle(c, next)
 	case c.Command == v1alpha1.CommandHold && plantconfig.StoppedFromIdle(d.unit):
-		// A hold would also write the outputs that the stop has skipped.
+		// Refuse HOLD, because it would also write the outputs that the stop has skipped.
 		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:
 		cause := v1alpha1.UnitHoldCause{
@@ -75,8 +75,8 @@ func (d *draft) executeAlways() {
 	}
 }
 
-// executeIfReady executes a pending command that moves equipment, unless this decision already changed the state.
-func (d *draft) executeIfReady() {
+// executeMovingCommand executes a pending command that moves equipment, unless this decision already changed the state.
+func (d *draft) executeMovingCommand() {
 	c := d.pending()
 	if c == nil || !setsInMotion(d.unit, c) {
 		return
@@ -103,7 +103,8 @@ func (d *draft) executeIfReady() {
 	if next == isa88.Starting && !plantconfig.HasSteps(d.unit, next) {
 		next = isa88.Running
 	}
-	// A Unit that is not supervised is refused anyway, and the store may be the cause.
+	// Move equipment only on facts from the store, so ask for another decision with them. Skip that for an unsupervised Unit: its command
+	// is refused anyway, and the store may be what has failed.
 	if !d.live && d.unsupervised == "" {
 		d.readLive = true
 		return
@@ -114,7 +115,7 @@ func (d *draft) executeIfReady() {
 		return
 	}
 	if next == isa88.Resetting {
-		// The outputs are checked now, as after START.
+		// Forget the hold, including a stop from Idle that has skipped outputs: this RESET has passed the same checks as a START.
 		d.status.Hold = nil
 	} else {
 		c.Warnings = d.warnings(c)
@@ -156,7 +157,7 @@ func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (
 	switch {
 	case slices.ContainsFunc(refusing, certain):
 		if c.ManualFor != nil && runtimeBusy {
-			// The permissive has had no time to tolerate these trips.
+			// Do not list the trips that a manual run would tolerate: they are blockers only because the runtime has not answered yet.
 			refusing = slices.DeleteFunc(refusing, func(b v1alpha1.UnitBlocker) bool {
 				return b.Reason == v1alpha1.ReasonInterlockTripped && d.excusedInManual(b.Object)
 			})
@@ -165,7 +166,7 @@ func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (
 		d.refuseCommand(c, "%s", describeBlockers(refusing))
 		return nil, false
 	case len(refusing) > 0 || runtimeBusy:
-		// The command ends if that takes too long.
+		// Let the command wait for the runtime. It expires or is refused after commandLifetime.
 		d.recheckIn(confirmationPause)
 		return nil, false
 	default:
@@ -207,7 +208,7 @@ func (d *draft) nextState(c *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
 	if ok {
 		return next, true
 	}
-	// The state allowed the command when the server accepted it.
+	// The state has changed since the server accepted the command. If a hold has caused that, the command counts as superseded.
 	if d.state() == isa88.Holding || d.state() == isa88.Held {
 		d.finishCommand(v1alpha1.CommandSuperseded, "the Unit was held first, and %s does not allow %s", d.state(), c.Command)
 	} else {
@@ -238,7 +239,7 @@ func (d *draft) expired(c *v1alpha1.UnitCommandRecord) bool {
 		return true
 	}
 	age := d.now.Sub(c.RequestedAt.Time)
-	// Stored times have no fractions of a second.
+	// Allow one more second, because the stored time is rounded down to whole seconds.
 	return age >= commandLifetime+time.Second || age <= -commandLifetime
 }
 

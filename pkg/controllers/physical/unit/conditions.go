@@ -47,7 +47,7 @@ func (d *draft) setEquipmentHealthy() {
 	state := d.state()
 	held := state == isa88.Holding || state == isa88.Held
 	operating := isa88.Holdable(state) || state == isa88.Completing
-	// The Event of a new hold already names the devices.
+	// Send no Event for a hold that begins in this decision, because the hold's own Event names the devices.
 	heldEarlier := held && !d.stateChanged
 	needsEvent := operating || heldEarlier
 	if !changed || !needsEvent {
@@ -221,7 +221,7 @@ func (d *draft) setRuntimeReady() {
 	if !changed {
 		return
 	}
-	// spec.unknownHoldAfter counts from the loss, not from an earlier problem.
+	// Reset the time even if only the reason has changed, because spec.unknownHoldAfter must count from the loss of the runtime.
 	meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady).LastTransitionTime = d.now
 	if previous != nil && isa88.Active(d.state()) {
 		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", notice.Bounded(message), d.state())
@@ -296,7 +296,7 @@ func (d *draft) checkTimeout() {
 	}
 	mayStillBegin := d.status.Sequence == nil && !d.runtime.stepsExpired
 	if hasStartingSteps(d.unit, state) && mayStillBegin {
-		// The runtime must learn on time that it is too late to begin the sequence.
+		// Poll, so that the desired state forbids the sequence as soon as it is too late to begin it.
 		d.recheckIn(confirmationPause)
 	}
 	if d.stateChanged {

@@ -18,15 +18,15 @@ import (
 // This file finds the errors in a Unit's configuration that refuse START, RESTART and RESET. The search is expensive, so it runs only in
 // states that allow one of these commands, and its result is cached.
 
-// needsInvalid reports whether a decision needs facts.invalid: the present or the imminent state allows START, RESTART or RESET.
-func (f facts) needsInvalid() bool {
+// needsConfigErrors reports whether a decision needs facts.invalid: the present or the imminent state allows START, RESTART or RESET.
+func (f facts) needsConfigErrors() bool {
 	if f.stopPending() {
 		return false
 	}
 	state := stateOf(f.unit)
 	next, _ := isa88.Completed(state)
-	arrives := nextCommand(next) != "" && f.runtime.applied(f.unit)
-	return nextCommand(state) != "" || arrives
+	aboutToAllowCommand := nextCommand(next) != "" && f.runtime.applied(f.unit)
+	return nextCommand(state) != "" || aboutToAllowCommand
 }
 
 // stopPending reports whether this decision gets a HOLD, STOP or ABORT. Such a decision spends no time on blockers.
@@ -35,8 +35,8 @@ func (f facts) stopPending() bool {
 	return c != nil && c.Command.Stops()
 }
 
-// findInvalid returns a blocker for each tag, condition and step of a Unit that cannot work.
-func (c *Controller) findInvalid(
+// findConfigErrors returns a blocker for each tag, condition and step of a Unit that cannot work.
+func (c *Controller) findConfigErrors(
 	unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, specOf plantconfig.SpecLookup,
 ) []v1alpha1.UnitBlocker {
 	// Sort the ControlModules, so that those from the cache and those from the store give the same result.
@@ -49,13 +49,14 @@ func (c *Controller) findInvalid(
 		}
 		resolved := meta.FindStatusCondition(member.Status.Conditions, v1alpha1.ConditionReferencesResolved)
 		if resolved != nil && resolved.Reason == v1alpha1.ReasonTagInvalid {
-			// An invalid hold value would keep the Unit in Holding or Stopping.
+			// Refuse the start, because an invalid hold value would keep the Unit in Holding or Stopping.
 			all = append(all, v1alpha1.UnitBlocker{
 				Reason: v1alpha1.ReasonTagInvalid, Object: member.Name, Overridable: true,
 				Message: fmt.Sprintf("ControlModule %s: %s", member.Name, resolved.Message),
 			})
 		}
-		// Only the ControlModule of the newer tag has a condition, but neither Unit may run.
+		// Two tags that write the same output block both Units. Ask the index, because only the newer tag's ControlModule shows the
+		// conflict in its status.
 		for _, conflict := range c.Index.Conflicts(member) {
 			if !seen[conflict] {
 				seen[conflict] = true
@@ -76,37 +77,38 @@ func (c *Controller) findInvalid(
 	return all
 }
 
-// invalidCache has the result of findInvalid for each Unit until an edit concerns it. The search reads all tags, so a
+// configErrorCache has the result of findConfigErrors for each Unit until an edit concerns it. The search reads all tags, so a
 // fault of a device must not repeat it for a thousand Units.
-type invalidCache struct {
+type configErrorCache struct {
 	mu      sync.Mutex
-	results map[types.NamespacedName]*invalidResult
+	results map[types.NamespacedName]*configErrorResult
 }
 
-type invalidResult struct {
+type configErrorResult struct {
 	uid        types.UID
 	generation int64
 	find       func() []v1alpha1.UnitBlocker
 }
 
 // isFor reports whether the result belongs to this version of the Unit's spec.
-func (r *invalidResult) isFor(unit *v1alpha1.Unit) bool {
+func (r *configErrorResult) isFor(unit *v1alpha1.Unit) bool {
 	return r.uid == unit.UID && r.generation == unit.Generation
 }
 
-// get returns the known result for a Unit, or that of find. The entry exists before find reads objects, so no forget is lost.
-func (c *invalidCache) get(unit *v1alpha1.Unit, find func() []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
+// get returns the cached result for a Unit, or calls find. It stores the entry before find runs, so that a forget during the search
+// removes the result, which may be stale.
+func (c *configErrorCache) get(unit *v1alpha1.Unit, find func() []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	c.mu.Lock()
 	result := c.results[work.Key(unit)]
 	if result == nil || !result.isFor(unit) {
-		result = &invalidResult{uid: unit.UID, generation: unit.Generation, find: sync.OnceValue(find)}
+		result = &configErrorResult{uid: unit.UID, generation: unit.Generation, find: sync.OnceValue(find)}
 		c.results[work.Key(unit)] = result
 	}
 	c.mu.Unlock()
 	return result.find()
 }
 
-func (c *invalidCache) forget(unit types.NamespacedName) {
+func (c *configErrorCache) forget(unit types.NamespacedName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.results, unit)

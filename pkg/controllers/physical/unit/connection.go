@@ -26,7 +26,7 @@ type connection struct {
 	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
 	problem runtimeapi.DeviceProblem
 	detail  string
-	// unreadableTags names single tags whose reads keep failing. oldTags names those that are read too rarely. They hold nothing.
+	// unreadableTags names single tags whose reads keep failing. oldTags names those that are read too rarely. Neither holds a Unit.
 	unreadableTags, oldTags string
 	// subscription explains why the runtime no longer trusts the subscription, or "".
 	subscription string
@@ -84,7 +84,7 @@ func (c connection) describeLoss(module string) string {
 func (m module) describeLoss() string {
 	text := m.connection.describeLoss(m.name)
 	reason := driver.Reason(m.connection.reason)
-	// Some devices accept a surplus connection, and then ignore it.
+	// A timeout counts too, because some devices accept a connection beyond their limit, and then ignore it.
 	turnedAway := reason.MayBeConnectionLimit() || reason == driver.ReasonTimeout
 	ownConnectionFails := m.connection.unreachable() && !m.connection.throughProbe
 	onlyProbeConnects := m.state == v1alpha1.ModuleOnline && ownConnectionFails
@@ -114,7 +114,8 @@ func connectionOf(reported runtimeapi.ModuleConnection) connection {
 	}
 }
 
-// setConnection adds what the runtime has reported. Without the probe, that also shows whether the measurement is current.
+// setConnection adds what the runtime has reported. If the runtime measures the device in place of a missing probe, its report also
+// decides whether the measurement is confirmed and current.
 func (m *module) setConnection(reported runtimeapi.ModuleConnection) {
 	m.connection = connectionOf(reported)
 	if m.measuredByRuntime() {
@@ -154,7 +155,7 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 			continue
 		}
 		overridden := d.lossOverridden(m) && !m.connection.exchanged()
-		alreadyCause := holdsOn(m.state)
+		alreadyCause := holdsAtOnce(m.state)
 		if overridden || alreadyCause {
 			continue
 		}
@@ -173,6 +174,7 @@ func (d *draft) lossOverridden(m module) bool {
 		if o.Name != m.name || !overrideApplies(o, m) {
 			return false
 		}
+		// An override of an Online IOModule has no time exactly if it was given for a failed connection. See overrides.
 		return o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil
 	})
 }

@@ -121,7 +121,7 @@ func New(o Options) *Controller {
 	c.sources = []work.Source{
 		work.OnChange(o.Units, c.unitChanged),
 		work.OnChange(o.ControlModules, c.controlModuleChanged),
-		// Faults do not pass through the index, where they would wait for the edits before them.
+		// Watch IOModules directly too. Through the index, a fault would wait until all earlier edits are processed.
 		work.OnChange(o.Modules, c.moduleChanged),
 		work.OnIndex(o.Index, c.indexChanged),
 	}
@@ -152,6 +152,7 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 		return
 	}
 	if previous, _ := before.(*v1alpha1.Unit); wasStarted(unit) && !wasStarted(previous) {
+		// A started Unit owns its outputs, so Units that were stopped from Idle may now have to skip them. See stopfromidle.go.
 		c.recheckSkipped(unit.Namespace)
 	}
 	if pendingCommand(&unit.Status) != nil {
@@ -176,7 +177,7 @@ func (c *Controller) indexChanged(change *plantconfig.Change) {
 		c.configChanged(unit)
 	}
 	if change.ModulesChanged {
-		// A new tag may name an IOModule whose fault was reported before the index had the tag.
+		// This is urgent, because a new tag may name an IOModule that has already failed.
 		c.addUrgent(change.Units)
 	}
 	for _, key := range change.ControlModules {

@@ -28,6 +28,7 @@ func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	phases := []v1alpha1.CountPhase{v1alpha1.CountCounting, v1alpha1.CountPaused, v1alpha1.CountFinal}
 	when := d.unit.Spec.CompleteWhen
 	declared := when != nil && when.Tag == count.Tag
+	// The sum is not finite if either number is NaN or infinite, which JSON cannot encode.
 	storable := slices.Contains(phases, count.Phase) && driver.Finite(count.Base+count.Amount)
 	if !declared || !storable {
 		return

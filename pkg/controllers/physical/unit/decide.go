@@ -57,18 +57,21 @@ func decide(f facts) decision {
 	d.status.RuntimePodUID = f.runtime.uid
 	d.recheck = f.runtime.plan.Recheck
 
+	// Copy what the runtime reports about the present state, before that state changes.
 	d.setSequence()
 	d.setWrites()
 	d.setCount()
 	d.setFailedStop()
 	d.setOutOfService()
 	d.dropTolerated()
-	d.executeAlways()
+	// Change the state.
+	d.executeNonMovingCommand()
 	d.checkCompletion()
 	d.checkHold()
 	d.keepManualAfterCompleting()
 	d.completeState()
-	d.executeIfReady()
+	d.executeMovingCommand()
+	// Derive the rest of the status from the new state. setWrites runs again, because its result depends on the state.
 	d.setWrites()
 	d.setManualRun()
 	d.setInterlocks()
@@ -113,7 +116,7 @@ func (d *draft) setState(state isa88.State) {
 		d.status.Hold = nil
 	case isa88.Running:
 		d.status.Hold = nil
-		// A user sent a command after the restore.
+		// The warning about a restored backup ends, because only a user's command after the restore can lead to Running.
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionRestored)
 	case isa88.Holding:
 		d.status.Overridden = nil

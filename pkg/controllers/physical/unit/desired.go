@@ -24,7 +24,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		UID: string(unit.UID), Revision: runtimeclient.RevisionOf(unit), State: stateOf(unit),
 		ActiveRuntime: string(unit.Status.RuntimePodUID), Phase: r.plan.Phase(stateOf(unit)),
 		Run: unit.Status.Run, FailedStop: unit.Status.FailedStop, Written: writtenOf(unit),
-		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit), OutOfService: unit.Status.OutOfService,
+		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: permissiveRequestOf(unit), OutOfService: unit.Status.OutOfService,
 		RunFinished: meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRunFinished),
 	}
 	desired.WrittenIncomplete = plantconfig.WritesIncomplete(unit.Status.Writes)
@@ -90,6 +90,7 @@ func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 	case isa88.Holding, isa88.Held:
 		return listsLatch(unit.Status.Hold, latch)
 	case isa88.Completing, isa88.Resetting:
+		// A hold interrupts these states only if they have a sequence. Otherwise there is nothing to store.
 		return !latch.Holds() || !plantconfig.HasSteps(unit, state)
 	default:
 		return !isa88.Holdable(state)
@@ -97,6 +98,7 @@ func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 }
 
 // listsLatch reports whether the causes of a hold include the runtime's latch.
+// A full list counts as complete, because no further cause can be added.
 func listsLatch(hold *v1alpha1.UnitHold, latch *runtimeapi.Latch) bool {
 	if hold == nil {
 		return false

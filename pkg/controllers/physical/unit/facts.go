@@ -26,7 +26,7 @@ type facts struct {
 	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the IOModules. Only then is
 	// module.confirmed set.
 	live bool
-	// invalid has a blocker for each tag, condition and step that cannot work. It is set only if needsInvalid is true.
+	// invalid has a blocker for each tag, condition and step that cannot work. It is set only if needsConfigErrors is true.
 	invalid []v1alpha1.UnitBlocker
 	// outages has a blocker for each operation of a machine in which the Unit must not start.
 	outages []v1alpha1.UnitBlocker
@@ -106,7 +106,7 @@ func moduleOf(m *v1alpha1.IOModule) module {
 		probed: wasProbed(m), generation: m.Generation,
 		since: m.Status.LastTransitionTime, outdated: m.Status.ObservedGeneration < m.Generation,
 	}
-	// The decision compares the end with its own time.
+	// The zero time finds the period even if it has ended. decide compares the end with its own time.
 	if out := m.OutOfServiceAt(time.Time{}); out != nil {
 		result.outOfServiceUntil = out.Until.Unix()
 	}
@@ -160,7 +160,7 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	}
 	latch.Completion = notice.Printable(latch.Completion, maxReportedText)
 	if latch.Holds() && len(latch.Causes) == 0 {
-		// A newer runtime may know more causes. The status must not stay Running while it holds the Unit.
+		// Use a general cause if no reported one is known, as with a newer runtime. Without a cause, the status would stay Running.
 		latch.Causes = []runtimeapi.HoldCause{{
 			Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectRuntime, Message: "the runtime has held the Unit for an unknown cause",
 		}}

@@ -40,7 +40,7 @@ func (d *draft) setFailedStop() {
 	case stored.Latched():
 		// Only CLEAR changes a latched stop.
 	case reported != nil:
-		// A report with the stored id is older than the CLEAR.
+		// Ignore a report with the id of the cleared stop, because the runtime has sent it before it got the CLEAR.
 		if stored == nil || reported.ID != stored.ID {
 			d.status.FailedStop = reported
 		}
@@ -82,7 +82,7 @@ func (d *draft) setStop() {
 // clearAcceptance returns what CLEAR needs now, and why it needs override. The command and the status both use it.
 func (d *draft) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, message string) {
 	reported := d.runtime.reported.Stop
-	// A report from before the last CLEAR still shows that the watchdogs pause.
+	// Ignore paused watchdogs in a report from before the last CLEAR.
 	outdated := unconfirmed && !d.reportsOnHold()
 	paused := reported.Paused && !outdated
 	switch {
@@ -103,7 +103,7 @@ func (d *draft) executeClear(c *v1alpha1.UnitCommandRecord) {
 	stop := d.status.Stop
 	switch {
 	case !d.runtimeReports():
-		// The watchdogs would run again whenever a runtime returns.
+		// Refuse, because the CLEAR would otherwise restart the watchdogs at an unknown later time, when a runtime returns.
 		d.refuseCommand(c, "the runtime does not answer")
 		return
 	case stop == nil || stop.Clear == "":
@@ -120,7 +120,7 @@ func (d *draft) executeClear(c *v1alpha1.UnitCommandRecord) {
 	stop.ClearUnconfirmed = true
 	if failed := d.status.FailedStop; failed.Latched() {
 		failed.ClearedAt = new(d.now)
-		// A new runtime may have latched by itself before it got the stored latch.
+		// Clear the latch under the id that the runtime uses: a new runtime may have latched by itself before it got the stored latch.
 		if reported := d.reportedFailedStop(); reported != nil {
 			failed.ID = reported.ID
 		}
@@ -145,7 +145,7 @@ func (d *draft) failedStopBlockers() []v1alpha1.UnitBlocker {
 	case stop == nil:
 		return nil
 	case stop.Latched():
-		// An override would feed the watchdog of a motor that ignores its stop.
+		// This blocker is not overridable, because the command would feed the watchdog of a motor that ignores its stop.
 		return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonStopFailed, Object: stop.Tag, Message: describeFailedStop(stop)}}
 	default:
 		return []v1alpha1.UnitBlocker{{

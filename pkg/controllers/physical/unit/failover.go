@@ -30,6 +30,8 @@ func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 		if other.Reported.Latch == nil || other.Gone {
 			continue
 		}
+		// Runtime.UID identifies the Unit that a report is about. Take over only a latch for the same Unit. If the active runtime has not
+		// reported yet, use the identity from the other one.
 		if r.reported.Runtime.UID == "" {
 			r.reported.Runtime = other.Reported.Runtime
 		}
@@ -54,6 +56,7 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	since := d.status.LastTransitionTime
 	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady)
 	if c == nil || c.Reason != v1alpha1.ReasonRuntimeUnreachable {
+		// The loss is not stored yet, so only the time that this process has measured counts.
 		since = nil
 	} else if since == nil || since.Before(&c.LastTransitionTime) {
 		since = &c.LastTransitionTime

@@ -50,6 +50,7 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	d.status.Hold = &v1alpha1.UnitHold{StartedAt: new(d.now), PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode()}
 	if latch := d.runtime.latch(d.unit); latch.Holds() {
 		// The runtime has held the Unit by itself, maybe while the server was away.
+		// Use its time if that is plausible: after the last change of state, and before now.
 		if at := reportedTime(latch.At); at.Before(&d.now) && d.status.LastTransitionTime.Before(at) {
 			d.status.Hold.StartedAt = at
 		}
@@ -98,7 +99,7 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 // causes returns everything that holds the Unit now. Each cause has the time of its event, so that a second decision on the same facts
 // has the same result.
 func (d *draft) causes() []v1alpha1.UnitHoldCause {
-	// The runtime has held the Unit before the server could.
+	// The causes of the runtime's own hold (its latch) come first, because the runtime has acted before the server could.
 	causes := latchCauses(d.runtime.latch(d.unit))
 	for _, m := range d.modules {
 		if d.overridden(m) || d.outOfService(m) {
@@ -106,7 +107,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 		}
 		switch {
 		case !m.found:
-			// The cache may lack a new IOModule.
+			// Hold the Unit only if the store confirms the absence, because the cache may lack a new IOModule.
 			if d.live {
 				causes = append(causes, m.cause())
 			} else {
@@ -116,7 +117,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 			if d.unknownTooLong(m) {
 				causes = append(causes, m.cause())
 			}
-		case holdsOn(m.state):
+		case holdsAtOnce(m.state):
 			causes = append(causes, m.cause())
 		}
 	}
@@ -143,7 +144,7 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 	}
 	var causes []v1alpha1.UnitHoldCause
 	for _, cause := range latch.Causes {
-		// A cause without a time gets the current time.
+		// If the reported time is invalid, addCause uses the current time.
 		causes = append(causes, holdCause(cause, reportedTime(latch.At)))
 	}
 	return causes
@@ -164,8 +165,8 @@ func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {
 	return messages
 }
 
-// holdsOn reports whether a state of a device holds the Unit at once.
-func holdsOn(state v1alpha1.ModuleState) bool {
+// holdsAtOnce reports whether a state of a device holds the Unit at once.
+func holdsAtOnce(state v1alpha1.ModuleState) bool {
 	return state == v1alpha1.ModuleFault || state == v1alpha1.ModuleOffline
 }
 
@@ -218,7 +219,7 @@ func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 		return false
 	}
 	if o.State == v1alpha1.ModuleUnknown && o.LastTransitionTime == nil {
-		// A new IOModule gets its time with its first status, which is no change of state.
+		// Do not compare the times: a new IOModule gets its time with its first status, although it stays Unknown.
 		return true
 	}
 	if o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil {
@@ -237,7 +238,7 @@ func (d *draft) dropOverridden() {
 		if m := d.modules[i]; m.found || d.live {
 			return !overrideApplies(o, m)
 		}
-		// The cache may lack a new IOModule.
+		// Keep the override until the store confirms the absence, because the cache may lack a new IOModule.
 		return false
 	})
 	if len(d.status.Overridden) == 0 {

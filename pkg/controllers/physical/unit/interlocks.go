@@ -83,9 +83,9 @@ func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
 	return holdCause(runtimeapi.CauseOfTrip(trip), trip.TrippedAt)
 }
 
-// checkOf returns the request for a permissive, or nil if the pending command needs none. A permissive is the runtime's fresh reading of
-// the Unit's conditions and written values, just before START or RESTART.
-func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
+// permissiveRequestOf returns the request for a permissive, or nil if the pending command needs none. A permissive is the runtime's fresh
+// reading of the Unit's conditions and written values, just before START or RESTART.
+func permissiveRequestOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 	c := pendingCommand(&unit.Status)
 	if c == nil || !beginsRun(c.Command) {
 		return nil
@@ -100,7 +100,7 @@ func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 
 // permissive returns what the runtime has read for the pending command, or nil.
 func (d *draft) permissive() *runtimeapi.Permissive {
-	check := checkOf(d.unit)
+	check := permissiveRequestOf(d.unit)
 	if check == nil {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (d *draft) permissive() *runtimeapi.Permissive {
 // awaitsPermissive reports whether the runtime still has to read tags for the pending command. A runtime that is not ready is a blocker,
 // which an override ignores only if the Unit has no conditions.
 func (d *draft) awaitsPermissive() bool {
-	unanswered := checkOf(d.unit) != nil && d.permissive() == nil
+	unanswered := permissiveRequestOf(d.unit) != nil && d.permissive() == nil
 	return unanswered && d.runtimeReports()
 }
 
@@ -129,7 +129,7 @@ func (d *draft) setInterlocks() {
 		case d.interlock(stored.Name) == nil:
 		// The spec no longer has the interlock.
 		case trippedByValue && stored.BlindTag != "":
-			// The stored trip blames a tag without a good value, but the tag has one now.
+			// Replace the stored trip: it blames a tag without a good value, but now the value itself trips the interlock.
 			next = append(next, current[index])
 		case stillTripped || !d.runtime.inContact:
 			next = append(next, stored)

@@ -30,6 +30,7 @@ func NewMetrics(registry prometheus.Registerer) *Metrics {
 			Buckets: []float64{0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10},
 		}),
 	}
+	// Create each series now, so that it is exported as 0 before the first hold.
 	for _, cause := range holdCauses() {
 		m.holds.WithLabelValues(string(cause))
 	}
@@ -63,7 +64,7 @@ func (f *failures) take(unit types.NamespacedName) (since time.Time, found bool)
 func (c *Controller) noteFailure(previous, current *v1alpha1.IOModule) {
 	state := current.Status.State
 	unchanged := previous != nil && previous.Status.State == state
-	newFailure := holdsOn(state) && !unchanged
+	newFailure := holdsAtOnce(state) && !unchanged
 	if !newFailure || current.OutOfServiceAt(c.timers.wall()) != nil {
 		return
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// A user takes a device out of service to work on it. If the device has not taken its stop by then, the stop is owed. The runtime decides
-// that. The server stores it, and refuses commands that would start equipment at such a device.
+// A user takes a device out of service to work on it. If the device has not accepted its hold values and stop commands by then,
+// the stop is "owed": the runtime must still deliver it. The runtime reports owed stops. The server stores them, and refuses commands
+// that would start equipment at such a device.
 
 // setOutOfService sets status.outOfService. Call it before the state changes.
 func (d *draft) setOutOfService() {
@@ -19,7 +20,7 @@ func (d *draft) setOutOfService() {
 	if reported {
 		known = d.runtime.reported.OutOfService
 	}
-	// A command with override can end the hold before any runtime has seen it.
+	// Without a report, assume that an unconfirmed stop is owed: a command with override can end the hold before any runtime has seen it.
 	unconfirmed := isa88.Holds(d.state()) && plantconfig.StopOf(d.unit).State != v1alpha1.StopConfirmed
 	var all []v1alpha1.DeviceOutOfService
 	for _, m := range d.modules {
@@ -109,6 +110,7 @@ func (d *draft) startedBy(sequence v1alpha1.SequenceName, module string) string 
 		if step.Write == nil || d.tagOf(step.Write.Tag).IOModuleRef.Name != module {
 			continue
 		}
+		// In the complete sequence, a write that stops equipment does not count. In the other sequences, each write counts.
 		if sequence != v1alpha1.SequenceComplete || !d.stops(step.Write) {
 			return step.Write.Tag
 		}

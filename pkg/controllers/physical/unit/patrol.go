@@ -44,21 +44,21 @@ func (u unreadable) has(namespace string) bool { return u[""] != nil || u[namesp
 // stored. Then the runtimes get no desired state, so that a runtime that loses a device holds the Unit by itself.
 func (c *Controller) runPatrols(ctx context.Context) {
 	work.Every(ctx, c.timers.clock, patrolPeriod, func() {
-		now := c.patrol(ctx)
+		current := c.patrol(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		before := *c.unreadable.Swap(&now)
-		for namespace, err := range now {
+		before := *c.unreadable.Swap(&current)
+		for namespace, err := range current {
 			klog.FromContext(ctx).Error(err, "The store does not answer. Runtimes get no desired state until it does",
 				"namespace", namespace)
 		}
-		if len(before)+len(now) == 0 {
+		if len(before)+len(current) == 0 {
 			return
 		}
 		for _, unit := range c.Units.All() {
 			switch {
-			case now.has(unit.Namespace):
+			case current.has(unit.Namespace):
 				c.Runtimes.Forget(work.Key(unit))
 			case before.has(unit.Namespace):
 				c.queue.Add(work.Key(unit))
@@ -90,6 +90,7 @@ func (c *Controller) patrol(ctx context.Context) unreadable {
 		return unreadable{"": fmt.Errorf("units: %w", err)}
 	}
 	namespaces := slices.Collect(maps.Keys(active))
+	// Each namespace counts as failed until it is read, because ParallelizeUntil skips the remaining ones after the timeout.
 	errs := slices.Repeat([]error{errNotRead}, len(namespaces))
 	workqueue.ParallelizeUntil(ctx, patrolsAtOnce, len(namespaces), func(i int) {
 		errs[i] = c.patrolModules(ctx, namespaces[i], active[namespaces[i]])

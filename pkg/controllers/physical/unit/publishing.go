@@ -43,7 +43,7 @@ func (d *draft) setPublishing() {
 	case slices.Contains(publishingFailures(), reported.Reason):
 		set(metav1.ConditionFalse, reported.Reason, reported.Message)
 	default:
-		// An invalid reason would make the store refuse the whole status.
+		// Replace an unknown reason, because an invalid one would make the store refuse the whole status.
 		set(metav1.ConditionFalse, v1alpha1.ReasonBrokerUnreachable, reported.Message)
 	}
 }

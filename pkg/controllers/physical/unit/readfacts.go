@@ -35,9 +35,9 @@ func (c *Controller) cachedFacts(unit *v1alpha1.Unit) facts {
 		modules = append(modules, moduleOf(c.cache.newestModules.latest(stored)))
 	}
 	f := c.factsOf(unit, modules)
-	if f.needsInvalid() {
+	if f.needsConfigErrors() {
 		f.invalid = c.cache.invalid.get(unit, func() []v1alpha1.UnitBlocker {
-			return c.findInvalid(unit, c.cachedMembers(unit), c.cachedSpecs(unit.Namespace))
+			return c.findConfigErrors(unit, c.cachedMembers(unit), c.cachedSpecs(unit.Namespace))
 		})
 	}
 	return f
@@ -99,8 +99,8 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 			return facts{}, fmt.Errorf("start of Unit %s: %w", key, err)
 		}
 	}
-	if f.needsInvalid() {
-		f.invalid = c.findInvalid(unit, members, specOf)
+	if f.needsConfigErrors() {
+		f.invalid = c.findConfigErrors(unit, members, specOf)
 	}
 	f.holdPlan = config.HoldPlan(specOf).Digest
 	return f, nil
@@ -149,6 +149,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	f.runtime.stepsExpired = stepsExpired(unit, f.inState, f.now.Time)
 	f.runtime.bypasses = bypassesOf(unit, f.now.Time)
 	if isa88.Transient(stateOf(unit)) {
+		// A transient state ends when the runtime has applied this revision of the desired state.
 		f.runtime.revision = c.cache.desired.next(work.Key(unit), desiredStateOf(unit, f.runtime), f.runtime.reported.Desired).Revision
 	}
 	if f.runtime.inContact {
@@ -165,6 +166,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		f.outages = c.Outages.Blockers(work.Key(unit))
 	}
 	if status := &unit.Status; status.Advice != nil || nextCommand(stateOf(unit)) != "" {
+		// Measure how long the stored blockers and advice have been unchanged, to limit their writes. The text is only a fingerprint.
 		advice := ptr.Deref(status.Advice, v1alpha1.UnitAdvice{})
 		stored := observedState{uid: unit.UID, state: fmt.Sprint(status.Blockers, status.BlockerCount, advice.Describe(), advice.Commands)}
 		f.blockersPausedFor = blockerPause - c.timers.blockerAges.age(work.Key(unit), stored)

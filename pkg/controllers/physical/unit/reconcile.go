@@ -61,14 +61,15 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		}
 		if err != nil {
 			if d.holds(f.unit) && !apierrors.IsNotFound(err) {
-				// The hold is not stored. Without a desired state, the runtime holds the Unit by itself if it loses the device too.
+				// The hold is not stored, so stop sending the desired state. The runtime then treats the server as away, and holds the
+				// Unit by itself if it loses the device too.
 				c.Runtimes.Forget(key)
 			}
 			return work.Again{}, work.IgnoreNotFound(err)
 		}
 		desired := c.cache.desired.next(key, desiredStateOf(stored, f.runtime), f.runtime.reported.Desired)
 		if isa88.Holdable(desired.State) && c.mayMissFault(f) {
-			// Without a desired state, the runtime holds the Unit by itself if it loses a device.
+			// Stop sending the desired state, so that the runtime holds the Unit by itself if it loses a device.
 			c.Runtimes.Forget(key)
 		} else {
 			c.Runtimes.Tell(key, desired)
@@ -109,7 +110,7 @@ func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision)
 		ctx, cancel = context.WithTimeout(ctx, runTimeout)
 		defer cancel()
 	}
-	// The client does not change the maps and slices that this copy shares with the cache.
+	// A shallow copy is enough, because the client does not change the maps and slices that it shares with the cache.
 	updated := *unit
 	updated.Status = d.status
 	stored, err := c.Client.Units(unit.Namespace).UpdateStatus(ctx, &updated, metav1.UpdateOptions{})

@@ -40,7 +40,7 @@ func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 	}
 	run.Manual = nil
 	if c.ManualFor != nil {
-		// Stored times have no fractions of a second, and the operator gets the whole time.
+		// Round up to a whole second. The store would round down, and so shorten the operator's time.
 		until := d.now.Add(c.ManualFor.Duration + time.Second - 1).Truncate(time.Second)
 		run.Manual = &v1alpha1.ManualRun{CommandID: c.ID, Until: metav1.NewTime(until), Tolerated: d.toleratedBy(c)}
 		if c.Command == v1alpha1.CommandStart || d.heldInReset() {
@@ -56,20 +56,21 @@ func (d *draft) newRunID() string {
 	return fmt.Sprintf("%s-%x%s", d.now.UTC().Format("20060102-150405"), sum[:3], records.RunSuffix(d.unit.UID))
 }
 
-// finishRun sets the condition RunFinished. The state cannot show that: STOP, ABORT and RESET leave the last state of a run.
+// finishRun sets the condition RunFinished. It keeps how the run has ended, even if STOP, ABORT or RESET changes the state later.
 func (d *draft) finishRun() {
 	if records.OpenRun(d.unit) != "" {
 		d.setCondition(v1alpha1.ConditionRunFinished, metav1.ConditionTrue, string(d.status.State), "run "+d.status.Run.ID+" has ended")
 	}
 }
 
-// keepManualAfterCompleting allows only a manual RESTART after a hold in Completing. The restart sequence would fill the tank again.
+// keepManualAfterCompleting allows only a manual RESTART after a hold in Completing. The restart sequence would continue a finished batch,
+// for example by filling a tank again.
 func (d *draft) keepManualAfterCompleting() {
 	held := isa88.HoldOf(d.state()) == isa88.Held && d.status.Hold != nil
 	if !held || d.status.Run == nil {
 		return
 	}
-	// The runtime completes a run before the server has stored Completing.
+	// Also check the runtime's own decision (its latch), because it begins to complete a run before the server has stored Completing.
 	latch := ptr.Deref(d.runtime.latch(d.unit), runtimeapi.Latch{})
 	completedByRuntime := latch.InCompleting || latch.Completion != ""
 	if completedByRuntime || d.status.Hold.PreviousState == v1alpha1.UnitCompleting {
@@ -145,6 +146,7 @@ func (d *draft) manualCauses() []v1alpha1.UnitHoldCause {
 		return nil
 	}
 	if latch := d.runtime.latch(d.unit); latch != nil && !latch.Holds() {
+		// The runtime has found completeWhen true. That holds a manual run instead of completing it.
 		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseManual, Object: v1alpha1.ObjectCompleteWhen, Message: latch.Completion}}
 	}
 	began := cmp.Or(d.status.LastTransitionTime, &d.status.Run.StartedAt)

@@ -51,6 +51,7 @@ func (d *draft) storedSafeStateApplies() bool {
 // safeState returns the content of the condition. The first case that applies decides.
 func (d *draft) safeState() (status metav1.ConditionStatus, reason, message string) {
 	reported := &d.runtime.reported
+	// texts describes the outputs that do not have their hold values, by reason.
 	texts := map[string][]string{}
 	for _, output := range reported.Outstanding {
 		reason, text := describeOutstanding(output)
@@ -173,7 +174,8 @@ func (d *draft) reportsOnHold() bool {
 }
 
 // holdCommand returns the last executed command if it is HOLD, STOP, ABORT or CLEAR, and otherwise an empty one.
-func holdCommand(status *v1alpha1.UnitStatus) (none v1alpha1.UnitCommandRecord) {
+func holdCommand(status *v1alpha1.UnitStatus) v1alpha1.UnitCommandRecord {
+	var none v1alpha1.UnitCommandRecord
 	if status.LastCommand == nil {
 		return none
 	}

@@ -274,7 +274,7 @@ func (s *scene) facts(live bool) facts {
 		}
 		f.modules = append(f.modules, m)
 	}
-	if f.needsInvalid() {
+	if f.needsConfigErrors() {
 		f.invalid = s.invalid
 	}
 	return f

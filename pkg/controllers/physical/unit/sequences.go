@@ -73,7 +73,7 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 		return true
 	}
 	since := unit.Status.LastTransitionTime
-	// Stored times have no fractions of a second.
+	// Allow one more second, because the stored time is rounded down to whole seconds.
 	return since == nil || now.Sub(since.Time) >= commandLifetime+time.Second
 }
 
@@ -111,7 +111,7 @@ func (d *draft) reportsOnSequence() bool {
 	if reported.Desired.State == d.state() {
 		return true
 	}
-	// The runtime completes a run before it gets the desired state for that.
+	// Also accept the complete sequence with an older desired state, because the runtime begins that sequence by itself.
 	completes := reported.Sequence != nil && reported.Sequence.Name == v1alpha1.SequenceComplete
 	return completes && d.state() == isa88.Completing
 }
@@ -125,6 +125,7 @@ func (d *draft) setSequence() {
 	next := storableSequence(d.runtime.reported.Sequence)
 	wasRunning := stored != nil && stored.Phase == v1alpha1.SequenceRunning
 	doneWithoutSequence := next == nil && d.runtime.reported.Applied
+	// The runtime that executed the sequence has ended, and its successor does not know the sequence. Mark it as failed.
 	if wasRunning && doneWithoutSequence {
 		next = &v1alpha1.SequenceStatus{
 			Name:    stored.Name,
@@ -138,7 +139,7 @@ func (d *draft) setSequence() {
 	}
 	sameSequence := stored != nil && stored.Name == next.Name
 	if sameSequence && next.Step == 0 {
-		// A new runtime knows less than the status.
+		// Step 0 comes from a new runtime, which does not know how far the previous one got. Keep the stored result, or the stored step.
 		if !wasRunning {
 			return
 		}

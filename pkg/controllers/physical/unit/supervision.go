@@ -23,6 +23,7 @@ const dependenciesStep = "dependencies"
 func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (again work.Again, err error) {
 	if caught := panics.Try(func() { again, err = c.reconcile(ctx, key) }); caught != nil {
 		c.Runtimes.Forget(key)
+		// Pass the panic on, so that the worker marks the Unit as failed.
 		panic(caught)
 	}
 	return again, err
@@ -31,7 +32,7 @@ func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (a
 // endsSupervision reports whether the server may miss a fault because of a failure. The failures that previous reconciles of the Unit have
 // recorded do not count, or the Unit would never recover.
 func (c *Controller) endsSupervision(s failure.Source) bool {
-	// The step of a reconcile has the name of its queue.
+	// The workers record a panic of reconcile under the name of their queue, which is Name.
 	ofReconcile := s.Step == Name || s.Step == dependenciesStep
 	ownResult := s.Controller == Name && ofReconcile
 	return c.Tracker.Supervises(s.Controller) && !ownResult

@@ -26,7 +26,8 @@ func (d *draft) completeState() {
 	if !ok {
 		return
 	}
-	// A runtime that never gets the current hold values must not keep the Unit from coming to rest. SafeState stays False.
+	// Wait for the runtime to load the current hold values, but only until the state has timed out. Otherwise the Unit might never come to
+	// rest. The condition SafeState then stays False.
 	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
 	waitsForPlan := d.awaitsPlan() && !overdue
 	holdUnconfirmed := waitsForPlan || !d.reportsOnHold()

@@ -18,6 +18,7 @@ import (
 // wasProbed reports whether a probe has ever measured the device of an IOModule. Only then can a runtime replace the probe: it needs the
 // baseline to notice an exchange. A simulation has no device, so the readings of a runtime prove nothing.
 func wasProbed(m *v1alpha1.IOModule) bool {
+	// The time of the last transition equals the creation time until the IOModule leaves Unknown for the first time.
 	return m.Spec.Protocol != v1alpha1.ProtocolSimulation && m.CreationTimestamp.Before(m.Status.LastTransitionTime)
 }
 
@@ -36,7 +37,9 @@ func (d *draft) unknownTooLong(m module) bool {
 	return limit > 0 && d.elapsed(limit, m.unknownFor, d.unknownSince(m))
 }
 
-// unknownSince returns the stored time since which a device has been unknown, or nil. A runtime may have read it while it was Unknown.
+// unknownSince returns the stored time since which neither a probe nor the runtime has measured a device, or nil if no stored time shows
+// that. The IOModule's own time can be too early, because the runtime may have read the device for longer than the probe. So the time of
+// the Unit's condition EquipmentHealthy counts if it is later.
 func (d *draft) unknownSince(m module) *metav1.Time {
 	healthy := meta.FindStatusCondition(d.unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
 	switch {
@@ -45,7 +48,7 @@ func (d *draft) unknownSince(m module) *metav1.Time {
 	case healthy == nil || healthy.Reason != v1alpha1.ReasonModuleUnknown:
 		return nil
 	case len(d.unit.Status.Overridden) > 0:
-		// The time of the condition may be that of an overridden device.
+		// Do not use the time of the condition, because an overridden device may have caused it.
 		return nil
 	case m.since.Before(&healthy.LastTransitionTime):
 		return &healthy.LastTransitionTime

@@ -21,6 +21,7 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 	if end := slices.IndexFunc(reported, func(a runtimeapi.Alarm) bool { return !a.Active() || a.IsConsequence() }); end >= 0 {
 		reported = reported[:end]
 	}
+	// The limit in bytes also bounds the number of names that a warning can show, so the other alarms are only counted.
 	for _, a := range reported[:min(len(reported), maxWarningList)] {
 		alarms = append(alarms, notice.Printable(a.Summary, maxReportedText))
 	}

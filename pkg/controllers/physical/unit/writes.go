@@ -20,17 +20,17 @@ import (
 // setWrites sets status.writes for the present state. Call it before and after a change of state.
 func (d *draft) setWrites() {
 	writes := d.withSteps(d.status.Writes)
-	outputsHaveNoValue := isa88.Holds(d.state()) || d.state() == isa88.Idle
+	notOperating := isa88.Holds(d.state()) || d.state() == isa88.Idle
 	d.status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(writes, func(write v1alpha1.TagWriteRecord) bool {
 		switch tag := d.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.HoldValue) {
 		case v1alpha1.TagRoleSetpoint:
 			return false
 		case v1alpha1.TagRoleOutput:
-			// The hold value follows even a write that is still in progress.
-			return outputsHaveNoValue
+			// Drop even a pending write, because the hold value overwrites it.
+			return notOperating
 		case v1alpha1.TagRoleCommand:
 			// Keep the entry during the run: it shows that the device may have been started, and so must not leave service.
-			return outputsHaveNoValue && write.Outcome != v1alpha1.WritePending
+			return notOperating && write.Outcome != v1alpha1.WritePending
 		default:
 			return write.Outcome != v1alpha1.WritePending
 		}
@@ -45,13 +45,14 @@ func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteR
 	if name.Stops() || !plantconfig.HasSteps(d.unit, d.status.State) {
 		return writes
 	}
-	// A runtime that has held the Unit by itself already reports its next sequence.
+	// Ignore the progress of another sequence. A runtime that has held the Unit by itself already reports its next one.
 	if sequence != nil && sequence.Name != name {
 		return writes
 	}
 	parameters := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Parameters
 	steps := plantconfig.LogicOf(&d.unit.Spec).With(parameters).Sequences.Steps(name)
 	for i, step := range steps {
+		// Only the last step that writes a tag counts.
 		if step.Write == nil || plantconfig.WritesTag(steps[i+1:], step.Write.Tag) {
 			continue
 		}
@@ -111,6 +112,7 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 // writtenOf returns the last value of each tag in status.writes, unless its write is still pending.
 func writtenOf(unit *v1alpha1.Unit) []runtimeapi.WrittenValue {
 	var written []runtimeapi.WrittenValue
+	// The writes are newest first, so only the first entry of each tag counts.
 	seen := map[string]bool{}
 	for _, write := range unit.Status.Writes {
 		uncertain := write.Outcome == v1alpha1.WriteUncertain

@@ -64,23 +64,24 @@ type content struct {
 // the ConfigMap in use, or nil. twoRuntimes is true if another runtime of the Unit may be connected to its devices.
 func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, previous *corev1.ConfigMap, twoRuntimes bool) (config, error) {
 	// Decode the previous file only if needed: it may have megabytes.
-	previously := sync.OnceValue(func() content { return contentIn(previous) })
+	previousContent := sync.OnceValue(func() content { return contentIn(previous) })
 	wanted, err := c.contentOf(unit)
 	if err != nil {
 		return config{}, err
 	}
-	result, err := c.render(unit, wanted, previously, twoRuntimes)
+	result, err := c.render(unit, wanted, previousContent, twoRuntimes)
 	if err != nil || previous == nil {
 		return result, err
 	}
-	if bytes.Equal(result.file, fileIn(previous)) || !untouched(previous) {
+	if bytes.Equal(result.file, fileIn(previous)) || !writtenByServer(previous) {
 		return result, nil
 	}
-	kept, err := c.keepsPreviousPlan(ctx, unit, previously(), wanted)
+	// If the edit takes away outputs that the Unit may still have to stop, keep the previous tags and IOModules. See holdplan.go.
+	kept, err := c.keepsPreviousPlan(ctx, unit, previousContent(), wanted)
 	if err != nil || kept.reason == "" {
 		return result, err
 	}
-	result, err = c.render(unit, previously(), previously, twoRuntimes)
+	result, err = c.render(unit, previousContent(), previousContent, twoRuntimes)
 	result.problem = kept
 	return result, err
 }
@@ -93,7 +94,7 @@ func (c *Controller) previousFile(unit *v1alpha1.Unit, previous *corev1.ConfigMa
 		return !m.OutOfServiceUntil.Equal(c.outOfServiceUntil(unit.Namespace, m.Module))
 	}
 	current := bytes.Equal(kept.Unit.Publish, c.publishOf(unit)) && !slices.ContainsFunc(kept.Modules, outdated)
-	reusable := untouched(previous) && kept.Unit.UID == string(unit.UID)
+	reusable := writtenByServer(previous) && kept.Unit.UID == string(unit.UID)
 	if current || !reusable {
 		return fileIn(previous)
 	}
@@ -109,7 +110,7 @@ func (c *Controller) publishOf(unit *v1alpha1.Unit) []byte {
 	if unit.Spec.Publish == nil || c.Index.ModuleAtBroker(unit) != "" {
 		return nil
 	}
-	// Only a deadband that is not finite cannot be encoded. The runtime then publishes nothing, and still gets its hold plan.
+	// Ignore the error, which only a NaN or infinite deadband causes. The runtime then publishes nothing, but still gets its config.
 	encoded, _ := json.Marshal(unit.Spec.Publish)
 	return encoded
 }
@@ -120,7 +121,7 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	configured := plantconfig.Of(objects)
 	moduleOf := func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }
 	configured.DescribeAlarms(objects.ControlModules, plantconfig.NewSpecLookup(moduleOf, c.Profiles.Get))
-	// Admission refuses such a watchdog, but it can miss an object that is stored at the same moment.
+	// Leave out watchdog tags that conflict with another tag. Admission refuses them, but can miss an object stored at the same moment.
 	conflicting := c.Index.ConflictingWatchdogs(work.Key(unit))
 	configured.Tags = slices.DeleteFunc(configured.Tags, func(tag plantconfig.Tag) bool {
 		return tag.Role == v1alpha1.TagRoleWatchdog && conflicting.Has(tag.TagKey)
@@ -137,7 +138,7 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 }
 
 // render returns the file for some content, with the present active runtime and the present paths to the devices.
-func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func() content, twoRuntimes bool) (config, error) {
+func (c *Controller) render(unit *v1alpha1.Unit, from content, previousContent func() content, twoRuntimes bool) (config, error) {
 	identity := configfile.Unit{
 		Name:          unit.Name,
 		UID:           string(unit.UID),
@@ -151,7 +152,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 	}
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {
-		modules[i] = c.withPaths(unit.Namespace, m.Module, previously, twoRuntimes)
+		modules[i] = c.withPaths(unit.Namespace, m.Module, previousContent, twoRuntimes)
 		modules[i].MonitorOnly = m.MonitorOnly
 		modules[i].OutOfServiceUntil = c.outOfServiceUntil(unit.Namespace, m.Module)
 	}
@@ -178,7 +179,8 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 	return result, err
 }
 
-// outOfServiceUntil returns when a device is in service again, or zero. It also applies to a previous hold plan.
+// outOfServiceUntil returns when a device is in service again, or zero. It reads the current IOModule, even if m is from a previous
+// config.
 func (c *Controller) outOfServiceUntil(namespace string, m configfile.Module) time.Time {
 	if module := c.Modules.Get(namespace, m.Name); module != nil && string(module.UID) == m.UID {
 		if out := module.OutOfServiceAt(c.Clock.Now()); out != nil {
@@ -260,7 +262,7 @@ func writeLines[T any](file *bytes.Buffer, member string, entries []T) error {
 // withPaths adds how the runtime reaches a device: directly or through the probe, and the probe's address. While the probe does not run,
 // the previous address stays: without an address, a runtime waits for the first probe. An IOModule that no probe measures gets none.
 func (c *Controller) withPaths(
-	namespace string, m configfile.Module, previously func() content, twoRuntimes bool,
+	namespace string, m configfile.Module, previousContent func() content, twoRuntimes bool,
 ) configfile.RuntimeModule {
 	entry := configfile.RuntimeModule{Module: m}
 	module := c.Modules.Get(namespace, m.Name)
@@ -269,7 +271,7 @@ func (c *Controller) withPaths(
 	if !sameDevice || m.Spec.Protocol == v1alpha1.ProtocolSimulation {
 		return entry
 	}
-	// These settings also apply to a previous hold plan.
+	// Always use the current identities and baseline, even if m comes from a previous config that stays in force.
 	spec := *m.Spec
 	spec.AllowedIdentities = module.Spec.AllowedIdentities
 	entry.Spec = &spec
@@ -277,7 +279,7 @@ func (c *Controller) withPaths(
 
 	address := podspec.ProbeAddress(c.ProbePods.Get(namespace, module.Status.ProbePodName))
 	if address == "" {
-		address = previously().probeOf(m.UID)
+		address = previousContent().probeOf(m.UID)
 	}
 	unitExists := func(name string) bool { return c.Units.Get(namespace, name) != nil }
 	if c.Index.SharesConnection(work.Key(module), unitExists, twoRuntimes) {

@@ -1,5 +1,5 @@
-// Package unitruntime keeps the runtime of each Unit: a pod, and a ConfigMap with the Unit's tags and IOModules (P-14, P-15). Both are
-// deleted with the Unit.
+// Package unitruntime keeps the runtime of each Unit: a pod, and a ConfigMap with the Unit's tags and IOModules (requirements P-14, P-15).
+// Both are deleted with the Unit.
 //
 // RBAC in the host cluster: pods and configmaps get, list, watch, create, update, patch, delete; poddisruptionbudgets list, watch, create,
 // delete; nodes get, list, watch; namespaces get, list, watch; events create, patch; and what the namespace's certificate needs.
@@ -59,7 +59,8 @@ type Options struct {
 	End func(unit types.NamespacedName, pod types.UID) bool
 	// Failover decides when a standby runtime starts, and which pods end.
 	Failover *failover.Owner
-	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
+	// CertificateErrors has the namespaces in which a peer refused a certificate. Each triggers a check of the Secrets, which no informer
+	// watches.
 	CertificateErrors *work.Topic[string]
 	// Rollout has the slots in which probes and runtimes are replaced.
 	Rollout  *hostpods.Rollout
@@ -143,7 +144,7 @@ type relevantStatus struct {
 	runtimeReady bool
 	active       bool
 	planNeeds    planNeeds
-	// resolved is written by this controller, but the patch of a hold can undo that.
+	// resolved is the condition ReferencesResolved. This controller writes it, and watches it to repair it if another write undoes it.
 	resolved *metav1.Condition
 }
 
@@ -164,6 +165,7 @@ func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
 	unit := work.Key(cmp.Or(after, before))
 	c.wake(unit)
 	if before == nil || after == nil {
+		// The number of clients of the Unit's devices has changed. That decides whether other Units must connect through a probe.
 		c.wake(c.Index.SharersOf(unit)...)
 	}
 }

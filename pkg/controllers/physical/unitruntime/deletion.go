@@ -1,7 +1,6 @@
 package unitruntime
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -39,18 +38,24 @@ func (c *Controller) end(
 		}
 		ended := true
 		for _, pod := range pods {
-			ended = c.End(key, pod.UID) && ended
+			if !c.End(key, pod.UID) {
+				ended = false
+			}
 		}
 		return ended, nil
 	}
+	// The wait counts from the deletion of the namespace or of the Unit, whichever began first.
 	since := terminating
 	if deleted := unit.DeletionTimestamp; deleted != nil {
-		since = times.Earlier(deleted.Time, cmp.Or(terminating, deleted.Time))
+		since = deleted.Time
+		if !terminating.IsZero() {
+			since = times.Earlier(since, terminating)
+		}
 	}
 	if !isActive(unit) || c.Clock.Since(since) >= runtimeapi.EndLimit {
 		return true, nil
 	}
-	// A Unit in Resetting without steps may be Idle by now, and ABORT would write its hold values.
+	// Send no ABORT in Resetting without steps: the Unit may be Idle by now, and ABORT would write its hold values again.
 	almostIdle := unit.Status.State == v1alpha1.UnitResetting && !plantconfig.HasSteps(unit, v1alpha1.UnitResetting)
 	if unit.Status.State == v1alpha1.UnitAborting || almostIdle {
 		return false, nil

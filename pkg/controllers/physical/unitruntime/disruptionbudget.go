@@ -31,7 +31,9 @@ func isActive(unit *v1alpha1.Unit) bool {
 func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit) error {
 	name := podspec.RuntimeName(key.Name)
 	have := ifOwned(c.Budgets.Get(key.Namespace, name))
-	if (have != nil) == isActive(unit) {
+	exists := have != nil
+	needed := isActive(unit)
+	if exists == needed {
 		return nil
 	}
 	installation, err := c.objects.Installation(ctx)
@@ -49,7 +51,7 @@ func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName,
 			Spec: policyv1.PodDisruptionBudgetSpec{
 				MinAvailable: ptr.To(intstr.FromInt32(1)),
 				Selector:     &metav1.LabelSelector{MatchLabels: map[string]string{podspec.UnitUIDLabel: string(unit.UID)}},
-				// A runtime that is not ready protects nothing.
+				// Allow the eviction of a runtime that is not ready, because it protects no equipment.
 				UnhealthyPodEvictionPolicy: ptr.To(policyv1.AlwaysAllow),
 			},
 		}

@@ -27,7 +27,7 @@ func (c *Controller) keepsPreviousPlan(ctx context.Context, cached *v1alpha1.Uni
 	if previous.Unit.UID != string(cached.UID) || len(removed)+len(unresolved) == 0 {
 		return deployProblem{}, nil
 	}
-	// The cache may not know yet that the Unit runs.
+	// Read the Unit from the store, because the cache may not show yet that it runs.
 	unit, err := c.Client.Units(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
 	if err != nil {
 		return deployProblem{}, fmt.Errorf("state of Unit %s/%s: %w", cached.Namespace, cached.Name, err)
@@ -65,7 +65,7 @@ func triedOutputs(unit *v1alpha1.Unit) bool {
 	case result == nil:
 		return false
 	case result.Reason == v1alpha1.ReasonNotReached:
-		// This result does not wait for the outputs.
+		// The sensors can cause NotReached before all outputs were tried. Only the end of the transient state proves that they were.
 		return !isa88.Transient(isa88.State(unit.Status.State))
 	default:
 		return result.Status != metav1.ConditionUnknown || plantconfig.NotSupervised(result)
@@ -76,8 +76,8 @@ func describeTags(names []string) string {
 	return "tag " + shortlist.Join(names, 1)
 }
 
-// untouched reports whether a ConfigMap has the file that the server wrote. Other files are replaced at once.
-func untouched(configMap *corev1.ConfigMap) bool {
+// writtenByServer reports whether a ConfigMap has the file that the server wrote. Other files are replaced at once.
+func writtenByServer(configMap *corev1.ConfigMap) bool {
 	return configMap.Annotations[podspec.ConfigHashAnnotation] == configHash(fileIn(configMap))
 }
 

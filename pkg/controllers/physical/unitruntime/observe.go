@@ -68,8 +68,8 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		want = want.DeepCopy()
 		hostpods.KeepSpec(pods[0], want)
 	}
-	// named is the index of the pod that the status names as the active runtime, or -1.
-	named := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == unit.Status.RuntimePodUID })
+	// activeIndex is the index of the pod that the status names as the active runtime, or -1.
+	activeIndex := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == unit.Status.RuntimePodUID })
 	described := make([]failover.Pod, len(pods))
 	for i, pod := range pods {
 		node, err := hostpods.NodeOf(ctx, c.Host, c.Nodes, pod)
@@ -79,9 +79,9 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		observed := &observedPod{Pod: pod, node: node}
 		s.pods[pod.UID] = observed
 		canSwitchOver := hostpods.Running(pod) && hostpods.SameOwner(pod, want)
-		alreadyReplaced := i < named
+		alreadyReplaced := i < activeIndex
 		// One move follows the other: a pod grows only if it is the active runtime, and the previous one is gone.
-		lastMoveEnded := i == 0 && named == 0
+		lastMoveEnded := i == 0 && activeIndex == 0
 		mayGrowNow := lastMoveEnded && mayGrow(unit, pods[1:])
 		switch {
 		case alreadyReplaced || !canSwitchOver:

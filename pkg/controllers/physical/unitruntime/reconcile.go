@@ -104,11 +104,12 @@ func (c *Controller) ensureRuntime(
 		return 0, nil, err
 	}
 	if s.twoRuntimes != twoRuntimes {
-		// The standby runtime that starts now changes the paths to the devices.
+		// Build the config again: the standby runtime that starts now is one more client, so devices may have to be reached through
+		// probes.
 		if config, err = c.configOf(ctx, unit, configMap, s.twoRuntimes); err != nil {
 			return 0, nil, err
 		}
-		// The next reconcile uses this config, and deletes a pending pod that is too small for it.
+		// Update the size too. Otherwise the next reconcile could delete the new pod as too small for this config.
 		podspec.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
 	}
 	p := config.problem
@@ -199,7 +200,7 @@ func (c *Controller) ensurePod(
 	if s.keepsSpec && have != nil {
 		hostpods.KeepSpec(have, want)
 	}
-	// The plan has handled lost nodes. Decide only recreates a pod in which no runtime of this Unit can run.
+	// Pass a healthy node and no silence, because the failover plan has handled lost nodes already.
 	d := hostpods.Decide(have, want, hostpods.NodeHealth{}, 0, c.Clock.Now())
 	switch d.Action {
 	case hostpods.Create:
@@ -224,7 +225,8 @@ func (c *Controller) ensurePod(
 			return d.After, p, err
 		}
 	case hostpods.Recreate, hostpods.ForceRecreate:
-		// Never by force: a new leader can wait only for the leases of pods that it sees.
+		// Never delete by force: the runtime could outlive its pod object, and a new leader would not know that it must wait for its
+		// lease.
 		return d.After, p, c.objects.DeletePod(ctx, have, d.Reason)
 	case hostpods.Keep, hostpods.Wait:
 	}

@@ -23,6 +23,7 @@ func isIdle(unit *v1alpha1.Unit) bool {
 
 // loadOf returns the load of the config that a runtime gets. configMap is the one in use, or nil.
 func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) podspec.Load {
+	// If the new config is too large, the runtime keeps the one in the ConfigMap.
 	if c.tooLarge() && configMap != nil {
 		c = config{content: contentIn(configMap), unpackedBytes: len(textIn(configMap))}
 	}

@@ -60,13 +60,16 @@ func (c *Controller) recordConditions(ctx context.Context, unit *v1alpha1.Unit, 
 	set := func(condition metav1.Condition) {
 		condition.ObservedGeneration = unit.Generation
 		condition.LastTransitionTime = metav1.NewTime(c.Clock.Now())
-		changed = meta.SetStatusCondition(&conditions, condition) || changed
+		if meta.SetStatusCondition(&conditions, condition) {
+			changed = true
+		}
 	}
 	if resolved := c.referencesResolved(unit); resolved != nil {
 		set(*resolved)
 	} else {
 		changed = meta.RemoveStatusCondition(&conditions, v1alpha1.ConditionReferencesResolved)
 	}
+	// RuntimeDeployed appears with the first problem, and is True after its end. A planned move needs no warning.
 	if p.reason != "" {
 		message := notice.Bounded(p.message)
 		set(metav1.Condition{Type: v1alpha1.ConditionRuntimeDeployed, Status: metav1.ConditionFalse, Reason: p.reason, Message: message})

@@ -1,5 +1,5 @@
 // Package failover decides which runtime of a Unit is active, when it gets a lease, when a standby runtime starts, and which pods end
-// (S-21). The controller unit stores and sends the choice, and the controller unitruntime creates and deletes the pods.
+// (requirement S-21). The controller unit stores and sends the choice, and the controller unitruntime creates and deletes the pods.
 //
 // Both ask the same Owner, which calls the pure function decide. Its table has a row for every state, also for those that only a race or a
 // crash can cause. So a Unit always gets an active runtime again.
@@ -249,11 +249,12 @@ func (f facts) split() (named runtimelink.Contact, others []runtimelink.Contact)
 	return named, others
 }
 
-// successor returns the oldest runtime that may follow the named one and fits, or the zero value. It prefers one whose pod stays.
-func (f facts) successor(named runtimelink.Contact, fits func(runtimelink.Contact) bool) runtimelink.Contact {
+// successor returns the oldest runtime that may follow the named one and is eligible, or the zero value.
+// It prefers one whose pod is not being deleted.
+func (f facts) successor(named runtimelink.Contact, eligible func(runtimelink.Contact) bool) runtimelink.Contact {
 	var best runtimelink.Contact
 	for _, c := range f.contacts {
-		if !f.mayFollow(c, named) || !fits(c) {
+		if !f.mayFollow(c, named) || !eligible(c) {
 			continue
 		}
 		staysLonger := best.Terminating && !c.Terminating
@@ -294,12 +295,12 @@ func (f facts) leaseLeft(contacts []runtimelink.Contact, named runtimelink.Conta
 		if !c.Reported.SteppedDown {
 			left = max(left, c.LeaseLeft)
 		}
-		// This includes a runtime that has stepped down: its program may restart.
+		// A lease that the server still renews has not ended. That holds also after a runtime has stepped down: its program may restart.
 		if c.Renewing {
 			left = max(left, minRecheck)
 		}
 		if mayBePrevious(c, named) {
-			// The previous leader may have ended during a switchover.
+			// Assume a lease until FenceTime after this leader's start: the previous leader may have granted one during a switchover.
 			left = max(left, runtimelink.FenceTime-f.uptime)
 		}
 	}
@@ -324,6 +325,7 @@ func (f facts) canSwitchOver(active, standby runtimelink.Contact) bool {
 	if len(plantconfig.StepsIn(f.unit, state)) == 0 {
 		return true
 	}
+	// The state has a sequence. Switch over only if the Unit holds, and the result of the sequence is stored.
 	return isa88.Holds(state) && hasSequenceResult(&f.unit.Status)
 }
 
@@ -343,7 +345,7 @@ func (f facts) isWatched() bool {
 	}
 	return slices.ContainsFunc(f.contacts, func(c runtimelink.Contact) bool {
 		active := f.reportsOnUnit(c) && c.Reported.IsActiveRuntime
-		// A runtime that has found a gap is active too, but has a latch: it has held the Unit by itself.
+		// A runtime with a latch proves nothing. It has held the Unit by itself, perhaps because it has found such a gap.
 		return active && c.Reported.Latch == nil
 	})
 }

@@ -58,7 +58,7 @@ type record struct {
 // trouble describes a Unit whose active runtime does not operate. For other Units it is the zero value.
 type trouble struct {
 	situation situation
-	// patience is the result of patienceOf.
+	// patience is the result of earlyStandbyDelay.
 	patience time.Duration
 }
 
@@ -94,9 +94,10 @@ func (o *Owner) choose(unit *v1alpha1.Unit) (plan Plan, changed bool) {
 	operates := plan.Active.InContact && !plan.Active.Reported.SteppedDown
 	// At first, a new leader has no contact with any runtime. Reporting that would reconcile the pods of each Unit a second time.
 	if !operates && o.uptime() >= StartGrace {
-		r.trouble = trouble{plan.situation, patienceOf(unit)}
+		r.trouble = trouble{plan.situation, earlyStandbyDelay(unit)}
 	}
-	return plan, r.trouble != before && r.trouble != trouble{}
+	inTrouble := r.trouble != trouble{}
+	return plan, inTrouble && r.trouble != before
 }
 
 // PlanPods returns which pods of a Unit start and end. The pods are oldest first. mayStartEarly is false if the quota of early standby
@@ -105,10 +106,12 @@ func (o *Owner) PlanPods(unit *v1alpha1.Unit, pods []Pod, mayStartEarly bool) Po
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	r := o.recordOf(unit)
+	// Use the Unit from the last Choose if the caller's cache is older.
 	if r.unit != nil && runtimeclient.RevisionOf(r.unit) > runtimeclient.RevisionOf(unit) {
 		unit = r.unit
 	}
 	contacts := o.contacts(work.Key(unit))
+	// Forget the pods that no longer exist, and record when a pod is first seen on a node.
 	exist := sets.New[types.UID]()
 	for _, c := range contacts {
 		exist.Insert(c.UID)

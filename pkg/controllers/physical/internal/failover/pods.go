@@ -78,6 +78,7 @@ type PodPlan struct {
 // The pods form a chain, oldest first: each is the standby runtime of the one before. Those before the active runtime are replaced already.
 // planPods follows the chain from the active runtime to the first pod that needs no standby runtime.
 func (f facts) planPods(active types.UID) PodPlan {
+	// If the active runtime has no pod, the chain begins with the oldest pod.
 	first := max(slices.IndexFunc(f.pods, func(pod Pod) bool { return pod.UID == active }), 0)
 	chain := f.pods[first:]
 
@@ -89,7 +90,7 @@ func (f facts) planPods(active types.UID) PodPlan {
 			plan.Next = pod.UID
 		}
 		if plan.Replaced != "" || pod.awaitsContact() {
-			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(patienceOf(f.unit)-pod.silence))
+			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(earlyStandbyDelay(f.unit)-pod.silence))
 		}
 		if plan.Next != "" {
 			break
@@ -101,7 +102,8 @@ func (f facts) planPods(active types.UID) PodPlan {
 		}
 	}
 	if len(chain) > 1 || plan.Next == "" {
-		// No event reports that the controller unit has given up a choice, or that a new pod has come and gone while a watch was broken.
+		// Poll while a replacement is under way, because two changes cause no event: the controller "unit" gives up its choice of a
+		// runtime, or a new pod is created and deleted while a watch is broken.
 		plan.Recheck = hostpods.Earliest(plan.Recheck, PodCheck)
 	}
 	return plan
@@ -124,7 +126,7 @@ type candidate struct {
 
 // candidates adds to each pod of a chain what the server knows about it.
 func (f facts) candidates(chain []Pod, active types.UID) []candidate {
-	patience := patienceOf(f.unit)
+	patience := earlyStandbyDelay(f.unit)
 	// urgent is true while no pod so far can do the work that the Unit needs at once.
 	urgent := patience > 0 && f.uptime >= StartGrace
 	all := make([]candidate, len(chain))
@@ -164,7 +166,7 @@ func (f facts) standbyCause(pod candidate, plan PodPlan) Cause {
 		// This pod already competes with a slow standby runtime. No third one starts.
 		return ""
 	case pod.Excluded:
-		// The slow standby runtime is gone, and its node may be the only one.
+		// The pod still avoids the node of a slow standby runtime that is gone. Replace it, because that node may be the only one.
 		return CauseUnusable
 	case pod.overdue && mayHaveStandby:
 		return CauseOverdue
@@ -178,7 +180,7 @@ func (c candidate) unusable() bool {
 	if c.contact.Reported.SteppedDown {
 		return true
 	}
-	// The caller restarts an ended pod that has no standby runtime.
+	// A crashed pod without a standby runtime stays in the plan, because the caller creates it again.
 	crashed := c.Ended && !c.leaving
 	return crashed && c.hasStandby
 }
@@ -227,7 +229,7 @@ func (p *PodPlan) replace(pod candidate, cause Cause) {
 // keeps reports whether a pod is the active runtime or may still become it.
 func (f facts) keeps(pod, active types.UID, plan PodPlan) bool {
 	if contact, _ := f.contactOf(pod); contact.Reported.SteppedDown {
-		// The next pod may need its room.
+		// Delete the pod at once, because the next pod may need its CPU and memory.
 		return false
 	}
 	// The status names the pod, or may do so at any moment.
@@ -247,7 +249,7 @@ func (f facts) keeps(pod, active types.UID, plan PodPlan) bool {
 
 // nextCheck returns the time until the next decision about a pod that becomes overdue after a time.
 func (f facts) nextCheck(untilOverdue time.Duration) time.Duration {
-	if until := max(untilOverdue, StartGrace-f.uptime); until >= 0 && patienceOf(f.unit) > 0 {
+	if until := max(untilOverdue, StartGrace-f.uptime); until >= 0 && earlyStandbyDelay(f.unit) > 0 {
 		return min(until+minRecheck, PodCheck)
 	}
 	return PodCheck
@@ -264,8 +266,9 @@ func (f facts) silenceOf(pod Pod) time.Duration {
 	return 0
 }
 
-// patienceOf returns the silence after which a Unit gets an early standby runtime, or 0 if it gets none.
-func patienceOf(unit *v1alpha1.Unit) time.Duration {
+// earlyStandbyDelay returns the silence after which a Unit gets an early standby runtime, or 0 if it gets none.
+// An early standby runtime starts before SilentLimit, because the Unit needs hold values or watched conditions at once.
+func earlyStandbyDelay(unit *v1alpha1.Unit) time.Duration {
 	watchesConditions := len(unit.Spec.Interlocks) > 0 || unit.Spec.CompleteWhen != nil
 	switch state := stateOf(unit); {
 	case isa88.Holds(state):

@@ -2,7 +2,7 @@
 //
 //go:debug x509negativeserial=1
 
-// unit-runtime reads, writes and holds the tags of one Unit (P-15, P-16b).
+// unit-runtime reads, writes and holds the tags of one Unit (requirements P-15, P-16b).
 package main
 
 import (

@@ -38,7 +38,8 @@ func (r *Runtime) Apply(c *config.Config) {
 	sameUnit := previous.Unit.UID == c.Unit.UID
 	unitReplaced := previous.Hash != "" && !sameUnit
 	if unitReplaced && isa88.Active(r.outputs.State()) {
-		// The Unit was deleted and created again. The server ends this runtime, which must still be able to hold the previous one.
+		// The Unit was deleted and created again. Keep the previous config, so that this runtime can hold that Unit until the server ends
+		// it.
 		r.outputs.SetUnit(previous.Unit)
 		r.keep(configs{current: previous, err: errors.New("the config is for another Unit, and the previous one is not at rest")})
 		return
@@ -127,7 +128,7 @@ func (r *Runtime) saveConfig(c *config.Config) {
 // previousConfig returns the config in force, or else the one from before the restart of the program, or else an empty one.
 func (r *Runtime) previousConfig() *config.Config {
 	if r.Config().Hash == "" {
-		// A missing copy cannot be parsed.
+		// Ignore the error: without a copy, data is empty and Parse fails.
 		data, _ := os.ReadFile(r.savedConfigPath())
 		if saved, err := config.Parse(data); err == nil {
 			return saved

@@ -34,7 +34,7 @@ func (r *Runtime) recordDevices(recorded []string) []string {
 	failed := r.devices.Failed()
 	switch silence := r.outputs.SinceDesiredState(); {
 	case silence <= runtimeapi.KeepAlive:
-		// The server records the states of IOModules.
+		// The server is in contact and records the states of IOModules itself, so add no events.
 		return failed
 	case silence <= runtimeapi.Lease:
 		// The server may only be late. Wait until that is clear.

@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// metrics are metrics without names of IOModules or tags, because everyone may read them.
+// metrics are the Prometheus metrics of the runtime. They contain no names of IOModules or tags, because everyone may read them.
 type metrics struct {
 	exchanges     *prometheus.CounterVec
 	duration      prometheus.Histogram
@@ -57,7 +57,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 		}),
 	}
 	registry.MustRegister(m.exchanges, m.duration, m.writes, m.desiredStates, m.latches, m.configErrors, m.stateErrors, m.watches,
-		&siteCollector{
+		&countCollector{
 			runtime: r,
 			tags:    prometheus.NewDesc("fieldplane_runtime_tags", "Tags that the runtime reads, by quality.", []string{"quality"}, nil),
 			modules: prometheus.NewDesc("fieldplane_runtime_modules",
@@ -92,20 +92,20 @@ func (m *metrics) exchanged(err error, took time.Duration) {
 	m.duration.Observe(took.Seconds())
 }
 
-// siteCollector counts tags and devices.
-type siteCollector struct {
+// countCollector counts tags and devices.
+type countCollector struct {
 	runtime       *Runtime
 	tags, modules *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
-func (c *siteCollector) Describe(descs chan<- *prometheus.Desc) {
+func (c *countCollector) Describe(descs chan<- *prometheus.Desc) {
 	descs <- c.tags
 	descs <- c.modules
 }
 
 // Collect implements prometheus.Collector.
-func (c *siteCollector) Collect(out chan<- prometheus.Metric) {
+func (c *countCollector) Collect(out chan<- prometheus.Metric) {
 	good, uncertain, bad := c.runtime.store.Count()
 	for quality, n := range map[string]int{"Good": good, "Uncertain": uncertain, "Bad": bad} {
 		out <- prometheus.MustNewConstMetric(c.tags, prometheus.GaugeValue, float64(n), quality)

@@ -1,4 +1,4 @@
-// Package unitruntime is the runtime of one Unit (P-14, P-15, P-16b). It wires these packages together:
+// Package unitruntime is the runtime of one Unit (requirements P-14, P-15, P-16b). It wires these packages together:
 //
 //	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ events, server
 //	             └────▶ publish ◀───────────────────┘
@@ -142,12 +142,12 @@ func (r *Runtime) Run(ctx context.Context) {
 	running.Go(func() { r.events.Run(ctx) })
 	var failed []string
 	for notify.Tick(ctx, r.options.Clock, watchPeriod, nil) {
-		stops := r.outputs.SteppedDown() && !r.devices.Closed()
-		// The report that this runtime has stepped down has its last alarms. The next runtime continues them.
+		mustClose := r.outputs.SteppedDown() && !r.devices.Closed()
+		// Update the alarms before Stop, so that the last report of a runtime that steps down has them. The next runtime continues them.
 		if !r.devices.Closed() && r.alarms.Update() {
 			r.changes.Notify()
 		}
-		if stops {
+		if mustClose {
 			r.Stop()
 		}
 		r.applyWaiting()
@@ -175,7 +175,7 @@ func (r *Runtime) AwaitEnd(ctx context.Context) {
 		r.outputs.StepDown()
 	}
 	if r.outputs.SteppedDown() {
-		// After a switchover too, the next runtime needs the last alarms.
+		// Stay until the server has the last report, because the next runtime needs its alarms.
 		notify.Wait(ctx, r.options.Clock, reportTime, nil)
 	}
 	r.awaitHandover(ctx)
@@ -246,7 +246,7 @@ func (r *Runtime) ReportedState() runtimeapi.ReportedState {
 	reported := r.outputs.ReportedState()
 	reported.Runtime = info
 	reported.Modules = r.devices.Connections()
-	// Until the devices are closed, the alarms can change and must stay known.
+	// Report the step down only after the devices are closed, because the alarms can change until then.
 	reported.SteppedDown = reported.SteppedDown && r.devices.Closed()
 	r.alarms.AddTo(&reported)
 	reported.Events = r.events.State()

@@ -90,7 +90,7 @@ func (a *alarm) reset(at time.Time) {
 // measured its end. restarted is true if this runtime was never a standby, so that both never measured at the same time.
 func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	continued := occurrence{since: previous.Since, cause: previous.Cause}
-	// The runtimes read at different times, and a stored time is in whole seconds.
+	// Allow a second of tolerance, because the runtimes read at different times, and a stored time is in whole seconds.
 	begunBy := previous.Since.Add(time.Second)
 	endedSince := a.normalAt.After(begunBy)
 	insideForDelay := a.position == inside && a.normalAt.Equal(a.movedAt)
@@ -98,12 +98,12 @@ func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	isStillNormal := isNormal && a.measuredAt.After(begunBy)
 	switch {
 	case !previous.Active():
-		// This runtime may still wait for the end of its delay.
+		// The previous runtime has ended the occurrence. Drop this runtime's copy, which may still be waiting for the end of its delay.
 		a.active = a.active && !a.current.since.Before(previous.Until)
 	case endedSince || isStillNormal:
 		continued.until = a.normalAt
 		if restarted {
-			// All that this runtime has measured is recorded as its own occurrences.
+			// End it at this runtime's first result, because all later ones are recorded as occurrences of their own.
 			continued.until = a.decidedAt
 		}
 		a.ended = append(a.ended, continued)

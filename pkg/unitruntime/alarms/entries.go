@@ -43,7 +43,8 @@ func (l *List) collect() {
 		found[a.ID()] = true
 		l.observe(a)
 	}
-	// A runtime that has stepped down no longer compares its outputs.
+	// End the alarms that were not found. Keep ValueLost while this runtime does not compare its outputs: just after it has taken over,
+	// and after it has stepped down.
 	steppedDown := !l.resumedAt.IsZero() && !l.options.IsActive()
 	for id, e := range l.entries {
 		if !e.Active() || found[id] {
@@ -83,7 +84,8 @@ func (l *List) observe(a runtimeapi.Alarm) {
 	if !a.Active() {
 		l.end(e, a.Until)
 	} else if !l.resumedAt.IsZero() {
-		// Until the server has sent its Alarms, this may be an occurrence of the previous runtime.
+		// Record only after the server has sent its Alarms. Before that, this may be an occurrence that the previous runtime has
+		// recorded.
 		l.record(e)
 	}
 }
@@ -162,7 +164,7 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 	l.mu.Unlock()
 	l.collect()
 	for id, e := range own {
-		// This runtime's own occurrence came after the inherited one, and the server has not stored it yet.
+		// Restore this runtime's own occurrence: it came after the inherited one, and the server has not stored it yet.
 		if e.recorded && !l.entries[id].Active() {
 			l.entries[id] = e
 		}
@@ -176,7 +178,7 @@ func (l *List) settleStraddling(inherited map[runtimeapi.AlarmID]*entry) {
 		case previous != nil && previous.Active():
 			previous.Until = times.Later(e.Until, previous.Since)
 		case previous == nil || previous.Until.Before(e.Since):
-			// The previous runtime was still waiting for the delay.
+			// The previous runtime was still waiting for the delay and has not recorded the occurrence, so record it here.
 			l.record(e)
 		}
 	}
@@ -197,7 +199,7 @@ func (l *List) hasRecorded(previous runtimeapi.Alarm) bool {
 func (l *List) dismiss(occurrences []string) {
 	dismissed := sets.New(occurrences...)
 	for _, s := range l.stored {
-		// The cache of the server may be late, and the published alarm must not become active again.
+		// Keep an entry that the server's cache still shows as active. Without the entry, the alarm would be published as active again.
 		if s.Active() {
 			dismissed.Delete(s.Occurrence)
 		}

@@ -1,5 +1,6 @@
-// Package alarms decides which tags have an alarm: their value is outside a limit or abnormal, or their measurement is bad (U-02, S-15,
-// It records each begin and end, and keeps the last occurrence of each alarm until the server has stored its end.
+// Package alarms decides which tags have an alarm: their value is outside a limit or abnormal, or their measurement is bad.
+// It records each begin and end, and keeps the last occurrence of each alarm until the server has stored its end
+// (requirements U-02, S-15, R-05, R-07).
 //
 //	readings ─▶ tagAlarms ─▶ entries ─▶ events, reported state
 //	                            └─▶ with the Alarms of the server ─▶ MQTT
@@ -160,7 +161,7 @@ func (l *List) Update() bool {
 	if !active {
 		l.standbyAt = l.options.Clock.Now()
 	}
-	// The last call may have been a little late. That must not cost a whole tick.
+	// Accept 90 % of the pace. Otherwise this update would wait a whole tick if the previous one was a little late.
 	if !switched && l.options.Clock.Since(l.updatedAt) < pace*9/10 {
 		return false
 	}
@@ -232,7 +233,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 		current := l.options.Store.Current(key)
 		device := t.tag.IOModule
 		deviceFailed := current.Silent || unreadable[device]
-		// A failed device has its own alarm.
+		// A sensor that proves a stop raises an alarm even if it is not armed, unless its device has failed: that has its own alarm.
 		showsStop := slices.Contains(sensors, key) && !deviceFailed
 		if !l.armed(t) {
 			t.resetLimits(now)

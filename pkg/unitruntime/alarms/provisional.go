@@ -32,6 +32,8 @@ func (l *List) provisionalAlarms(unit string) map[string]runtimeapi.Alarm {
 		p := l.provisional[name]
 		p.since = cmp.Or(p.since, now)
 		a.Since = p.since
+		// inContactFor is how long the server was in contact while the problem existed. If the server fell silent before it had time to
+		// decide, it may have missed the alarm.
 		inContactFor := now.Sub(cmp.Or(p.missedAt, p.since)) - silence
 		if silence > runtimeapi.Lease && inContactFor < serverDecisionTime {
 			p.missedAt = now

@@ -114,7 +114,7 @@ type tagAlarms struct {
 // apply sets the tag of a new config. An alarm that stays active keeps its time. current is the value of the tag, if it has one.
 func (t *tagAlarms) apply(tag *config.Tag, current reading.Value, now time.Time) {
 	t.tag = tag
-	// A fault bit alarms at once, but one failed read of it does not.
+	// For a bad measurement, use the delay of an alarm without states. A fault bit alarms at once, but one failed read of it must not.
 	t.bad.delay = (&v1alpha1.TagAlarm{Delay: tag.Alarm.Delay}).EffectiveDelay()
 	var limits []*limitAlarm
 	add := func(l limit) {

@@ -62,7 +62,7 @@ func (t *tagAlarms) alarmOfLimit(l limit, o occurrence, current values.Current) 
 		if text := t.tag.TextFor(value); text != "" {
 			forms = []string{"is " + text, "is " + value}
 		}
-		// The description of a bit states what is true while it is set.
+		// Use the description of a set bit as the summary, because it states what is true then, such as "Motor overheated".
 		if value == "true" && utf8.RuneCountInString(t.tag.Description) <= v1alpha1.MaxSummary {
 			summary = cmp.Or(summary, t.tag.Description)
 		}

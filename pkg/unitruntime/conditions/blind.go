@@ -9,7 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// firstOutTime lets the server name a lost device as the first cause of a hold, before the conditions that it has made blind.
+// firstOutTime delays the trip of a condition whose device has failed. The server can then name the device as the first cause of the
+// hold, instead of the conditions that lack its values.
 const firstOutTime = time.Second
 
 // blindTag is a tag of a condition that has no usable value. A condition with such a tag is blind, and cannot protect the equipment.
@@ -53,11 +54,12 @@ func (m *Monitor) followBlindTags(i *interlock, now time.Time) (first blindTag) 
 func (m *Monitor) lastAttemptTime(in input, d *values.Device, end time.Time) time.Duration {
 	switch {
 	case d == nil, in.unusable && !in.failedAt.Before(end):
+		// Do not wait: there is no device, or a read after the fault time has already failed.
 		return 0
 	case d.Failed():
 		return firstOutTime
 	case d.Subscribes() && m.store.Current(in.key).Waiting:
-		// No read has failed, and the first value waits for the subscription.
+		// No read has failed yet. Allow the time that a new subscription may need for its first value.
 		return max(d.CallTime(0), driver.MaxPending-d.Tolerance().FaultTime)
 	default:
 		return d.CallTime(0)

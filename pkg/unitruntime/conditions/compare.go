@@ -43,7 +43,7 @@ func equals(value reading.Value, text string) (equal, sameType bool) {
 		return err == nil && wanted == (number != 0), err == nil
 	}
 	wanted, err := strconv.ParseFloat(text, 64)
-	// From 2^53 on, different integers can be the same float64.
+	// Compare large integers as text, because from 2^53 on different integers can be the same float64.
 	const exactIntegers = 1 << 53
 	losesDigits := number >= exactIntegers || number <= -exactIntegers
 	if losesDigits && !strings.ContainsAny(shown+text, ".eE") {

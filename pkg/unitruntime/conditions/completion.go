@@ -62,6 +62,7 @@ func (m *Monitor) followCounter(previous isa88.State) {
 	case !isa88.Holdable(state):
 		c.clearsLeft = 0
 	case !isa88.Holdable(previous):
+		// A start or restart begins. Its steps may clear the counter.
 		c.fall = ""
 		c.clearsLeft = c.clearsIn(m.logic.Sequences.Steps(v1alpha1.UnitState(state).Sequence()))
 	case state == isa88.Running:
@@ -92,7 +93,7 @@ func (m *Monitor) count(readings []values.Reading) []values.Reading {
 	}
 	readings = slices.Clone(readings)
 	r := &readings[n]
-	// The text of a float32 has only the digits that the device means.
+	// Parse the text instead of converting the number, so that a float32 of 0.1 counts as 0.1 and not as 0.10000000149.
 	number, err := strconv.ParseFloat(r.Value.Text(), 64)
 	possible := r.Tag.CheckRange(r.Value.Text(), r.Tag.Limits) == nil || c.overruns(number)
 	if err != nil || !possible {
@@ -105,7 +106,7 @@ func (m *Monitor) count(readings []values.Reading) []values.Reading {
 	return readings
 }
 
-// mayComplete reports whether completeWhen ends the run in the present state. A delay begins in Running.
+// mayComplete reports whether completeWhen can end the run in the present state. With a delay, it can only in Running.
 func (m *Monitor) mayComplete() bool {
 	switch {
 	case m.completion.tolerated:
@@ -168,12 +169,12 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 	}
 	if start.Command == v1alpha1.CommandStart || !c.hasOpenCount() {
 		if start.Manual && c.kind == v1alpha1.CounterBatch {
-			// The operator may clear the counter at any time.
+			// Count nothing, because the operator may clear a Batch counter at any time in a manual run.
 			return nil
 		}
 		count = runtimeapi.Count{}
 		count.Tag = c.tag
-		// An edit may have added the counter during the hold.
+		// A RESTART has no count if an edit has added the counter during the hold. The amount before the hold is then unknown.
 		count.Uncertain = start.Command == v1alpha1.CommandRestart && !start.Manual
 	}
 	switch {

@@ -109,7 +109,7 @@ func (c *counter) record(next sample, period time.Duration, run Run) (readAgain 
 		c.sinceGap = 0
 	}
 	if run.Active {
-		// The readings of a standby runtime count no amount.
+		// Only the active runtime counts the amount, so the time as a standby is a gap.
 		c.sinceGap++
 	}
 	c.previous = c.last
@@ -139,10 +139,11 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 		c.recordPace(period, run.State)
 		c.resting = run.State == isa88.Held && c.standsStill()
 		c.recordRise(amount, run.StopLate)
-		// A fall would lose a rise that is not confirmed yet.
+		// Confirm a large or final rise with a second reading at once. If the meter fell first, that rise would be lost.
 		matters := amount >= c.limit || amount > c.count.Amount+c.tolerance()
 		return matters && !c.reached()
 	case c.falling:
+		// This second reading confirms the fall or the jump.
 		c.recordFall(jumps)
 		return false
 	default:
@@ -214,7 +215,8 @@ func (c *counter) recordAfterResult(state isa88.State) {
 	}
 }
 
-// overruns reports whether a value continues the count to its limit or beyond. The largest batch may end at the top of the range.
+// overruns reports whether a value plausibly continues the count to its limit or beyond. Such a value is accepted even outside the tag's
+// range, because the largest batch may end at the top of that range.
 func (c *counter) overruns(value float64) bool {
 	if c.count.Phase != v1alpha1.CountCounting && c.count.Phase != v1alpha1.CountFinal {
 		return false
@@ -223,7 +225,8 @@ func (c *counter) overruns(value float64) bool {
 	return amount >= c.limit && amount <= c.unconfirmed+maxOverrun*c.limit
 }
 
-// recordFall keeps the amount, and counts nothing more. A device that starts may show 0 before it loads its total.
+// recordFall pauses the count at its present amount. It does not count on from the new value, because a restarting device may show 0
+// before it loads its total.
 func (c *counter) recordFall(jumps bool) {
 	verb := "fell"
 	if jumps {
@@ -280,7 +283,7 @@ func (c *counter) follow(run Run) {
 func (c *counter) mayMissFlow(run Run) bool {
 	switch c.count.Phase {
 	case v1alpha1.CountCounting:
-		// A power cut may have reset the counter before any rise was stored.
+		// After a power cut, a stored value near 0 is ambiguous: the counter may have risen and been reset, without a visible fall.
 		return run.Unwatched && c.nearZero(c.count.Base+c.count.Amount)
 	case v1alpha1.CountPaused:
 		return run.Manual != nil && !c.reached()
@@ -293,7 +296,7 @@ func (c *counter) mayMissFlow(run Run) bool {
 func (c *counter) resumed(count runtimeapi.Count) runtimeapi.Count {
 	from := c.last.value
 	if c.kind == v1alpha1.CounterBatch && c.nearZero(from) {
-		// A PLC may stop exactly when its counter shows the limit.
+		// Count from exactly 0. A PLC may stop when its own counter shows the limit, and the amount would then never reach the limit.
 		from = 0
 	}
 	count.Base = difference(from, count.Amount)

@@ -23,7 +23,7 @@ type recordedTrip struct {
 // markSimultaneous marks the new trips that may have come before the first cause of the hold. Tags are polled, so the order of trips
 // between two readings is unknown. ordered is sorted by the time at which the runtime noticed each trip.
 func (m *Monitor) markSimultaneous(ordered []*interlock, now time.Time) {
-	hasFirst := isa88.HoldOf(m.run.State) == isa88.Held
+	hasFirstCause := isa88.HoldOf(m.run.State) == isa88.Held
 	for _, i := range ordered {
 		holdsUnit := i.trip != nil && !i.tolerated
 		if !holdsUnit || m.bypassed(i, now) {
@@ -31,11 +31,11 @@ func (m *Monitor) markSimultaneous(ordered []*interlock, now time.Time) {
 		}
 		if !i.reported {
 			i.trip.Simultaneous = i.onset.earliest.Before(m.firstTripBy)
-			if !hasFirst && !i.trip.Simultaneous {
+			if !hasFirstCause && !i.trip.Simultaneous {
 				m.firstTripBy = i.onset.latest
 			}
 		}
-		hasFirst = true
+		hasFirstCause = true
 	}
 }
 
@@ -61,7 +61,8 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 	case !i.armed(m.run):
 		event.Message = "it is not armed in this state"
 	case last.by != i && !seenFalse:
-		// After an edit or a change of the runtime, the interlock may only be waiting for its delay again.
+		// Do not record the interlock as cleared yet. After an edit or a change of the runtime, it may only be waiting for its delay
+		// again.
 		return
 	}
 	if m.events.Add(event) {

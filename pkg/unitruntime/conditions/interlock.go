@@ -62,8 +62,8 @@ func (i *interlock) armed(run Run) bool {
 	return run.State == isa88.Running && !ignored
 }
 
-// missed reports whether a change meets the condition, although the readings around it do not.
-// Only readings can show a delay, or that the values of several tags belong together.
+// missed reports whether a short spike, which a subscription has reported between two readings, meets the condition. That applies only to
+// one comparison without a delay: a spike shows neither a duration nor the values of other tags at the same time.
 func (i *interlock) missed(change values.Reading) bool {
 	hasOneComparison := len(i.inputs) == 1 && len(i.comparisons) == 1
 	if !hasOneComparison || i.condition.Delay() != 0 {

@@ -1,5 +1,5 @@
 // Package conditions compares readings with a Unit's interlocks, completeWhen and safeWhen, and with the condition of the current step
-// (E-01, E-03, E-05, E-06, E-09 to E-11). It writes nothing: package outputs acts on its verdicts.
+// (requirements E-01, E-03, E-05, E-06, E-09 to E-11). It writes nothing: package outputs acts on its verdicts.
 //
 // An interlock holds the Unit, completeWhen ends its run, and safeWhen proves that its equipment has stopped. A condition is blind while
 // one of its tags has no usable value.
@@ -97,7 +97,7 @@ type Monitor struct {
 	safeWhen   []*watch
 	// completed describes completeWhen once it has ended the run, and is otherwise empty.
 	completed string
-	// steps are the steps that wait for a condition: one of the Unit's sequence, and one for each stop sequence that is made up later.
+	// steps are the steps that wait for a condition: one of the Unit's sequence, and one for each stop that a device gets later.
 	steps []*Step
 	// qualityDue is when a tag without a good value trips its interlock, or zero.
 	qualityDue time.Time
@@ -153,7 +153,7 @@ func (m *Monitor) apply(set *values.Set) {
 			if unchanged(&previous.watch, condition) {
 				return previous
 			}
-			// Frequent edits must not hide that a tag has no value.
+			// Keep the timers of the edited condition. Otherwise frequent edits would hide that a tag has no value.
 			i.blindSince = previous.blindSince
 			i.tolerated = previous.tolerated
 			i.clearsAt = previous.clearsAt
@@ -279,7 +279,7 @@ func (m *Monitor) Judge(run Run) Verdict {
 	}
 	verdict.Settled = len(verdict.Undecided) == 0
 	if c := m.completion; c != nil {
-		// In a manual run, the operator decides when to stop.
+		// A completeWhen without a value holds only an automatic run. In a manual run, the operator decides when to stop.
 		m.update(c, isa88.Holdable(run.State) && run.Manual == nil, now)
 		verdict.Completion = m.completed
 		verdict.Settled = verdict.Settled && c.decided(now)
@@ -339,7 +339,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 		}
 	}
 	if m.completion != nil && isa88.Holdable(run.State) {
-		// The time of a hold or a start does not count.
+		// Restart the delay of completeWhen, because the time of a hold or a start sequence does not count towards it.
 		m.completion.restart(now)
 	}
 	if isa88.Holds(run.State) && !isa88.Holds(previous.State) {
@@ -384,7 +384,8 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 	blind := m.followBlindTags(i, now)
 	isBlind := blind.path != ""
 	blindTooLong := isBlind && !now.Before(blind.tripsAt)
-	// On a slow link, each reading may be too old when it arrives.
+	// A Good reading since the trip is enough to clear it, even if the tag is blind again. On a slow link, each reading may already be
+	// too old when it arrives.
 	readSinceTrip := blind.since.After(i.tripAt) && !blindTooLong
 	hasValues := !isBlind || readSinceTrip
 	cleared := hasValues && !i.met()
@@ -393,7 +394,7 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 		i.trip = nil
 	case blindTooLong:
 		if i.tolerated {
-			// Without a value, the operator can no longer see whether the tolerated condition gets better.
+			// End the tolerance, because without a value the operator cannot see whether the condition gets better.
 			i.tolerated = false
 			i.trip = nil
 		}

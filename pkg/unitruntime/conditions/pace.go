@@ -15,7 +15,7 @@ const (
 // pace is how fast a counter, such as a flow meter, has risen in the present run. It shows when the flow has ended, and whether the meter
 // has missed a part of the flow.
 type pace struct {
-	// step and previousStep are the last two rises. An extra reading can split one in two.
+	// step and previousStep are the last two rises. Both are kept, because an extra reading can split the rise of one period in two.
 	step, previousStep float64
 	roseAt             time.Time
 	// updateTime is the shortest time between two rises, or 0.
@@ -53,7 +53,8 @@ func (p *pace) stoppedCounting(before, after sample, period time.Duration) bool 
 	return after.value-before.value <= p.step+p.previousStep
 }
 
-// isJump reports whether a rise exceeds both maxJump and one batch per second. A meter that starts may show any value.
+// isJump reports whether a rise is implausible: more than maxJump batches, and more than one batch per second. limit is the size of a
+// batch. A meter that restarts may show such values.
 func isJump(before, after sample, limit float64) bool {
 	batches := max(maxJump, after.at.Sub(before.at).Seconds())
 	return after.value-before.value > batches*limit

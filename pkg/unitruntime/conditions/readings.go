@@ -51,7 +51,7 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 			if d == nil || !t.Readable() {
 				continue
 			}
-			// The reader finds out when a failing device is back.
+			// Skip a failing device. Its regular polling notices when it is back.
 			answers := !d.State().Failing && d.Exchanged() == nil
 			if answers && !slices.Contains(tags[d], t) {
 				tags[d] = append(tags[d], t)
@@ -85,7 +85,7 @@ func (m *Monitor) retry(w *watch) time.Duration {
 	return 0
 }
 
-// read makes an extra reading. After an error, a later reading decides.
+// read makes an extra reading, which reaches the monitor through the store. It ignores errors, because a later reading then decides.
 func (m *Monitor) read(ctx context.Context, d *values.Device, tags []*config.Tag) {
 	_ = d.ReadNow(ctx, d.Driver, tags)
 	defer m.Changes.Notify()

@@ -228,6 +228,7 @@ func (w *watch) evaluate() {
 	case w.since.IsZero():
 		w.since = newest
 	case unobserved && !w.countsGaps:
+		// Move the start of the delay forward by the time without readings.
 		w.since = earliest(w.since.Add(max(gap-period, 0)), newest)
 	}
 	if matches {
@@ -276,6 +277,7 @@ func (w *watch) due(retry time.Duration) time.Time {
 	var due time.Time
 	switch {
 	case w.readAgain:
+		// Any time in the past means at once.
 		return w.began
 	case w.readAt.IsZero():
 		due = w.began
@@ -288,7 +290,7 @@ func (w *watch) due(retry time.Duration) time.Time {
 	needsRetry := w.unusable() || requested
 	switch {
 	case retry > 0 && needsRetry:
-		// The next scheduled reading may come after the fault time.
+		// Retry now and then, because the next scheduled reading may come only after the missing value has tripped the condition.
 		return w.requestedAt.Add(retry)
 	case requested:
 		return time.Time{}

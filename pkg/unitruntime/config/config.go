@@ -1,4 +1,4 @@
-// Package config reads the config file of a Unit's runtime: its IOModules, its tags and its hold plan (P-14, S-16).
+// Package config reads the config file of a Unit's runtime: its IOModules, its tags and its hold plan (requirements P-14, S-16).
 package config
 
 import (

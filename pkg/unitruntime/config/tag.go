@@ -262,7 +262,7 @@ func (t *Tag) Shows(raw any, written string) bool {
 	if shown == 0 || t.IsHoldValue(raw) {
 		return false
 	}
-	// A converter with 10 bits has steps of a thousandth.
+	// Accept a difference of half the last shown digit, or of a thousandth of the value, which is the step of a 10-bit converter.
 	const resolution = 1e-3
 	_, decimals, _ := strings.Cut(v1alpha1.FormatNumber(shown), ".")
 	halfDigit := math.Pow10(-len(decimals)) / 2

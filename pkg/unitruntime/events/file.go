@@ -40,7 +40,7 @@ func (l *Log) load() {
 	if err != nil || json.Unmarshal(data, &saved) != nil {
 		return
 	}
-	// If the clock went back, the saved times would hide the gap.
+	// Ignore a file from the future. The clock went back, and the saved times would hide the gap of the restart.
 	if saved.Time.After(l.clock.Now()) {
 		return
 	}

@@ -1,4 +1,5 @@
-// Package events keeps what happens at the equipment until the journal has stored it. docs/reference/journal.md lists the events.
+// Package events keeps what happens at the equipment until the journal has stored it (requirement R-07).
+// docs/reference/journal.md lists the events.
 package events
 
 import (
@@ -141,7 +142,8 @@ func (l *Log) gather(e runtimeapi.Event, s *series) {
 
 // count appends the first events of a series, and counts the others.
 func (l *Log) count(e runtimeapi.Event, s *series) {
-	if s.count++; s.count <= maxRepeats {
+	s.count++
+	if s.count <= maxRepeats {
 		l.append(e)
 		return
 	}
@@ -160,6 +162,7 @@ func (l *Log) release(now time.Time) {
 		if s.merged != nil {
 			merged = append(merged, *s.merged)
 		}
+		// Keep a series that has exceeded maxRepeats for another period, in which all its events are only counted. Delete the others.
 		chatters := s.merged != nil && s.merged.Count > 0
 		*s = series{endsAt: now.Add(repeatTime), count: maxRepeats}
 		return !chatters
@@ -181,6 +184,7 @@ func (l *Log) append(e runtimeapi.Event) {
 		limit = maxAlarmBytes
 	}
 	e.ID = cmp.Or(e.ID, fmt.Sprintf("%s/%d", l.bootID, l.last()+1))
+	// The events for the begin and the end of this runtime's observation are kept even without room.
 	beginsOrEnds := e.Type == v1alpha1.RecordGap && e.Action != v1alpha1.ActionUnobserved
 	if l.bytes+e.Size() <= limit || beginsOrEnds {
 		l.waiting = append(l.waiting, e)
@@ -261,7 +265,7 @@ func (l *Log) After(cursor runtimeapi.EventCursor) runtimeapi.EventList {
 // list returns the first events.
 func (l *Log) list(count int) runtimeapi.EventList {
 	now := l.catchUp()
-	// The monotonic clock knows the age of an event, even if the system time was set since.
+	// Compute each time from its age by the monotonic clock, so that it is right even if the system time was set since.
 	adjusted := func(t time.Time) time.Time {
 		if t.IsZero() {
 			return t

@@ -35,7 +35,7 @@ const (
 	phaseHoldValues
 )
 
-// link is how a device answers.
+// link is whether a device responds to requests.
 type link uint8
 
 const (
@@ -46,7 +46,7 @@ const (
 	linkDown
 )
 
-// grace is the time that equipment still has to stop.
+// grace is whether equipment still has time to stop. It decides whether watchdogs are fed before the stop is confirmed.
 type grace uint8
 
 const (
@@ -59,7 +59,8 @@ const (
 	graceOnProbation
 )
 
-// circumstances are what the mode and the state of a device mean for its tags.
+// circumstances is a snapshot of the runtime's mode and of the state of one device. It is the input of the pure functions that decide
+// what to write to the device, such as due and feeds.
 type circumstances struct {
 	// holdInputs lacks the fields that depend on the tag.
 	holdInputs
@@ -164,7 +165,8 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 	}
 	in.aliveAt = d.AliveAt()
 	in.readPeriod = readPeriod
-	// A line asks a silent device less often. That must not make its last reading count for longer.
+	// Follow the pace of a slow line only while the device responds. A silent device is polled less often, and that must not keep its
+	// last reading valid for longer.
 	if !d.State().Failing {
 		in.readPeriod = max(readPeriod, d.Pace().Period)
 	}

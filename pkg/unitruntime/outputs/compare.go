@@ -95,6 +95,7 @@ type comparison struct {
 }
 
 // compare compares the hold value of an output with what was observed. It decides everything about an output while its Unit holds.
+// The hold value is the safe value of the output, such as "off". The result has its state, and the reads and writes that are due.
 func compare(h history, c holdInputs) comparison {
 	age := c.now.Sub(h.readAt)
 	readback := h.readback
@@ -110,7 +111,7 @@ func compare(h history, c holdInputs) comparison {
 	}
 	result.state, result.outputProblem = h.state(readback, result.lapsed, c)
 	if result.state.hasHoldValue() && c.aliveAt.Before(h.firstWriteAt) {
-		// The memory of a stopped program keeps what is written.
+		// Wait for a sign that the device's program has run since the write. A stopped PLC stores the value, but does not act on it.
 		result.state = pending
 	}
 	readBack := result.state != unreachable && readback == holdValue
@@ -159,7 +160,8 @@ func withoutSupervision(c comparison) comparison {
 	return c
 }
 
-// withoutWrites changes a comparison for a device that is released. Only a reading shows its hold value.
+// withoutWrites changes a comparison for a released device, which is out of service and gets no hold values. Its outputs count as safe
+// only if a reading shows the hold value.
 func withoutWrites(c comparison, l link) comparison {
 	c.write = false
 	switch {
@@ -171,6 +173,7 @@ func withoutWrites(c comparison, l link) comparison {
 	return withoutSupervision(c)
 }
 
+// writeDue reports whether to write the hold value now, for the first time or again.
 func (h history) writeDue(readback observation, c holdInputs) bool {
 	waited := c.now.Sub(h.wroteAt)
 	stillRefused := h.response == refused && h.readback != holdValue
@@ -190,6 +193,7 @@ func (h history) writeDue(readback observation, c holdInputs) bool {
 	}
 }
 
+// readDue reports whether to read the output back now.
 func (h history) readDue(c holdInputs) bool {
 	waited := c.now.Sub(h.askedAt)
 	switch {
@@ -198,12 +202,12 @@ func (h history) readDue(c holdInputs) bool {
 	case h.readFailures >= failureThreshold:
 		return waited > unreadableBackoff*c.readPeriod
 	case h.readback == nothing && h.response == refused:
-		// No new value is on its way, and others need the line.
+		// Read less often than after an accepted write: no new value is expected, and other devices need the line.
 		return waited >= settleTime
 	case h.readback == nothing:
 		return waited >= tick
 	default:
-		// If the tag's own period is short enough, its scheduled read comes first.
+		// Wait one tick longer than the period, so that the regular poll of the tag can make this extra read unnecessary.
 		return waited > c.readPeriod+tick
 	}
 }

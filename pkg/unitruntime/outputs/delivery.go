@@ -7,6 +7,8 @@ import (
 )
 
 // delivery is the history of the stop commands of one device, or of the end of one pulse.
+// These writes are repeated until they have an effect. safeWhen is the Unit's list of conditions that show that its equipment has
+// stopped.
 type delivery struct {
 	// owed is true until the first attempt has ended. needed is true until the device has accepted the commands. After that, only a false
 	// safeWhen makes them due.
@@ -49,11 +51,16 @@ func (d *delivery) due(s situation) bool {
 	case d.refused():
 		return waited >= rewriteDelay(d.answers)
 	case d.answers == 0:
+		// The device has not had the commands yet.
 		return d.needed || s.unsafe
 	default:
+		// The device has accepted the commands. Repeat them if the equipment has started again, or has not stopped in time.
 		return d.wasSafe || waited >= s.timeToStop
 	}
 }
+
+// resetRepetitions allows all repetitions again. Only the first response still counts.
+func (d *delivery) resetRepetitions() { d.answers = min(d.answers, 1) }
 
 // exhausted reports whether the device has answered the last repetition.
 func (d *delivery) exhausted() bool { return d.answers > maxRewrites }
@@ -94,7 +101,7 @@ func (d *delivery) recordSafe(duration time.Duration) {
 	d.silences = 0
 	d.failure = outputProblem{}
 	if duration >= quietTime {
-		d.answers = min(d.answers, 1)
+		d.resetRepetitions()
 	}
 }
 
@@ -106,7 +113,7 @@ func (d *delivery) recordRecovery(device *values.Device) {
 	for _, at := range []time.Time{device.RecoveredFrom(), device.ResumedAt()} {
 		if at.After(d.recovered) {
 			d.recovered = at
-			d.answers = min(d.answers, 1)
+			d.resetRepetitions()
 		}
 	}
 }

@@ -29,6 +29,8 @@ func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 	return nil
 }
 
+// accept validates a desired state, puts it in force, and renews the lease. The lease is the limited time in which this runtime may start
+// equipment. A latch, the runtime's own decision to end a run, stays until the server has acknowledged it and has ended the run.
 func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -36,7 +38,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	if refusal := cmp.Or(o.checkUnit(desired.UID), checkDesiredState(desired, previous.desired)); refusal != nil {
 		return refusal
 	}
-	sentAt, isLease := o.sentAt(desired.Heard)
+	sentAt, sentAtKnown := o.sentAt(desired.Heard)
 	o.locked(func() { o.current.lastContact = times.Later(o.current.lastContact, sentAt) })
 	if desired.ActiveRuntime == previous.pod && !previous.namedByServer() {
 		o.takeOver(desired, previous)
@@ -46,10 +48,11 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	}
 	hasWatched := previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched
 	if desired.Phase == runtimeapi.PhaseUnwatched && hasWatched {
-		// This runtime has watched the Unit. But the new server does not know yet whether others have a lease.
+		// PhaseUnwatched would hold the Unit, although this runtime has supervised it all the time. Use PhaseFencing, which only
+		// withholds the lease: the new server does not know yet whether another runtime has one.
 		desired.Phase = runtimeapi.PhaseFencing
 	}
-	// The desired state is only stored if it changes, and these fields change often.
+	// Clear the fields that change often. Otherwise each request would count as a change and be written to the disk.
 	desired.Heard = 0
 	desired.Previous = nil
 	desired.Probes = nil
@@ -62,8 +65,8 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	if !repeated || latch != previous.latch {
 		o.change(&desired, latch)
 	}
-	// Only now: the lease must not allow a write that this desired state forbids.
-	if isLease && desired.Phase.GrantsLease() {
+	// Renew the lease last, so that it cannot allow a write that this desired state forbids.
+	if sentAtKnown && desired.Phase.GrantsLease() {
 		o.renewLease(sentAt.Add(runtimeapi.Lease))
 	}
 	return nil
@@ -89,6 +92,7 @@ func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 }
 
 // sentAt returns the earliest time at which the server can have sent a desired state with a DesiredState.Heard, and whether that is known.
+// heard is an uptime that this runtime has reported, and that the server sends back. So their clocks need not agree.
 func (o *Outputs) sentAt(heard time.Duration) (time.Time, bool) {
 	if heard <= 0 || heard > o.Uptime() {
 		return o.now(), false
@@ -116,7 +120,7 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 			o.current.refreshed = desired.Previous.Refreshed
 		})
 	}
-	// A program without an earlier desired state may have restarted in the sequence.
+	// Count this as a planned move only after an earlier desired state. Otherwise the program may have restarted during a sequence.
 	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fresh })
 }
 
@@ -167,7 +171,7 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 	s := State{Desired: desired, Latch: latch, FailedStop: o.failedStop()}
 	sameTask := s.sameTask(o.saved)
 	if sameTask && desired.Stop == o.saved.Desired.Stop {
-		// The revision changes with every write of the status. A hold must not wait until a slow disk has stored that.
+		// Skip the save. The revision changes with every write of the status, and a hold must not wait for a slow disk because of that.
 		return
 	}
 	running := desired != nil && desired.State == isa88.Running

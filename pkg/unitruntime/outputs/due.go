@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// goal is what a tag must have.
+// goal is the value at which the runtime keeps a tag. The pure functions in this file derive the next write from it.
 type goal uint8
 
 const (
@@ -77,7 +77,9 @@ func due(points []*point, requests []*request, c circumstances) task {
 		case next.isDue(endPulse, c.now):
 			return next
 		case !next.precedes(first):
+			// Keep the earlier task.
 		case next.isDue(feedWatchdog, c.now) && !feeds(points, c):
+			// Skip the watchdog, because it is paused.
 		default:
 			first = next
 		}
@@ -104,7 +106,8 @@ func dueAt(p *point, c circumstances) task {
 	case p.tag.Role == v1alpha1.TagRoleWatchdog:
 		return task{action: feedWatchdog, point: p, at: p.watchdog.due}
 	case mayRefresh(p, c):
-		// A Command may switch the Output off, and a PLC shows that only after its next scan.
+		// Delay the refresh after a Command. The Command may have switched the Output off, which a PLC shows only after its next scan. An
+		// earlier refresh would switch it on again.
 		at := times.Later(p.level.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(settleTime))
 		return task{action: refreshLevel, point: p, at: times.Later(at, p.level.retryAt)}
 	default:
@@ -136,7 +139,7 @@ func mayRefresh(p *point, c circumstances) bool {
 	case !p.compared() && p.level.uncertain:
 		return false
 	case c.service != inService:
-		// People may have changed a value that is not read.
+		// Refresh only a hold value that is read back, because people who work on the device may have changed it.
 		return p.compared() && p.atHoldValue()
 	default:
 		return c.authority == leased || p.atHoldValue()
@@ -209,10 +212,11 @@ func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] 
 	}
 }
 
+// compareOutput calls compare for one Output, and applies the exceptions for unusable tags and for devices that are out of service.
 func compareOutput(p *point, c circumstances) comparison {
 	inputs := c.holdInputs
 	inputs.readable = p.tag.Readable()
-	// The device may have refused the only write because its watchdog had expired.
+	// After CLEAR, retry even an Output that is written only once. The device may have refused it because its watchdog had expired.
 	retry := c.grace == graceAfterClear && p.hold.response == refused
 	inputs.writeOnce = p.writeOnce() && !retry
 	inputs.refreshPeriod = p.tag.RefreshPeriod

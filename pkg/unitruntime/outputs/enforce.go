@@ -13,6 +13,7 @@ import (
 const maxDelay = 500 * time.Millisecond
 
 // attempt is one try to do the work for hold values on one path. Its errors mean that the path does not reach the device.
+// A path is a connection to the device, either direct or through its probe. A hold value is the safe value of an Output.
 type attempt struct {
 	*writer
 	mode  *mode
@@ -68,19 +69,19 @@ func (a attempt) work() holdWork {
 // run writes, refreshes and then reads. If nothing is due, it checks the device.
 func (a attempt) run(ctx context.Context) error {
 	d := a.device
-	first := driver.With(ctx, driver.Options{Hold: true})
+	priorityCtx := driver.With(ctx, driver.Options{Hold: true})
 	work := a.work()
 	if work.hasWrites() || d.State().Failing {
-		if err := d.Verify(first, a.path); err != nil {
+		if err := d.Verify(priorityCtx, a.path); err != nil {
 			return err
 		}
 	}
 	if !work.sends() && len(work.reads) == 0 {
-		return d.CheckNow(first, a.path)
+		return d.CheckNow(priorityCtx, a.path)
 	}
 	if work.hasWrites() && len(work.observed) > 0 {
 		// Find all differences first, so that they are corrected in the declared order.
-		if err := a.read(driver.WithRead(first, driver.ReadOptions{WithoutWaiting: true}), work.observed); err != nil {
+		if err := a.read(driver.WithRead(priorityCtx, driver.ReadOptions{WithoutWaiting: true}), work.observed); err != nil {
 			return err
 		}
 		work = a.work()
@@ -93,10 +94,11 @@ func (a attempt) run(ctx context.Context) error {
 	}
 	work = a.work()
 	if work.urgent || d.State().Failing {
-		ctx = first
+		ctx = priorityCtx
 	}
 	if a.route == usualRoute {
-		// The path stays open, so a later attempt gets the values of a new subscription. Writes may become due meanwhile.
+		// Do not wait for the first values of a new subscription, because writes may become due meanwhile. The usual path stays open, so
+		// a later attempt gets these values.
 		ctx = driver.WithRead(ctx, driver.ReadOptions{WithoutWaiting: true})
 	}
 	return a.read(ctx, work.reads)
@@ -117,7 +119,7 @@ func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error
 			return err
 		}
 		next := a.work()
-		// An attempt with an output that disconnects the device may never get to its reads.
+		// Give way to urgent reads, unless an output is due that disconnects the device: then the attempt may never reach its reads.
 		readsNext := next.urgent && len(next.lastWrites)+len(next.lastRefreshes) == 0
 		if len(next.writes) > 0 || readsNext {
 			break
@@ -141,7 +143,7 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 		a.do(ctx, a.mode, next)
 	}
 	ctx = driver.With(ctx, driver.Options{Hold: true})
-	// The reader may have found another device during the previous write.
+	// Check before each write, because the reader may have found meanwhile that the device was exchanged.
 	if err := a.device.Exchanged(); err != nil {
 		return err
 	}
@@ -200,10 +202,12 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 		a.record(t, func(o *heldOutput) {
 			switch {
 			case !o.askedAt.Before(started):
+				// The store has already delivered the result of this read.
 			case driver.OptionsOf(ctx).Hold && !postponed:
 				o.recordReading(started, nothing, "")
 			default:
-				// The line may only be busy. The read becomes urgent before the last one expires.
+				// Count no failure, because the line may only be busy. The read is repeated with priority before the last reading
+				// expires.
 				o.askedAt = started
 			}
 		})

@@ -19,7 +19,7 @@ func (o *Outputs) recordStep(ctx context.Context, event runtimeapi.Event, step *
 	if step.Until != nil {
 		event.Subject = step.Until.Tag
 	}
-	// A wait ends without an error, also if it is interrupted.
+	// A wait step returns no error if it is interrupted, so only the context shows whether it has finished.
 	mayBeUnfinished := failure != nil || step.Wait != nil
 	switch {
 	case uncertain:

@@ -11,8 +11,12 @@ import (
 )
 
 // This file connects stopState with commands, devices and the server. Except for failedStop, the callers hold the lock.
+// A stop has failed if readings show that the equipment keeps moving. That is latched: the watchdogs get no values, so that the devices
+// go to their own safe state, until a user sends CLEAR. A probation is the time after a watchdog resumes. In it, a new movement fails the
+// stop at once.
 
-// minPause is how long a watchdog must get no value until that counts as a pause. Each hold delays it for its first writes.
+// minPause is the shortest gap between watchdog values that counts as a pause. Shorter gaps are normal: the first hold values of each
+// hold go before the watchdog.
 const minPause = 2 * time.Second
 
 func (o *Outputs) failedStop() *v1alpha1.FailedStop {
@@ -54,9 +58,11 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 	case s.isLatched(m.clearedStop()):
 		o.clear(now)
 	case s.failed != nil:
+		// Only CLEAR ends a failed stop.
 	case !m.goal.EndsWithHoldValues(), !m.isActive():
 		s.state = stopState{}
 	case !before.isActive():
+		// This runtime has just taken over, and continues from the state that the server has stored.
 		s.state = inheritedStop(m.desired.Stop)
 		if s.state.pausesWatchdogs() || m.clearedStop() != "" {
 			s.state.beginProbation(now, m.config.Logic.TimeToStop())
@@ -64,6 +70,7 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 	case m.goalNumber != before.goalNumber:
 		s.state.command(false)
 	case m.desired.Command == "", m.desired.Command == before.desired.Command:
+		// There is no new command.
 	case m.desired.Clear:
 		o.clear(now)
 	default:
@@ -107,7 +114,8 @@ func (o *Outputs) failStop(cause contradiction) {
 		Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: cause.readAt, Subject: s.failed.Tag, Message: cause.message,
 		CorrelationID: s.failed.ID,
 	}
-	// A failed stop belongs to its run, even if that is finished. One that follows a CLEAR does not: a user could add lines that way.
+	// Add the event to the record of its run, even a finished one. Do not after a CLEAR, because a user could then add any number of
+	// lines to that record.
 	if desired := o.current.desired; desired.Run != nil && desired.FailedStop == nil {
 		event.RunID = desired.Run.ID
 	}
@@ -116,7 +124,8 @@ func (o *Outputs) failStop(cause contradiction) {
 	o.options.Conditions.Changes.Notify()
 }
 
-// scopeGrew reports whether an edit, or the end of a timed override, has added something that no confirmation covers.
+// scopeGrew reports whether an earlier confirmation of the stop is outdated: the hold plan was edited, a bypass has ended, or a device is
+// back in service. It remembers the present scope for the next call.
 func (o *Outputs) scopeGrew(bypassed []string) bool {
 	m := &o.current
 	s := &o.stop
@@ -143,19 +152,19 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		if !stops || !w.hasWatchdog() {
 			continue
 		}
-		long := now.Sub(since) >= minPause
+		pausedLong := now.Sub(since) >= minPause
 		switch c := w.circumstances(); {
 		case c.link == linkDown && c.stop == stopConfirmed:
-			// The first values of a device that is switched on again must not latch.
+			// Count no pause, so that no probation follows. Otherwise the first values of a device that is switched on again could latch.
 		case c.link == linkDown, c.awaitsOwedStop():
 			w.pausedSince = since
 		case !feeds(w.points, c):
 			w.pausedSince = since
-			certain := long || c.stop == stopOverdue
+			certain := pausedLong || c.stop == stopOverdue
 			if certain && !w.device.State().Failing {
 				paused = true
 			}
-		case long:
+		case pausedLong:
 			o.stop.state.beginProbation(now, m.config.Logic.TimeToStop())
 		}
 	}

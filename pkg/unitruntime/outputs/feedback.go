@@ -15,6 +15,7 @@ import (
 )
 
 // feedbackRead is the last attempt to read the tags of safeWhen from a device.
+// safeWhen is the Unit's list of conditions that show that its equipment has stopped, such as "speed below 1".
 type feedbackRead struct {
 	began, ended time.Time
 	failed       bool
@@ -25,13 +26,15 @@ func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bo
 	pause := max(conditions.FeedbackPeriod, d.Pace().Period, r.ended.Sub(r.began))
 	switch {
 	case r.ended.Before(r.began):
+		// The last read is still running.
 		return false
 	case r.failed && isLost(d):
 		return now.Sub(r.ended) >= lostRetry
 	case readAt.Before(readAfter) && r.began.Before(readAfter):
+		// The values are too old to show the effect of the stop. Read as soon as a reading counts.
 		return !now.Before(readAfter)
 	default:
-		// If the tag's own period is short enough, its scheduled read comes first.
+		// Wait one tick longer than the pause, so that the regular poll of the tag can make this extra read unnecessary.
 		return now.Sub(readAt) > pause+tick && now.Sub(r.ended) >= pause
 	}
 }

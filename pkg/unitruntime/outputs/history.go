@@ -25,6 +25,7 @@ const (
 )
 
 // history has the writes and readings of one output during one hold.
+// compare derives from it whether the output has its hold value (its safe value), and when to write or read it again.
 type history struct {
 	// response and failure belong to the last write, which ended at wroteAt.
 	response response
@@ -48,7 +49,8 @@ type history struct {
 	// wasRead is true if the output was read after a write. wasConfirmed is true if it has shown its hold value.
 	wasRead, wasConfirmed bool
 
-	// difference describes the first other value, and differedAt is the time of the last one. Later values would each change the status.
+	// difference describes the first reading of another value, and differedAt is the time of the last one. The text is not updated,
+	// because each update would rewrite the Unit's status.
 	difference string
 	differedAt time.Time
 }
@@ -87,7 +89,7 @@ func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 // recordRefresh records a refresh that ended at a time. Readings stay valid, so that the state does not change in each period.
 func (h *history) recordRefresh(at time.Time, r response) {
 	h.refreshedAt = at
-	// After a repeated command, the first write is still due.
+	// A refresh does not replace the first write, which is due again (notSent) after a user has repeated a command.
 	if r != accepted || h.response == notSent {
 		return
 	}
@@ -139,6 +141,7 @@ func (h *history) confirm(at time.Time) {
 		h.difference = ""
 	}
 	h.wasConfirmed = true
+	// Allow all rewrites again after a quiet time, unless the output has differed even after the last allowed one.
 	exhausted := h.writes > maxRewrites && h.differedAt.After(h.wroteAt)
 	if !exhausted && at.Sub(h.wroteAt) >= quietTime {
 		h.writes = 1
@@ -149,13 +152,15 @@ func (h *history) confirm(at time.Time) {
 func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 	switch {
 	case h.wroteAt.After(failedAt):
+		// The last write came after the failure, so it still counts.
 	case writeOnce && h.response == accepted:
 		h.interrupted = !h.wasRead
 	case h.response == accepted && h.wasRead:
-		// The next reading decides.
+		// Allow all rewrites again. The next reading shows whether one is needed.
 		h.writes = 1
 		h.readFailures = 0
 	default:
+		// Forget the writes, so that the hold value is written again.
 		*h = history{wasRead: h.wasRead}
 	}
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
+// This file decides when the runtime ends a run by itself, for example because an interlock has tripped. Such a decision is a latch.
+// It takes effect without the server, and stays until the server has acknowledged it.
+
 // lastSteps is how long after a request to end the program still executes steps. The rest of its time is for the hold values.
 const lastSteps = runtimeapi.EndLimit - 4*time.Second
 
@@ -75,7 +78,7 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 		o.current.failedInRun = found.failed
 	}
 	if o.current.judged != m.config || !reflect.DeepEqual(found.verdict, o.current.verdict) {
-		// A verdict must not wake the writers of all devices.
+		// Set the fields without update, which would wake the writers of all devices.
 		o.current.verdict = found.verdict
 		o.current.judged = m.config
 		o.options.Changes.Notify()
@@ -90,7 +93,8 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	if latch.Holds() && m.unsupervised(now) {
 		o.options.Metrics.Latches.Inc()
 	}
-	// safeWhen begins with the hold. If it began after the disk has stored the latch, it would forget that the equipment is safe.
+	// Report the hold to the monitor now, which restarts the evaluation of safeWhen. A restart after the latch is saved would discard
+	// readings that already show safe equipment.
 	latched := *m
 	latched.latch = latch
 	o.options.Conditions.Enter(latched.run())
@@ -116,7 +120,7 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
 	}
 	verdict := found.verdict
-	// The hold may disarm some of them, so the latch needs all.
+	// Collect all tripped interlocks now, because some are no longer checked once the Unit holds.
 	var trips []runtimeapi.HoldCause
 	for _, trip := range verdict.Tripped {
 		if !m.desired.Bypassed(trip.Name, now) && !slices.Contains(verdict.Tolerated, trip.Name) {
@@ -162,8 +166,8 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 	}
 }
 
-// addHiddenCauses adds the other causes, such as a power cut, to a latch that names only devices. Users restart Units that are held only
-// by devices in one step.
+// addHiddenCauses adds the other causes, such as a power cut, to a latch that names only devices. Users can restart all Units that only
+// devices hold in one step, and would otherwise overlook these causes.
 func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time.Time) {
 	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
 	if !latch.Holds() || slices.ContainsFunc(latch.Causes, notByDevice) {

@@ -13,6 +13,7 @@ import (
 
 // This file decides which value the runtime expects at each Output and Setpoint: the last one that any runtime has written.
 // An Output that the run has not written must have its hold value. All callers hold the lock.
+// This expected value is called the level of the tag.
 
 // followLevels applies the events of a transition to the expected values.
 func (t transition) followLevels() {
@@ -33,7 +34,7 @@ func (t transition) followLevels() {
 		switch {
 		case !p.isOutput() || !p.tag.Writable():
 		case w.simulates() && p.level == nil:
-			// A simulated value follows a curve until it is written.
+			// Expect no value, because a simulated tag follows a curve until it is written.
 		case m.phase() == phaseIdle:
 			p.endRun(t.now)
 		case m.supervisesOutputs():
@@ -84,6 +85,7 @@ func (m *mode) inheritWrites(now time.Time) {
 		unverifiable := last.Uncertain && !p.compared()
 		switch {
 		case !listed || unverifiable:
+			// The last written value is unknown, so expect none. An unwritten Output must still have its hold value.
 			if !p.unwritten() {
 				p.level = nil
 			}
@@ -91,6 +93,7 @@ func (m *mode) inheritWrites(now time.Time) {
 			p.expect(last.Value, now)
 			p.level.uncertain = last.Uncertain
 			p.level.changes = changes{{last.Value, now.Add(settleTime)}}
+			// The tag is not read back, so the device may have dropped the value unnoticed. A refresh could then restart the equipment.
 			if p.blind() && !m.continuesRefresh(w, p) {
 				p.lose("its refresh was interrupted by an edit or a new runtime", now)
 			}
@@ -149,6 +152,7 @@ func (m *mode) mayDiffer(p *point) bool {
 		// The operator takes the equipment over as it is.
 		return true
 	case m.desired.WrittenIncomplete:
+		// The server's list of writes has gaps, so a previous runtime may have written the Output.
 		return true
 	default:
 		return m.goal == v1alpha1.SequenceStart && m.fallsBackUntilStart(p)

@@ -29,7 +29,8 @@ const (
 	holding
 )
 
-// epoch is the time of one activity for one goal. Its end cancels all its writes.
+// epoch is a period in which the runtime does one activity for one goal, such as executing the start sequence. Each write belongs to an
+// epoch, and is cancelled when that ends. So a write of a run cannot follow the hold that ends the run.
 type epoch struct {
 	activity activity
 	// forGoal is the number of the goal.
@@ -62,6 +63,7 @@ func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) 
 }
 
 // mode is what the runtime may do at one moment. Its parts are replaced but never changed.
+// So a shallow copy is a consistent snapshot.
 type mode struct {
 	*epoch
 	*plan
@@ -193,7 +195,8 @@ func (m *mode) holdable() bool {
 	}
 }
 
-// supervisesOutputs reports whether a lost Output holds the Unit now. While equipment stops, a PLC may switch Outputs off by itself.
+// supervisesOutputs reports whether an Output that loses its value holds the Unit now. It does not during the complete sequence, because
+// a PLC may switch Outputs off by itself while equipment stops.
 func (m *mode) supervisesOutputs() bool { return m.holdable() && m.goal != v1alpha1.SequenceComplete }
 
 // stopping reports whether the goal uses the steps of hold, stop or abort.
@@ -202,7 +205,7 @@ func (m *mode) stopping() bool {
 	return m.goal.Stops() || usesStop
 }
 
-// stops reports whether a write can start nothing, because it is a hold value or a stop sequence makes it too.
+// stops reports whether a write cannot start equipment: it is the tag's hold value, or a Command that one of the sequences also sends.
 func (m *mode) stops(t *config.Tag, value string, sequences ...v1alpha1.SequenceName) bool {
 	if t.HoldValue != nil {
 		return plantconfig.SameValue(value, *t.HoldValue)

@@ -1,5 +1,5 @@
 // Package outputs writes to the devices of a Unit: users' values, steps, pulses, refreshes, watchdogs, hold values and stop commands
-// (P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, E-12, F-13).
+// (requirements P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, E-12, F-13).
 //
 //	desired state, latch ─▶ mode ─┬─▶ steps, stop commands, users' values ─▶ requests ─┐
 //	                              └─▶ the goal of each tag ────────────────────────────┼─▶ due ─▶ one writer for each device
@@ -7,6 +7,12 @@
 //
 // The mode says what may be written. One goroutine for each device does all its writes, so that no device delays another, and no write
 // overtakes another. The pure function due returns its next write.
+//
+// Terms:
+//   - A hold value is the safe value of an Output. A stop command is a write of a Command tag in a stop sequence.
+//   - A pulse is a Command that is set back after a time, like a push button.
+//   - A refresh repeats a value for a device that would otherwise fall back to its own.
+//   - A latch is the runtime's own decision to hold or complete a run.
 //
 // Read the files in this order:
 //   - What may be written: desired.go, latch.go, mode.go, transition.go, sequence.go.
@@ -143,7 +149,8 @@ func (o *Outputs) Apply(set *values.Set) {
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}, keyTags: keyTagsOf(set.Config)}
 	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
 	for _, name := range slices.Sorted(maps.Keys(written)) {
-		if next.writers[name] = previous[name]; previous[name] == nil {
+		next.writers[name] = previous[name]
+		if previous[name] == nil {
 			next.writers[name] = &writer{Outputs: o, module: name, woken: make(chan struct{}, 1)}
 		}
 		next.sortedWriters = append(next.sortedWriters, next.writers[name])
@@ -192,7 +199,7 @@ func (o *Outputs) Stop() {
 	}
 }
 
-// AwaitPulses waits until the end of each open pulse was tried. After an edit, the runtime may no longer know the button.
+// AwaitPulses waits until the runtime has tried to end each open pulse. Call it before a new config, which may remove the pulse's tag.
 func (o *Outputs) AwaitPulses() {
 	pressed := func(w *writer) bool {
 		owed := func(p *point) bool { return p.pulse != nil && p.pulse.owed }

@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 )
 
-// owedStop is the stop of one device that has left service without it. The writer of the device enforces the hold values, as in a hold.
+// owedStop is the stop of a device that was taken out of service before its equipment had stopped. Until the device has taken this stop,
+// its writer sends hold values and stop commands as in a hold, in any state of the Unit.
 type owedStop struct {
 	// epoch allows the stop commands. It does not depend on the state of the Unit.
 	epoch    *epoch
@@ -25,7 +26,8 @@ type owedStop struct {
 	probation    probation
 }
 
-// probation shows whether equipment stands still because of its stop. If only the watchdog has stopped it, new values start it again.
+// probation tests whether equipment stays stopped while its watchdog is fed. If only the expired watchdog has stopped the equipment, new
+// watchdog values start it again.
 type probation struct {
 	// running is true while the device shows the effect of its stop. Its watchdog may then get values.
 	running bool
@@ -105,6 +107,7 @@ func (w *writer) movement(check safeWhenCheck) *contradiction {
 	return nil
 }
 
+// judgeOwedCommands sets owedStop.due. It reports whether the device has taken its stop commands, and whether it refuses or ignores them.
 func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, failing bool) {
 	s := w.service.owed
 	s.due = false
@@ -126,7 +129,8 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 	case d.owed:
 		return false, failing
 	case d.needed:
-		// Some PLCs refuse to stop what has stopped. But if their watchdog has stopped it, the next value would start it.
+		// Accept a refusal if the equipment has stopped, because some PLCs refuse a stop then. Do not if the device has a watchdog: that
+		// may have stopped the equipment, and its next value would start it.
 		harmless := stopped && !w.hasWatchdog()
 		return d.refused() && harmless, failing
 	case stopped:
@@ -155,7 +159,7 @@ func (w *writer) showsEffectOfCommands(check safeWhenCheck, sentAt time.Time) bo
 // contradictionOfCommands returns a condition of safeWhen that shows that the device has not obeyed, or nil.
 func (w *writer) contradictionOfCommands(check safeWhenCheck) *conditions.Feedback {
 	all := w.ownFeedback(check)
-	// In a run, other devices show its equipment. In a hold, they count for the Unit's own stop.
+	// Use the sensors of other devices only in Idle. In a run they show the running equipment, and in a hold the Unit's own stop.
 	if w.current.phase() == phaseIdle {
 		all = append(all, check.supervised...)
 	}

@@ -16,9 +16,9 @@ const (
 	lostRetry = 10 * time.Second
 )
 
-// paths has the results of the attempts to reach a device during a hold. A device has a usual path, and may have another one: the runtime's
-// own connection for a shared IOModule, and the probe for all others. The usual path of a shared IOModule changes to the own connection
-// only if the probe is unavailable. A hold also tries that if the probe is busy, or does not reach the device.
+// paths has the results of the attempts to reach a device during a hold. There are up to two paths: the runtime's own connection, and the
+// probe (the pod that monitors the device). For a shared IOModule the usual path is the probe, and for all others the own connection.
+// Normal requests bypass the probe only if it is unavailable. A hold also does if the probe is busy, or does not reach the device.
 type paths struct {
 	// triedAt is the end of the last attempt. failures counts the attempts in a row in which all paths failed.
 	triedAt  time.Time

@@ -22,7 +22,7 @@ const maxReadbackWait = 5 * time.Second
 // recheckPeriod is how often the permissive is checked again while its command waits for something else.
 const recheckPeriod = 500 * time.Millisecond
 
-// permissive is the result of a check with one config.
+// permissive is the result of the check before START or RESTART whether the equipment may start. It is valid only for one config.
 type permissive struct {
 	runtimeapi.Permissive
 	config *config.Config
@@ -66,7 +66,8 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 	start.Bypassed = func(interlock string) bool { return m.desired.Bypassed(interlock, start.Since) }
 	keys := o.options.Conditions.PermissiveTags(start)
 	for _, r := range m.config.References {
-		// The timeout of a step must not pass while the subscription of its tag begins. This read waits for that.
+		// Also read the subscribed tags that steps wait for. The read waits until the subscription delivers values, so that this time
+		// does not count against the timeout of the step.
 		if r.Sequence == "" || r.Condition == nil {
 			continue
 		}
@@ -80,7 +81,7 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 		}
 	})
 	m.readAll(ctx, keys)
-	// A device may not show yet what was written a moment ago.
+	// Read again for a while if a device does not yet show a value that was written a moment ago.
 	for o.now().Sub(start.Since) < maxReadbackWait && len(o.awaitedLevels(check)) > 0 {
 		if !notify.Wait(ctx, o.options.Clock, settleTime, nil) {
 			break
@@ -122,7 +123,7 @@ func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 	var reads sync.WaitGroup
 	for d, tags := range m.byDevice(keys) {
 		reads.Go(func() {
-			// One lost packet must not refuse a start.
+			// Try twice, so that one lost packet does not refuse a start.
 			if !readNow(ctx, d, tags, false) && !isLost(d) {
 				readNow(ctx, d, tags, false)
 			}
@@ -157,7 +158,7 @@ func (w *writer) needsLevel(p *point, command v1alpha1.UnitCommandName) bool {
 	case command == v1alpha1.CommandRestart:
 		return !p.isOutput() && !stepWrites(v1alpha1.SequenceRestart)
 	case p.isOutput():
-		// A lost device has its own blocker, which an override can ignore.
+		// Skip the Outputs of a lost device. The device has its own blocker, which an override can ignore.
 		return !isLost(w.device) && !m.fallsBackUntilStart(p)
 	default:
 		return !stepWrites(v1alpha1.SequenceStart)

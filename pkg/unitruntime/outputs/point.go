@@ -145,12 +145,14 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 	switch {
 	case p.tag.IsLevel():
 		next := &level{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
+		// Carry the differences over, so that frequent writes do not hide that the device shows none of them.
 		if p.compared() && p.level.reliable() {
 			next.changes = p.level.changes
 			next.differences = p.level.differences
 			next.difference = p.level.difference
 		}
 		next.changes = next.changes.with(r.value, now.Add(faultTime))
+		// The write may not have arrived. Remember the last certain level, to return to it if the readings differ.
 		if next.uncertain && p.level != nil {
 			next.previous = p.level
 			if p.level.uncertain {
@@ -174,7 +176,7 @@ func (p *point) expect(value string, now time.Time) {
 	p.level = &level{value: value, changes: changes{{value: value}}, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod)}
 }
 
-// checksum identifies a tag and where and how it writes. The server's last value of a tag may be from before an edit.
+// checksum identifies a tag and where and how it writes. A new runtime compares checksums to detect an edit since the last refresh.
 func (p *point) checksum(d *values.Device) uint32 {
 	if d == nil {
 		return 0
@@ -195,6 +197,7 @@ func (p *point) observe(r values.Reading, supervised bool) {
 	l.readAt = r.At
 	shows := func(value string) bool { return p.tag.Shows(r.Raw, value) }
 	explained := l.changes.explain(r.At, shows)
+	// If the device shows the value, clear the differences, the uncertainty and the loss.
 	if shows(l.value) {
 		*l = level{
 			value: l.value, writtenAt: l.writtenAt, unwritten: l.unwritten, changes: l.changes,
@@ -206,7 +209,8 @@ func (p *point) observe(r values.Reading, supervised bool) {
 		l.differences = 0
 		return
 	}
-	if l.differences++; l.differences == 1 {
+	l.differences++
+	if l.differences == 1 {
 		l.difference = l.describeDifference(p.tag, r.Raw)
 	}
 	switch {
@@ -214,6 +218,7 @@ func (p *point) observe(r values.Reading, supervised bool) {
 	case l.uncertain && l.unwritten:
 		// The Output may differ until it has shown its hold value.
 	case l.uncertain:
+		// The uncertain write has not arrived.
 		p.level = l.previous
 	case supervised:
 		p.lose(l.difference, r.At)

@@ -15,6 +15,7 @@ import (
 const progressPeriod = time.Second
 
 // savedProgress lets the progress survive a restart of the program while the server is away. The file changes too often to be synced.
+// The progress consists of the running delays, the tripped interlocks and the counted amount of the batch.
 type savedProgress struct {
 	At time.Time `json:"at"`
 	runtimeapi.Progress
@@ -38,23 +39,23 @@ func (o *Outputs) loadProgress() {
 func (o *Outputs) saveProgress(ctx context.Context) {
 	path := o.options.State.progressPath()
 	var last runtimeapi.Progress
-	exists := true
+	fileMayExist := true
 	for notify.Tick(ctx, o.options.Clock, progressPeriod, nil) {
 		progress := o.options.Conditions.Progress()
-		// The exact amount would change the file every second.
+		// Save the count of the last verdict, because the exact amount would change the file every second.
 		progress.Count = o.mode().verdict.Count
 		switch empty := len(progress.Delays)+len(progress.Tripped) == 0 && progress.Count.Phase == ""; {
-		case empty && exists:
+		case empty && fileMayExist:
 			_ = os.Remove(path)
-			exists = false
+			fileMayExist = false
 		case empty:
 		case len(progress.Delays) > 0, !reflect.DeepEqual(progress, last):
-			// A delay counts from the time in the file.
+			// While a delay runs, save even unchanged progress, because the next program continues the delay from the time in the file.
 			data, _ := json.Marshal(savedProgress{At: o.options.Clock.Now(), Progress: progress})
 			if os.WriteFile(path+".next", data, 0o600) == nil {
 				_ = os.Rename(path+".next", path)
 			}
-			exists = true
+			fileMayExist = true
 		}
 		last = progress
 	}

@@ -12,6 +12,7 @@ const maxChanges = 1024
 
 // changes has the values that a device with a late readback may show, in the order of their writes. The last one is the current value.
 // Each has its own time, so frequent writes do not hide that the device shows none of them.
+// For example, after quick writes of 10, 20 and 30, a reading of 10 is no fault until 20 is due.
 type changes []change
 
 // change is a written value that differs from the one before.
@@ -29,7 +30,7 @@ func (c changes) with(value string, due time.Time) changes {
 	return slices.Concat(c[:min(len(c), maxChanges)], changes{{value, due}})
 }
 
-// explain reports whether the changes explain a reading. It forgets those that the device has passed.
+// explain reports whether a reading is consistent with a device that shows writes late. It drops the changes before the one shown.
 func (c *changes) explain(at time.Time, shows func(value string) bool) bool {
 	all := *c
 	for i := range all {

@@ -44,7 +44,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 		reported.Sequence = &m.execution.SequenceStatus
 	}
 	if m.judged != m.config {
-		// The server must not start the Unit on the verdict about another config.
+		// The verdict is about a previous config. Report all interlocks as undecided, so that the server does not start the Unit.
 		reported.UndecidedInterlocks = nil
 		for _, interlock := range m.config.Logic.Interlocks {
 			reported.UndecidedInterlocks = append(reported.UndecidedInterlocks, interlock.Name)
@@ -107,6 +107,8 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 			default:
 				entry := entryOf(p.tag, c.outputProblem)
 				entry.Unreachable = c.state == unreachable
+				// After a confirmed stop, an Output that merely cannot be reached is reported as unobserved: no reading contradicts the
+				// stop.
 				onlyMissing := entry.Unreachable && p.hold.difference == ""
 				wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised()
 				if wasConfirmed && onlyMissing {

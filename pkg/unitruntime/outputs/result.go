@@ -24,6 +24,7 @@ const (
 )
 
 // runResult follows the end of a run until its result is recorded.
+// The result is an event with the outcome, the counted amount, and the final values of the Unit's most important tags (key values).
 type runResult struct {
 	runID string
 	// outcome is Complete, Stopped or Aborted, or empty while the run can continue. why is its reason.
@@ -87,7 +88,7 @@ func (o *Outputs) stopIsLate() bool {
 		return true
 	}
 	if o.current.goal == v1alpha1.SequenceHold && o.isOverdue(o.now()) {
-		// Whatever still flows is a leak, even if no sensor of safeWhen shows it.
+		// After the time to stop, count any further flow as a leak, even if no sensor of safeWhen shows it.
 		return true
 	}
 	notSafe := o.stop.round != nil && o.stop.round.notSafe
@@ -95,6 +96,7 @@ func (o *Outputs) stopIsLate() bool {
 	return overdue || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
 }
 
+// missesStop reports whether the device cannot be reached, or does not take a hold value or the end of a pulse.
 func (w *writer) missesStop() bool {
 	if w.device == nil || w.service.state == released {
 		return false
@@ -132,7 +134,7 @@ func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
 	}
 	var keys []runtimeapi.TagKey
 	for _, t := range m.keyTags {
-		// A request to a silent device would delay the hold values of others on its line.
+		// Skip silent devices, because a request would delay the hold values of other devices on the same line.
 		if d := m.devices[t.IOModule]; d != nil && !d.State().Failing {
 			keys = append(keys, t.TagKey)
 		}
@@ -206,14 +208,15 @@ func keyTagsOf(c *config.Config) []*config.Tag {
 	for _, key := range c.KeyValues {
 		add(c.Tag(key))
 	}
-	for _, fits := range []func(*config.Tag) bool{
+	// Fill up the default key values in three passes, with the most informative tags first.
+	for _, qualifies := range []func(*config.Tag) bool{
 		func(t *config.Tag) bool { return t.Alarm != nil || len(t.Limits) > 0 },
 		func(t *config.Tag) bool { return t.Unit != "" },
 		func(*config.Tag) bool { return true },
 	} {
 		for _, t := range c.Tags {
 			needsDefault := len(c.KeyValues) == 0 && len(tags) < defaultKeyValues
-			if needsDefault && fits(t) {
+			if needsDefault && qualifies(t) {
 				add(t)
 			}
 		}

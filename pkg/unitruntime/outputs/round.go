@@ -13,6 +13,7 @@ import (
 )
 
 // round is the work to stop the equipment for one goal. It begins at the end of the goal's sequence, or with a repeated command.
+// It tracks which devices have accepted their stop commands, and how much time the equipment has left to make safeWhen true.
 type round struct {
 	// command is the DesiredState.Command that the round has served.
 	command string
@@ -79,7 +80,7 @@ func newRound(m *mode, now time.Time) *round {
 	if e == nil || e.goalNumber != m.goalNumber {
 		e = &execution{}
 	}
-	// A wait that has ended at once may have seen the state from before the command.
+	// Trust the waits of the sequence only if its last command is not recent. A wait that ended at once may have seen the earlier state.
 	recent := func(w *writer) bool { return now.Sub(w.commandedAt) < settleTime }
 	r.responded = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
 	completing := !m.stopping() && !m.inherited()
@@ -129,7 +130,7 @@ func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
 	return -1
 }
 
-// repeated returns the round for a repeated command. Users who repeat a command must not postpone the alarm.
+// repeated returns the round for a repeated command. Moving equipment keeps its deadline, so that users cannot postpone the alarm.
 func (r *round) repeated(m *mode, standsStill bool, now time.Time) *round {
 	next := owingRound(m, now)
 	switch {
@@ -150,8 +151,8 @@ func (r *round) follow(m *mode, now time.Time) {
 		if r.deliveries[module] == nil {
 			r.deliveries[module] = &delivery{recovered: now}
 		}
-		// The edit may have corrected them.
-		r.deliveries[module].answers = min(r.deliveries[module].answers, 1)
+		// Allow all repetitions again, because the edit may have corrected the commands.
+		r.deliveries[module].resetRepetitions()
 	}
 	if r.since.IsZero() && len(modules) == 0 {
 		r.since = now
@@ -256,7 +257,7 @@ func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstS
 	r.firstStep = 0
 	hasTime := r.late || !r.over(now, timeToStop)
 	if !r.stopped && hasTime {
-		// The equipment may pass through states that are not safe, such as Stopping.
+		// Suspend the time to stop until the sequence has run, because the equipment may pass through unsafe states such as Stopping.
 		r.since = time.Time{}
 	}
 	r.stopped = true
@@ -277,7 +278,9 @@ func (r *round) endRepetition(steps []v1alpha1.Step, now time.Time) {
 		if step.Write != nil {
 			break
 		}
-		r.since = r.since.Add(cmp.Or(step.Wait, ptr.Deref(step.Until, v1alpha1.UntilStep{}).Timeout, &scalar.Duration{}).Duration)
+		timeout := ptr.Deref(step.Until, v1alpha1.UntilStep{}).Timeout
+		longestWait := cmp.Or(step.Wait, timeout, &scalar.Duration{})
+		r.since = r.since.Add(longestWait.Duration)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// A run-on is a hold or stop sequence that can take longer than validation.MaxStopTime, for example to cool a heater.
+// A run-on is a hold or stop sequence that can take longer than physicalrules.MaxStopTime, for example to cool a heater.
 // It delays only the Outputs that it still has to write.
 
 // runOnDelay is how long a run-on delays the other Outputs. It leaves a second for their writes.
@@ -110,7 +110,7 @@ func (o *Outputs) superviseRunOn() {
 			}
 		})
 	case !dueAt.IsZero() && !now.Before(dueAt):
-		// followRunOn reads the time.
+		// Further hold values are due. An empty update calls followRunOn, which enforces them.
 		o.update(func(*mode) {})
 	}
 }
@@ -138,6 +138,6 @@ func (m *mode) hasFault(failed []string, now time.Time) bool {
 func (m *mode) changeToHoldSteps(now time.Time) {
 	m.goalNumber++
 	m.begin(v1alpha1.SequenceHold, now)
-	// These steps do not count for the goal, so its stop commands are still due afterwards.
+	// Increase the number again, so that the hold steps do not count as the goal's sequence. Its stop commands then stay due.
 	m.goalNumber++
 }

@@ -8,6 +8,7 @@ import (
 )
 
 // safeWhenCheck is the state of safeWhen at one moment.
+// safeWhen is the Unit's list of conditions that show that its equipment has stopped. A condition is blind if it has no usable value.
 type safeWhenCheck struct {
 	// trusted are the conditions that are not bypassed. bypassed has the tag of each other one.
 	trusted  []conditions.Feedback
@@ -33,10 +34,12 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 		check.trusted = append(check.trusted, f)
 		switch module := moduleOf(f); {
 		case m.skipsCommands(module):
+			// Another Unit commands this device, so its sensor is not supervised here.
 		case !m.outOfService(module):
 			check.supervised = append(check.supervised, f)
 		case m.writers[module] != nil:
-			// The sensor shows the equipment of its own device, which gets no stop commands from the round.
+			// No sensor is lacking: this one shows the equipment of a device that is out of service, and so is not part of the Unit's
+			// stop.
 		case f.False, f.Blind:
 			check.lacksSensor = true
 		}
@@ -74,7 +77,8 @@ func summarize(feedback []conditions.Feedback) summary {
 	return s
 }
 
-// predates reports whether a condition that is met cannot show the effect of a command. The memory of a stopped program keeps its values.
+// predates reports whether a condition is too old to show the effect of a command. Either it was read too early, or the device's program
+// has not shown since the command that it runs. A stopped PLC keeps returning its last values.
 func predates(f conditions.Feedback, sentAt, visibleAt time.Time) bool {
 	return f.ReadAt.Before(visibleAt) || f.Device.AliveAt().Before(sentAt)
 }
@@ -88,6 +92,7 @@ func moduleOf(f conditions.Feedback) string {
 }
 
 // StopSensors returns the supervised tags of safeWhen after a confirmed stop. The safe state raises no alarm if one of them fails.
+// So they need alarms of their own.
 func (o *Outputs) StopSensors() []runtimeapi.TagKey {
 	o.mu.Lock()
 	defer o.mu.Unlock()

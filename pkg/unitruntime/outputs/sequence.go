@@ -118,7 +118,7 @@ func (m *mode) schedule(before *mode, now time.Time) {
 		m.due = goal != ""
 		m.refusal = m.refusalAfter(before, byLatch, now)
 	} else if goal == v1alpha1.SequenceHold && isNewEpisode(before.desired, m.desired) {
-		// The equipment may have run in between.
+		// This is another hold, and the equipment may have run since the last one. A new number makes all its writes due again.
 		m.goalNumber++
 	}
 	if m.due && m.configured() {
@@ -141,7 +141,7 @@ func (m *mode) beginIfReady(byLatch bool, now time.Time) {
 	case !byLatch && !byServer:
 		m.due = false
 	case !m.isNamed():
-		// Hold values must not overtake the steps of the active runtime.
+		// A standby runtime keeps the sequence due, and so waits. Its hold values must not overtake the steps of the active runtime.
 		m.due = hasSteps || finishesHold
 	case !hasSteps:
 		m.due = false
@@ -168,10 +168,11 @@ func (m *mode) begin(name v1alpha1.SequenceName, now time.Time) {
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
 func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
 	wasActiveRuntime := m.switchedOver || before.namedByServer()
-	// Only a runtime completes a run. So the desired state Completing is the work of another one.
+	// Only a runtime's latch completes a run. If the goal comes from the server instead, another runtime has begun the sequence.
 	sawBegin := wasActiveRuntime && m.goal != v1alpha1.SequenceComplete
 	if byLatch {
-		// Steps expect running equipment. After a power cut, a complete sequence could start it.
+		// Run the steps only if this program has supervised the run. After a power cut, a complete sequence could start stopped
+		// equipment.
 		sawBegin = m.witness && m.desired.Phase != runtimeapi.PhaseUnwatched
 	}
 	switch {
@@ -182,7 +183,7 @@ func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
 	case m.goal.EndsWithHoldValues():
 		return ""
 	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.ContactTimeout:
-		// A desired state that was delayed on its way cannot show that it has expired.
+		// The age is checked here too, because a desired state may have expired on its way from the server.
 		return refusalExpired
 	default:
 		return ""

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file decides what the runtime writes to a device that leaves service (E-13). All callers hold the lock.
+// This file decides what the runtime writes to a device that a user takes out of service. All callers hold the lock.
 
 var errOutOfService = &driver.Error{
 	Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has not taken its stop since"),
@@ -75,6 +75,7 @@ func (w *writer) serviceForbids(r *request) bool {
 func (s *service) recordValue(p *point, isHoldValue, uncertain bool) {
 	switch {
 	case p.tag.Role == v1alpha1.TagRoleSetpoint:
+		// A Setpoint starts no equipment.
 	case isHoldValue && !uncertain:
 		delete(s.started, p.tag.TagKey)
 	case s.started == nil:
@@ -146,7 +147,8 @@ func (w *writer) nextServiceState(check safeWhenCheck, now time.Time) serviceSta
 	case w.awaitsSequence():
 		return inService
 	case w.sharesOutput():
-		// Only in this state does the server tell which outputs belong to another Unit.
+		// Owe no stop, because it would outlast the present state. Only in this state does the server report which outputs belong to
+		// another Unit.
 		return released
 	case w.service.unstopped, w.hasOpenPulse():
 		return stopOwed
@@ -239,7 +241,7 @@ func (o *Outputs) recordStopsTaken() {
 		switch {
 		case !w.service.unstopped:
 		case !o.current.goal.EndsWithHoldValues():
-			// A user has ended the hold with override.
+			// A user has ended the hold with an override. Only a lost device still counts as not stopped.
 			w.service.unstopped = isLost(w.device)
 		case r == nil:
 		case o.stop.state.phase == stopConfirmed:

@@ -41,13 +41,14 @@ func (s State) sameTask(other State) bool {
 	if s.Latch != other.Latch || s.FailedStop != other.FailedStop {
 		return false
 	}
+	// Exclude the fields that do not affect the writes from the comparison, by copying them from the other state.
 	desired := *s.Desired
 	desired.Revision = other.Desired.Revision
 	desired.Written = other.Desired.Written
 	desired.Stop = other.Desired.Stop
 	desired.Check = other.Desired.Check
 	if desired.Run != nil && other.Desired.Run != nil {
-		// The file of the progress has the count.
+		// Ignore the count too, because the progress file stores it.
 		desired.Run = new(*desired.Run)
 		desired.Run.Count = other.Desired.Run.Count
 	}

@@ -22,6 +22,7 @@ import (
 
 const (
 	// A step that waits reads its tag every minPoll at first. The pause grows with the time that it has waited, up to maxPoll.
+	// It is that time divided by pollShare: 500 ms after 10 s.
 	minPoll   = 100 * time.Millisecond
 	maxPoll   = time.Second
 	pollShare = 20
@@ -102,7 +103,7 @@ func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
 	for _, blocker := range o.checkPermissive(ctx, o.mode(), runtimeapi.Check{Command: command}).Blockers {
 		problems = append(problems, blocker.Message)
 	}
-	// The readings may have completed or held the run.
+	// Judge the new readings before the first step, because they may complete or hold the run.
 	o.latchIfDue()
 	return strings.Join(problems, "; ")
 }
@@ -114,7 +115,8 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 	var first int
 	var firstRun bool
 	o.locked(func() {
-		if o.assessStop(o.now()); len(o.stop.due) > 0 && o.current.epoch == m.epoch {
+		o.assessStop(o.now())
+		if len(o.stop.due) > 0 && o.current.epoch == m.epoch {
 			r = o.stop.round
 			due = o.stop.due
 			firstRun = !r.stopped && !r.late
@@ -139,7 +141,7 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 type stopAttempt struct {
 	steps   []v1alpha1.Step
 	modules map[string]bool
-	// firstRun is true if the equipment has not had its run-on yet.
+	// firstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
 	firstRun bool
 	// record gets the result of each device, with the lock held.
 	record func(module string, result writeResult, now time.Time)
@@ -196,7 +198,8 @@ func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (conte
 func (o *Outputs) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *writeResult) (current bool) {
 	var name v1alpha1.SequenceName
 	o.update(func(m *mode) {
-		if current = m.epoch == e; current {
+		current = m.epoch == e
+		if current {
 			m.execution = m.execution.advanced(phase, step, message, o.now())
 			m.execution.failedWrite = failedWrite
 			name = m.execution.Name
@@ -204,7 +207,7 @@ func (o *Outputs) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, me
 	})
 	if current {
 		o.options.Log.Info("Sequence", "name", name, "phase", phase, "step", step, "message", message)
-		// The end of a start sequence arms interlocks, and its failure holds the Unit.
+		// Wake the supervision, because the end of a start sequence arms interlocks, and its failure holds the Unit.
 		o.options.Conditions.Changes.Notify()
 	}
 	return current
@@ -248,7 +251,7 @@ func (o *Outputs) writeStep(
 	r := &request{kind: kindStep, value: step.Write.Value, epoch: e, forHold: sequence.EndsWithHoldValues(), needsLease: true}
 	result := o.sendStep(ctx, m, sequence, step.Write, r)
 	if errors.Is(result.err, errOutOfService) && !r.needsLease {
-		// The other devices still stop in the declared order.
+		// Skip the step without an error, so that the other devices still stop in the declared order.
 		return writeResult{response: accepted}
 	}
 	event.At = r.sentAt
@@ -299,7 +302,8 @@ func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Durat
 	var failure outputProblem
 	w.await(ctx, limit, func() bool {
 		p := w.byKey[t.TagKey]
-		if open = p != nil && p.pulse != nil; open {
+		open = p != nil && p.pulse != nil
+		if open {
 			failure = p.pulse.failure
 		}
 		return !open || p.pulse.undeliverable(false)
@@ -363,10 +367,10 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 			})
 		}
 		reads.Wait()
-		// Other requests need the line too.
+		// Pause at least as long as the reads took, so that other requests get half of the line's time.
 		pause := max(minPoll, o.options.Clock.Since(asked), min(o.options.Clock.Since(began)/pollShare, maxPoll))
 		if end := condition.DelayEnd(); end.After(asked) {
-			// On a slow line, the pause would move the deciding reading past the timeout.
+			// Read again when the condition's delay ends. On a slow line, a full pause would move that reading past the timeout.
 			pause = min(pause, end.Sub(o.now()))
 		}
 		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())

@@ -18,6 +18,7 @@ import (
 )
 
 // stop is what the runtime knows about the safe state of its Unit.
+// The equipment is safe if the Outputs have their hold values, and the Unit's safeWhen conditions (such as "speed below 1") are true.
 type stop struct {
 	// round is nil unless the Unit holds, and its sequence has ended.
 	round *round
@@ -64,10 +65,10 @@ func (o *Outputs) assessStop(now time.Time) {
 	before := *s
 	feedback := o.options.Conditions.Feedback()
 	o.followService(m.checkSafeWhen(feedback, now), now)
-	// A device may just have left or entered service, which changes the supervised conditions.
+	// Check safeWhen again, because followService may have changed which devices are in service and thus supervised.
 	check := stopCheck{safeWhenCheck: m.checkSafeWhen(feedback, now)}
 	check.pulses, check.failures = o.openPulses()
-	// The conditions are those of another config for a moment, and after the program has stopped.
+	// Do not judge if the monitor has the conditions of another config. That happens briefly during an edit, and at shutdown.
 	canJudge := m.inCharge() && len(feedback) == len(m.config.Logic.SafeWhen)
 	s.due = nil
 	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
@@ -150,7 +151,8 @@ func (o *Outputs) assessRound(check stopCheck, now time.Time) {
 	check.timeOver = r.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
 	r.recordCheck(check, now)
 	o.advanceStop(o.stopInputs(check, now))
-	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
+	// A runtime that took over a finished hold sends no command until it has read safeWhen. Afterwards, it could not tell running
+	// equipment from a reaction to its own command.
 	wasRead := check.doubted || check.met
 	if wasRead || !r.late {
 		s.due = r.dueCommands(m.plan, s.situation(check, now))
@@ -180,7 +182,9 @@ func (r *round) recordCheck(check stopCheck, now time.Time) {
 		r.safeSince = time.Time{}
 		r.notSafe = true
 	case !check.met, sending:
+		// The stop is still in progress.
 	case slices.ContainsFunc(check.supervised, tooOld):
+		// Wait for readings from after the last command.
 	case r.safeSince.IsZero():
 		r.safeSince = now
 		r.notSafe = false
@@ -205,7 +209,7 @@ func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 		in.motion = motionEnded
 	}
 	in.addOutputs(o.surveyOutputs())
-	// The waits of the stop sequence do not count.
+	// Count a movement only once the time to stop has begun, not during the waits of the stop sequence.
 	in.contradiction.delivered = in.contradiction.delivered && r.over(now, 0)
 	return in
 }
@@ -267,7 +271,7 @@ func (r *round) undelivered(p *plan, met bool, feedback []conditions.Feedback) [
 		if !d.undeliverable(isLost(p.devices[module])) {
 			continue
 		}
-		// Other devices do not show that this one has stopped.
+		// Only a sensor of the device itself can prove that it has stopped without its command.
 		observed := slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return moduleOf(f) == module })
 		proven := observed && !r.lacksSensor
 		unproven := d.needed && !proven
@@ -275,7 +279,7 @@ func (r *round) undelivered(p *plan, met bool, feedback []conditions.Feedback) [
 		case !met, unproven:
 			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.failure.reason))
 		case d.refused():
-			// Some PLCs refuse to stop what has stopped.
+			// Accept the refusal, because the equipment is safe. Some PLCs refuse to stop equipment that has already stopped.
 			d.needed = false
 		}
 	}
@@ -295,7 +299,7 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 		own := s
 		own.lost = isLost(device)
 		if r.lacksSensor && !d.wasSafe {
-			// Nothing has shown the effect of the commands.
+			// Repeat the commands as for unsafe equipment, because no sensor has shown their effect.
 			own.safe = false
 			own.unsafe = true
 		}

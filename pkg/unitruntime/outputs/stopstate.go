@@ -11,7 +11,8 @@ import (
 // safeMinute is how long equipment must stand still until its earlier movements no longer count.
 const safeMinute = time.Minute
 
-// stopPhase is how far a stop has come. The clock pauses the watchdogs, but only Good values latch.
+// stopPhase is how far a stop has come. safeWithin is the time that the equipment has to stop. After it, the watchdogs
+// get no values, so that the devices stop by themselves. Only Good readings of a movement can fail the stop, which is latched until CLEAR.
 //
 //	    ┌──────────── moves again ─────────┬─────────────────────────┐
 //	    ▼                                  │                         │
@@ -128,7 +129,7 @@ func (s *stopState) pausesWatchdogs() bool { return s.phase == stopOverdue || s.
 func (s *stopState) standsStill() bool { return s.phase == stopReached || s.phase == stopConfirmed }
 
 // observe makes the next transition. It reports whether safeWithin begins again.
-func (s *stopState) observe(in stopInputs) (newTime bool) {
+func (s *stopState) observe(in stopInputs) (restartTime bool) {
 	if s.phase == stopFailed {
 		return false
 	}
@@ -141,37 +142,37 @@ func (s *stopState) observe(in stopInputs) (newTime bool) {
 	s.moved.interrupt(in.now)
 	if s.clearing && in.motion != motionPending {
 		s.beginTrial(in)
-		newTime = true
+		restartTime = true
 	}
 	switch {
 	case s.phase == stopConfirmed && in.voided:
 		s.phase = stopRunning
-		newTime = true
+		restartTime = true
 	case s.phase == stopConfirmed:
 	case in.motion == motionEnded:
 		s.observeStandstill(in)
-	case in.motion == motionUnknown && !newTime:
+	case in.motion == motionUnknown && !restartTime:
 		s.followClock(in)
 	}
-	return newTime
+	return restartTime
 }
 
-func (s *stopState) observeMovement(in stopInputs) (newTime bool) {
+func (s *stopState) observeMovement(in stopInputs) (restartTime bool) {
 	wasSafe := s.phase == stopReached && !in.contradiction.neverSafe
-	again := wasSafe || s.phase == stopConfirmed
-	s.relapsed = s.relapsed || again
+	movesAgain := wasSafe || s.phase == stopConfirmed
+	s.relapsed = s.relapsed || movesAgain
 	if in.contradiction.delivered || s.relapsed {
 		s.moved.extend(in.contradiction.readAt, in.now)
 	} else {
 		s.moved.interrupt(in.now)
 	}
 	probationStart := s.probationEnd.Add(-in.safeWithin)
-	started := again || !in.leftAt.Before(probationStart)
+	started := movesAgain || !in.leftAt.Before(probationStart)
 	startedInProbation := started && in.now.Before(s.probationEnd)
 	switch {
 	case startedInProbation, s.moved.total() >= in.safeWithin:
 		*s = stopState{phase: stopFailed}
-	case again:
+	case movesAgain:
 		s.phase = stopRunning
 		return true
 	default:
@@ -204,8 +205,8 @@ func (s *stopState) followClock(in stopInputs) {
 	}
 }
 
-// command records a user's stop. Equipment that stands still may react to it with a state that is not safe, such as Stopping.
-// Other equipment gains nothing from a repeated command.
+// command records a user's stop command. Stopped equipment gets new time, because it may react with a state that is not safe, such as
+// Stopping. For moving equipment, a repeated command resets nothing.
 func (s *stopState) command(repeated bool) {
 	if s.standsStill() || !repeated {
 		s.moved = movingTime{}
@@ -229,6 +230,7 @@ func (s *stopState) clear(in stopInputs) {
 	}
 }
 
+// beginTrial lets all watchdogs run for safeWithin after CLEAR, to test whether the equipment stays stopped.
 func (s *stopState) beginTrial(in stopInputs) {
 	*s = stopState{trialEnd: in.now.Add(in.safeWithin)}
 	s.beginProbation(in.now, in.safeWithin)

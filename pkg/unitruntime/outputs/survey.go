@@ -7,6 +7,7 @@ import (
 )
 
 // outputSurvey is what all supervised Outputs show of a stop.
+// It is one input of stopState. The other is safeWhen, the Unit's conditions that show that its equipment has stopped.
 type outputSurvey struct {
 	// missing counts the Outputs that are not known to have their hold value. pending counts those whose first attempt has not ended.
 	missing, pending int
@@ -26,7 +27,7 @@ type outputSurvey struct {
 func (o *Outputs) surveyOutputs() outputSurvey {
 	var s outputSurvey
 	if !o.drained() {
-		// An earlier write may still change an Output.
+		// Count a running write as a missing hold value, because it may still change an Output.
 		s.missing++
 	}
 	for _, w := range o.current.sortedWriters {
@@ -82,13 +83,13 @@ func (in *stopInputs) addOutputs(s outputSurvey) {
 	in.contradiction.delivered = in.contradiction.delivered && s.unanswered == 0
 	switch {
 	case in.contradiction.delivered:
-		// safeWhen already counts against the stop.
+		// Keep the contradiction from safeWhen, which already counts as a movement.
 	case !s.newest.readAt.IsZero():
 		in.contradiction = s.newest
 		in.contradiction.neverSafe = s.newest.neverSafe && in.motion != motionSeen
 		in.motion = motionSeen
 	case in.motion != motionEnded:
-		// Outputs can only put a standstill in doubt.
+		// Keep the result of safeWhen. The remaining cases only weaken motionEnded.
 	case s.unobserved > 0:
 		in.motion = motionUnknown
 	case s.pending > 0:

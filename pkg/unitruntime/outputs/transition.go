@@ -73,7 +73,7 @@ func (o *Outputs) update(change func(*mode)) {
 	t := transition{before: &before, after: m, now: o.now()}
 	m.schedule(&before, t.now)
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
-	// After the runtime's own hold or completion, the equipment stops even if the server is away.
+	// A latch ends Running at once, because the equipment stops even if the server has not changed the desired state.
 	o.options.SetRunning(desired.State == isa88.Running && m.latch == nil)
 	o.options.Events.Observe(m.inCharge(), m.switchedOver, desired.OpenRun())
 	o.result.follow(m, t.now)
@@ -157,8 +157,9 @@ func (m *mode) inheritPulses(now time.Time) {
 		case p.tag.Pulse == 0 || m.skipped[p.tag.TagKey]:
 		case m.desired.State == isa88.Idle && w.service.state == inService:
 		case w.service.state == released:
-			// A new runtime must not surprise people who work on the device.
+			// Write nothing, because people may be working on the device.
 		default:
+			// The empty epoch is never the current one, so the pulse counts as an interrupted start.
 			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}
 		}
 	}

@@ -18,6 +18,7 @@ import (
 // Write writes users' values. It refuses the whole request unless the mode allows each of them. Otherwise each write has its own result.
 // Writes to one device are sent in the order of the request, writes to different devices concurrently.
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
+	// Wait briefly for a lease and for earlier Setpoints. If that takes too long, beginRequest refuses the request.
 	o.await(ctx, runtimeapi.RenewalWait, func() bool {
 		m := &o.current
 		ready := m.leaseLeft(o.now()) > 0 && !m.awaitsSetpoints()
@@ -124,10 +125,12 @@ func (m *mode) checkWrite(t *config.Tag, value string, now time.Time) *wire.Erro
 	case m.desired.Manual() == nil && t.WrittenByStep:
 		return conflict("%s belongs to the Unit's sequences: to write it, send HOLD, then RESTART with --manual", t.Path())
 	case m.stops(t, value, v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort):
+		// A write that stops equipment is allowed despite interlocks.
 		return nil
 	case t.Role == v1alpha1.TagRoleCommand && plantconfig.SameValue(value, "0"):
 		return nil
 	}
+	// A tolerated interlock is tripped, but lets the run continue. Users may then switch on only the tags that it allows.
 	for _, interlock := range m.config.Logic.Interlocks {
 		restricts := slices.Contains(m.verdict.Tolerated, interlock.Name) && !m.desired.Bypassed(interlock.Name, now)
 		if restricts && !slices.Contains(interlock.Allows, t.Path()) {

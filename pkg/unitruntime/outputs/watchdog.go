@@ -35,13 +35,14 @@ func nextValue(dataType driver.DataType, count uint64) string {
 func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, result writeResult) {
 	switch {
 	case result.superseded():
-		// A desired state came first. If the value is still needed, it is still due.
+		// A change of the mode has cancelled the write. Record nothing, so that the value stays due.
 	case result.response == accepted:
 		*dog = watchdog{count: dog.count + 1, due: started.Add(period)}
 	default:
 		dog.due = started.Add(min(period, retryDelay))
 		dog.failingSince = cmp.Or(dog.failingSince, started)
-		// By then, a lost device is known to be lost, and has its own alarm.
+		// Report silence only after faultTime. A lost device has its own alarm by then, so this reports one that ignores only the
+		// watchdog.
 		ignored := started.Sub(dog.failingSince) > faultTime+retryDelay
 		if result.response == refused || ignored {
 			dog.failure = outputProblem{result.outcome(), result.problem().message}
@@ -91,7 +92,8 @@ func tolerates(p *point, result comparison, c circumstances) bool {
 	if unreadable && c.stop == stopConfirmed {
 		return true
 	}
-	// If a watchdog stopped equipment that is seen to run, it would look safe, and start again with the next value.
+	// Keep feeding while the Output can be observed and has time left. If the watchdog stopped the equipment, that would look safe, and
+	// start again with the next value.
 	visible := result.state != unreachable && p.tag.Readable()
 	tried := taken || p.hold.difference != ""
 	observed := visible && tried

@@ -203,6 +203,7 @@ func (w *writer) do(ctx context.Context, m *mode, next task) {
 
 // serve sends a request that still waits. It ends if the requester gives up, or if ctx ends because the device is closed.
 func (w *writer) serve(ctx context.Context, r *request) {
+	// If the connection closes, leave a valid request in the queue for the next one.
 	forNextConnection := ctx.Err() != nil && !r.epoch.ended()
 	if forNextConnection || !w.dequeue(r) {
 		return
@@ -219,7 +220,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 	w.locked(func() {
 		r.tag = p.tag
 		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
-		// The readings of conditions, or of a step that waits for the stop, must not take the whole line.
+		// Give the watchdog priority during a stop sequence, so that the reads of conditions and waiting steps do not crowd it out.
 		stepsRun := w.stop.round == nil || w.stop.round.repeating
 		if m.goal.EndsWithHoldValues() && stepsRun {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
@@ -249,7 +250,7 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 		p.pulse.record(w.now(), result)
 		return
 	}
-	// A start button that was still pressed may have undone the stop commands.
+	// Make the stop commands due again if the pulse could start equipment: a start button that was still pressed may have undone them.
 	switch {
 	case p.pulse.startedIn == nil:
 	case w.service.state == stopOwed:
@@ -279,6 +280,7 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	began := w.now()
 	limits, _ := w.device.KnownRange(r.tag)
 	ok := r.tag.CheckRange(r.value, slices.Concat(r.tag.Limits, limits)) == nil
+	// Read the tag first, and write only if the device still shows the value.
 	if ok && compared {
 		ok = w.device.VerifyRecent(ctx) == nil && w.device.ReadNow(ctx, w.device.Driver, []*config.Tag{r.tag}) == nil
 		w.locked(func() { ok = ok && p.hasShown(kept, began) })
@@ -322,7 +324,7 @@ func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
 func (w *writer) onRoute(ctx context.Context, r route, use func(path driver.Device) error) error {
 	switch d := w.device; {
 	case r == usualRoute && d.Stalled():
-		// Each call would leave another goroutine in the driver.
+		// Do not call a driver that hangs, because each call would leave another goroutine in it.
 		return device.ErrStalled
 	case r == usualRoute:
 		return use(d.Driver)

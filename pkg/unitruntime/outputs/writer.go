@@ -62,7 +62,7 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 	if edit == otherDevice {
 		w.hold.paths = paths{}
 	}
-	// The goroutine reads the device without the lock, and runs on if that stays the same.
+	// Assign only a changed device. Otherwise the goroutine still runs and reads the field without the lock, which would be a data race.
 	if d != w.device {
 		w.device = d
 	}
@@ -172,7 +172,7 @@ func (w *writer) run(ctx context.Context) {
 		if didTask {
 			continue
 		}
-		// The next reading needs a moment, and others need the line.
+		// Pause, so that the device has time to show the values, and other devices can use the line.
 		timer := w.options.Clock.NewTimer(w.pause())
 		select {
 		case <-ctx.Done():
@@ -213,7 +213,8 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 		next = first
 	}
 	if next.action == feedWatchdog && !w.pausedSince.IsZero() {
-		// The probation must begin before this value can start anything.
+		// The watchdog resumes after a pause, which may restart the equipment. Let assessStop begin to watch for that (the probation)
+		// first.
 		w.assessStop(c.now)
 	}
 	return m, next, work
@@ -257,7 +258,7 @@ func (w *writer) catchUp() circumstances {
 			p.pulse.recordRecovery(w.device)
 		}
 		if c.service == released && p.hold.response == notSent {
-			// No write is due, and readings count from now on.
+			// A released device gets no hold values. Record one as written, so that no write is due and readings count from now on.
 			p.hold.recordWrite(c.now, accepted, outputProblem{})
 		}
 		if !p.blind() || goalOfTag(p, c) != keepLevel {
@@ -332,8 +333,8 @@ func (w *writer) observe(readings []values.Reading) {
 		if goals.enforces(p) {
 			w.observeHoldValue(p, r)
 		}
-		// The device may already have the value that is on its way.
-		if r.Good && !w.changes(p) {
+		// Ignore readings during a write, because they may show the old or the new value.
+		if r.Good && !w.isWriting(p) {
 			p.observe(r, inRun || !p.isOutput())
 		}
 		if p.level != nil && p.level.lostAt.Equal(r.At) {
@@ -343,8 +344,8 @@ func (w *writer) observe(readings []values.Reading) {
 	}
 }
 
-// changes reports whether a new value is on its way to a tag.
-func (w *writer) changes(p *point) bool {
+// isWriting reports whether a new value is on its way to a tag.
+func (w *writer) isWriting(p *point) bool {
 	if w.sending == nil {
 		return false
 	}
@@ -377,7 +378,7 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 	case r.At.Before(p.hold.readAt):
 		return
 	case p.evidence == evidence{} && !afterWrite:
-		// The reading may still show the value of the run.
+		// Ignore a reading from before the hold value was written, because it may still show the value of the run.
 		return
 	}
 	p.evidence.contradiction = &contradiction{
@@ -386,7 +387,7 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 	}
 	if first && p.evidence.wasSafe {
 		p.evidence.leftAt = r.At
-		// The next write may correct it before the next tick.
+		// Wake the supervision now, because a write may correct the Output before the next tick.
 		w.options.Conditions.Changes.Notify()
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// alarmEvent is a value of the metric Alarm. One value with all alarms would not fit into a packet in a flood.
+// alarmEvent is the JSON value of the metric Alarm. It describes one alarm, because a list of all might not fit into an MQTT packet.
 type alarmEvent struct {
 	Name        string              `json:"name"`
 	State       v1alpha1.AlarmState `json:"state"`
@@ -48,7 +48,7 @@ func (p *Publisher) RecordAlarms(all, changes []runtimeapi.StoredAlarm) {
 	now := p.options.Clock.Now().UnixMilli()
 	if p.recorder.recordAlarms(all, now) {
 		for _, change := range changes {
-			// Each has its own call, so that a flood does not keep the lock from the store.
+			// Lock for each change separately, so that a flood of alarms does not block the store, which needs the same lock.
 			p.recorder.recordAlarmEvent(sampleOfAlarm(change, now))
 		}
 	}

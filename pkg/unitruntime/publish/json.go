@@ -231,7 +231,7 @@ func appendJSONValue(b []byte, s *queue.Sample) []byte {
 
 // appendDouble appends the same text as reading.AppendReal. It is faster for the usual numbers, which have at most three decimals.
 func appendDouble(b []byte, number float64) []byte {
-	// Below 15 digits, different decimal numbers are different doubles.
+	// Use the fast path only below 1e11. With three decimals, that is under 15 digits, where each decimal number has its own double.
 	magnitude := math.Abs(number)
 	if magnitude == 0 || magnitude >= 1e11 {
 		return reading.AppendReal(b, number, 64)
@@ -248,6 +248,7 @@ func appendDouble(b []byte, number float64) []byte {
 	if rest != 0 {
 		b = append(b, '.')
 	}
+	// Append the decimals from left to right, without trailing zeros: 250 gives "25".
 	for ; rest != 0; rest = rest % 100 * 10 {
 		b = append(b, byte('0'+rest/100))
 	}

@@ -105,7 +105,8 @@ func mayRetry(reason string, accepted, inContact bool, pause, waited time.Durati
 	case reason == v1alpha1.ReasonSessionTakenOver:
 		return false
 	default:
-		// Some brokers close a displaced connection without a reason, and all do in MQTT 3.1.1.
+		// Wait for the long pause, because another runtime may have displaced this one. Some brokers give no reason, and none does in
+		// MQTT 3.1.1.
 		return waited >= pause
 	}
 }

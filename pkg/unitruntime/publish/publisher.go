@@ -1,4 +1,4 @@
-// Package publish sends the values and the state of a Unit to an MQTT broker.
+// Package publish sends the values and the state of a Unit to an MQTT broker (requirements ).
 //
 //	store ─▶ recorder ─▶ queue ─▶ session ─▶ sparkplug, plainJSON or telemetry ─▶ mqtt
 //
@@ -271,7 +271,7 @@ func (s *supervisor) updateStatus(selection *Selection, u Unit) {
 	s.enabled.Store(u.IsActiveRuntime && selection.wanted())
 	s.connected.Store(state == connected)
 	if selection.target != s.target {
-		// A user waits for the result of the edit.
+		// Report the next status without delay, because a user waits for the result of the edit.
 		s.target = selection.target
 		s.damper.delay = 0
 	}

@@ -86,7 +86,9 @@ func (s *sender) publishAll(m mqtt.Message, count int, begin string, add func(b 
 		payload := append(s.buffer, begin...)
 		for first := i; i < count; i++ {
 			before := len(payload)
-			if payload = add(payload, i); len(payload) > limit && i > first {
+			payload = add(payload, i)
+			// Leave an element that does not fit to the next message, unless it is the only one.
+			if len(payload) > limit && i > first {
 				payload = payload[:before]
 				break
 			}
@@ -133,7 +135,7 @@ func (s *session) run(ctx context.Context) error {
 
 func (s *session) serve(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { wakeup.Send(s.recorder.queued) })()
-	// The first pause is for the retained state of the primary host.
+	// Wait briefly for retained messages, which show whether Sparkplug's primary host application is online.
 	if _, err := s.conn.Wait(batchTime, nil); err != nil {
 		return err
 	}
@@ -206,6 +208,7 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 		if err := s.send(block, asHistory); err != nil {
 			return batch, err
 		}
+		// Schedule the next replay by the rate limits. Unused time counts for at most one batch.
 		if earliest := now.Add(-batchTime); s.replayAt.Before(earliest) {
 			s.replayAt = earliest
 		}

@@ -97,7 +97,8 @@ func (f *sparkplug) receive(m mqtt.Message) error {
 		}
 		f.hostOnline = *state.Online
 		if f.hostOnline {
-			// A new session of the host knows no birth. Its previous will may come late, or never.
+			// A newer timestamp means a new session of the host, which needs a birth. The offline message of its last session may never
+			// come.
 			f.rebirth = f.rebirth || state.Timestamp > f.hostTimestamp
 			f.hostTimestamp = state.Timestamp
 		} else if f.born {
@@ -176,7 +177,7 @@ func (f *sparkplug) data(group int, changes []change, historical bool) error {
 		if err := f.deviceBirth(group, changes[len(changes)-1].Time); err != nil {
 			return err
 		}
-		// The birth has only the last value of each metric, and one time for all.
+		// Also send the changes as history, because the birth has only the last value of each metric, and one time for all.
 		historical = true
 	}
 	add := func(b []byte, i int) []byte {
@@ -203,7 +204,7 @@ func (f *sparkplug) needsBirth(group int, changes []change) bool {
 	return f.dead[group]
 }
 
-// caughtUp sends the deaths of devices. They wait for the backlog, because a dead device can have no data.
+// caughtUp sends DDEATH for each lost device. That waits until the backlog is sent, because no data may follow a device's death.
 func (f *sparkplug) caughtUp() error {
 	for group := range f.doubtful {
 		delete(f.doubtful, group)

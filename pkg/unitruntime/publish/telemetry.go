@@ -40,6 +40,7 @@ func (f *telemetry) data(group int, changes []change, historical bool) error {
 	if group != unitGroup {
 		prefix = f.view.groups[group].name + "/"
 	}
+	// Successive changes with the same time share one object. A new time closes the previous object.
 	add := func(b []byte, i int) []byte {
 		first := len(b) == len("[")
 		c := &changes[i]
@@ -59,7 +60,7 @@ func (f *telemetry) data(group int, changes []change, historical bool) error {
 func (f *telemetry) appendMembers(b []byte, prefix string, c *change, historical bool) []byte {
 	member := func(name string) { b = append(appendJSONString(b, name), ':') }
 	if isAlarm(*c) {
-		// Platforms keep one value for each name and time.
+		// Give each alarm its own name, because platforms keep only one value for each name and time.
 		var event alarmEvent
 		_ = json.Unmarshal([]byte(c.Text), &event) // The text is from sampleOfAlarm.
 		member("Alarm/" + event.Name)

@@ -30,7 +30,7 @@ func (c *tagMetrics) Collect(out chan<- prometheus.Metric) {
 	for _, key := range current.Published {
 		tag := c.store.Current(key)
 		if number, ok := tag.Value.Number(); ok {
-			// The unit can come from a device.
+			// The unit can come from a device, and a label that is not valid UTF-8 would cause a panic.
 			unit := strings.ToValidUTF8(tag.Unit, "")
 			out <- prometheus.MustNewConstMetric(c.value, prometheus.GaugeValue, number, current.Unit.Name, key.ControlModule,
 				key.Name, unit)

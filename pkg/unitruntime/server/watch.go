@@ -53,7 +53,7 @@ func (s *server) sendTags(req *http.Request, selection runtimeapi.TagSelection, 
 	var sentAt time.Time
 	for {
 		event, ok := watch.Next()
-		// A watch without tags does not notice that its config was already old.
+		// Also compare the config, because a watch without tags does not end if its config was already replaced when it began.
 		if !ok || s.Unit.Config() != current {
 			return true
 		}

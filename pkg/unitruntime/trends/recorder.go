@@ -1,4 +1,4 @@
-// Package trends remembers the values of tags for an hour (P-15).
+// Package trends remembers the values of tags for an hour (requirement P-15).
 package trends
 
 import (
@@ -34,7 +34,8 @@ type Recorder struct {
 // New returns a Recorder that observes a store.
 func New(store *values.Store, c clock.PassiveClock) *Recorder {
 	now := c.Now()
-	// The number of an interval is at least 1. Adding keeps the monotonic time, which Truncate removes.
+	// Round down to a whole interval, and go back one more, so that interval numbers begin at 1. Use Add, because Truncate would remove
+	// the monotonic time.
 	epoch := now.Add(-runtimeapi.TrendInterval - time.Duration(now.UnixNano()%int64(runtimeapi.TrendInterval)))
 	r := &Recorder{clock: c, store: store, epoch: epoch, byTag: map[runtimeapi.TagKey]*trend{}}
 	store.AddObserver(r.observe)

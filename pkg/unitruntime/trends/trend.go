@@ -34,6 +34,7 @@ func intervalAt(at time.Duration) int64 { return int64(at / runtimeapi.TrendInte
 func (t *trend) record(value float64, at, period time.Duration) {
 	// A value that arrives late belongs to the newest interval.
 	n := max(intervalAt(at), t.newest)
+	// Fill the intervals since the last value with that value, unless the read was overdue.
 	for between := max(t.newest+1, n-trendLength+1); between < n; between++ {
 		if i, ok := t.at(between, at, period); ok {
 			t.intervals[between%trendLength] = i

@@ -20,7 +20,7 @@ func (s *Store) AddChangeObserver(observer func([]Reading)) {
 // convertChanges returns the Good changes that came with a sample, in engineering units.
 func (c *cell) convertChanges(sample *driver.Sample, requestedAt time.Time) (changes []Reading) {
 	if c.tag.HasRelated() {
-		// The value is computed from several channels, and the others are not known for the time of a change.
+		// Ignore the changes: the value is computed from several channels, and the others are not known for the time of a change.
 		return nil
 	}
 	for _, change := range sample.Changes.Samples {
@@ -65,7 +65,7 @@ func (c *cell) transientsOf(changes []Reading, sample *driver.Sample) []Reading 
 		}
 		return changes
 	}
-	// The stored value is not always the one before the changes: an extra read may have come in between.
+	// Compare with the value before the changes as well as the stored one. They differ if an extra read has come in between.
 	before, _, _ := c.tag.Convert(sample.Changes.Before)
 	return peaksOutside(changes, before, c.value, present)
 }

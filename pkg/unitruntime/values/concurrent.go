@@ -64,7 +64,8 @@ func (r *reader) endConcurrent(read *groupRead) {
 	defer driver.Recycle(r.Driver, read.samples)
 	r.concurrent.busy = false
 	if r.State().Failing {
-		// The result is older than the failure, or has the same cause. All groups are read again when the device is back.
+		// Discard the result: it is older than the device's failure, or has the same cause. All groups are read again when the device is
+		// back.
 		return
 	}
 	if read.err != nil && driver.ReasonOf(read.err) != driver.ReasonNotMeasured {

@@ -119,7 +119,7 @@ func (d *Device) share(line *turns, random *rand.Rand) {
 func (d *Device) inherit(previous *Device) {
 	d.Inherit(previous.Monitor)
 	d.needsSubscription.Store(previous.needsSubscription.Load())
-	// The edit may have removed the heartbeat.
+	// Evaluate the copied halt again, because the edit may have removed the heartbeat that caused it.
 	defer d.updateHalt()
 	previous.mu.Lock()
 	defer previous.mu.Unlock()
@@ -143,7 +143,7 @@ func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading
 	}
 	latest := previous.latest
 	if !slices.Equal(latest, tags) {
-		// A part of Config.Tags would keep all tags in memory until the reader has noticed the next config.
+		// Copy the slice. It is a part of Config.Tags, and would keep all tags in memory until the reader has noticed the next config.
 		latest = slices.Clone(tags)
 	}
 	d.settings.Store(&settings{m, list, latest})
@@ -193,7 +193,7 @@ func (d *Device) Try(ctx context.Context, channels int, call func(context.Contex
 	limit := d.CallTime(channels)
 	if driver.OptionsOf(ctx).Hold {
 		limit = d.HoldCallTime(channels)
-		// The result of a hold counts only if the program has run after it.
+		// Ask for a new heartbeat reading, because the result of a hold counts only if the device's program has run after it.
 		defer d.WantProofOfLife()
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)

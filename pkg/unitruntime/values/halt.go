@@ -48,7 +48,8 @@ func (d *Device) updateHalt() (changed bool) {
 	h := &d.halt
 	before := *h
 	answer := d.Program().Apply(h.last)
-	if h.halted = answer.Halted(); h.halted {
+	h.halted = answer.Halted()
+	if h.halted {
 		h.cause = answer.Message
 		d.options.Store.setHalt(d.source, cmp.Or(h.cause, "the device is halted"))
 		return *h != before

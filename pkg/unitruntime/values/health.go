@@ -69,15 +69,16 @@ func (h *health) recordSuccess() {
 	*h = health{interruptedAt: h.interruptedAt, recoveredFrom: h.interruptedAt}
 }
 
-// recordFailure records a failed read. whole is true if no other tag of the device delivers values.
-func (h *health) recordFailure(f device.Failure, t device.Tolerance, whole bool) {
+// recordFailure records a failed read. allTagsFail is true if no other tag of the device delivers values.
+func (h *health) recordFailure(f device.Failure, t device.Tolerance, allTagsFail bool) {
 	h.failures++
-	if !whole {
+	if !allTagsFail {
 		return
 	}
 	h.gap.Record(f, t)
 	h.failure = cmp.Or(h.failure, f.Err)
-	// A device that is busy for a moment, for example after a write, has not restarted.
+	// Count an interruption only for silence or repeated refusals. A device that is briefly busy, such as after a write, has not
+	// restarted.
 	if !Answered(f.Err) || h.failures > briefFailures {
 		h.interruptedAt = f.Ended
 	}

@@ -69,8 +69,9 @@ func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 	defer d.mu.Unlock()
 	d.identity.askedAt = d.options.Clock.Now()
 	d.identity.silent = !Answered(err)
-	if known := &d.identity.reported; err == nil {
-		// A field that could not be read this time is no change.
+	if err == nil {
+		known := &d.identity.reported
+		// Keep the previous value of a field that could not be read this time.
 		known.Vendor = cmp.Or(reported.Vendor, known.Vendor)
 		known.Product = cmp.Or(reported.Product, known.Product)
 		known.Serial = cmp.Or(reported.Serial, known.Serial)
@@ -81,7 +82,7 @@ func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 // Verify returns an error if a write on a path might reach an exchanged device. An identity that cannot be read is no change.
 func (d *Device) Verify(ctx context.Context, path driver.Device) error {
 	if !d.identify(ctx, path) {
-		// A silent device may be in the middle of its exchange.
+		// The device may be silent because it is just being exchanged. If it answers a check, ask for its identity once more.
 		if err := d.CheckNow(ctx, path); err != nil {
 			return err
 		}

@@ -47,7 +47,7 @@ func oldTags(groups []*group) string {
 	var first string
 	var count int
 	for _, g := range groups {
-		// Tags without a value are unreadable, also if their failing reads take long.
+		// Skip a group in which all tags fail. They are reported as unreadable, even if their reads are also slow.
 		old := g.ageing.until.Sub(g.ageing.since) >= oldAfter && g.failedTags.count < len(g.tags)
 		if !old && !g.unfinished {
 			continue

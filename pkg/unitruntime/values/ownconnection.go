@@ -52,7 +52,7 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 		p.silent.Store(driver.IsSilence(err))
 	}
 	if driver.IsSilence(err) && !forHold {
-		// The timeout has used the turn. The other devices of a gateway must not wait for a second one.
+		// End the turn after a timeout, so that the other devices of a gateway do not wait for a second one.
 		p.turns.expire(t)
 	}
 	// The write of a hold is sent even after a check without a response, because a device may ignore only reads.

@@ -175,7 +175,7 @@ func (r *reader) judgeGroups() {
 	suspended := r.readsSuspended()
 	for _, g := range r.schedule.groups {
 		if suspended || r.wasSuspended {
-			// The values are old because they were not requested, and not because the line is slow.
+			// Restart the age: the values are old because they were not requested, and not because the line is slow.
 			g.ageing.readAt = now
 		}
 		g.ageing.observe(g.period, now)
@@ -231,7 +231,7 @@ func (r *reader) round(ctx context.Context) {
 	own, _ := r.lanes()
 	due := takeDue(own, r.now())
 	for i, g := range due {
-		// The values of an exchanged device mean something else.
+		// Do not read an exchanged device, because its addresses may mean something else.
 		if r.Exchanged() != nil || !r.readGroup(ctx, g) {
 			// Read the remaining groups at the next attempt, even if their period is long.
 			r.schedule.retry(due[i:], r.now().Add(r.Interval()))
@@ -263,7 +263,7 @@ func (r *reader) check(ctx context.Context) bool {
 	r.concurrent.failed = false
 	r.stateDue = r.Due()
 	if err == nil && r.currentHalt().last == (driver.Answer{}) {
-		// A device that ignores the request for its state blocks its line for a timeout each time.
+		// The device has never reported its state. Ask less often, because each ignored request blocks the line for a timeout.
 		r.stateDue = started.Add(max(r.Interval(), ignoredStateRest*took))
 	}
 	return err == nil
@@ -293,7 +293,7 @@ func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Co
 	if read.long {
 		channels = max(channels, driver.MaxChannels)
 	}
-	// Such a driver needs the period also if the IOModule has turned subscriptions off.
+	// Pass the schedule to each driver that can subscribe. It needs the period even if the IOModule has turned subscriptions off.
 	if protocol.Named(d.Module().Spec.Protocol).Subscribes {
 		ctx = driver.WithRead(ctx, driver.ReadOptions{Schedule: read.group.driverSchedule()})
 	}
@@ -314,7 +314,7 @@ func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Co
 func (r *reader) recordRead(read *groupRead) {
 	g := read.group
 	if pendingError(read.samples) != nil {
-		// The read shows neither that the tags have values, nor that they fail.
+		// The subscription has no values yet, which is neither a success nor a failure. Record nothing, and read again soon.
 		r.schedule.retry([]*group{g}, read.ended.Add(max(pendingRetry, read.ended.Sub(read.started))))
 		return
 	}
@@ -372,7 +372,7 @@ func (r *reader) recordHealth(started time.Time, err error, whole bool) {
 	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		h := &r.health
 		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), whole)
-		// The first read after a gap may be that of a tag that is always Bad.
+		// Call the device unreadable only after all groups have failed, because a single group may have only tags that are always Bad.
 		allTried := r.State().Failing || r.schedule.allFailedSince(h.gap.Since.Add(r.Tolerance().FaultTime))
 		if h.gap.Exceeded && allTried {
 			h.unreadable = true

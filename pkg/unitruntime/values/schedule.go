@@ -28,7 +28,7 @@ type groupKey struct {
 
 // keyOf returns the group of a tag.
 func (s *schedule) keyOf(t *config.Tag) groupKey {
-	// Decisions need requested values, and the channels of a combined value must come from one read.
+	// Poll a tag instead of subscribing if a decision depends on its value, or if it combines channels that must come from one read.
 	polled := t.Supervised() || t.HasRelated()
 	return groupKey{period: t.Period, urgent: s.isUrgent(t), inCondition: t.InCondition, notified: s.subscribes && !polled}
 }
@@ -159,7 +159,7 @@ func takeDue(groups []*group, now time.Time) []*group {
 			g.take(now)
 		}
 	}
-	// A group that always fails must not keep the others from being read.
+	// Put the failed groups last, so that one that always fails does not keep the others from being read.
 	slices.SortStableFunc(due, func(a, b *group) int { return a.failedAt.Compare(b.failedAt) })
 	return due
 }

@@ -79,7 +79,8 @@ func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channel
 	started := time.Now()
 	samples, err := readAll(ctx, own, channels)
 	if options.Hold && p.device.HeartbeatInDoubt() {
-		// A halt needs many readings without a gap, and a new turn takes time. The pause between two grows with their duration.
+		// Keep the connection until the next reading. Detecting a stopped heartbeat needs many readings without a gap, and a new turn
+		// would cause one. Slow reads have longer pauses, so the extension grows with their duration.
 		p.turns.extend(2 * max(minTurn, time.Since(started)))
 	}
 	return samples, err

@@ -1,5 +1,5 @@
 // Package values reads the tags of a Unit from their devices. It has the last value and the quality of each tag, and judges whether each
-// device is lost, unreadable, halted or exchanged (P-15, S-15, S-19).
+// device is lost, unreadable, halted or exchanged (requirements P-15, S-15, S-19).
 //
 // A lost device does not answer. An unreadable one answers without values. A halted one does not run its program. An exchanged one has
 // another identity than the expected one.

@@ -66,7 +66,7 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 	now := s.now()
 	for i, t := range tags {
 		c := s.cells[t.Index]
-		// Other subscribers may not know the effect of age yet.
+		// First bring the other subscribers up to date: the value may have aged, and c.announced is shared with them.
 		s.announce(c, now, unchanged)
 		c.announced = c.quality(now).status
 		sub.positions[t.Index] = int32(i + 1)

@@ -127,7 +127,7 @@ func (all *turns) redialPause(forHold bool) time.Duration {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	// The pause must become short before a call gives up.
+	// The pause halves with each halfLife since the last turn. Limit halfLife, so that the pause is short before a call gives up.
 	halfLife := min(max(minTurn, all.connectTime), turnWait/4)
 	halvings := float64(time.Since(all.servedAt)) / float64(halfLife)
 	return max(minRedial, time.Duration(float64(maxRedial)*math.Exp2(-halvings)))

@@ -82,7 +82,7 @@ func (codec311) encode(w io.Writer, packet packets.Packet) error {
 	case *packets.Pingreq:
 		return packets311.NewControlPacket(packets311.Pingreq).Write(w)
 	case *packets.Disconnect:
-		// After DISCONNECT, the broker would discard the will. It publishes the will when the connection closes without one.
+		// Send nothing, so that the broker publishes the will when the connection closes. After a DISCONNECT it would discard the will.
 		return nil
 	default:
 		return fmt.Errorf("cannot encode %T", packet)

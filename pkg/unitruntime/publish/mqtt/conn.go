@@ -1,4 +1,4 @@
-// Package mqtt is one connection to a broker by MQTT 5 or 3.1.1, with limits for time and memory.
+// Package mqtt is one connection to a broker by MQTT 5 or 3.1.1, with limits for time and memory (requirement R-03).
 //
 // The libraries of Eclipse Paho encode and decode the packets. See docs/architecture/libraries/paho.md.
 package mqtt
@@ -121,7 +121,8 @@ func Connect(ctx context.Context, o Options) (*Conn, error) {
 		return c, nil
 	}
 	c.Close()
-	// Only MQTT 5 can show afterwards whether the will was the cause of a closed connection.
+	// Some brokers close the connection because the will is retained. Try without Retain only in MQTT 5, where the CONNACK then shows
+	// whether that was the cause.
 	closedByVersion5 := errors.Is(err, errClosed) && o.Version != v1alpha1.MQTTVersion311
 	mayLackRetain := errors.Is(err, errNoRetain) || closedByVersion5
 	if will.Retain && mayLackRetain {
@@ -250,7 +251,7 @@ func (c *Conn) Subscribe(topic string) error {
 func (c *Conn) MaxPayload(topic string) int {
 	limit := c.maxPacket
 	if c.hidesLimit && c.smallPackets {
-		// Each replay of a message above the limit would end the connection again.
+		// Stay at the safe size, because a message above the unknown limit would end the connection at each replay.
 		limit = MinPacket
 	}
 	return limit - len(topic) - publishOverhead
@@ -279,8 +280,9 @@ func (c *Conn) Publish(m Message) error {
 	if err := c.write(packet); err != nil {
 		return err
 	}
-	// Regular responses distinguish a slow link from a dead one.
-	if c.unconfirmed += len(m.Topic) + len(m.Payload); c.unconfirmed >= chunk {
+	// Request a response after each chunk, to distinguish a slow link from a dead one.
+	c.unconfirmed += len(m.Topic) + len(m.Payload)
+	if c.unconfirmed >= chunk {
 		return c.barrier()
 	}
 	return nil

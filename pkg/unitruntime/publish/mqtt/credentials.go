@@ -58,12 +58,12 @@ func readCredentials(read func(key string) ([]byte, error), key string, broker p
 	var e entry
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	decoder.KnownFields(true)
-	// The errors of the decoder quote the text.
+	// Do not pass on the decoder's error, because it quotes the text, which has secrets.
 	if panics.Catch(func() error { return decoder.Decode(&e) }) != nil {
 		return fail("must be YAML with the lists brokers, topics and clientIDs, and the fields username, password, ca, certificate, key " +
 			"and allowInsecureAuth")
 	}
-	if !e.names(broker) {
+	if !e.allowsBroker(broker) {
 		return fail("is not for this broker. If you trust it, add its URL to brokers")
 	}
 	if chosen.Topic != "" && !slices.Contains(e.Topics, chosen.Topic) {
@@ -94,7 +94,7 @@ func readCredentials(read func(key string) ([]byte, error), key string, broker p
 	return c, nil
 }
 
-func (e *entry) names(broker protocol.Broker) bool {
+func (e *entry) allowsBroker(broker protocol.Broker) bool {
 	return slices.ContainsFunc(e.Brokers, func(url string) bool {
 		named, err := protocol.ParseBroker(url)
 		return err == nil && named == broker

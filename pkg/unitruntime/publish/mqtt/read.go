@@ -33,7 +33,7 @@ func read(ctx context.Context, r *bufio.Reader, c codec, incoming chan<- *packet
 		case <-ctx.Done():
 			return linkError(ctx.Err())
 		}
-		// All other packets are responses, or end the connection.
+		// Count only PUBLISH. Other packets cannot flood, because they are responses or end the connection.
 		if packet.Type == packets.PUBLISH {
 			budget--
 		}

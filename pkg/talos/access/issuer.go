@@ -59,7 +59,7 @@ func (i *Issuer) Issue(ctx context.Context, request Request) (v1alpha1.AccessReq
 	loaded, problem, err := i.Bundles.Load(ctx, cluster)
 	switch {
 	case err != nil:
-		// The user would misunderstand an error about the server's own permissions.
+		// Do not pass the error on as it is: users would take a Forbidden for the server as one about their own permissions.
 		return status, apierrors.NewServiceUnavailable(fmt.Sprintf("the secrets bundle could not be read: %v", err))
 	case problem != nil:
 		return status, refuse(cluster, errors.New(problem.Reason+": "+problem.Message))
@@ -127,7 +127,7 @@ func (i *Issuer) record(ctx context.Context, cluster *v1alpha1.TalosCluster, req
 	logger.Info("Certificate issued", "for", request.Subresource, "user", request.Subject.Name, "groups", request.Subject.Groups,
 		"serial", serial, "until", end)
 
-	// A recorder would merge or drop similar Events.
+	// Create the Event directly, because each certificate needs its own, and a recorder would merge or drop similar Events.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eventTimeout)
 	defer cancel()
 	now := metav1.NewTime(i.Clock.Now())

@@ -48,7 +48,8 @@ func newAuthority(name string, encoded *talosx509.PEMEncodedCertificateAndKey) (
 	}
 	pair, err := tls.X509KeyPair(encoded.Crt, encoded.Key)
 	if err != nil {
-		return nil, fmt.Errorf("the %s of the secrets bundle is not a certificate with its key", name) // the cause may quote the bundle
+		// Leave out the cause, because it may quote the bundle.
+		return nil, fmt.Errorf("the %s of the secrets bundle is not a certificate with its key", name)
 	}
 	return &Authority{name: name, certificate: pair.Leaf, key: pair.PrivateKey}, nil
 }

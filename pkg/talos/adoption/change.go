@@ -91,6 +91,7 @@ func changesBetween(generated, running []byte) ([]change, error) {
 func kindChanges(kind string, from, to []*yaml.Node) []change {
 	var changes []change
 	var deletions []*yaml.Node
+	// Single fields can be changed only if each generated document has the same header as the running one at its position.
 	inPlace := len(from) <= len(to)
 	for i, document := range from {
 		deletion := headerOf(document)
@@ -105,7 +106,7 @@ func kindChanges(kind string, from, to []*yaml.Node) []change {
 			changes = append(changes, fieldChanges(document, []string{name}, document, to[i])...)
 		}
 	}
-	// A patch can have a document only once, so it cannot delete a field and set it again.
+	// Also replace whole documents if a field must be deleted and set again. That would need the same document twice in one patch.
 	setsAgain := slices.ContainsFunc(changes, func(c change) bool { return c.remove && c.value != nil })
 	switch {
 	case !inPlace || setsAgain:
@@ -139,32 +140,44 @@ var (
 		`Kube(AuditPolicy|Authentication)Config\.configuration)$`)
 )
 
-// fieldChanges compares two values of a document. nil is a missing value.
+// comparesByKey reports whether a difference is split into one change for each key. That applies if both values are mappings, or if the
+// running one is a new section near the top of the main document, such as machine.network.
+func comparesByKey(document *yaml.Node, path []string, from, to *yaml.Node) bool {
+	if !isMapping(to) {
+		return false
+	}
+	if from != nil {
+		return isMapping(from)
+	}
+
+	isSection := document == nil && len(path) < fieldDepth
+	return isSection && !isEmpty(to)
+}
+
+// fieldChanges returns the changes that turn the generated value from into the running value to. nil is a missing value.
+// document is nil for the main document.
 func fieldChanges(document *yaml.Node, path []string, from, to *yaml.Node) []change {
 	name := strings.Join(path, ".")
 	if sharedField.MatchString(name) {
-		// A change of the whole mapping would also delete the keys that the spec gets later.
+		// Treat a missing mapping as empty, so that it is compared key by key. A change of the whole mapping would also delete the keys
+		// that the spec gets later.
 		from = cmp.Or(from, mapping())
 		to = cmp.Or(to, mapping())
 	}
 	replaced := replacedField.MatchString(name)
-	merged := isMapping(to) && !replaced
-	isSection := document == nil && len(path) < fieldDepth
-	added := from == nil && !isEmpty(to)
-	newSection := isSection && added
-	divisible := isMapping(from) || newSection
+
 	emptied := isEmpty(to) && !isEmpty(from)
 	switch {
 	case equal(from, to):
 		return nil
-	case merged && divisible:
+	case !replaced && comparesByKey(document, path, from, to):
 		var changes []change
 		for _, key := range keysOf(from, to) {
 			changes = append(changes, fieldChanges(document, append(slices.Clip(path), key), valueOf(from, key), valueOf(to, key))...)
 		}
 		return changes
 	case to == nil || emptied:
-		// A merge ignores empty values.
+		// Delete the field instead of setting it to an empty value, which Talos's merge would ignore.
 		return []change{{document: document, path: path, remove: true}}
 	}
 	// A merge would keep the generated items, so they must be deleted first.

@@ -106,7 +106,8 @@ func (m *member) hasNewFormat() bool { return m.provider.Has("KubeAPIServerCACon
 
 var (
 	// diskByPath matches the selector that talosctl gen config creates from --install-disk.
-	diskByPath   = regexp.MustCompile(`^disk\.dev_path == "(/dev/\w+)"$`)
+	diskByPath = regexp.MustCompile(`^disk\.dev_path == "(/dev/\w+)"$`)
+	// installField matches the names of changes to the install settings, in both formats.
 	installField = regexp.MustCompile(`^(machine\.install|UnattendedInstallConfig)`)
 )
 
@@ -140,6 +141,7 @@ func installOf(section *talosv1alpha1.InstallConfig) *v1alpha1.MachineInstall {
 		install.Disk = section.InstallDisk
 		return install
 	}
+	// spec.install has no fields for these two properties.
 	if selector.UUID != "" || selector.Modalias != "" {
 		return nil
 	}
@@ -163,6 +165,8 @@ func (m *member) takeLabels() {
 	}
 	m.changes = slices.DeleteFunc(m.changes, func(c change) bool {
 		key, isLabel := strings.CutPrefix(c.name(), section)
+		// A label that also occurs as "key=" may be in the kubelet's flag node-labels. It stays in a patch, because rendering can refuse a
+		// flag that overrides spec.nodeLabels.
 		inKubeletFlag := bytes.Contains(m.running, []byte(key+"="))
 		setsLabel := isLabel && !c.remove
 		needsPatch := !c.public() || inKubeletFlag

@@ -1,5 +1,5 @@
 // Package adoption reads a running Talos cluster, and plans the objects with which the server renders exactly the configurations that the
-// machines have (L-05).
+// machines have (requirement L-05).
 package adoption
 
 import (
@@ -102,6 +102,7 @@ func NewPlan(machines []Machine, options Options) (Plan, error) {
 		m.takeInstall()
 	}
 
+	// First try to share patches between machines. If new machines could not use the shared ones, give each machine its own copy.
 	plan, err := p.assemble(func(c change, m *member) scope { return scopeOf(c, m, p.members, p.cluster.Spec.KubernetesVersion) })
 	if err == nil && !suitsNewMachines(plan) {
 		plan, err = p.assemble(func(_ change, m *member) scope { return scope{machine: m.object} })
@@ -131,6 +132,7 @@ func (p *planner) addMembers(machines []Machine) error {
 		}
 		p.members = append(p.members, m)
 	}
+	// Control planes come first, because "controlplane" sorts before "worker".
 	slices.SortFunc(p.members, func(a, b *member) int {
 		return cmp.Or(cmp.Compare(a.object.Spec.Role, b.object.Spec.Role), a.Address.Compare(b.Address))
 	})
@@ -138,7 +140,7 @@ func (p *planner) addMembers(machines []Machine) error {
 		return refuse("Add the control planes to --nodes.", "no machine is a control plane")
 	}
 	for _, m := range p.members {
-		// Both machines have answered, so they are not the same one.
+		// Accept a common serial number or MAC address. Both machines have answered, so this is not one machine that is listed twice.
 		m.object.Spec.AcceptSharedHardware = slices.ContainsFunc(p.members, m.sharesHardware)
 	}
 	return nil
@@ -156,7 +158,7 @@ func (p *planner) takeCluster(from *member) (err error) {
 	}
 	found, err := secrets.NewBundleFromConfig(secrets.NewClock(), from.provider)
 	if err != nil {
-		// The cause may quote a key.
+		// Leave out the cause, because it may quote a key.
 		return refuse(adviceEncryption, "KubeEtcdEncryptionConfig of machine %s is not readable", from)
 	}
 	if from.provider.K8sEtcdEncryptionConfig() != nil {
@@ -197,6 +199,7 @@ func (p *planner) changesOf(m *member) ([]change, error) {
 			})
 		}
 	}
+	// Refuse changes of settings that no patch may change. A document for etcd's encryption is exempt, because patches may adapt it.
 	for _, c := range changes {
 		if c.isEncryption() && m.provider.K8sEtcdEncryptionConfig() != nil {
 			continue
@@ -220,6 +223,7 @@ func (p *planner) assemble(chooseScope func(change, *member) scope) (Plan, error
 		for _, c := range m.changes {
 			s := chooseScope(c, m)
 			if c.isEncryption() {
+				// All control planes need the same encryption, or they could not read each other's data.
 				s = scope{role: v1alpha1.RoleControlPlane}
 			}
 			if !slices.ContainsFunc(byScope[s], func(other change) bool { return other.text == c.text }) {

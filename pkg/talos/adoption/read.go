@@ -61,7 +61,7 @@ func Read(ctx context.Context, source Source) ([]Machine, error) {
 			return nil, refuse(adviceFor(err), "cannot read %s: %v", endpoint, err)
 		}
 	}
-	// The list grows during the loop.
+	// Unless the user has listed all machines, also read the members that each machine knows. That adds to r.nodes during the loop.
 	for i := 0; i < len(r.nodes) && len(source.Nodes) == 0; i++ {
 		for _, member := range r.nodes[i].members {
 			if err := r.readMember(ctx, member); err != nil {
@@ -169,7 +169,7 @@ func (r *reader) read(ctx context.Context, address netip.AddrPort) error {
 	if found.members, err = session.Members(ctx); err != nil {
 		return err
 	}
-	found.etcd, _ = session.EtcdMembers(ctx) // checkEtcd needs only one answer.
+	found.etcd, _ = session.EtcdMembers(ctx) // Ignore an error, because checkEtcd needs the answer of only one machine.
 	r.nodes = append(r.nodes, found)
 	return nil
 }
@@ -185,7 +185,7 @@ func (r *reader) connect(ctx context.Context, address netip.AddrPort) (machine.U
 		session.Close()
 		return nil, node{}, err
 	}
-	// NewPlan explains a missing identity.
+	// Accept a missing identity here. NewPlan refuses it later, with advice.
 	hardware, err := session.Identity(ctx)
 	if err != nil && nodeerror.ClassOf(err) != nodeerror.IdentityAbsent {
 		session.Close()
@@ -245,7 +245,8 @@ func fixedAddresses(addresses []netip.Addr, config []byte) []netip.Addr {
 	})
 }
 
-// nearestFirst sorts addresses by the length of the prefix that they share with a named one. So field networks come last.
+// nearestFirst sorts addresses by the length of the prefix that they share with an address that the user has given, the longest first. So
+// addresses in other networks, such as those of field devices, are tried last.
 func nearestFirst(addresses, named []netip.Addr) []netip.Addr {
 	nearness := func(address netip.Addr) int {
 		longest := 0

@@ -57,27 +57,27 @@ func scopeOf(c change, owner *member, all []*member, kubernetesVersion string) s
 	own := scope{machine: owner.object}
 	role := owner.object.Spec.Role
 	sameRole := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m.object.Spec.Role != role })
-	lacks := func(m *member) bool {
+	lacksChange := func(m *member) bool {
 		return !slices.ContainsFunc(m.changes, func(other change) bool { return other.text == c.text })
 	}
-	unique := !slices.ContainsFunc(all, func(m *member) bool { return m != owner && !lacks(m) })
+	onlyOwnerHasIt := !slices.ContainsFunc(all, func(m *member) bool { return m != owner && !lacksChange(m) })
 	onlyOneRole := len(sameRole) == len(all)
 	switch {
-	case slices.ContainsFunc(sameRole, lacks) || c.isWrongForNewMachines(kubernetesVersion):
+	case slices.ContainsFunc(sameRole, lacksChange) || c.isWrongForNewMachines(kubernetesVersion):
 		return own
-	case unique && c.mayBelongToOneMachine():
+	case onlyOwnerHasIt && c.mayBelongToOneMachine():
 		return own
-	case slices.ContainsFunc(all, lacks):
+	case slices.ContainsFunc(all, lacksChange):
 		return scope{role: role}
 	case onlyOneRole && !generalField.MatchString(c.name()):
-		return scope{role: role} // No worker shows whether workers need the change.
+		return scope{role: role} // The cluster has only control planes, so it is unknown whether workers need the change.
 	}
-	return scope{}
+	return scope{} // All machines get the change.
 }
 
 // isWrongForNewMachines reports whether a change must not reach new machines, even if all present ones have it.
 func (c change) isWrongForNewMachines(kubernetesVersion string) bool {
-	// The deletion of the default taint lets a control plane run workloads. New control planes should do that too.
+	// One exception is the deletion of the default taint. It lets control planes run workloads, and new ones should do that too.
 	schedulable := c.remove && c.name() == "KubeNodeConfig.taints."+constants.LabelNodeRoleControlPlane
 	if ownField.MatchString(c.name()) && !schedulable {
 		return true

@@ -32,7 +32,7 @@ func parseTalosconfig(text []byte, name string) (machine.User, []string, error) 
 		Context  string
 		Contexts map[string]talosContext
 	}
-	// The cause may quote a key.
+	// Leave out the parser's error, because it may quote a key.
 	if yaml.Unmarshal(text, &file) != nil || len(file.Contexts) == 0 {
 		return machine.User{}, nil, refuse("Use the file with which talosctl reaches the cluster.", "the file is not a talosconfig")
 	}
@@ -43,7 +43,7 @@ func parseTalosconfig(text []byte, name string) (machine.User, []string, error) 
 		return machine.User{}, nil, refuse("Choose one with --talos-context: "+names, "the talosconfig has no context %q", name)
 	}
 	decode := func(text string) []byte {
-		data, _ := base64.StdEncoding.DecodeString(text) // NewUser refuses the result.
+		data, _ := base64.StdEncoding.DecodeString(text) // Ignore the error: NewUser refuses data that are not valid.
 		return data
 	}
 	user, err := machine.NewUser(decode(selected.CA), decode(selected.Crt), decode(selected.Key))

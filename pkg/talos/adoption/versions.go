@@ -24,7 +24,7 @@ func (p *planner) chooseVersions() error {
 		}
 	}
 	spec := &p.cluster.Spec
-	// With a newer version, the server would begin an upgrade.
+	// Take the oldest version of the control planes, because with a newer one the server would begin an upgrade.
 	spec.KubernetesVersion = oldest(kubernetesVersions)
 	if spec.KubernetesVersion == "" {
 		return refuse("Add the version to the image of the API server as a tag, such as :v1.36.2.", "the Kubernetes version is unknown")
@@ -34,7 +34,8 @@ func (p *planner) chooseVersions() error {
 		return refuse("Wait until the machines have started.", "no machine reports its Talos version")
 	}
 
-	// talosctl upgrade does not change the installer in the configuration, so it can be too old for this Kubernetes or these documents.
+	// Take the installer that most machines have, but update it if it is too old for their Kubernetes or their documents. That can happen,
+	// because talosctl upgrade does not change the installer in the configuration.
 	spec.InstallImage = mostCommon(installers)
 	declared := spec.InstallImage != ""
 	tag := render.ImageVersion(spec.InstallImage)
@@ -49,7 +50,7 @@ func (p *planner) chooseVersions() error {
 	}
 	err := p.chooseContract(version.MustParseSemantic(talosVersion))
 	if !declared && render.ValidateVersions(spec.VersionContract, "", spec.KubernetesVersion) == nil {
-		// New machines get what they have booted.
+		// Leave the installer open, so that new machines install the Talos that they have booted.
 		spec.InstallImage = ""
 	}
 	return err
@@ -63,7 +64,7 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 		smallest int
 		firstErr error
 	)
-	// The version comes from a machine, so it needs a limit.
+	// Limit the loop, because a machine could report any version.
 	const newestTried = 99
 	for minor := int(min(talosVersion.Minor(), newestTried)); minor >= 0; minor-- {
 		contract := fmt.Sprintf("v1.%d", minor)
@@ -72,7 +73,7 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 			continue
 		}
 		p.cluster.Spec.VersionContract = contract
-		// A control plane has all defaults that depend on the contract.
+		// Measure only the first machine. It is a control plane, so it has all defaults that depend on the contract.
 		size, err := p.patchSize(p.members[0])
 		firstErr = cmp.Or(firstErr, err)
 		isBetter := best == "" || size < smallest

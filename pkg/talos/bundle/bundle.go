@@ -166,7 +166,7 @@ func NewSecret(cluster *v1alpha1.TalosCluster, namespace, name string, data map[
 func HashOf(bundle *secrets.Bundle) (string, error) {
 	data, err := yaml.Marshal(bundle)
 	if err != nil {
-		return "", errors.New("secrets bundle: cannot be written as YAML") // the cause may quote it
+		return "", errors.New("secrets bundle: cannot be written as YAML") // The cause is left out: it may quote secrets.
 	}
 	return render.HashOf(data), nil
 }

@@ -45,6 +45,7 @@ func (c configChange) checkRendering() *field.Error {
 
 // checkExample checks the configuration of an invented machine without settings of its own. It shows what all machines of a role get.
 func (c configChange) checkExample() *field.Error {
+	// A claim is a host name or an address. The example must get no exclusive one, because all machines of its role would share it.
 	claims := render.NewClaims(c.after.Claims, c.before.Claims)
 	switch i := slices.IndexFunc(claims, render.Claim.Exclusive); {
 	case c.afterErr != nil:
@@ -65,12 +66,14 @@ func (c configChange) checkExample() *field.Error {
 
 // checkApproved checks the configuration of an approved machine against its cluster.
 func (c configChange) checkApproved() *field.Error {
-	switch awaits := c.awaitsOwnPatches(); {
-	case awaits && c.in.Cluster.Spec.Paused:
+	// A raised spec.versionContract can break the machine's own patches, which the same edit cannot change. Allow that only while the
+	// cluster is paused.
+	switch ownPatchesFail := c.awaitsOwnPatches(); {
+	case ownPatchesFail && c.in.Cluster.Spec.Paused:
 		c.Warn(fmt.Sprintf("TalosMachine %s gets nothing until you change its patches: %s",
 			machinename.Of(c.in.Machine), render.Explain(c.afterErr)))
 		return nil
-	case awaits:
+	case ownPatchesFail:
 		return notRendered(fmt.Errorf("%s. To change the machine's patches afterwards, set spec.paused in the same edit",
 			render.Explain(c.afterErr)))
 	case c.afterErr != nil && c.in.Secrets == nil:
@@ -83,7 +86,7 @@ func (c configChange) checkApproved() *field.Error {
 			return invalid
 		}
 	}
-	// A machine that was neither discovered nor configured is being adopted, and keeps its taints.
+	// Skip the check of taints for a machine that was neither discovered nor configured. It is being adopted, and keeps its taints.
 	if status := c.in.Machine.Status; status.Hardware == nil && status.Configuration == nil {
 		return nil
 	}
@@ -103,6 +106,7 @@ func (c configChange) checkVersion() *field.Error {
 	return nil
 }
 
+// checkNetwork refuses other pod subnets, service subnets or another DNS domain once the bootstrap has begun.
 func (c configChange) checkNetwork() *field.Error {
 	if c.in.Cluster.Status.Bootstrap == nil || equality.Semantic.DeepEqual(c.before.Network, c.after.Network) {
 		return nil
@@ -123,6 +127,7 @@ func (c configChange) runningNetwork() *v1alpha1.ClusterNetwork {
 	return c.before.Network
 }
 
+// checkUnique refuses a new host name or address that another approved machine has.
 func (c configChange) checkUnique() *field.Error {
 	claim, other := render.Duplicate(c.after.Claims, c.before.Claims, c.in)
 	if other == nil {

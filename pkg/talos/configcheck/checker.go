@@ -1,4 +1,4 @@
-// Package configcheck renders the configurations that a TalosCluster or a TalosMachine results in, and checks them (L-09).
+// Package configcheck renders the configurations that a TalosCluster or a TalosMachine results in, and checks them (requirement L-09).
 package configcheck
 
 import (

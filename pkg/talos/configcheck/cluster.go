@@ -60,7 +60,7 @@ func (c Checker) CheckCluster(stored, cluster *v1alpha1.TalosCluster) (field.Err
 	}
 	previous := render.Input{Cluster: stored}
 	if len(machines) == 0 {
-		// Without approved machines, any editor may write the cluster. The response must reveal nothing about Secrets to them.
+		// Check without the Secrets. Any editor may write a cluster without approved machines, and must learn nothing about them.
 		after.Secrets = nil
 	} else if stored != nil {
 		if previous.Secrets, err = c.Secrets(stored, all...); err != nil {

@@ -22,7 +22,7 @@ func (c Checker) checkContract(before *v1alpha1.TalosClusterSpec, cluster *v1alp
 	}
 	raised := render.IsOlder(before.VersionContract, contract)
 	if raised {
-		// A machine whose approval is withdrawn gets the new format with its next approval.
+		// Also check machines whose approval is withdrawn, because they get the new format with their next approval.
 		machines, err := c.AllMachines(cluster)
 		if err != nil {
 			return nil, err

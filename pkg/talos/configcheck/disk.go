@@ -16,13 +16,15 @@ func checkInstallDisk(stored, machine *v1alpha1.TalosMachine) *field.Error {
 	if !v1alpha1.IsApproved(machine) || hardware == nil {
 		return nil
 	}
+	// Skip an unchanged spec.install if the machine is already installed, or if an earlier approval has checked it.
 	running := v1alpha1.KeepsConfiguration(machine) || machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
 	sameInstall := equality.Semantic.DeepEqual(stored.Spec.Install, install)
-	checkedBefore := running || v1alpha1.IsApproved(stored)
-	if sameInstall && checkedBefore {
+	installedOrApproved := running || v1alpha1.IsApproved(stored)
+	if sameInstall && installedOrApproved {
 		return nil
 	}
 	path := field.NewPath("spec", "install")
+	// Report a missing disk only if the status lists all disks. A list of the maximum length may have been cut off.
 	listsAll := len(hardware.Disks) > 0 && len(hardware.Disks) < inventory.MaxListed
 	if listsAll && installdisk.Choose(install, hardware.Disks).Count == 0 {
 		detail := "matches no disk that can hold Talos. Choose one of " + installdisk.Paths(hardware.Disks)

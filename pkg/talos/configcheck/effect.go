@@ -29,15 +29,16 @@ func (c configChange) checkEffect() *field.Error {
 	if result.Class == kinds.Refused {
 		return c.refuse(slices.DeleteFunc(result.Changes, func(found effect.Change) bool { return found.Class != kinds.Refused }))
 	}
+	// No warning is needed if the same edit begins an upgrade of Kubernetes.
 	if isUpgrade := c.previous.Cluster.Spec.KubernetesVersion != c.in.Cluster.Spec.KubernetesVersion; isUpgrade {
 		return nil
 	}
-	warned := ""
+	lastWarnedPath := ""
 	for _, found := range result.Changes {
-		// The warning about a whole document also covers its fields.
-		if found.Delayed && !strings.HasPrefix(found.Path, warned+".") {
+		// Skip the fields of a document that has just had a warning as a whole.
+		if found.Delayed && !strings.HasPrefix(found.Path, lastWarnedPath+".") {
 			c.Warn(found.String())
-			warned = found.Path
+			lastWarnedPath = found.Path
 		}
 	}
 	return nil

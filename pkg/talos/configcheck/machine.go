@@ -45,7 +45,7 @@ func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.Err
 
 	var invalid *field.Error
 	if approved {
-		// If the stored machine is approved, it is one of after.Machines, so its Secrets were read.
+		// The previous configuration can use after.Secrets: an approved stored machine is one of after.Machines, whose Secrets were read.
 		var previous render.Input
 		if ptr.Deref(stored.Spec.Approved, false) {
 			previous = render.Input{Cluster: cluster, Machine: stored, Secrets: after.Secrets}
@@ -63,6 +63,7 @@ func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.Err
 
 // checkPending checks that an approval is possible with the patches of a machine, in at least one role.
 func (c Checker) checkPending(in render.Input) *field.Error {
+	// Check without Secrets, because this edit needs no approver, and the response must reveal nothing about them.
 	in.Secrets = nil
 	in.Machine = in.Machine.DeepCopy()
 	spec := &in.Machine.Spec
@@ -72,7 +73,8 @@ func (c Checker) checkPending(in render.Input) *field.Error {
 		roles = []v1alpha1.MachineRole{spec.Role}
 	}
 	var err error
-	for _, spec.Role = range roles {
+	for _, role := range roles {
+		spec.Role = role
 		if _, err = render.Preview(in); err == nil {
 			return nil
 		}
@@ -80,11 +82,11 @@ func (c Checker) checkPending(in render.Input) *field.Error {
 	return c.unlessSecretsMayHelp(in, notRendered(err))
 }
 
-// checkLinks checks that a machine has the links that its own settings newly select. A patch of the cluster may list the links of several
-// machines.
+// checkLinks checks that a machine has the network links that its own settings newly select by MAC address. It ignores addresses from the
+// cluster's patches, because such a patch may list the links of several machines.
 func (c configChange) checkLinks() *field.Error {
 	machine := c.in.Machine
-	// A machine that is adopted keeps what it has.
+	// Skip a machine that is being adopted, because it keeps the configuration that it already runs.
 	if machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && machine.Status.Configuration == nil {
 		return nil
 	}
@@ -112,7 +114,7 @@ func mayHave(machine *v1alpha1.TalosMachine, mac string) bool {
 	if len(known) == 0 || slices.Contains(known, mac) {
 		return true
 	}
-	// An identity leaves out locally administered addresses. Only discovery reports all links.
+	// spec.identity may lack locally administered addresses. So the machine may have one, unless discovery has reported all its links.
 	const localBit = 0x02
 	parsed, err := net.ParseMAC(mac)
 	isLocal := err == nil && parsed[0]&localBit != 0

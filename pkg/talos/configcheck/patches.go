@@ -34,7 +34,7 @@ func validateInline(patch []byte) error {
 	}
 	settings, err := setting.List(patch)
 	for i := 1; i < len(settings); i++ {
-		// Only the name of a pod's variable shows that its value is secret.
+		// Join the name and the value of a pod's variable, as in PASSWORD=text, because only the name shows that the value is secret.
 		if name := settings[i-1]; strings.HasSuffix(name.Path, ".env[].name") && strings.HasSuffix(settings[i].Path, ".env[].value") {
 			settings[i].Value = name.Value + "=" + settings[i].Value
 		}

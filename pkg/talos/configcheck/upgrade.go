@@ -13,16 +13,16 @@ func validateTalosTarget(before, spec *v1alpha1.TalosClusterSpec, machines []*v1
 	if target == "" {
 		return nil
 	}
-	// A new machine runs nothing yet, so this checks only the two versions.
-	pairing := render.ValidateTalosUpgrade(target, spec.KubernetesVersion, &v1alpha1.TalosMachine{})
+	// Pass an empty machine, to check only that this Talos version supports this Kubernetes version.
+	compatibilityErr := render.ValidateTalosUpgrade(target, spec.KubernetesVersion, &v1alpha1.TalosMachine{})
 	if target == before.Upgrade.TalosVersion {
-		if pairing != nil && spec.KubernetesVersion != before.KubernetesVersion {
+		if compatibilityErr != nil && spec.KubernetesVersion != before.KubernetesVersion {
 			return field.Invalid(field.NewPath("spec", "kubernetesVersion"), spec.KubernetesVersion,
 				"Talos "+target+" does not support it: change spec.upgrade.talosVersion first")
 		}
 		return nil
 	}
-	err := pairing
+	err := compatibilityErr
 	for _, machine := range machines {
 		if err == nil {
 			err = render.ValidateTalosUpgrade(target, spec.KubernetesVersion, machine)

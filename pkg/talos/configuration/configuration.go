@@ -113,19 +113,19 @@ func (r *Reader) running(ctx context.Context, stored *v1alpha1.TalosMachine, sec
 	if len(candidates) == 0 {
 		return nil, refuse(stored.Name, "set spec.endpoint: the server does not know the machine's address")
 	}
-	var last error
+	var failures error
 	for i, address := range candidates {
 		config, err := r.ask(ctx, address.String(), len(candidates)-i, stored.Spec.Identity.UUID, secrets)
 		if err == nil {
 			return config, nil
 		}
-		last = errors.Join(last, err)
+		failures = errors.Join(failures, err)
 	}
-	// The errors may contain text from the machine.
-	message := render.Redact(last.Error(), secrets)
+	// Redact the errors, because they may contain text from the machine.
+	message := render.Redact(failures.Error(), secrets)
 	var wrongMachine *machine.OtherMachineError
 	switch {
-	case errors.As(last, &wrongMachine):
+	case errors.As(failures, &wrongMachine):
 		return nil, refuse(stored.Name, render.Redact(wrongMachine.Error(), secrets))
 	case ctx.Err() != nil:
 		return nil, silent(

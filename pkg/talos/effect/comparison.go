@@ -56,6 +56,7 @@ func compare(runningText, desiredText []byte) (*comparison, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The server keeps the machine's documents of a newer Talos when it sends a configuration, so they do not count as removed.
 	if len(desiredUnknown) == 0 {
 		desiredUnknown = runningUnknown
 	}
@@ -66,7 +67,7 @@ func compare(runningText, desiredText []byte) (*comparison, error) {
 	if c.desired, err = newConfiguration(desiredKnown, desiredUnknown); err != nil {
 		return nil, err
 	}
-	// The accessors may panic on an invalid configuration, and the running one comes from the network.
+	// Catch panics: the machinery's accessors may panic on an invalid configuration, and the running one comes from the network.
 	readMeaning := func() {
 		c.running.keys = keysOf(c.running)
 		c.desired.keys = keysOf(c.desired)
@@ -82,6 +83,7 @@ func compare(runningText, desiredText []byte) (*comparison, error) {
 
 // withoutFilledSections leaves out each empty mapping that has fields in the other configuration. These fields are the change.
 func withoutFilledSections(changed []setting.Setting) []setting.Setting {
+	// Collect all parents of the changed paths: a.b.c has the parents a.b and a.
 	sections := map[string]bool{}
 	for _, s := range changed {
 		for end := strings.LastIndex(s.Path, "."); end > 0; end = strings.LastIndex(s.Path[:end], ".") {

@@ -49,7 +49,7 @@ func isInvalidQuantity(text string) bool {
 func factsOf(running, desired *configuration) map[kinds.Condition]bool {
 	before := render.Summarize(running.known)
 	after := render.Summarize(desired.known)
-	// Talos 1.14 has no default for the networks.
+	// Removing the settings of the cluster's networks counts as a change of them, because Talos 1.14 has no default.
 	losesNetwork := running.K8sNetworkConfig() != nil && desired.K8sNetworkConfig() == nil
 	kubeSpan := running.NetworkKubeSpanConfig()
 	return map[kinds.Condition]bool{
@@ -99,6 +99,7 @@ func (c *configuration) modules() map[string][]string {
 // onlyAddsModules reports whether the only change of kernel modules is new ones without parameters. Parameters need a reboot, because the
 // kernel may already have loaded the module without them.
 func onlyAddsModules(running, desired map[string][]string) bool {
+	// Remove the new modules without parameters. The rest must equal the running modules.
 	kept := maps.Clone(desired)
 	maps.DeleteFunc(kept, func(name string, parameters []string) bool {
 		_, isLoaded := running[name]

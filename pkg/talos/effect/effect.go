@@ -1,4 +1,4 @@
-// Package effect decides what a change of the configuration does to a machine that has run (L-11).
+// Package effect decides what a change of the configuration does to a machine that has run (requirement L-11).
 //
 // Talos's own answer is not enough. It takes most changes without a reboot, also those that end all containers, and those that running
 // services ignore. So each field of the configuration has a class in package kinds.
@@ -86,14 +86,15 @@ func (c *comparison) ruleFor(changed setting.Setting) (kinds.Rule, bool) {
 		if !c.holds(rule.When, field) {
 			continue
 		}
-		// A value that only moves to another document has its own rule. But it can mean something else there, so a refusal stays if its
-		// condition has found a real difference.
+		// If the value only moves to another document, use the rule Moved instead. The exception is a refusal with a condition: that
+		// condition has found that the same value means something else in the other document.
 		isForbidden := rule.Class == kinds.Refused && rule.When != kinds.Always
 		if c.isMoved(field) && !isForbidden {
 			return kinds.Moved[0], true
 		}
 		return rule, true
 	}
+	// No rule applies, so assume that the change needs a reboot.
 	isEmptySection := field.Kind == kinds.Main && changed.Value == ""
 	return kinds.Rule{Class: kinds.NeedsReboot, Reason: "this version of fieldplane does not know its effect"}, !isEmptySection
 }

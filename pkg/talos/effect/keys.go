@@ -17,7 +17,7 @@ func keysOf(provider config.Provider) map[string]any {
 	if identity := provider.DiscoveryIdentityConfig(); identity != nil {
 		keys[cluster.DiscoveryIdentityKind] = []string{identity.ClusterID(), identity.ClusterSecret()}
 	}
-	// A worker has no issuing CA, and accepts its certificate first.
+	// Include the first accepted CA. A worker has no issuing CA, and has the cluster's CA only there.
 	if ca := provider.K8sAPIServerCAConfig(); ca != nil && len(ca.AcceptedCAs()) > 0 {
 		keys[k8s.KubeAPIServerCAConfig] = []any{ca.IssuingCA(), ca.AcceptedCAs()[0]}
 	}
@@ -36,7 +36,8 @@ func encryptionOf(provider config.Provider) string {
 		text, _ := json.Marshal(document.EtcdEncryptionConfig()) // Talos cannot use a configuration that is not JSON.
 		return strings.ReplaceAll(string(text), `,{"identity":{}}]`, `]`)
 	}
-	// Talos makes this from the main document. The name of a key is part of all data that it has encrypted.
+	// Without that document, build the same JSON that Talos derives from the main document. The names key1 and key2 matter, because
+	// encrypted data refer to their key by its name.
 	var providers []string
 	add := func(cipher, name, secret string) {
 		if secret != "" {

@@ -59,7 +59,7 @@ func hypervisorsOf(text string) []hypervisor {
 		PartMAC: "<interface> with <mac address='MAC'/>",
 	}}
 	proxmox := hypervisor{"Proxmox", map[Part]string{
-		// One option sets both values and removes those that it does not contain.
+		// UUID and serial number have the same command, because --smbios1 removes the values that it does not contain.
 		PartUUID:   "qm set ID --smbios1 uuid=UUID,serial=SERIAL-IN-BASE64,base64=1",
 		PartSerial: "qm set ID --smbios1 uuid=UUID,serial=SERIAL-IN-BASE64,base64=1",
 		PartMAC:    "qm set ID --net0 virtio=MAC,bridge=BRIDGE",
@@ -82,8 +82,8 @@ func hypervisorsOf(text string) []hypervisor {
 		PartMAC: "VBoxManage modifyvm NAME --macaddress1 MAC",
 	}}
 	for _, known := range []struct {
-		mark string
-		by   []hypervisor
+		keyword    string
+		candidates []hypervisor
 	}{
 		{"kubevirt", []hypervisor{kubevirt}},
 		{"harvester", []hypervisor{kubevirt}},
@@ -92,13 +92,13 @@ func hypervisorsOf(text string) []hypervisor {
 		{"innotek", []hypervisor{virtualBox}},
 		{"virtualbox", []hypervisor{virtualBox}},
 		{"proxmox", []hypervisor{proxmox}},
-		// All three start QEMU, possibly without their name in SMBIOS.
+		// libvirt, Proxmox and KubeVirt all use QEMU, and may not put their own name into SMBIOS. So show the steps for each.
 		{"qemu", []hypervisor{libvirt, proxmox, kubevirt}},
 		{"red hat", []hypervisor{libvirt, kubevirt}},
 		{"kvm", []hypervisor{libvirt, proxmox, kubevirt}},
 	} {
-		if strings.Contains(text, known.mark) {
-			return known.by
+		if strings.Contains(text, known.keyword) {
+			return known.candidates
 		}
 	}
 	return nil

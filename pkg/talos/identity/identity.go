@@ -164,7 +164,7 @@ func SwappedUUID(text string) string {
 // Serial returns the serial number without surrounding spaces, or "" if it is a vendor's placeholder.
 func Serial(text string) string {
 	serial := strings.TrimSpace(text)
-	// Placeholders differ only in case and spaces.
+	// Compare in lower case and with single spaces, because vendors spell the same placeholder in different ways.
 	if placeholderSerial(strings.ToLower(strings.Join(strings.Fields(serial), " "))) {
 		return ""
 	}

@@ -154,8 +154,9 @@ func hasCapacity(condition string, size int64) bool {
 // ParseCapacity parses a condition such as ">= 100GB" like Talos. Without an operator, the size must be equal.
 func ParseCapacity(condition string) (operator string, bytes uint64, err error) {
 	size := strings.TrimSpace(condition)
-	for _, operator = range []string{">=", "<=", "==", ">", "<", ""} {
-		if rest, ok := strings.CutPrefix(size, operator); ok {
+	for _, candidate := range []string{">=", "<=", "==", ">", "<"} {
+		if rest, ok := strings.CutPrefix(size, candidate); ok {
+			operator = candidate
 			size = strings.TrimSpace(rest)
 			break
 		}

@@ -21,7 +21,7 @@ const (
 // MaxListed is the number of disks and of links that an object lists at most.
 const MaxListed = 64
 
-// minDiskSize is less than the boot partitions of Talos need.
+// minDiskSize is the size below which a disk cannot be an install disk. Talos's boot partitions alone need more.
 const minDiskSize = 2 << 30
 
 // Identity returns the identity of a machine without vendors' placeholders. If it has too many MAC addresses, the lowest ones count.

@@ -39,7 +39,7 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	if mismatch := verifyMedium(machine, (*v1alpha1.BootMedium)(read.BootMedium)); mismatch != nil {
 		return mismatch
 	}
-	// A configured machine stays in maintenance mode for a moment.
+	// Check the stage too, because a machine that has just got a configuration still answers in maintenance mode for a moment.
 	switch read.Stage {
 	case "", "unknown", "maintenance":
 		return nil
@@ -94,7 +94,8 @@ func difference(approved v1alpha1.MachineIdentity, read identity.Identity) strin
 	}
 }
 
-// verifyDisks also checks the disks that are not listed. Talos takes the first writable disk that matches, even its install medium.
+// verifyDisks checks the install disk. spec.install must also match none of the writable disks that cannot hold Talos, because Talos takes
+// the first writable disk that matches, even its install medium.
 func verifyDisks(machine *v1alpha1.TalosMachine, read maintenance.Hardware) *Mismatch {
 	listed := Disks(read)
 	if mismatch := verifyInstallDisk(machine, listed); mismatch != nil {
@@ -145,7 +146,10 @@ func DescribeMedium(medium *v1alpha1.BootMedium) string {
 	}
 	secureBoot := "unknown"
 	if medium.SecureBoot != nil {
-		secureBoot = map[bool]string{true: "on", false: "off"}[*medium.SecureBoot]
+		secureBoot = "off"
+		if *medium.SecureBoot {
+			secureBoot = "on"
+		}
 	}
 	facts := []string{"platform " + cmp.Or(medium.Platform, "unknown"), "Secure Boot " + secureBoot}
 	if medium.Schematic != "" {

@@ -1,4 +1,4 @@
-// Package kinds has everything that fieldplane must know about each kind of document in a Talos configuration (L-13).
+// Package kinds has everything that fieldplane must know about each kind of document in a Talos configuration (requirement L-13).
 //
 // table.go has one entry for each kind. A field of the main document that a kind replaces has no decisions of its own: Of translates it
 // into the field of that kind.

@@ -18,14 +18,14 @@ type Field struct {
 
 // Of returns the field at a path in a document, like addresses[].address.
 func Of(kind, name, path string) Field {
-	// Talos accepts slashes in sysctls.
+	// Remove the brackets of lists. Turn slashes into dots, because Talos accepts both in the names of sysctls.
 	path = strings.ReplaceAll(strings.ReplaceAll(path, "[]", ""), "/", ".")
 	field := Field{Kind: kind, Name: name, Path: path}
 	if kind == Main {
 		field = translate(field)
 	}
 	if strings.Contains(field.Path, "extraArgs.") {
-		// Kubernetes accepts underscores in flags, and ends their names at an equals sign.
+		// Give each flag one spelling, because Kubernetes reads secure_port as secure-port, and ends the name at an equals sign.
 		field.Path = strings.ReplaceAll(strings.ReplaceAll(field.Path, "_", "-"), "=", ".")
 	}
 	return field
@@ -43,6 +43,7 @@ func translate(old Field) Field {
 			}
 			longest = len(alias.Old)
 			field = Field{Kind: table[i].Kind, Path: alias.New, Old: true}
+			// An alias like /STATE.encryption begins with the name of its document.
 			if named, ok := strings.CutPrefix(alias.New, "/"); ok {
 				field.Name, field.Path, _ = strings.Cut(named, ".")
 			}
@@ -56,11 +57,13 @@ func translate(old Field) Field {
 }
 
 // cut returns the part of a path below a pattern. It returns false if the pattern does not match the path.
+// For example, the path a.b.c.d has the rest c.d for the pattern a.b, and the rest d for a*.c.
 func cut(path, pattern string) (rest string, ok bool) {
 	head, tail, hasWildcard := strings.Cut(pattern, "*")
 	if rest, ok = strings.CutPrefix(path, head); !ok {
 		return "", false
 	}
+	// The appended dot makes the pattern match only whole names: a.b does not match a.bc.
 	if hasWildcard {
 		_, rest, ok = strings.Cut(rest+".", tail+".")
 	} else {

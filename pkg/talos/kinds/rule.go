@@ -78,4 +78,5 @@ func (r Rules) when(condition Condition) Rules {
 	return limited
 }
 
+// otherwise appends the rules that apply if none of r does.
 func (r Rules) otherwise(next Rules) Rules { return slices.Concat(r, next) }

@@ -2,6 +2,10 @@ package kinds
 
 import "slices"
 
+// table has an Entry for each kind of document in a Talos configuration. Rules is what a change does to a running machine, Mark is the
+// warning for approvers, and Values is who may see the values. Since: 14 means that Talos 1.14 has introduced the kind. Except has the
+// fields for which other decisions apply.
+//
 // The decisions follow what the controllers and services of Talos 1.13 and 1.14 do with each value. Where they differ, the higher class
 // counts. Talos 1.14 never asks for a reboot, so only this table shows that a value needs one.
 //
@@ -77,7 +81,7 @@ var (
 // Rows that several kinds share.
 var (
 	imageField = Row{Fields: in("image"), Mark: Image, Values: Public}
-	// Flags can turn off authentication.
+	// Flags have the mark Access, because they can turn off authentication.
 	flagFields     = Row{Fields: in("extraArgs", "env"), Mark: Access, Values: Free}
 	hostPathFields = Row{Fields: in("extraVolumes"), Mark: Access, IsSet: true}
 	quantityFields = Row{
@@ -139,7 +143,7 @@ var keyKinds = []Entry{
 		Rules: sameKeys, Mark: Access, Values: Free, DecidedBy: Bundle,
 		Except: []Row{
 			{Fields: in("issuingCA.key"), Values: Secret},
-			// The first one is the CA of a worker.
+			// This list can change keys too, because a worker has the cluster's CA only as its first item.
 			{Fields: in("acceptedCAs"), Rules: newKeys.when(ChangesKeys).otherwise(certificates)},
 		},
 	},
@@ -335,8 +339,8 @@ var networkKinds = []Entry{
 	},
 }
 
-// With a flag that Talos decides, or a mistyped quantity, Talos takes a configuration, but no longer renders the static pod. The previous
-// pod stays ready, so the change would look healthy on each machine.
+// controlPlaneKinds refuse mistyped quantities, and flags that Talos sets itself. Talos would take such a configuration, but no longer
+// render the static pod. The previous pod stays ready, so the change would look healthy on each machine.
 var controlPlaneKinds = []Entry{
 	{
 		Kind: "KubeClusterConfig", Since: 14,
@@ -436,7 +440,7 @@ var nodeKinds = []Entry{
 			{Fields: in("taints"), Rules: reboot("Kubernetes evicts the pods of the Node").when(SetsNoExecute)},
 			{Fields: in("nodeIP"), Rules: kubeletChange},
 			{Fields: in("registerWithFQDN"), Rules: newNode.when(ChangesRegistration)},
-			// The kubelet then allows all requests.
+			// This has the mark Access, because a kubelet without a Node allows all requests.
 			{Fields: in("skipNodeRegistration"), Rules: newRole.when(ChangesRegistration), Mark: Access},
 		},
 	},
@@ -484,7 +488,7 @@ var manifestKinds = []Entry{
 		Except: []Row{
 			{Fields: in("urls"), Mark: Manifest},
 			{Fields: in("backendExtraConfig.PSK"), Values: Secret},
-			// The backend "extension" runs commands.
+			// These have the mark Access, because Flannel's backend "extension" runs commands.
 			{Fields: in("extraArgs", "backendExtraConfig"), Mark: Access, Values: Free},
 			{Fields: in("extraArgs", "resources", "kubeNetworkPoliciesEnabled"), Rules: manifests},
 		},
@@ -509,7 +513,8 @@ var manifestKinds = []Entry{
 	},
 }
 
-// Talos 1.14 restarts containerd for a new login, customization or base specification. If containerd does not accept it, it stays down.
+// containerKinds need a reboot for a new login, customization or base specification. Talos 1.14 would restart containerd for them, and
+// containerd stays down if it does not accept the change.
 var containerKinds = []Entry{
 	{
 		Kind: "RegistryMirrorConfig", Since: 12, Replaces: []Alias{{"machine.registries.mirrors", whole}},
@@ -534,7 +539,7 @@ var containerKinds = []Entry{
 		Kind: "CRIBaseRuntimeSpecConfig", Since: 14, Replaces: []Alias{{"machine.baseRuntimeSpecOverrides", "overrides"}},
 		Rules: criChange, Mark: File, Values: Free,
 	},
-	// Talos starts sandboxd only at its boot.
+	// A change needs a reboot, because Talos starts sandboxd only at its boot.
 	{Kind: "SecurityProfileConfig", Since: 14, Rules: readAtStart, Mark: Access, Values: Public},
 	{Kind: "ContainerConfig", Since: 14, Rules: live("only this container restarts, and it is not a pod"), Mark: Pod, Values: Free},
 	{
@@ -549,7 +554,7 @@ var systemKinds = []Entry{
 		Kind: "SysctlConfig", Since: 14, Replaces: []Alias{{"machine.sysctls", "params"}}, Rules: kernel, Mark: NoMark, Values: Public,
 		Except: []Row{
 			{Fields: in(unusualKey), Rules: anyFile, Mark: File},
-			// The kernel runs the programs that these name.
+			// These have a mark, because the kernel runs the programs that they name.
 			{Fields: below("params", "kernel.core_pattern", "kernel.modprobe", "kernel.hotplug", "kernel.poweroff_cmd"), Mark: File},
 			{Fields: in("params.fs.binfmt_misc"), Mark: File},
 			{Fields: below("params.net", "ipv4.ip_forward", "ipv4.conf", "ipv6.conf", "bridge"), Rules: interrupts},
@@ -581,7 +586,7 @@ var systemKinds = []Entry{
 		Kind: "EtcFileConfig", Since: 14, Rules: live("Talos writes the file at once").when(AddsDocument).otherwise(readAtStart),
 		Mark: File, Values: Free, Except: []Row{{Fields: in("mode"), Values: Public}},
 	},
-	// etcd, containerd and the kubelet get the variables, such as LD_PRELOAD and SSL_CERT_FILE.
+	// This has the mark Access, because etcd, containerd and the kubelet get the variables, such as LD_PRELOAD and SSL_CERT_FILE.
 	{Kind: "EnvironmentConfig", Since: 13, Replaces: []Alias{{"machine.env", "variables"}}, Rules: readAtStart, Mark: Access, Values: Free},
 	{Kind: "ZswapConfig", Since: 11, Rules: kernel, Mark: NoMark, Values: Public},
 	{Kind: "WatchdogTimerConfig", Since: 7, Rules: kernel, Mark: NoMark, Values: Public},

@@ -46,7 +46,7 @@ func (s *session) configuration(ctx context.Context, op Op, id resource.ID) ([]b
 	refuse := func(why string) ([]byte, error) {
 		return nil, s.failure(op, nodeerror.NodeError, why)
 	}
-	// Check the text, because the node may be compromised.
+	// Check the limits for YAML before parsing, because a compromised node could send a text that takes minutes to load.
 	if err := plainyaml.CheckDocuments(text); err != nil {
 		return refuse("the configuration " + err.Error())
 	}
@@ -141,7 +141,7 @@ func (s *session) applyError(ctx context.Context, op Op, config []byte, err erro
 	if !slices.Contains(explainedByNode, failure.Class) {
 		return failure
 	}
-	// The message may also contain the running configuration, which may have other secrets.
+	// Add the node's message without secrets. It may quote the running configuration too, so leave it out if that cannot be read.
 	running, runningErr := s.Configuration(ctx)
 	if runningErr != nil {
 		return failure

@@ -66,12 +66,12 @@ func dialError(ctx context.Context, address string, class nodeerror.Class, err e
 
 // open returns a session over a new connection. The session owns the connection and closes it, even if open fails.
 func open(ctx context.Context, address string, creds *credentials, tcp net.Conn) (Client, error) {
-	var requested atomic.Bool
+	var certificateRequested atomic.Bool
 	conn, err := apid.Handshake(ctx, tcp, creds.verify, func() *tls.Certificate {
-		requested.Store(true)
+		certificateRequested.Store(true)
 		return &creds.certificate
 	})
-	if err == nil && !requested.Load() {
+	if err == nil && !certificateRequested.Load() {
 		err = errNotRequested
 	}
 	if err != nil {
@@ -218,6 +218,7 @@ func (c *credentials) verify(cs tls.ConnectionState) error {
 	}
 	leaf := cs.PeerCertificates[0]
 	at := c.now()
+	// Allow for a node whose clock is a little ahead: verify its certificate as of the start of its validity.
 	if lead := leaf.NotBefore.Sub(at); lead > 0 && lead <= clockSkew {
 		at = leaf.NotBefore
 	}

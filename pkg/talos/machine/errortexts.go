@@ -11,11 +11,13 @@ import (
 
 // Talos has no codes for these responses, so only their texts identify them. No other file reads the errors of a node.
 var (
+	// notInstallable matches the response of a node that cannot install any Talos.
 	notInstallable = regexp.MustCompile(`is not (installed|supported)`)
-	// imageRefusal and etcdRefusal have the code of their cause, which can be that of a broken connection.
+	// imageRefusal and etcdRefusal match refused upgrades. Their gRPC code is that of the cause, and can look like a broken connection.
 	imageRefusal = regexp.MustCompile(`(?s)^error validating installer image "[^"]*": (.*)`)
 	etcdRefusal  = regexp.MustCompile(`^(failed to create etcd client|failed to acquire upgrade mutex|error validating etcd)`)
-	onlyMember   = regexp.MustCompile(`only one member$`)
+	// onlyMember matches etcd's refusal to give up the leadership when it has no other member.
+	onlyMember = regexp.MustCompile(`only one member$`)
 	// pullNoise matches the parts of a message that surround the cause of a failed pull: quoted names, URLs, and the failed steps.
 	pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)
 	// serviceExit matches the end of a service's event: the exit code, and the quoted end of the log.

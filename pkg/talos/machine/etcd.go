@@ -96,6 +96,7 @@ func (s *session) etcdHasData(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	// The listing includes the directory itself, as ".". Any other entry is data. A listing without the directory proves nothing.
 	seenRoot := false
 	for {
 		entry, err := stream.Recv()

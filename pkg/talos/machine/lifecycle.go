@@ -100,7 +100,7 @@ func (s *session) Install(ctx context.Context, image string) error {
 	}
 
 	detail := fmt.Sprintf("the installer ended with code %d", exitCode)
-	// The installer reads the configuration, so its output may contain secrets.
+	// Add the last line of the output only if it can be scrubbed: the installer reads the configuration, and may print its secrets.
 	if running, err := s.Configuration(ctx); err == nil {
 		if cause := apid.Scrub(lastLine(output), running); cause != "" {
 			detail += ": " + cause
@@ -150,7 +150,7 @@ func lastLine(text string) string {
 }
 
 func (s *session) Upgrade(ctx context.Context, image string, force bool) error {
-	// The node pulls the image before it responds.
+	// Allow the time of a pull, because the node pulls the image before it responds.
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
 	// Older nodes have only this call.
@@ -193,8 +193,8 @@ func (s *session) Reset(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Without a list, Talos erases the whole disk, also a board's firmware. Without Wipe, it erases nothing. STATE is the last one, so that
-	// a node whose reset is interrupted does not look erased.
+	// List the partitions, because otherwise Talos erases the whole disk, including a board's firmware. Each needs Wipe to be erased.
+	// STATE, which has the configuration, comes last, so that a node whose reset is interrupted does not look erased.
 	request := &machineapi.ResetRequest{Reboot: true, Mode: machineapi.ResetRequest_SYSTEM_DISK}
 	for _, label := range append(labels, constants.EphemeralPartitionLabel, constants.StatePartitionLabel) {
 		request.SystemPartitionsToWipe = append(request.SystemPartitionsToWipe, &machineapi.ResetPartitionSpec{Label: label, Wipe: true})

@@ -31,6 +31,7 @@ const (
 // Covers reports whether this role has all permissions of the other one.
 func (r Role) Covers(other Role) bool { return r.rank() > 0 && r.rank() >= other.rank() }
 
+// rank orders the roles from 1 upwards. It is 0 for an unknown role.
 func (r Role) rank() int {
 	return slices.Index([]Role{RoleReader, RoleOperator, RoleAdmin}, r) + 1
 }

@@ -123,14 +123,14 @@ func (s *session) failedServices(ctx context.Context) ([]Failure, error) {
 	if len(failures) == 0 {
 		return nil, nil
 	}
-	// A log can quote the configuration.
+	// A log can quote the configuration. So remove its secrets from each cause, and show no cause if it cannot be read.
 	running, err := s.Configuration(ctx)
 	for i := range failures {
 		cause := apid.Scrub(failures[i].Cause, running)
 		if err != nil || cause == "" {
 			cause = "read its log with talosctl"
 		}
-		// The last lines of etcd are only its usage.
+		// Search more of etcd's log, because after an unknown flag its last lines are only the usage text.
 		if failures[i].Program == "etcd" {
 			cause = s.withUnknownFlag(ctx, cause, serviceLog("etcd"))
 		}

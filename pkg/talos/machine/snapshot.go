@@ -35,7 +35,7 @@ func (s *session) EtcdSnapshot(ctx context.Context, w io.Writer) error {
 	}
 	for {
 		data, err := stream.Recv()
-		// The time that the writer needs is not the node's fault.
+		// Stop the timer during the write, so that a slow writer does not make the node look stalled.
 		stalled.Stop()
 		switch {
 		case errors.Is(err, io.EOF):

@@ -29,19 +29,19 @@ func (s *session) unrenderedPods(ctx context.Context, annotations map[string]map
 	if err != nil || settings == nil {
 		return nil, err
 	}
-	follows := func(program string, kind resource.Type) bool {
+	hasCurrentSettings := func(program string, kind resource.Type) bool {
 		return slices.Contains(settings[kind], annotations[program][constants.AnnotationStaticPodConfigVersion])
 	}
 	var unrendered []string
-	files := annotations[k8s.APIServerID][constants.AnnotationStaticPodConfigFileVersion]
-	if !follows(k8s.APIServerID, k8s.APIServerConfigType) || !settings.matchFiles(files) {
+	filesVersion := annotations[k8s.APIServerID][constants.AnnotationStaticPodConfigFileVersion]
+	if !hasCurrentSettings(k8s.APIServerID, k8s.APIServerConfigType) || !settings.matchFiles(filesVersion) {
 		unrendered = append(unrendered, k8s.APIServerID)
 	}
-	// A configuration can disable these two.
-	if annotations[k8s.ControllerManagerID] != nil && !follows(k8s.ControllerManagerID, k8s.ControllerManagerConfigType) {
+	// Check the controller manager and the scheduler only if they have a pod, because a configuration can disable them.
+	if annotations[k8s.ControllerManagerID] != nil && !hasCurrentSettings(k8s.ControllerManagerID, k8s.ControllerManagerConfigType) {
 		unrendered = append(unrendered, k8s.ControllerManagerID)
 	}
-	stale := annotations[k8s.SchedulerID] != nil && !follows(k8s.SchedulerID, k8s.SchedulerConfigType)
+	stale := annotations[k8s.SchedulerID] != nil && !hasCurrentSettings(k8s.SchedulerID, k8s.SchedulerConfigType)
 	if !stale && settings.hasFinal() {
 		if stale, err = s.schedulerIsStale(ctx); err != nil && !apid.NotProvided(err) {
 			return nil, err
@@ -112,6 +112,7 @@ func (s *session) settingVersions(ctx context.Context) (settingVersions, error) 
 		for _, item := range list.Items {
 			versions[kind] = append(versions[kind], item.Metadata().Version().String())
 		}
+		// The API server's settings are read first. A node without them is a worker, so skip the other requests.
 		if len(versions[k8s.APIServerConfigType]) == 0 {
 			return nil, nil
 		}

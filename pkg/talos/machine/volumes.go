@@ -27,7 +27,7 @@ func (s *session) dedicatedPartitions(ctx context.Context) ([]string, error) {
 		case volume == nil:
 		case volume.Location != "":
 			labels = append(labels, label)
-		// In the other phases, the node has searched its disks without finding the partition.
+		// The partition has no location. Wait while the node still searches for it. In other phases it was not found, so skip it.
 		case volume.Phase == block.VolumePhaseWaiting:
 			return nil, s.failure(OpReset, nodeerror.Busy, "the node still searches for the partition "+label)
 		}

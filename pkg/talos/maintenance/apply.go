@@ -41,7 +41,7 @@ func (s *session) applyError(err error, config []byte, options ApplyOptions) err
 		}
 	}
 	if code == codes.Unavailable {
-		// gRPC created this text, but it may contain text of the peer.
+		// Keep only the code. gRPC has created this message itself, but it may contain text of the peer.
 		failure.Detail = code.String()
 		if s.pin.certificateRequested.Load() {
 			failure.Class = nodeerror.NotInMaintenance

@@ -28,7 +28,8 @@ type BootMedium struct {
 // SecureBoot is nil unless the node provides both its security state and its extensions.
 func ReadBuild(ctx context.Context, cosi state.State) (BootMedium, error) {
 	var medium BootMedium
-	// Talos lists the extensions when it starts, and sets the security state later. In this order, an empty list means no extensions.
+	// Read the security state first, because Talos sets it after it has listed the extensions. If it exists, an empty list really means
+	// that the node has no extensions.
 	security, securityErr := safe.StateGetByID[*runtime.SecurityState](ctx, cosi, runtime.SecurityStateID)
 	if err := ignoreNotProvided(securityErr); err != nil {
 		return medium, err
@@ -48,7 +49,7 @@ func ReadBuild(ctx context.Context, cosi state.State) (BootMedium, error) {
 			_, url, _ := strings.Cut(metadata.Author, " (")
 			medium.ImageFactory = strings.TrimRight(apid.Clean(url), "/)")
 		case metadata.Name == "modules.dep":
-			// Talos adds this index if other extensions have kernel modules.
+			// Skip this entry. It is only an index that Talos adds if other extensions have kernel modules.
 		case len(medium.Extensions) < maxExtensions:
 			medium.Extensions = append(medium.Extensions, apid.Clean(metadata.Name))
 		}

@@ -30,19 +30,19 @@ const (
 
 func (s *session) Identity(ctx context.Context) (Hardware, error) {
 	var (
-		contents                           diskContents
-		medium                             BootMedium
-		platformName                       string
-		systemDisk, media, build, platform error
-		reading                            panics.Group
+		contents                                       diskContents
+		medium                                         BootMedium
+		platformName                                   string
+		systemDiskErr, mediaErr, buildErr, platformErr error
+		reading                                        panics.Group
 	)
-	reading.Go(func() { systemDisk = contents.readSystemDisk(ctx, s.cosi) })
-	reading.Go(func() { media = contents.readInstallMedia(ctx, s.cosi) })
-	reading.Go(func() { medium, build = ReadBuild(ctx, s.cosi) })
-	reading.Go(func() { platformName, platform = readPlatform(ctx, s.cosi) })
+	reading.Go(func() { systemDiskErr = contents.readSystemDisk(ctx, s.cosi) })
+	reading.Go(func() { mediaErr = contents.readInstallMedia(ctx, s.cosi) })
+	reading.Go(func() { medium, buildErr = ReadBuild(ctx, s.cosi) })
+	reading.Go(func() { platformName, platformErr = readPlatform(ctx, s.cosi) })
 	hw, err := ReadHardware(ctx, s.cosi)
 	reading.Wait()
-	err = cmp.Or(err, systemDisk, media, build, platform)
+	err = cmp.Or(err, systemDiskErr, mediaErr, buildErr, platformErr)
 	medium.TalosVersion = hw.TalosVersion
 	medium.Platform = platformName
 	hw.BootMedium = &medium
@@ -67,23 +67,24 @@ var ErrNoSystemInformation = errors.New("the node has no system information: it 
 // Fingerprint. With ErrNoSystemInformation, it returns all other data.
 func ReadHardware(ctx context.Context, cosi state.State) (Hardware, error) {
 	var (
-		hw                                   Hardware
-		system, links, disks, stage, version error
-		reading                              panics.Group
+		hw                                                  Hardware
+		systemErr, linksErr, disksErr, stageErr, versionErr error
+		reading                                             panics.Group
 	)
 	// Send all requests in parallel over the same connection, to save round trips.
-	reading.Go(func() { system = hw.readSystem(ctx, cosi) })
-	reading.Go(func() { links = hw.readLinks(ctx, cosi) })
-	reading.Go(func() { disks = hw.readDisks(ctx, cosi) })
-	reading.Go(func() { stage = hw.readStage(ctx, cosi) })
-	reading.Go(func() { version = hw.readVersion(ctx, cosi) })
+	reading.Go(func() { systemErr = hw.readSystem(ctx, cosi) })
+	reading.Go(func() { linksErr = hw.readLinks(ctx, cosi) })
+	reading.Go(func() { disksErr = hw.readDisks(ctx, cosi) })
+	reading.Go(func() { stageErr = hw.readStage(ctx, cosi) })
+	reading.Go(func() { versionErr = hw.readVersion(ctx, cosi) })
 	reading.Wait()
-	absent := state.IsNotFoundError(system)
+	// Report missing system information only if all other reads have succeeded.
+	absent := state.IsNotFoundError(systemErr)
 	if absent {
-		system = nil
+		systemErr = nil
 	}
 
-	if err := cmp.Or(system, links, disks, stage, version); err != nil {
+	if err := cmp.Or(systemErr, linksErr, disksErr, stageErr, versionErr); err != nil {
 		return hw, err
 	}
 	if absent {

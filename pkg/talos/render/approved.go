@@ -108,7 +108,7 @@ func specFieldOf(path string) string {
 func documents(text []byte) (map[string]document, error) {
 	all, err := plainyaml.Decode[document](text)
 	if err != nil {
-		return nil, errors.New("a rendered configuration cannot be read") // the cause may quote it
+		return nil, errors.New("a rendered configuration cannot be read") // The cause is left out: it may quote secrets.
 	}
 	out := map[string]document{}
 	for _, doc := range all {

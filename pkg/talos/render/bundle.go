@@ -40,6 +40,7 @@ func ParseBundle(data []byte) (*secrets.Bundle, error) {
 	if err := decoder.Decode(bundle); err != nil {
 		return nil, errNotABundle
 	}
+	// Refuse a second document.
 	if err := decoder.Decode(&yaml.Node{}); !errors.Is(err, io.EOF) {
 		return nil, errNotABundle
 	}
@@ -143,17 +144,17 @@ func Redact(text string, bundle *secrets.Bundle) string {
 		text = strings.ReplaceAll(text, value, redacted)
 	}
 	// Ignore shorter beginnings, because ordinary words can end with them.
-	const least = 8
-	cut := 0
+	const minPrefixLength = 8
+	longestPrefix := 0
 	for _, value := range values {
-		for n := min(len(value)-1, len(text)); n >= least && n > cut; n-- {
+		for n := min(len(value)-1, len(text)); n >= minPrefixLength && n > longestPrefix; n-- {
 			if strings.HasSuffix(text, value[:n]) {
-				cut = n
+				longestPrefix = n
 			}
 		}
 	}
-	if cut > 0 {
-		text = text[:len(text)-cut] + redacted
+	if longestPrefix > 0 {
+		text = text[:len(text)-longestPrefix] + redacted
 	}
 	return text
 }

@@ -73,6 +73,7 @@ func ClaimsOf(config []byte) []Claim {
 		case kinds.VirtualAddress, kinds.AnycastAddress:
 			out = appendAddress(out, s.Value, sharedAddress)
 		case kinds.Address:
+			// An address on a loopback or dummy link is an anycast address, which several machines may share.
 			isOnLink := func(link string) bool { return strings.HasPrefix(s.Location, link) }
 			out = appendAddress(out, s.Value, slices.ContainsFunc(anycast, isOnLink))
 		}
@@ -109,7 +110,7 @@ func appendAddress(claims []Claim, text string, shared bool) []Claim {
 		address, _ := netip.ParseAddr(text)
 		prefix = netip.PrefixFrom(address, address.BitLen())
 	}
-	// A link-local address is only unique on its link.
+	// Skip link-local addresses, because machines on different links may have the same one.
 	if !prefix.IsValid() || prefix.Addr().IsLinkLocalUnicast() {
 		return claims
 	}

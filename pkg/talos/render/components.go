@@ -173,7 +173,8 @@ func MinorOf(text string) uint {
 	return parsed.Minor()
 }
 
-// ValidateRetarget checks that an unfinished upgrade can change to another Kubernetes version. The machines may not show its progress yet.
+// ValidateRetarget checks that an unfinished upgrade can change to another Kubernetes version. It uses the versions in the cluster's
+// status, because the status of the machines may not show the progress yet.
 func ValidateRetarget(cluster *v1alpha1.TalosCluster, to string, machines []*v1alpha1.TalosMachine) error {
 	if !Upgrading(cluster) {
 		return nil
@@ -190,7 +191,8 @@ func ValidateRetarget(cluster *v1alpha1.TalosCluster, to string, machines []*v1a
 	case MinorOf(to) >= MinorOf(versions.APIServer) || UpgradeFailed(cluster):
 		return nil
 	}
-	// A control plane that is being changed may already run the new API server, although its status does not show that yet.
+	// The user goes back to an older minor version during the step of the API servers. Refuse that while a control plane is being changed,
+	// because it may already run the new API server, although its status does not show that yet.
 	for _, machine := range machines {
 		operation := machine.Status.Operation
 		isChanging := operation.Underway() && operation.Change != nil

@@ -90,6 +90,7 @@ func (v *view) replacement(s setting.Setting) string {
 		return ""
 	case rendered:
 		return redacted
+	// Only the machine has this value. Show it if it is public, unless the rendered value at the same path is hidden.
 	case s.IsPublic() && !v.hiddenPaths[s.Path]:
 		return ""
 	}

@@ -76,6 +76,7 @@ func hideSecrets(set []setting.Located, patch Patch, hidden map[setting.Setting]
 	return nil
 }
 
+// addedSettings returns the settings that occur more often in after than in before.
 func addedSettings(before, after []setting.Located) []setting.Located {
 	count := map[setting.Located]int{}
 	for _, s := range before {
@@ -91,6 +92,7 @@ func addedSettings(before, after []setting.Located) []setting.Located {
 	return added
 }
 
+// removedSettings returns the settings of before whose location no longer exists, without their values.
 func removedSettings(before, after []setting.Located) []setting.Located {
 	remaining := xslices.Map(after, func(s setting.Located) string { return s.Location })
 	slices.Sort(remaining)
@@ -102,7 +104,7 @@ func removedSettings(before, after []setting.Located) []setting.Located {
 	var removed []setting.Located
 	for _, s := range before {
 		_, stays := slices.BinarySearch(remaining, s.Location)
-		// An empty list or mapping is no longer a setting when it gets an item.
+		// An empty list or mapping disappears from the settings when it gets an item. Do not report that as a removal.
 		isFilled := s.Value == "" && hasItems(s.Location)
 		if !stays && !isFilled {
 			s.Value = ""

@@ -38,6 +38,7 @@ func EncryptionKeyOf(provider config.Provider) (secretbox, aescbc string) {
 		}
 		return of.Keys[0].Secret
 	}
+	// In Kubernetes, "*." stands for all resources of the core group, and "*.*" for all resources. The first matching rule applies.
 	coversSecrets := func(resource string) bool { return slices.Contains([]string{"secrets", "*.", "*.*"}, resource) }
 	for _, rule := range rules {
 		if slices.ContainsFunc(rule.Resources, coversSecrets) && len(rule.Providers) > 0 {
@@ -54,7 +55,8 @@ func encryptsWithBundle(text []byte, bundle *secrets.Bundle) bool {
 	if err != nil {
 		return false
 	}
-	key := cmp.Or(EncryptionKeyOf(provider))
+	secretbox, aescbc := EncryptionKeyOf(provider)
+	key := cmp.Or(secretbox, aescbc)
 	isPreview := bundle.Secrets.BootstrapToken == placeholder
 	matches := isPreview || key == cmp.Or(bundle.Secrets.SecretboxEncryptionSecret, bundle.Secrets.AESCBCEncryptionSecret)
 	return key != "" && matches
@@ -80,6 +82,8 @@ func (r *rendering) checkProtectedStep(in Input, generated, settings []setting.L
 	if err := checkProtected(generated, settings, machine); err == nil || !encryptsWithBundle(r.steps[patches], in.Bundle) {
 		return err
 	}
+	// A protected setting has changed, but the key is still that of the bundle. Check the encryption patch by patch, and then all other
+	// protected settings without it.
 	before, generated := splitEncryption(generated)
 	for i, patch := range r.patches[:patches] {
 		step, err := setting.Locate(r.steps[i+1])

@@ -35,6 +35,7 @@ func checkFiles(provider config.Provider) error {
 	return nil
 }
 
+// canCreate reports whether Talos can create a file: in /var, among the static pod manifests, or as containerd's customization.
 func canCreate(file string) bool {
 	return strings.HasPrefix(strings.TrimLeft(file, "/"), "var/") ||
 		path.Dir(file) == constants.ManifestsDirectory ||

@@ -27,6 +27,7 @@ const (
 // configuration, so the result for a minor version must never change.
 func DefaultInstaller(talosVersion string) string {
 	full := "v" + strings.TrimPrefix(talosVersion, "v")
+	// Complete a minor version such as v1.13 with a fixed patch version.
 	if strings.Count(full, ".") < 2 {
 		patchVersions := map[string]string{"v1.13": ".9", "v1.14": ".1"}
 		full += cmp.Or(patchVersions[full], ".0")
@@ -75,6 +76,7 @@ func schematicOf(repository string) string {
 
 // signatureProblem returns why a machine's Secure Boot would refuse the Talos of an installer, or "" if the name does not show that.
 func signatureProblem(repository string, medium v1alpha1.BootMedium) string {
+	// A Talos that the public image factory has not built is taken to be signed with other keys than that factory's.
 	ownKeys := medium.Schematic == "" || cmp.Or(medium.ImageFactory, publicFactoryURL) != publicFactoryURL
 	switch {
 	case !ptr.Deref(medium.SecureBoot, false):
@@ -99,25 +101,25 @@ func repositoryOf(image string) string {
 // machine's configuration, which names the registry. It returns an error if the image would drop extensions, an overlay or Secure Boot.
 func UpgradeImage(configured string, running v1alpha1.BootMedium, target string) (string, error) {
 	repository := repositoryFor(configured, target)
-	named := ImageSchematic(repository)
+	configuredSchematic := ImageSchematic(repository)
 	const advice = "Name the installer in a patch of this machine"
 	switch {
 	case running.Schematic != "" && !schematicID.MatchString(running.Schematic):
 		return "", errors.New("the machine reports an invalid schematic")
-	case named != "" && running.Schematic != "":
-		repository = strings.Replace(repository, named, running.Schematic, 1)
+	case configuredSchematic != "" && running.Schematic != "":
+		repository = strings.Replace(repository, configuredSchematic, running.Schematic, 1)
 	case schematicOf(repository) == vanillaSchematic && IsCustomized(running):
 		return "", fmt.Errorf("installer %s lacks the machine's extensions or overlay. %s", repository, advice)
 	}
 	lacksSecureBoot := ptr.Deref(running.SecureBoot, false) && !strings.Contains(repository, secureBootSuffix+"/")
-	if named != "" && lacksSecureBoot {
+	if configuredSchematic != "" && lacksSecureBoot {
 		last := strings.LastIndex(repository, "/")
 		repository = repository[:last] + secureBootSuffix + repository[last:]
 	}
 	if problem := signatureProblem(repository, running); problem != "" {
 		return "", fmt.Errorf("the machine uses Secure Boot, but installer %s %s. %s", repository, problem, advice)
 	}
-	// A digest stays if it belongs to the wanted image.
+	// Return the configured name if it is already the wanted image, so that it keeps its digest.
 	if repository == repositoryOf(configured) && ImageVersion(configured) == target {
 		return configured, nil
 	}
@@ -131,7 +133,7 @@ func ValidateTalosUpgrade(to, kubernetesVersion string, machine *v1alpha1.TalosM
 	if err != nil {
 		return errors.New("must be a full version such as v1.14.1")
 	}
-	// During an upgrade of Kubernetes, the kubelet of a control plane is older than its API server.
+	// Check the kubelet's version too, because during an upgrade of Kubernetes it is older than that of the API server.
 	kubelet := ptr.Deref(machine.Status.Components, v1alpha1.KubernetesComponents{}).Kubelet
 	for _, kubernetes := range []string{kubernetesVersion, machine.Status.KubernetesVersion, kubelet} {
 		if kubernetes != "" && checkPairing(to, kubernetes) != nil {
@@ -141,7 +143,7 @@ func ValidateTalosUpgrade(to, kubernetesVersion string, machine *v1alpha1.TalosM
 	running := machine.Status.TalosVersion
 	current, err := version.ParseSemantic(running)
 	switch {
-	case err != nil || !v1alpha1.IsConfigured(machine):
+	case err != nil || !v1alpha1.IsConfigured(machine): // There is no running version to compare with.
 	case wanted.Minor() < current.Minor():
 		return fmt.Errorf("must not have a lower minor version than %s, which TalosMachine %s runs", running, machinename.Of(machine))
 	case wanted.Major() != current.Major() || wanted.Minor() > current.Minor()+1:

@@ -27,6 +27,8 @@ type document = map[string]any
 // machinePatch returns a YAML patch with the settings that the machine's approval decides. YAML is Talos's stable interface;
 // its Go types change with each version.
 func machinePatch(machine *v1alpha1.TalosMachineSpec, contract *config.VersionContract) ([]byte, error) {
+	// main is the section machine of the main document. Depending on the contract, which is the format of the configuration, the functions
+	// below add their settings to it, or return separate documents.
 	main := document{}
 	install, installErr := installDocuments(main, machine, contract)
 	node, nodeErr := nodeDocuments(main, machine, contract)
@@ -84,7 +86,7 @@ func installDocuments(main document, machine *v1alpha1.TalosMachineSpec, contrac
 		main["install"] = section
 		return nil, nil
 	}
-	// This document wipes the disk unless wipe is false.
+	// Always write wipe, because in this document its default is true.
 	provisioning := document{"wipe": install.Wipe, "diskSelector": document{"match": match}}
 	return []document{kind("UnattendedInstallConfig", document{"provisioning": provisioning})}, nil
 }
@@ -212,7 +214,7 @@ func networkDocuments(main document, network *v1alpha1.MachineNetwork, contract 
 	}
 	var out []document
 	if network.Hostname != "" {
-		// The generated document has auto: stable, which does not allow a host name.
+		// Turn auto off, because the generated document has auto: stable, which Talos does not allow together with a host name.
 		out = append(out, kind("HostnameConfig", document{"hostname": network.Hostname, "auto": "off"}))
 	}
 
@@ -249,6 +251,7 @@ func networkDocuments(main document, network *v1alpha1.MachineNetwork, contract 
 	return out, nil
 }
 
+// legacyNetwork adds the network settings to the machine section, as Talos before 1.12 needs them.
 func legacyNetwork(main document, network *v1alpha1.MachineNetwork, links []v1alpha1.MachineLinkConfig) {
 	section := document{}
 	if network.Hostname != "" {
@@ -353,6 +356,7 @@ func matchExpression(selector *v1alpha1.DiskSelector) (string, error) {
 	return strings.TrimSpace(expression.String()), nil
 }
 
+// kind adds the header of a Talos document of the given kind.
 func kind(name string, doc document) document {
 	doc["apiVersion"] = "v1alpha1"
 	doc["kind"] = name

@@ -30,6 +30,7 @@ var (
 )
 
 // factoryInstaller matches the default installers.
+// Its groups are the platform, the suffix for Secure Boot, the schematic and the version.
 var factoryInstaller = regexp.MustCompile(`^factory\.talos\.dev/([a-z-]{1,33})-installer(-secureboot)?/([0-9a-f]{64}):([\w.-]{1,32})$`)
 
 // MediumOf returns the boot medium that a machine's default installer follows, or nil. A configured machine keeps the medium of its first
@@ -110,15 +111,16 @@ type InstallerFit struct {
 // CheckInstaller checks that a machine gets a Talos that fits its boot medium and its cluster. installs is false if the machine already
 // has Talos on a disk, and keeps it. The error is that of the rendering.
 func CheckInstaller(in Input, medium v1alpha1.BootMedium, installs bool) (InstallerFit, error) {
-	// A declared image may equal the default one. So render with an invented medium: any other installer then comes from a patch.
-	marker := MediumOfInstaller(publicFactory + "/unset-installer/" + vanillaSchematic + ":v0.0.0")
-	marker.TalosVersion = medium.TalosVersion
-	preview, err := Preview(in.WithMedium(marker))
+	// Find out whether a patch names the installer. A comparison with the real default would miss a patch that names the same image. So
+	// render with an invented medium: if the result lacks the installer of that medium, a patch has replaced it.
+	inventedMedium := MediumOfInstaller(publicFactory + "/unset-installer/" + vanillaSchematic + ":v0.0.0")
+	inventedMedium.TalosVersion = medium.TalosVersion
+	preview, err := Preview(in.WithMedium(inventedMedium))
 	if err != nil {
 		return InstallerFit{}, err
 	}
 	cluster := &in.Cluster.Spec
-	declared := cluster.InstallImage != "" || preview.InstallImage != InstallerOf(cluster, marker)
+	declared := cluster.InstallImage != "" || preview.InstallImage != InstallerOf(cluster, inventedMedium)
 	return fitOf(cluster, medium, preview.InstallImage, declared, installs), nil
 }
 
@@ -126,7 +128,7 @@ func CheckInstaller(in Input, medium v1alpha1.BootMedium, installs bool) (Instal
 func fitOf(cluster *v1alpha1.TalosClusterSpec, medium v1alpha1.BootMedium, image string, declared, installs bool) InstallerFit {
 	fit := InstallerFit{Declared: declared, NewerTalos: NewerTalosWarning(medium.TalosVersion, cluster.Upgrade.TalosVersion)}
 	var err error
-	// The booted Talos validates the configuration, also if it installs another version.
+	// Check the booted Talos even if the machine installs another version, because the booted one validates the configuration.
 	switch booted := medium.TalosVersion; {
 	case !installs:
 		err = checkTalos(booted, cluster, "the Talos on the disk", "Wipe the disk, and boot another version")

@@ -23,9 +23,9 @@ import (
 func Normalise(data []byte) (known, unknown []byte, err error) {
 	provider, unknown, _, err := multidoc.Load(data)
 	if err != nil {
-		return nil, nil, errorf("the configuration is not readable") // the cause may quote it
+		return nil, nil, errorf("the configuration is not readable") // The cause is left out: it may quote secrets.
 	}
-	// The machinery panics when it copies some values, for example a date in a static pod.
+	// Catch panics, because Talos's library panics when it copies some values, for example a date in a static pod.
 	err = panics.Catch(func() error {
 		if provider, err = normalise(provider); err == nil {
 			known, err = encode(provider)
@@ -93,6 +93,7 @@ func dropRepeatedItems(value reflect.Value, kind, path string) {
 			}
 		}
 	case reflect.Slice:
+		// Skip byte slices, such as keys. They contain no lists.
 		if value.Type().Elem().Kind() != reflect.Uint8 {
 			for _, item := range value.Seq2() {
 				dropRepeatedItems(item, kind, path)

@@ -218,13 +218,14 @@ func merge(provider config.Provider, patch []byte) (config.Provider, error) {
 			if err := checkDeletion(provider, deletion); err != nil {
 				return nil, err
 			}
+			// Apply the deletion to the tracked document too, and forget that document if ApplyTo returns an error.
 			if latest[name] != nil && deletion.ApplyTo(latest[name]) != nil {
 				delete(latest, name)
 			}
 			continue
 		}
-		// In an older format, the correction would change the configurations of running machines. So it applies there only to a user volume
-		// without its disk, which was never valid.
+		// Apply copyUnset only in the format of Talos 1.14, because in older formats it would change the configurations of running
+		// machines. The exception is a user volume without its disk: that was never valid, so no machine runs it.
 		needsCorrection := newFormat || isVolumeWithoutDisk(document)
 		if latest[name] != nil && needsCorrection {
 			copyUnset(reflect.ValueOf(latest[name]), reflect.ValueOf(document))
@@ -272,10 +273,12 @@ func checkDeletion(provider config.Provider, deletion configloader.Selector) err
 	}
 	field := kinds.Of(kinds.Main, "", located.PathAsString())
 	field.Old = false // Decisions sets Since only for the new spelling.
-	// Running clusters with an older format may have deletions without effect.
+	// Check only fields that a document of Talos 1.14 replaces. Running clusters with an older format may have deletions without effect,
+	// and must keep rendering.
 	if !provider.Has(field.Kind) || field.Decisions().Since <= config.TalosVersion1_13.Minor {
 		return nil
 	}
+	// Try the deletion on a copy of the main document. If that changes nothing, the setting is in the newer document.
 	after := rawOf(provider).DeepCopy()
 	if deletion.ApplyTo(after) != nil || reflect.DeepEqual(after, rawOf(provider)) {
 		return fmt.Errorf("the document %s replaces %s. Delete the setting there", field.Kind, located.PathAsString())

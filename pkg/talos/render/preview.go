@@ -87,8 +87,10 @@ func ExampleInstall() *v1alpha1.MachineInstall {
 }
 
 var (
-	macField      = regexp.MustCompile(`\.(deviceSelector|deviceSelectors\[\])\.(hardwareAddr|permanentAddr)$`)
-	macValue      = regexp.MustCompile(`^([0-9a-f]{2}(?::[0-9a-f]{2}){5})$`)
+	// macField matches the paths of fields that select a link by its MAC address, and macValue one complete address in them.
+	macField = regexp.MustCompile(`\.(deviceSelector|deviceSelectors\[\])\.(hardwareAddr|permanentAddr)$`)
+	macValue = regexp.MustCompile(`^([0-9a-f]{2}(?::[0-9a-f]{2}){5})$`)
+	// macExpression matches a selector such as mac(link.permanent_addr) == "00:11:22:33:44:55".
 	macExpression = regexp.MustCompile(`^mac\(link\.(?:permanent|hardware)_addr\) *== *["']([0-9a-f:]{17})["']$`)
 )
 

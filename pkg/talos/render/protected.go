@@ -19,7 +19,7 @@ import (
 // protectedIn returns the settings that patches must not change, because they make the machine a member of its cluster, or because the
 // approver decided them. It includes all spellings, so a document cannot override a protected field of the main document.
 func protectedIn(settings []setting.Located, machine *v1alpha1.TalosMachineSpec) []setting.Located {
-	// Talos ignores the disk if there is a selector.
+	// machine.install.disk is not protected if there is a disk selector, because Talos then ignores it.
 	hasSelector := slices.ContainsFunc(settings, func(s setting.Located) bool {
 		return strings.HasPrefix(s.Path, "machine.install.diskSelector.")
 	})
@@ -59,25 +59,25 @@ func checkKubelet(settings []setting.Located, machine *v1alpha1.TalosMachineSpec
 		isFlag := func(name string) bool {
 			return field.Kind == k8s.KubeletConfig && strings.HasPrefix(field.Path+".", "extraArgs."+name+".")
 		}
-		// A key such as "node-labels=a" hides the beginning of the flag's value in its name.
-		_, inName, _ := strings.Cut(s.Path, "=")
+		// A patch can put the beginning of a flag's value into its key, as in "node-labels=a". Check that part too.
+		_, valueInKey, _ := strings.Cut(s.Path, "=")
 		isTaintKey := field.Kind == k8s.KubeletConfig && field.Path == "config.registerWithTaints.key"
 		setsApprovedTaint := isTaintKey &&
 			slices.ContainsFunc(machine.NodeTaints, func(taint v1alpha1.NodeTaint) bool { return taint.Key == s.Value })
 		replacesTaints := isFlag("register-with-taints") && len(machine.NodeTaints) > 0
-		otherHostname := hostname != "" && inName+s.Value != hostname
-		var member string
+		otherHostname := hostname != "" && valueInKey+s.Value != hostname
+		var overriddenField string
 		switch {
 		case isFlag("hostname-override") && otherHostname:
-			member = "spec.network"
+			overriddenField = "spec.network"
 		case replacesTaints || setsApprovedTaint:
-			member = "spec.nodeTaints"
-		case isFlag("node-labels") && slices.ContainsFunc(strings.Split(inName+","+s.Value, ","), isApprovedLabel):
-			member = "spec.nodeLabels"
+			overriddenField = "spec.nodeTaints"
+		case isFlag("node-labels") && slices.ContainsFunc(strings.Split(valueInKey+","+s.Value, ","), isApprovedLabel):
+			overriddenField = "spec.nodeLabels"
 		default:
 			continue
 		}
-		return fmt.Errorf("must not set %s, which overrides the machine's %s", s.Shown(), member)
+		return fmt.Errorf("must not set %s, which overrides the machine's %s", s.Shown(), overriddenField)
 	}
 	return nil
 }
@@ -132,7 +132,8 @@ func oldestTalos(in Input, contract *config.VersionContract) int {
 	}
 	medium := MediumOf(in.Machine)
 	running := in.Machine.Status.TalosVersion
-	// An adopted machine installs nothing. It gets no configuration before it has reported its version.
+	// An adopted machine installs nothing, so its running version counts. If that is unknown, assume the newest one. This is safe, because
+	// the machine gets no configuration before it has reported its version.
 	onlyMediumKnown := running == "" && medium != nil
 	if in.Machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !onlyMediumKnown {
 		return minorOf(cmp.Or(running, newestContract.String()))

@@ -154,7 +154,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", patch.Field, err)
 		}
-		conflict = conflictAfter(patch, provider, generated, origins) // A later patch can end a conflict.
+		conflict = conflictAfter(patch, provider, generated, origins) // Only the last result counts: a later patch can end a conflict.
 	}
 	if err := result.checkDecisions(in, contract, generatedPatch); err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 		return nil, err
 	}
 	if contract.MultidocKubernetesConfigSupported() {
-		// If a patch deletes the document of a component, Talos would run its own default version.
+		// Set missing images again. Otherwise Talos would run its own default version of a component whose document a patch has deleted.
 		setImages(provider, VersionsOf(in.Cluster), missingImages)
 	}
 	// Without WithLocal, the machinery would compare the Kubernetes version with its own Talos, not with that of the machine.
@@ -200,28 +200,30 @@ func (r *rendering) checkDecisions(in Input, contract *config.VersionContract, g
 	if err != nil {
 		return err
 	}
-	check := func(patches int) error {
+	// checkAfter checks the configuration as it is after the given number of patches.
+	checkAfter := func(patches int) error {
 		step := r.steps[patches]
 		settings, err := setting.Locate(step)
 		err = cmp.Or(err, r.checkProtectedStep(in, generated, settings, patches), checkKnown(settings, oldestTalos(in, contract)))
-		// Running machines with an older contract may have these settings.
+		// Skip the check of the kubelet for running machines with an older contract, because they may already have such settings.
 		if contract.MultidocKubernetesConfigSupported() || isNew(in.Machine) {
 			err = cmp.Or(err, checkKubelet(settings, &in.Machine.Spec))
 		}
 		if err != nil {
 			return err
 		}
-		path, member, err := approved.changed(step)
+		path, specField, err := approved.changed(step)
 		if err == nil && path != "" {
-			return fmt.Errorf("must not change %s, which the machine's %s decides", path, member)
+			return fmt.Errorf("must not change %s, which the machine's %s decides", path, specField)
 		}
 		return err
 	}
-	if check(len(r.patches)) == nil {
+	// Only the final result must pass. If it does not, find the first patch to blame.
+	if checkAfter(len(r.patches)) == nil {
 		return nil
 	}
 	for i, patch := range r.patches {
-		if err := check(i + 1); err != nil {
+		if err := checkAfter(i + 1); err != nil {
 			return unquotedError{fmt.Errorf("%s: %w", patch.Field, err)}
 		}
 	}
@@ -257,7 +259,7 @@ func parseRole(role v1alpha1.MachineRole) (machine.Type, error) {
 	case v1alpha1.RoleWorker:
 		return machine.TypeWorker, nil
 	default:
-		// Talos also accepts "init", "join" and "unknown".
+		// Refuse all other roles, although Talos would accept "init", "join" and "unknown".
 		return machine.TypeUnknown, fmt.Errorf("machine role %q is neither %s nor %s", role, v1alpha1.RoleControlPlane, v1alpha1.RoleWorker)
 	}
 }
@@ -298,7 +300,7 @@ func generateConfig(in Input, contract *config.VersionContract, role machine.Typ
 
 	withoutInstall := patchesDecideInstall(&in.Machine.Spec)
 	if contract.UnattendedInstallConfig() && !withoutInstall {
-		// The machinery generates this document only with a disk. The approval replaces it.
+		// Set a placeholder, because the machinery generates UnattendedInstallConfig only with a disk. spec.install replaces it later.
 		input.Options.InstallDisk = ExampleInstall().Disk
 	}
 	generated, err := input.Config(role)

@@ -27,6 +27,7 @@ func IsFromBundle(text []byte, bundle *secrets.Bundle) bool {
 		return false
 	}
 
+	// Compare only the values that the configuration has.
 	same := true
 	compare := func(own, ofBundle []byte) {
 		if len(own) > 0 && !bytes.Equal(own, ofBundle) {
@@ -53,7 +54,7 @@ func IsFromBundle(text []byte, bundle *secrets.Bundle) bool {
 	if own.Certs.K8sServiceAccount != nil {
 		compare(own.Certs.K8sServiceAccount.Key, bundle.Certs.K8sServiceAccount.Key)
 	}
-	// A worker has the CA of Kubernetes only among the accepted ones.
+	// Also search the accepted CAs, because a worker has the CA of Kubernetes only there.
 	if ca := provider.K8sAPIServerCAConfig(); ca != nil {
 		isOfBundle := func(accepted *x509.PEMEncodedCertificate) bool {
 			return accepted != nil && bytes.Equal(accepted.Crt, bundle.Certs.K8s.Crt)
@@ -74,7 +75,7 @@ func keepAESCBC(generated config.Provider, bundle *secrets.Bundle) {
 		generated.RawV1Alpha1().ClusterConfig.ClusterAESCBCEncryptionSecret = bundle.Secrets.AESCBCEncryptionSecret
 		return
 	}
-	// Talos derives these providers from the older format.
+	// Write the same providers and key name that Talos derives from the older format, so that existing data stay readable.
 	key := document{"name": "key1", "secret": bundle.Secrets.AESCBCEncryptionSecret}
 	providers := []any{document{"aescbc": document{"keys": []any{key}}}, document{"identity": document{}}}
 	encryption.EtcdEncryptionConfig()["resources"] = []any{document{"providers": providers, "resources": []any{"secrets"}}}

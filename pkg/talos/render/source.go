@@ -56,6 +56,7 @@ func SourceHash(in Input) string {
 		NodeTaints:   machine.NodeTaints,
 		DiskRoles:    machine.DiskRoles,
 	}
+	// A worker's configuration has only the kubelet, so the versions of other components must not change its hash.
 	if machine.Role != v1alpha1.RoleControlPlane {
 		values.Versions = v1alpha1.KubernetesComponents{Kubelet: values.Versions.Kubelet}
 	}

@@ -18,8 +18,8 @@ type TalosChange struct {
 	Text string
 }
 
-// ChangesOfTalos returns what an upgrade between two versions of Talos changes for the configuration. A new machine has no
-// version: rendering checks it.
+// ChangesOfTalos returns what an upgrade between two versions of Talos changes for the configuration. It returns nothing for a new
+// machine, which has no version yet. Render checks the fatal changes for such a machine.
 func (s Summary) ChangesOfTalos(from, to string) []TalosChange {
 	if from == "" {
 		return nil
@@ -53,6 +53,7 @@ func talosChangesOf(c config.Config, summary Summary) []TalosChange {
 		fatal   = true
 	)
 	var changes []TalosChange
+	// Each row has the minor version of Talos, whether the configuration is affected, the severity, and the text for users.
 	for _, row := range []struct {
 		minor       uint
 		used, fatal bool

@@ -85,7 +85,7 @@ func NewClaims(claims, before []Claim) []Claim {
 func claimantOf(in Input) claimant {
 	preview, err := Preview(in)
 	if err != nil {
-		// The machine keeps the values of its approval, whatever is wrong with the patches.
+		// Fall back to the claims in the machine's spec. It keeps those, whatever is wrong with the patches.
 		patch, _ := machinePatch(&in.Machine.Spec, &newestContract)
 		preview.Claims = ClaimsOf(patch)
 	}

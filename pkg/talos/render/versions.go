@@ -104,7 +104,8 @@ func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine)
 	if machine.Status.TalosVersion != "" && v1alpha1.IsConfigured(machine) {
 		return machine.Status.TalosVersion
 	}
-	// CheckInstaller reports a medium that does not fit. It must not prevent edits of the cluster.
+	// Ignore a booted version that cannot run in this cluster, so that it does not prevent edits of the cluster. CheckInstaller reports
+	// it.
 	booted := ptr.Deref(MediumOf(machine), v1alpha1.BootMedium{}).TalosVersion
 	if !releaseVersion.MatchString(booted) || checkTalos(booted, cluster, "", "") != nil {
 		booted = ""
@@ -125,9 +126,9 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 
 	// Each Talos minor version supports one newer Kubernetes minor version and drops the oldest. The machinery lists them up to
 	// its own version. For a later Talos, shift both versions back by the same number.
-	later := 0
+	minorsAhead := 0
 	if contract.Greater(&newestContract) {
-		later = contract.Minor - newestContract.Minor
+		minorsAhead = contract.Minor - newestContract.Minor
 		contract = &newestContract
 	}
 	talos, err := compatibility.ParseTalosVersion(&machineapi.VersionInfo{Tag: contract.String() + ".0"})
@@ -136,7 +137,7 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 	}
 
 	requested, err := compatibility.ParseKubernetesVersion(
-		fmt.Sprintf("%d.%d.%d", kubernetes.Major(), max(int(kubernetes.Minor())-later, 0), kubernetes.Patch()))
+		fmt.Sprintf("%d.%d.%d", kubernetes.Major(), max(int(kubernetes.Minor())-minorsAhead, 0), kubernetes.Patch()))
 	if err != nil {
 		return err
 	}
@@ -159,7 +160,7 @@ func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machin
 	running := cmp.Or(machine.Status.KubernetesVersion, from)
 	current, err := version.ParseSemantic(running)
 	switch {
-	case err != nil || !v1alpha1.IsConfigured(machine):
+	case err != nil || !v1alpha1.IsConfigured(machine): // There is no running version to compare with.
 	case wanted.Minor() < current.Minor():
 		return fmt.Errorf("must not have a lower minor version than %s, which TalosMachine %s runs: Kubernetes cannot be downgraded",
 			running, machinename.Of(machine))

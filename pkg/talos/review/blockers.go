@@ -24,7 +24,7 @@ func blockersOf(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 			warning(v1alpha1.ReasonSharedHardwareNotAccepted, "the machine shares hardware with another machine: %s", shared.Message))
 	}
 	for _, mismatch := range inventory.Predict(machine) {
-		// A changed disk or medium blocks only the previous approval. The approval under review covers the new one.
+		// Skip a changed disk or medium. It blocks only the previous approval, and the approval under review covers the new one.
 		if mismatch.Reason != v1alpha1.ReasonInstallDiskChanged && mismatch.Reason != v1alpha1.ReasonBootMediumChanged {
 			blockers = append(blockers, warning(mismatch.Reason, "%s", mismatch.Message))
 		}
@@ -34,24 +34,26 @@ func blockersOf(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 
 // checkInstaller adds the problems of the installer for a first configuration.
 func checkInstaller(review *v1alpha1.MachineReview, in render.Input) {
-	// The server checks the medium when the machine reports it. Until then only a declared installer can be wrong.
+	// If the machine has not reported its boot medium, check with an empty one, and report only the problems of an installer that a user
+	// has declared. The server checks the real medium before it sends the configuration.
 	reported := review.BootMedium != nil
-	fit, err := render.CheckInstaller(in, ptr.Deref(review.BootMedium, v1alpha1.BootMedium{SecureBoot: new(false)}), review.ErasesDisk)
+	result, err := render.CheckInstaller(in, ptr.Deref(review.BootMedium, v1alpha1.BootMedium{SecureBoot: new(false)}), review.ErasesDisk)
 	if err != nil {
 		return // The review has the warning RenderFailed.
 	}
-	if fit.Blocker != "" && !fit.Declared {
+	if result.Blocker != "" && !result.Declared {
+		// The default installer cannot be used for this machine, so do not show it.
 		review.Installer = ""
 	}
-	installerKnown := reported || fit.Declared
-	if fit.Blocker != "" && installerKnown {
-		review.Blockers = append(review.Blockers, warning(v1alpha1.ReasonNoFittingInstaller, "%s", fit.Blocker))
+	installerKnown := reported || result.Declared
+	if result.Blocker != "" && installerKnown {
+		review.Blockers = append(review.Blockers, warning(v1alpha1.ReasonNoFittingInstaller, "%s", result.Blocker))
 	}
-	if fit.NewerTalos != "" {
-		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningNewerTalos, "%s", fit.NewerTalos))
+	if result.NewerTalos != "" {
+		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningNewerTalos, "%s", result.NewerTalos))
 	}
-	if fit.Warning != "" && reported {
-		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningOtherInstaller, "%s", fit.Warning))
+	if result.Warning != "" && reported {
+		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningOtherInstaller, "%s", result.Warning))
 	}
 }
 

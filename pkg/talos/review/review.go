@@ -1,4 +1,4 @@
-// Package review lists everything that a machine gets if it is approved (I-13). It contains only pure functions.
+// Package review lists everything that a machine gets if it is approved (requirement I-13). It contains only pure functions.
 package review
 
 import (
@@ -21,7 +21,8 @@ import (
 )
 
 // Of returns the review of a machine that has the values of its approval. The cluster and the bundle are nil if they are missing.
-// Only the hash depends on the bundle. Hiding values that are in the bundle would confirm guesses of them.
+// Only the hash depends on the bundle. The review does not hide values that also occur in the bundle, because a user could then put a
+// guess into a patch, and see from the hiding that it is right.
 func Of(in render.Input) *v1alpha1.MachineReview {
 	machine := in.Machine
 	review := &v1alpha1.MachineReview{
@@ -37,7 +38,7 @@ func Of(in render.Input) *v1alpha1.MachineReview {
 	review.InstallDisk = installdisk.Only(machine.Spec.Install, hardware.Disks).DeepCopy()
 	review.Warnings = append(review.Warnings, clusterWarnings(in.Cluster, machine)...)
 	if getsFirstConfiguration(machine) {
-		// A renewal approves what the machine has booted last.
+		// Use the medium that the machine has booted last, not that of an earlier approval, because a new approval covers the last one.
 		in = in.WithMedium(hardware.BootMedium)
 	}
 	review.BootMedium = render.MediumOf(in.Machine).DeepCopy()
@@ -73,7 +74,7 @@ func addConfiguration(review *v1alpha1.MachineReview, in render.Input) {
 	for _, patch := range render.PatchesOf(cluster, in.Machine) {
 		effect, rendered := effects.ByPatch[patch.Field]
 		if !rendered {
-			// The text is all that is known. Admission refuses a patch that is not readable.
+			// The effect is unknown, so show the settings in the patch's text. Ignore the error: admission refuses unreadable patches.
 			effect.Set, _ = setting.Locate([]byte(patch.Inline))
 		}
 		review.Patches = append(review.Patches,

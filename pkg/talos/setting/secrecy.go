@@ -18,15 +18,19 @@ import (
 const secretWord = `(password|passwd|passphrase|secret|token|(private|preshared|api|auth|access|secret)[-_]?key)`
 
 var (
+	// secretField matches paths that end in the name of a secret.
 	secretField = regexp.MustCompile(`(?i)(` + secretWord + `|\.auth|\.authorization)$`)
-	secretText  = regexp.MustCompile(strings.Join([]string{
+	// secretText matches free text that contains a secret.
+	secretText = regexp.MustCompile(strings.Join([]string{
 		`PRIVATE KEY-----`,
 		// A URL with a password.
 		`://[^/@:\s]*:[^/@\s]+@`,
 		// An assignment in an environment, a command line, a query or a file. Paths, variables and booleans do not match.
 		`(?i:` + secretWord + `)[ \t]*=[ \t]*["']?[^\s"'$/{<][^\s"']{5,}`,
+		// A line of YAML or JSON, such as password: "abcdef".
 		`(?im:(password|passphrase)["']?:[ \t]+["']?[^\s"'$/{<][^\s"']{5,}["']?,?$)`,
 	}, "|"))
+	// secretManifest and manifestData together match the manifest of a Kubernetes Secret that has data.
 	secretManifest = regexp.MustCompile(`(?m)^kind:[ \t]+["']?Secret["']?$`)
 	manifestData   = regexp.MustCompile(`(?m)^(data|stringData):`)
 
@@ -46,7 +50,7 @@ func (s Setting) IsSecret() bool {
 }
 
 func containsSecret(text string) bool {
-	// Talos encodes keys in base64.
+	// Also search the decoded text, because Talos encodes keys in base64.
 	if decoded, err := base64.StdEncoding.DecodeString(text); err == nil && secretText.Match(decoded) {
 		return true
 	}

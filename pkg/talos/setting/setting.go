@@ -38,6 +38,7 @@ func (s Setting) split() (document, rest string) {
 	if s.Path == "" || !isCapital(s.Path[0]) {
 		return "", s.Path
 	}
+	// The kind ends at the first dot or slash. Skip the name by its length, because it may contain both.
 	end := strings.IndexAny(s.Path+".", "./")
 	if s.Name != "" {
 		end += len("/" + s.Name)
@@ -145,6 +146,7 @@ func (s Setting) upToList() string {
 	return document + field
 }
 
+// byList groups the settings by their path up to the first list, so that a list is compared as a whole.
 func byList(text []byte) (map[string][]Located, error) {
 	out := map[string][]Located{}
 	_, err := walk(text, func(s Located, _ *yaml.Node) { out[s.upToList()] = append(out[s.upToList()], s) })
@@ -153,7 +155,7 @@ func byList(text []byte) (map[string][]Located, error) {
 
 // walk calls visit for each setting, and returns the documents.
 func walk(text []byte, visit func(Located, *yaml.Node)) ([]*yaml.Node, error) {
-	// This limits the expansion of aliases.
+	// Check the limits first, because walkNode follows aliases, which could otherwise expand without end.
 	if plainyaml.CheckDocuments(text) != nil {
 		return nil, errUnreadable
 	}

@@ -51,17 +51,19 @@ type etcdReport struct {
 }
 
 // ask asks machines for their etcd. It limits the number at the same time and the time for each.
-func (b *Bootstrapper) ask(ctx context.Context, subjects []subject, bundle *secrets.Bundle, atOnce int, each time.Duration) []etcdReport {
+func (b *Bootstrapper) ask(
+	ctx context.Context, subjects []subject, bundle *secrets.Bundle, parallel int, timeout time.Duration,
+) []etcdReport {
 	var (
 		asking  panics.Group
 		reports = make([]etcdReport, len(subjects))
-		slots   = make(chan struct{}, atOnce)
+		slots   = make(chan struct{}, parallel)
 	)
 	for i, s := range subjects {
 		asking.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			askCtx, cancel := context.WithTimeout(ctx, each)
+			askCtx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			reports[i] = b.askOne(askCtx, s, bundle)
 		})
@@ -70,18 +72,19 @@ func (b *Bootstrapper) ask(ctx context.Context, subjects []subject, bundle *secr
 	return reports
 }
 
-// askOne tries all addresses of a machine.
+// askOne tries the addresses of a machine until the machine itself answers. It returns the most informative report.
 func (b *Bootstrapper) askOne(ctx context.Context, s subject, bundle *secrets.Bundle) etcdReport {
 	best := etcdReport{subject: s, detail: "it has no address"}
 	for i, addr := range s.addresses {
-		session, got := b.connect(ctx, s, addr, machine.Access{Bundle: bundle, Role: machine.RoleReader})
+		session, report := b.connect(ctx, s, addr, machine.Access{Bundle: bundle, Role: machine.RoleReader})
 		if session != nil {
-			got = etcdOf(ctx, session, got, bundle)
+			report = etcdOf(ctx, session, report, bundle)
 			session.Close()
 		}
-		if i == 0 || got.state > best.state {
-			best = got
+		if i == 0 || report.state > best.state {
+			best = report
 		}
+		// All states from etcdUnknown upwards count as an answer of the machine itself, so its other addresses would add nothing.
 		if best.state >= etcdUnknown {
 			break
 		}
@@ -93,35 +96,35 @@ func (b *Bootstrapper) askOne(ctx context.Context, s subject, bundle *secrets.Bu
 func (b *Bootstrapper) connect(ctx context.Context, s subject, addr netip.Addr, access machine.Access) (machine.Client, etcdReport) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	got := etcdReport{subject: s, address: addr}
+	report := etcdReport{subject: s, address: addr}
 	session, err := machine.Connect(ctx, b.Dial, machines.Target(addr), s.uuid, access)
 	if err != nil {
-		got.state = stateOf(err)
-		got.detail = explain(err, access.Bundle)
+		report.state = stateOf(err)
+		report.detail = explain(err, access.Bundle)
 	}
-	return session, got
+	return session, report
 }
 
 // etcdOf asks a machine whose identity is verified.
-func etcdOf(ctx context.Context, session machine.Client, got etcdReport, bundle *secrets.Bundle) etcdReport {
+func etcdOf(ctx context.Context, session machine.Client, report etcdReport, bundle *secrets.Bundle) etcdReport {
 	members, err := session.EtcdMembers(ctx)
 	switch class := nodeerror.ClassOf(err); {
 	case err == nil && len(members) > 0:
-		got.state = etcdMember
-		got.members = members
+		report.state = etcdMember
+		report.members = members
 	case err == nil:
-		got.state = etcdUnknown
-		got.detail = "etcd names no members"
+		report.state = etcdUnknown
+		report.detail = "etcd names no members"
 	case class == nodeerror.NotBootstrapped:
-		got.state = noEtcd
+		report.state = noEtcd
 	case class == nodeerror.Rejected:
-		got.state = notControlPlane
-		got.detail = explain(err, bundle)
+		report.state = notControlPlane
+		report.detail = explain(err, bundle)
 	default:
-		got.state = etcdUnknown
-		got.detail = explain(err, bundle)
+		report.state = etcdUnknown
+		report.detail = explain(err, bundle)
 	}
-	return got
+	return report
 }
 
 // stateOf returns the state for an error of connect.
@@ -134,13 +137,14 @@ func stateOf(err error) etcdState {
 	case isOther:
 		return otherMachine
 	case failedAtIdentity && class != nodeerror.Unreachable:
-		return etcdUnknown // The machine has a certificate of this cluster. Early in its boot it does not know its UUID.
+		// This may be the right machine: it has a certificate of this cluster, and does not know its UUID early in its boot.
+		return etcdUnknown
 	}
 	switch class {
 	case nodeerror.InMaintenance:
 		return inMaintenance
 	case nodeerror.ClockWrong:
-		return etcdUnknown // The machine has a certificate of this cluster.
+		return etcdUnknown // The certificate is from this cluster, so the machine may have an etcd.
 	case nodeerror.Untrusted, nodeerror.Denied, nodeerror.NotTalos:
 		return untrusted
 	default:
@@ -158,7 +162,7 @@ func explain(err error, bundle *secrets.Bundle) string {
 	case !isKnown:
 		return "the connection to the machine failed"
 	case failure.Class == nodeerror.Unreachable:
-		// The details have local port numbers, which differ each time.
+		// Leave out the details. They have local port numbers, which would change the status at each attempt.
 		return fmt.Sprintf("%s: no answer", failure.Op)
 	}
 	text := fmt.Sprintf("%s: %s", failure.Op, failure.Class)

@@ -1,5 +1,5 @@
 // Package bootstrap bootstraps the etcd of each TalosCluster exactly once, on a control plane that it records first, and only if no control
-// plane has an etcd.
+// plane has an etcd (requirements ).
 //
 // That record is the intent: status.bootstrap names the machine before the request is sent, so a new process continues on the same one.
 //

@@ -29,6 +29,7 @@ type progress struct {
 	warning string
 }
 
+// wait returns the decision to bootstrap no machine now, with the reason and the message for the status.
 func wait(reason, format string, args ...any) decision {
 	return decision{progress: progress{reason: reason, message: fmt.Sprintf(format, args...)}}
 }
@@ -41,7 +42,7 @@ func wait(reason, format string, args ...any) decision {
 func decide(recorded *v1alpha1.ClusterBootstrap, reports []etcdReport, bundleHash string, now time.Time, intentFailed bool) decision {
 	asked := xslices.Map(reports, func(report etcdReport) subject { return report.subject })
 	if found := xslices.Filter(reports, func(report etcdReport) bool { return report.state == etcdMember }); len(found) > 0 {
-		return decision{progress: adopted(recorded, asked, found, now)}
+		return decision{progress: progressWithEtcd(recorded, asked, found, now)}
 	}
 	if blocked, ok := firstBlocker(reports, bundleHash, now); ok {
 		return blocked
@@ -99,12 +100,12 @@ func (r etcdReport) shouldRun(now time.Time) bool {
 // chooseTarget returns a machine as the target, unless it was configured with another bundle.
 func chooseTarget(report etcdReport, bundleHash string) decision {
 	if report.hasOtherBundle(bundleHash) {
-		return rotated(report)
+		return waitForOriginalBundle(report)
 	}
 	return decision{target: &report}
 }
 
-func rotated(report etcdReport) decision {
+func waitForOriginalBundle(report etcdReport) decision {
 	return wait(v1alpha1.ReasonBundleRotated,
 		"control plane %s was configured with another bundle. Restore that bundle, or configure the machine again", report.title)
 }
@@ -117,8 +118,9 @@ func intended(recorded *v1alpha1.ClusterBootstrap) bool {
 	return recorded.IntendedAt != nil && recorded.MachineName != ""
 }
 
-// adopted returns the progress of a cluster that has an etcd. The server bootstrapped it only if it runs on the recorded machine.
-func adopted(recorded *v1alpha1.ClusterBootstrap, asked []subject, found []etcdReport, now time.Time) progress {
+// progressWithEtcd returns the progress of a cluster that has an etcd. found has the machines that report one.
+// The server bootstrapped it only if it runs on the recorded machine.
+func progressWithEtcd(recorded *v1alpha1.ClusterBootstrap, asked []subject, found []etcdReport, now time.Time) progress {
 	at := metav1.NewTime(now)
 	holder := found[0]
 	done := &v1alpha1.ClusterBootstrap{CompletedAt: &at}
@@ -134,7 +136,8 @@ func adopted(recorded *v1alpha1.ClusterBootstrap, asked []subject, found []etcdR
 	out.message = fmt.Sprintf("etcd runs on control plane %s at %s, with %s",
 		holder.title, holder.address, counted(len(holder.members), "member"))
 	switch {
-	case out.reason != v1alpha1.ReasonAdopted:
+	case out.reason == v1alpha1.ReasonBootstrapped:
+		// The etcd is the expected one, so the message is complete.
 	case intended(recorded):
 		out.message += fmt.Sprintf(". The result of the bootstrap of control plane %s is unknown", recordedTitle(recorded, asked))
 	default:
@@ -142,7 +145,7 @@ func adopted(recorded *v1alpha1.ClusterBootstrap, asked []subject, found []etcdR
 	}
 
 	for _, other := range found {
-		if !slices.ContainsFunc(other.members, func(m machine.EtcdMember) bool { return slices.ContainsFunc(holder.members, sameID(m)) }) {
+		if !haveCommonMember(holder, other) {
 			out.warning = fmt.Sprintf(
 				"control planes %s and %s have separate etcd clusters. Keep one and reset the other",
 				holder.title, other.title)
@@ -152,13 +155,19 @@ func adopted(recorded *v1alpha1.ClusterBootstrap, asked []subject, found []etcdR
 	return out
 }
 
-func sameID(a machine.EtcdMember) func(machine.EtcdMember) bool {
-	return func(b machine.EtcdMember) bool { return a.ID == b.ID }
+// haveCommonMember reports whether two machines list a common etcd member, which means that they are in the same etcd cluster.
+func haveCommonMember(a, b etcdReport) bool {
+	for _, member := range a.members {
+		if slices.ContainsFunc(b.members, func(other machine.EtcdMember) bool { return other.ID == member.ID }) {
+			return true
+		}
+	}
+	return false
 }
 
 // firstBlocker returns the first reason to wait. Reasons that need an action by a user come first.
 func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decision, bool) {
-	required := xslices.Filter(reports, func(report etcdReport) bool { return report.required })
+	required := xslices.Filter(reports, func(report etcdReport) bool { return report.policy == answerRequired })
 	requiredIn := func(state etcdState) []etcdReport {
 		return xslices.Filter(required, func(report etcdReport) bool { return report.state == state })
 	}
@@ -166,7 +175,7 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 	hasOtherBundle := func(report etcdReport) bool { return report.hasOtherBundle(bundleHash) }
 
 	if found := xslices.Filter(requiredIn(untrusted), hasOtherBundle); len(found) > 0 {
-		return rotated(found[0]), true
+		return waitForOriginalBundle(found[0]), true
 	}
 
 	if found := requiredIn(otherMachine); len(found) > 0 {
@@ -194,7 +203,7 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 	if found := xslices.Filter(unknown, func(report etcdReport) bool { return report.installing }); len(found) > 0 {
 		return wait(v1alpha1.ReasonAwaitingControlPlane, "control plane %s installs Talos", names(found)), true
 	}
-	// The machine has a certificate of the cluster, and may have an etcd that does not run.
+	// Wait even if the machine is not approved: it has a certificate of the cluster, so it may have an etcd that does not run now.
 	if len(unknown) > 0 {
 		return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s does not report yet whether it has an etcd: %s",
 			unknown[0].title, unknown[0].address, unknown[0].detail), true

@@ -17,18 +17,18 @@ import (
 // kinds returns all possible relations of a machine to the bootstrap.
 func kinds() map[string]subject {
 	return map[string]subject{
-		"configured":              {approved: true, configured: true, required: true},
-		"installing":              {approved: true, configured: true, required: true, installing: true},
-		"perhaps configured":      {approved: true, required: true},
-		"to be configured":        {approved: true, askOnce: true},
-		"adopted":                 {approved: true, configured: true, required: true, adopted: true},
+		"configured":              {approved: true, configured: true, policy: answerRequired},
+		"installing":              {approved: true, configured: true, policy: answerRequired, installing: true},
+		"perhaps configured":      {approved: true, policy: answerRequired},
+		"to be configured":        {approved: true, policy: askOnce},
+		"adopted":                 {approved: true, configured: true, policy: answerRequired, adopted: true},
 		"un-approved":             {configured: true},
-		"pending":                 {askOnce: true},
-		"recorded":                {approved: true, configured: true, required: true, recorded: true},
-		"recorded, unconfigured":  {approved: true, required: true, recorded: true},
-		"recorded, now a worker":  {configured: true, required: true, recorded: true},
-		"recorded, un-approved":   {configured: true, recorded: true, released: true},
-		"recorded, of old bundle": {approved: true, configured: true, required: true, recorded: true, bundleHash: "previous"},
+		"pending":                 {policy: askOnce},
+		"recorded":                {approved: true, configured: true, policy: answerRequired, recorded: true},
+		"recorded, unconfigured":  {approved: true, policy: answerRequired, recorded: true},
+		"recorded, now a worker":  {configured: true, policy: answerRequired, recorded: true},
+		"recorded, un-approved":   {configured: true, recorded: true, policy: answerOptional},
+		"recorded, of old bundle": {approved: true, configured: true, policy: answerRequired, recorded: true, bundleHash: "previous"},
 	}
 }
 
@@ -66,7 +66,7 @@ func TestNoAnswersCauseSecondEtcd(t *testing.T) {
 			switch {
 			case a.state == etcdMember, a.state == etcdUnknown, a.adopted:
 				t.Errorf("%s: have a bootstrap although %s may have an etcd", describe(), a.name)
-			case a.required && a.state != noEtcd && a.state != notControlPlane:
+			case a.policy == answerRequired && a.state != noEtcd && a.state != notControlPlane:
 				t.Errorf("%s: have a bootstrap although %s has not reported that it has no etcd", describe(), a.name)
 			case a.recorded && a.approved && got.target.name != a.name:
 				t.Errorf("%s: have another target than the recorded one", describe())
@@ -98,9 +98,9 @@ func TestNoAnswersCauseSecondEtcd(t *testing.T) {
 					if !first.recorded {
 						check(nil, answers, false)
 						// The recorded machine is deleted, and there is no response from its address.
-						check(at(time.Second), append(answers, etcdReport{subject: subject{name: "c", recorded: true, released: true}}),
+						check(at(time.Second), append(answers, etcdReport{subject: subject{name: "c", recorded: true}}),
 							false)
-						check(at(time.Hour), append(answers, etcdReport{subject: subject{name: "c", recorded: true, released: true}}),
+						check(at(time.Hour), append(answers, etcdReport{subject: subject{name: "c", recorded: true}}),
 							false)
 						continue
 					}

@@ -24,6 +24,7 @@ func outcomes() map[string]bootstrapOutcome {
 		yes = metav1.ConditionTrue
 		no  = metav1.ConditionFalse
 	)
+	// The columns are the status of the condition, the type of the Event, and the time until the next reconcile.
 	return map[string]bootstrapOutcome{
 		// Before any machine was asked.
 		v1alpha1.ReasonNoControlPlane: {no, "", 0},

@@ -31,29 +31,29 @@ type attempt struct {
 func (b *Bootstrapper) send(ctx context.Context, a attempt) (progress, error) {
 	connectCtx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	session, got := b.connect(connectCtx, a.target.subject, a.target.address, machine.Access{Bundle: a.secrets, Role: machine.RoleAdmin})
+	session, report := b.connect(connectCtx, a.target.subject, a.target.address, machine.Access{Bundle: a.secrets, Role: machine.RoleAdmin})
 	if session != nil {
 		defer session.Close()
-		got = etcdOf(connectCtx, session, got, a.secrets)
+		report = etcdOf(connectCtx, session, report, a.secrets)
 	}
 
 	if ctx.Err() != nil {
 		return progress{}, ctx.Err() // The error comes from the end of the controller.
 	}
-	// The machine had no etcd a moment ago. Only the current answer counts.
-	if session == nil || got.state != noEtcd {
-		if decided := b.decide(a.cluster, []etcdReport{got}, a.hash); decided.target == nil {
+	// The target had no etcd when it was selected. If it does not confirm that now, send nothing and report its new answer.
+	if session == nil || report.state != noEtcd {
+		if decided := b.decide(a.cluster, []etcdReport{report}, a.hash); decided.target == nil {
 			return decided.progress, nil
 		}
-		return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s gave two different answers about its etcd", got.title, got.address).
-			progress, nil
+		return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s gave two different answers about its etcd",
+			report.title, report.address).progress, nil
 	}
 
 	intent, err := b.intend(ctx, a)
 	if err != nil {
 		return progress{}, err
 	}
-	if stopped, err := b.stillApproved(ctx, a); err != nil || stopped != nil {
+	if stopped, err := b.recheckTarget(ctx, a); err != nil || stopped != nil {
 		b.failedIntents.Store(a.cluster.UID, intent.Status.Bootstrap.IntendedAt.Time)
 		if err != nil {
 			return progress{}, err
@@ -63,6 +63,7 @@ func (b *Bootstrapper) send(ctx context.Context, a attempt) (progress, error) {
 
 	sendCtx, cancelSend := context.WithTimeout(ctx, sendTimeout)
 	defer cancelSend()
+	// Do not send after a long delay, because another process may be the leader by now.
 	if age := b.Clock.Since(intent.Status.Bootstrap.IntendedAt.Time); age > sendWindow {
 		return progress{}, fmt.Errorf("TalosCluster %s/%s: the planned bootstrap is %s old, so nothing was sent",
 			a.cluster.Namespace, a.cluster.Name, age)
@@ -101,7 +102,7 @@ func (b *Bootstrapper) intend(ctx context.Context, a attempt) (*v1alpha1.TalosCl
 		recorded, err := clusters.UpdateStatus(ctx, desired, metav1.UpdateOptions{FieldManager: fieldManager})
 		switch {
 		case err == nil:
-			// Stored times have whole seconds.
+			// Keep the record as it was stored, with its time cut to whole seconds, because it is later compared with the store.
 			a.cluster.Status.Bootstrap = recorded.Status.Bootstrap.DeepCopy()
 			if before := current.Status.Bootstrap; !intended(before) || before.MachineName != a.target.name {
 				b.event(recorded, corev1.EventTypeNormal, v1alpha1.ReasonBootstrapping,
@@ -113,13 +114,14 @@ func (b *Bootstrapper) intend(ctx context.Context, a attempt) (*v1alpha1.TalosCl
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		}
-		// Other controllers change the same object. Only the fields above matter.
+		// Try again after a conflict, because other controllers write this object too. The checks above find the changes that matter.
 	}
 }
 
-// stillApproved reads the machine again after the record. A user who withdraws the approval later can see the planned bootstrap. The
-// progress is nil if the machine is unchanged.
-func (b *Bootstrapper) stillApproved(ctx context.Context, a attempt) (*progress, error) {
+// recheckTarget reads the TalosMachine again, after the planned bootstrap was recorded. It returns nil if the machine may still be
+// bootstrapped, and otherwise the progress to report. With this order, a withdrawn approval either stops the request, or the user who
+// withdraws it can already see the planned bootstrap.
+func (b *Bootstrapper) recheckTarget(ctx context.Context, a attempt) (*progress, error) {
 	current, err := b.LiveMachine(ctx, a.cluster.Namespace, a.target.name)
 	if err != nil {
 		return nil, err

@@ -48,6 +48,7 @@ func (b *Bootstrapper) Step(
 // advance checks each step up to the bootstrap and stops at the first blocker.
 func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosCluster, all []subject) (progress, error) {
 	switch {
+	// IntendedAt is only set if this server has requested the bootstrap. Otherwise it has found an existing etcd.
 	case machines.Bootstrapped(cluster) && cluster.Status.Bootstrap.IntendedAt != nil:
 		return progress{
 			reason:  v1alpha1.ReasonBootstrapped,
@@ -61,7 +62,7 @@ func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosClust
 		return wait(v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster").progress, nil
 	}
 
-	known, askedOnce := split(all)
+	askedAlways, askedOnce := split(all)
 	if blocker, ok := noCandidate(all); ok {
 		return blocker, nil
 	}
@@ -78,7 +79,7 @@ func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosClust
 		return progress{}, err
 	}
 
-	reports := b.ask(ctx, known, secrets, parallelAsks, askTimeout)
+	reports := b.ask(ctx, askedAlways, secrets, parallelAsks, askTimeout)
 	if ctx.Err() != nil {
 		return progress{}, ctx.Err() // Unfinished requests say nothing about the machines.
 	}
@@ -105,13 +106,14 @@ func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosClust
 	if err != nil {
 		return progress{}, fmt.Errorf("TalosMachines of %s: %w", cluster.Namespace, err)
 	}
-	if asked, _ := split(subjects(cluster, xslices.Map(current.Items, ptr.To))); !reflect.DeepEqual(asked, known) {
+	if asked, _ := split(subjects(cluster, xslices.Map(current.Items, ptr.To))); !reflect.DeepEqual(asked, askedAlways) {
 		return progress{}, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), cluster.Name,
 			fmt.Errorf("its control planes changed during the check"))
 	}
 	return b.send(ctx, attempt{cluster: cluster, target: *decided.target, secrets: secrets, hash: hash})
 }
 
+// decide calls the pure function decide with the current time, and with whether the recorded request is known to have failed.
 func (b *Bootstrapper) decide(cluster *v1alpha1.TalosCluster, reports []etcdReport, hash string) decision {
 	recorded := cluster.Status.Bootstrap
 	intentFailed := false
@@ -122,16 +124,16 @@ func (b *Bootstrapper) decide(cluster *v1alpha1.TalosCluster, reports []etcdRepo
 }
 
 // split separates the machines that are asked each time from those that are asked once.
-func split(all []subject) (known, askedOnce []subject) {
-	known = xslices.Filter(all, func(s subject) bool { return !s.askOnce })
-	return known, xslices.Filter(all, func(s subject) bool { return s.askOnce })
+func split(all []subject) (askedAlways, askedOnce []subject) {
+	askedAlways = xslices.Filter(all, func(s subject) bool { return s.policy != askOnce })
+	return askedAlways, xslices.Filter(all, func(s subject) bool { return s.policy == askOnce })
 }
 
 // noCandidate returns the progress of a cluster without a machine that could be bootstrapped.
 func noCandidate(all []subject) (progress, bool) {
 	var approved []etcdReport
 	for _, s := range all {
-		if s.required {
+		if s.policy == answerRequired {
 			return progress{}, false
 		}
 		if s.approved {

@@ -17,6 +17,28 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
+// askPolicy defines when the server asks a machine for its etcd, and whether the bootstrap waits for an answer.
+type askPolicy int
+
+const (
+	// answerOptional is for a control plane that may have an etcd, but was deleted or has lost its approval. The server asks it in every
+	// step, and goes on if it is silent. So users can give up a lost machine by withdrawing its approval.
+	answerOptional askPolicy = iota
+	// answerRequired is for an approved control plane that may have an etcd. The bootstrap waits for its answer.
+	answerRequired
+	// askOnce is for a machine that should have no etcd. The server still asks it once before the bootstrap, because a store that was
+	// restored from a backup may not know that the machine was approved and configured.
+	askOnce
+)
+
+// policyForPossibleMember returns the policy for a machine that may have an etcd.
+func policyForPossibleMember(m *v1alpha1.TalosMachine) askPolicy {
+	if machines.Approved(m) {
+		return answerRequired
+	}
+	return answerOptional
+}
+
 // subject is a machine that the server asks for its etcd before a bootstrap. The server compares subjects to notice edits during that
 // check, so a subject has no fields that change by themselves.
 type subject struct {
@@ -27,23 +49,18 @@ type subject struct {
 	uuid  string
 	// addresses are the possible addresses, the most probable one first.
 	addresses []netip.Addr
+	policy    askPolicy
 	// approved is true for an approved control plane.
 	approved bool
 	// adopted is true for an approved control plane that was taken over from a running cluster.
 	adopted bool
 	// configured is true if the machine has its configuration. Only such a machine can be bootstrapped.
 	configured bool
-	// required is true if the machine may have an etcd. The bootstrap waits for its answer.
-	required bool
-	// askOnce is true for a machine that should have no etcd. The server still asks it once before the bootstrap, because a store that was
-	// restored from a backup may not know that the machine was approved and configured.
-	askOnce bool
-	// recorded is true for the machine that status.bootstrap names.
+	// recorded is true for the machine that status.bootstrap names: the server may have sent it a bootstrap request.
 	recorded bool
-	// released is true if the recorded machine was deleted or has lost its approval.
-	released bool
-	// installing is true if the machine cannot answer yet.
+	// installing is true if the machine is being configured or installed, so it cannot answer yet.
 	installing bool
+	// appliedAt is when the machine got its configuration, and bundleHash identifies the cluster secrets in that configuration.
 	appliedAt  time.Time
 	bundleHash string
 }
@@ -54,35 +71,34 @@ func (s subject) eligible() bool { return s.approved && s.configured }
 // subjects returns the machines of a cluster that may have an etcd or get the first one, sorted by name.
 func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []subject {
 	var (
-		out      []subject
-		recorded = cluster.Status.Bootstrap
-		found    bool
+		out            []subject
+		recorded       = cluster.Status.Bootstrap
+		recordedExists bool
 	)
 	for _, m := range all {
 		if m.Spec.ClusterRef.Name != cluster.Name {
 			continue
 		}
-		s, concerned := subjectOf(m)
+		s, mustAsk := subjectOf(m)
+		// The recorded machine may have been bootstrapped, so ask it whatever its role and state are now.
 		if recorded != nil && recorded.MachineName == m.Name {
-			found = true
-			concerned = true
+			recordedExists = true
+			mustAsk = true
 			s.recorded = true
-			s.askOnce = false
-			s.released = !machines.Approved(m)
-			s.required = !s.released
+			s.policy = policyForPossibleMember(m)
 			s.addresses = appendAddress(s.addresses, recorded.Endpoint)
 		}
-		if concerned {
+		if mustAsk {
 			out = append(out, s)
 		}
 	}
 
-	// A deleted machine may still run.
-	recordedIsDeleted := recorded != nil && !found
+	// Ask the recorded machine even if its object was deleted, because it may still run an etcd. The object's name was its UUID.
+	recordedIsDeleted := recorded != nil && !recordedExists
 	if recordedIsDeleted && identity.ValidUUID(recorded.MachineName) {
 		out = append(out, subject{
 			name: recorded.MachineName, title: recorded.MachineName, uuid: recorded.MachineName,
-			addresses: appendAddress(nil, recorded.Endpoint), recorded: true, released: true,
+			addresses: appendAddress(nil, recorded.Endpoint), recorded: true, policy: answerOptional,
 		})
 	}
 	slices.SortFunc(out, func(a, b subject) int { return cmp.Compare(a.name, b.name) })
@@ -92,6 +108,7 @@ func subjects(cluster *v1alpha1.TalosCluster, all []*v1alpha1.TalosMachine) []su
 // subjectOf returns the subject for a machine. It returns false for an approved worker, which is not asked.
 func subjectOf(m *v1alpha1.TalosMachine) (subject, bool) {
 	configuration := ptr.Deref(m.Status.Configuration, v1alpha1.MachineConfiguration{})
+	// IntendedAt is stored before the configuration is sent, so the machine may have received it even without AppliedAt.
 	perhapsConfigured := configuration.IntendedAt != nil || configuration.AppliedAt != nil
 	controlPlane := m.Spec.Role == v1alpha1.RoleControlPlane
 	s := subject{
@@ -112,11 +129,11 @@ func subjectOf(m *v1alpha1.TalosMachine) (subject, bool) {
 	}
 	switch {
 	case controlPlane && perhapsConfigured:
-		s.required = machines.Approved(m)
+		s.policy = policyForPossibleMember(m)
 	case machines.Approved(m) && !controlPlane:
 		return s, false // a worker has no etcd
 	default:
-		s.askOnce = true
+		s.policy = askOnce
 	}
 	return s, true
 }
@@ -129,6 +146,7 @@ func recordedTitle(recorded *v1alpha1.ClusterBootstrap, all []subject) string {
 	return recorded.MachineName
 }
 
+// appendAddress adds an address to a list, unless it is invalid, is already listed, or the list is full.
 func appendAddress(known []netip.Addr, text string) []netip.Addr {
 	addr, err := netip.ParseAddr(text)
 	isNew := err == nil && !slices.Contains(known, addr)

@@ -56,6 +56,7 @@ func (b *addressBook) record(addr netip.Addr, class nodeerror.Class, now time.Ti
 	defer b.mu.Unlock()
 	entry := b.entries[addr]
 	if entry == nil {
+		// An address that has never accepted a connection needs no entry.
 		if class == nodeerror.Unreachable {
 			return 0
 		}
@@ -66,7 +67,7 @@ func (b *addressBook) record(addr netip.Addr, class nodeerror.Class, now time.Ti
 	entry.skipUntil = time.Time{}
 	switch class {
 	case nodeerror.Unreachable, nodeerror.NodeError:
-		// The machine may be booting. Keep the record.
+		// Leave the counters as they are, because the machine may only be booting.
 		return entry.missingIdentities
 	case nodeerror.IdentityAbsent:
 		entry.answered = true

@@ -24,7 +24,7 @@ import (
 // maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.
 const maintenanceGrace = time.Minute
 
-// installTime is the time that an installation may take. Package taloscluster notices a failure earlier.
+// installTime is the time that an installation may take. It can be long, because package taloscluster reports failures earlier.
 const installTime = 20 * time.Minute
 
 // classify decides what to do with a machine that has answered a sweep. It registers a new machine, and updates the status of a known one.
@@ -40,7 +40,7 @@ func (s *sweep) classify(ctx context.Context, r response) error {
 	}
 
 	if !id.Strong() {
-		// A user may have registered the machine by hand, with exactly this identity.
+		// Discovery never registers an incomplete identity. But if a user has registered exactly this one by hand, update its status.
 		if machine != nil && inventory.Equal(machine.Spec.Identity, id) {
 			return s.observe(ctx, machine, r)
 		}
@@ -64,8 +64,8 @@ func (s *sweep) classify(ctx context.Context, r response) error {
 		}
 	}
 
-	s.countLate(machine, r.addr)
-	// The object keeps the identity of the first machine.
+	s.countLateCreation(machine, r.addr)
+	// The UUID is registered with other hardware. Only report that, so that the object keeps the identity of the first machine.
 	if !inventory.Equal(machine.Spec.Identity, id) {
 		s.report(collisionFinding(r, id, machine))
 		return nil
@@ -94,8 +94,8 @@ func (s *sweep) countUnapproved() int {
 	return len(slices.DeleteFunc(machines.Of(work.Key(s.cluster), s.Machines), v1alpha1.IsApproved))
 }
 
-// register creates the machine, or returns the existing one of that name. If two machines with one UUID answer in one sweep, the API server
-// decides.
+// register creates the TalosMachine, or returns the existing one of that name. If two machines with one UUID answer in one sweep, the
+// first creation that reaches the API server wins.
 func (s *sweep) register(ctx context.Context, addr netip.Addr, id identity.Identity) (*v1alpha1.TalosMachine, error) {
 	if waiting := s.countUnapproved(); waiting >= maxWaiting {
 		return nil, &tooManyError{waiting: waiting, addr: addr}
@@ -125,6 +125,7 @@ func (s *sweep) register(ctx context.Context, addr netip.Addr, id identity.Ident
 		}
 		return existing, err
 	default:
+		// The API server may still create the object. Remember the request, so that it is counted and no other namespace repeats it.
 		s.mu.Lock()
 		s.pendingCreations[id.UUID] = addr
 		s.mu.Unlock()
@@ -135,8 +136,8 @@ func (s *sweep) register(ctx context.Context, addr netip.Addr, id identity.Ident
 	}
 }
 
-// countLate counts a machine whose creation succeeded after a timeout.
-func (s *sweep) countLate(machine *v1alpha1.TalosMachine, addr netip.Addr) {
+// countLateCreation counts a machine whose creation succeeded after a timeout.
+func (s *sweep) countLateCreation(machine *v1alpha1.TalosMachine, addr netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pendingCreations[machine.Name] == addr && machine.Spec.Endpoint == addr.String() {
@@ -147,7 +148,8 @@ func (s *sweep) countLate(machine *v1alpha1.TalosMachine, addr netip.Addr) {
 
 // observe updates the address and the hardware in the status of a known machine, if they changed.
 func (s *sweep) observe(ctx context.Context, machine *v1alpha1.TalosMachine, r response) error {
-	// A machine in maintenance mode can report any identity. The configured machine has proved its identity with a certificate.
+	// Do not move a running machine to another address. It has proved its identity with a certificate, whereas the machine that answers
+	// here is in maintenance mode and can report any identity.
 	if identityProved(machine) && r.addr.String() != machine.Spec.Endpoint {
 		s.report(replayedFinding(r, machine))
 		return nil
@@ -156,7 +158,7 @@ func (s *sweep) observe(ctx context.Context, machine *v1alpha1.TalosMachine, r r
 	knownAddress := machine.Status.ObservedEndpoint
 	atOtherAddress := knownAddress != "" && knownAddress != r.addr.String()
 	if atOtherAddress && !r.moved {
-		// The end of the sweep shows whether the machine moved or has several addresses.
+		// Postpone the update. Only the end of the sweep shows whether the machine has moved or has several addresses.
 		s.mu.Lock()
 		s.possibleMoves = append(s.possibleMoves, r)
 		s.mu.Unlock()

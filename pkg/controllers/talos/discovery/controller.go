@@ -1,10 +1,10 @@
 // Package discovery finds Talos machines in maintenance mode in the address ranges of TalosClusters. It registers each machine with a
-// complete identity as a TalosMachine that waits for approval (T-01 to T-10).
+// complete identity as a TalosMachine that waits for approval (requirements T-01 to T-10).
 //
 // A sweep is one pass over the declared addresses of a cluster, which are its candidates. schedule.go decides which cluster is swept next,
 // sweep.go asks the candidates, and candidate.go stores each machine that answers. Problems become Events and status (findings.go).
 //
-// The package has no access to Secrets and approves no machine (T-03).
+// The package has no access to Secrets and approves no machine (requirement T-03).
 package discovery
 
 import (
@@ -119,7 +119,7 @@ func (c *Controller) Run(ctx context.Context) error {
 }
 
 // clusterAdded schedules the first sweep of a cluster. initially is true if the cluster existed before this process started.
-func (c *Controller) clusterAdded(object any, initially bool) {
+func (c *Controller) clusterAdded(object any, existedAtStart bool) {
 	cluster, ok := object.(*v1alpha1.TalosCluster)
 	if !ok {
 		return
@@ -127,7 +127,7 @@ func (c *Controller) clusterAdded(object any, initially bool) {
 	switch key := work.Key(cluster); {
 	case !needsSweeps(cluster):
 		c.unswept.Add(key)
-	case !initially:
+	case !existedAtStart:
 		c.schedule.restart(key)
 	case hasOpenRequest(cluster):
 		c.schedule.request(key)
@@ -146,7 +146,7 @@ func (c *Controller) clusterUpdated(from, to any) {
 	key := work.Key(after)
 	if !needsSweeps(after) {
 		c.schedule.drop(key)
-		// The condition must have the new generation. Clients wait for it.
+		// Write the status after each change of the spec, because clients wait until the condition shows the new generation.
 		newSpec := recreated || before.Generation != after.Generation
 		if needsSweeps(before) || newSpec {
 			c.unswept.Add(key)
@@ -172,8 +172,8 @@ func (c *Controller) clusterDeleted(object any) {
 	}
 }
 
-// machineChanged enqueues the machine. A new or deleted machine also changes the condition of later machines with the same hardware.
-// The hardware of one machine never changes.
+// machineChanged enqueues the machine. If it is new or deleted, it also enqueues the machines with the same hardware that were registered
+// after it, because their condition SharesHardware names it. An update cannot change the hardware, so it affects no others.
 func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	isUpdate := before != nil && after != nil
 	if isUpdate && before.UID == after.UID {

@@ -134,6 +134,7 @@ func sharingFinding(machine *v1alpha1.TalosMachine, shared []machines.Sharing) f
 	}
 }
 
+// sharingFindingAt is sharingFinding with an entry for the cluster's status, which needs the machine's address.
 func sharingFindingAt(addr netip.Addr, machine *v1alpha1.TalosMachine, shared []machines.Sharing) finding {
 	f := sharingFinding(machine, shared)
 	f.addr = addr
@@ -168,10 +169,10 @@ func describe(id v1alpha1.MachineIdentity) string {
 // report sends an Event, at most once an hour, and adds the finding to the status of the sweep.
 func (s *sweep) report(f finding) {
 	s.mu.Lock()
-	_, dup := s.sweepFindings[f.key]
+	_, alreadyReported := s.sweepFindings[f.key]
 	s.sweepFindings[f.key] = f
 	s.mu.Unlock()
-	if !dup {
+	if !alreadyReported {
 		s.sendEvent(s.cluster, f)
 	}
 }
@@ -284,7 +285,7 @@ func (f *findings) lists(
 	}
 	all := make([]dated, 0, len(found))
 	for key, entry := range found {
-		// A cluster that was deleted during the sweep has no record.
+		// Skip findings without times. Their cluster was deleted during the sweep.
 		if times := f.clusters[cluster.UID][key]; times != nil {
 			all = append(all, dated{finding: entry, since: times.firstSeen})
 		}

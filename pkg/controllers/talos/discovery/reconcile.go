@@ -26,23 +26,23 @@ func (c *Controller) runSweeps(ctx context.Context) {
 			return
 		}
 		var (
-			rest     *sweep
-			periodic bool
+			suspended    *sweep
+			scheduleNext bool
 		)
 		err := failure.Guard(ctx, sweepStep, failure.TalosCluster.Named(j.key), func() error {
-			rest, periodic = c.sweep(jobCtx, j)
+			suspended, scheduleNext = c.sweep(jobCtx, j)
 			return nil
 		})
-		c.schedule.done(j, rest)
-		if periodic || err != nil {
+		c.schedule.done(j, suspended)
+		if scheduleNext || err != nil {
 			c.schedule.addAfter(j.key, Interval)
 		}
 	}
 }
 
-// sweep asks all candidate addresses of a cluster once. If an urgent sweep of another cluster suspends it, rest is the sweep to continue
-// later. periodic is true if the sweep has ended, and the caller must schedule the next one.
-func (c *Controller) sweep(ctx context.Context, j *job) (rest *sweep, periodic bool) {
+// sweep asks all candidate addresses of a cluster once. If an urgent sweep of another cluster interrupts it, it returns the suspended
+// sweep, to be continued later. scheduleNext is true if the sweep is complete, and the caller must schedule the next one.
+func (c *Controller) sweep(ctx context.Context, j *job) (suspended *sweep, scheduleNext bool) {
 	logger := klog.FromContext(ctx).WithValues("cluster", j.key)
 	ctx = klog.NewContext(ctx, logger)
 	cluster := c.Clusters.ByKey(j.key)
@@ -96,7 +96,7 @@ func (c *Controller) reconcileUnswept(ctx context.Context, key types.NamespacedN
 			return // The next sweep writes the status.
 		}
 		c.setCondition(cluster, ready)
-		// The last sweep was stopped before it completed.
+		// Remove the progress of a sweep that was stopped halfway, so that it does not seem to be running.
 		if discovery := cluster.Status.Discovery; discovery != nil && discovery.CompletedAt == nil {
 			discovery.StartedAt = nil
 			discovery.Asked = 0
@@ -128,7 +128,7 @@ func (c *Controller) reconcileSharing(ctx context.Context, key types.NamespacedN
 		return work.Again{}, nil
 	}
 
-	// The Event's subject is the cluster.
+	// Report the shared hardware in an Event of the cluster, as a sweep does.
 	if cluster := c.Clusters.Get(key.Namespace, machine.Spec.ClusterRef.Name); cluster != nil {
 		c.findings.remember(cluster, c.Clock.Now())
 		c.sendEvent(cluster, sharingFinding(machine, sharing))

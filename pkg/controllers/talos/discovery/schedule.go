@@ -93,6 +93,7 @@ func (s *schedule) addUrgent(key types.NamespacedName, cause trigger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := s.clock.Now()
+	// A repeated request keeps its position among the waiting jobs.
 	if waiting, ok := s.due[key]; ok && waiting.urgent {
 		at = waiting.dueAt
 	}
@@ -126,6 +127,7 @@ func (s *schedule) addAfter(key types.NamespacedName, d time.Duration) {
 	s.put(job{key: key, dueAt: s.clock.Now().Add(d)})
 }
 
+// put adds a job, unless its cluster already has a waiting one. The caller holds mu.
 func (s *schedule) put(j job) {
 	if _, ok := s.due[j.key]; !ok {
 		s.due[j.key] = j
@@ -197,6 +199,7 @@ func (s *schedule) begin(ctx context.Context) (context.Context, *job, time.Durat
 
 // first selects the job to run now. If none is due, it returns nil and the time until the next one.
 func (s *schedule) first(now time.Time) (*job, time.Duration) {
+	// Find the periodic job that has been due longest, and the time until the next job that is not due yet.
 	var urgent, periodic *job
 	var wait time.Duration
 	for _, j := range s.due {
@@ -209,6 +212,7 @@ func (s *schedule) first(now time.Time) (*job, time.Duration) {
 		}
 	}
 
+	// Prefer the oldest urgent job that may overtake that periodic job.
 	for _, j := range s.due {
 		mayRunNow := j.urgent && s.mayOvertake(j.key, periodic)
 		if mayRunNow && j.before(urgent) {
@@ -222,12 +226,12 @@ func (s *schedule) first(now time.Time) (*job, time.Duration) {
 }
 
 // done ends a job. A suspended sweep continues at its cluster's next job.
-func (s *schedule) done(j *job, rest *sweep) {
+func (s *schedule) done(j *job, unfinished *sweep) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j.cancel()
 	s.running = nil
-	if rest != nil && !j.stopped {
-		s.put(job{key: j.key, dueAt: j.dueAt, suspendedSweep: rest})
+	if unfinished != nil && !j.stopped {
+		s.put(job{key: j.key, dueAt: j.dueAt, suspendedSweep: unfinished})
 	}
 }

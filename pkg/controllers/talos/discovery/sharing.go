@@ -28,7 +28,7 @@ const (
 
 // addIndexes adds the indexes, unless an earlier controller of this process did.
 func addIndexes(informer cache.SharedIndexInformer) error {
-	missing := cache.Indexers{
+	toAdd := cache.Indexers{
 		byName: func(obj any) ([]string, error) {
 			if machine, ok := obj.(*v1alpha1.TalosMachine); ok {
 				return []string{machine.Name}, nil
@@ -40,7 +40,7 @@ func addIndexes(informer cache.SharedIndexInformer) error {
 			if !ok {
 				return nil, nil
 			}
-			// A panic in an index would crash the process. machineChanged calls parts too, and reports the panic.
+			// Ignore a panic here, because in an index it would crash the process. machineChanged calls parts too, and reports it.
 			var keys []string
 			_ = panics.Try(func() { keys = parts(machine) })
 			return keys, nil
@@ -48,12 +48,12 @@ func addIndexes(informer cache.SharedIndexInformer) error {
 	}
 
 	for name := range informer.GetIndexer().GetIndexers() {
-		delete(missing, name)
+		delete(toAdd, name)
 	}
-	if len(missing) == 0 {
+	if len(toAdd) == 0 {
 		return nil
 	}
-	return informer.AddIndexers(missing)
+	return informer.AddIndexers(toAdd)
 }
 
 // parts returns the keys of a machine in the index byPart.
@@ -73,7 +73,7 @@ func (c *Controller) machinesWithPart(part string) []*v1alpha1.TalosMachine {
 func (c *Controller) indexed(index, key string) []*v1alpha1.TalosMachine {
 	objects, err := c.Machines.GetIndexer().ByIndex(index, key)
 	if err != nil {
-		return nil // Run returns the error.
+		return nil // The index could not be added. Run reports that.
 	}
 	machines := make([]*v1alpha1.TalosMachine, 0, len(objects))
 	for _, object := range objects {

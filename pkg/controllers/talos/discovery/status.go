@@ -113,7 +113,7 @@ func (c *Controller) writeProgress(ctx context.Context, s *sweep) {
 		discovery.CompletedAt = nil
 		discovery.Candidates = int32(s.candidates)
 		discovery.Asked = s.asked.Load()
-		// The counts of this sweep, because users who requested it watch them.
+		// Replace the counts of the previous sweep already now, because users who requested this sweep watch them.
 		discovery.Answered = counts.Answered
 		discovery.Registered = counts.Registered
 		// Keep the failure of the last sweep until this one ends.
@@ -145,7 +145,7 @@ func (c *Controller) writeResult(ctx context.Context, s *sweep, result Result) e
 		discovery.Registered = result.Registered
 		discovery.Weak = result.Weak
 		discovery.Collisions = result.Collisions
-		// The cluster may be paused now.
+		// Compute the condition again, because a user may have paused the cluster during the sweep.
 		_, condition := readiness(cluster)
 		if condition.Status == metav1.ConditionTrue && result.Failure != nil {
 			condition = metav1.Condition{
@@ -157,7 +157,9 @@ func (c *Controller) writeResult(ctx context.Context, s *sweep, result Result) e
 }
 
 func discoveryOf(status *v1alpha1.TalosClusterStatus) *v1alpha1.DiscoveryStatus {
-	status.Discovery = cmp.Or(status.Discovery, &v1alpha1.DiscoveryStatus{})
+	if status.Discovery == nil {
+		status.Discovery = &v1alpha1.DiscoveryStatus{}
+	}
 	return status.Discovery
 }
 
@@ -165,7 +167,7 @@ func discoveryOf(status *v1alpha1.TalosClusterStatus) *v1alpha1.DiscoveryStatus 
 func (c *Controller) writeStatus(ctx context.Context, cluster *v1alpha1.TalosCluster, change func(*v1alpha1.TalosCluster)) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	// The cache may have a newer version than the sweep.
+	// Prefer the cached cluster to avoid a conflict: it may be newer than the one that the sweep began with.
 	current := cmp.Or(c.Clusters.ByKey(work.Key(cluster)), cluster)
 	_, err := machines.UpdateStatus(ctx, c.Client.TalosV1alpha1().TalosClusters(cluster.Namespace), fieldManager, current,
 		func(latest *v1alpha1.TalosCluster) (bool, error) {

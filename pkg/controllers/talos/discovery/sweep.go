@@ -20,8 +20,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// maxAttempts is the number of attempts to store the result for a machine, each within CandidateTimeout. An attempt that times out has
-// finished at least one of at most seven API calls. The next sweep tries again.
+// maxAttempts is the number of attempts to store a machine in one sweep, each within CandidateTimeout. Storing takes at most seven API
+// calls, so eight attempts are enough even if a slow API server answers only one call in each. Otherwise the next sweep tries again.
 const maxAttempts = 8
 
 // sweepsWithoutIdentity is the number of sweeps in a row after which a machine without system information is reported.
@@ -135,12 +135,13 @@ func (c *Controller) newSweep(cluster *v1alpha1.TalosCluster, candidates []netip
 // run continues the sweep until it is done, ctx ends or suspend is closed. It then finishes the current requests. It returns whether the
 // sweep is done.
 func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
-	// The informer may not have the results of the previous sweep yet.
+	// Read the names in other namespaces again. Another sweep may have just registered machines that the informer does not have yet.
 	s.foreignNames = newNameCache()
 	s.unasked = forEach(ctx, suspend, s.unasked, func(ctx context.Context, addr netip.Addr) {
 		s.ask(ctx, addr)
 		s.asked.Add(1)
 	})
+	// When all candidates are asked, store the postponed responses in rounds. A suspended sweep first finishes its interrupted round.
 	for len(s.unasked) == 0 && ctx.Err() == nil {
 		if len(s.retries) == 0 {
 			if s.attempts == maxAttempts-1 {
@@ -152,8 +153,9 @@ func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
 		if len(s.retries) == 0 {
 			break
 		}
-		if s.retries = forEach(ctx, suspend, s.retries, s.store); len(s.retries) > 0 {
-			return false
+		s.retries = forEach(ctx, suspend, s.retries, s.store)
+		if len(s.retries) > 0 {
+			return false // The round was interrupted.
 		}
 	}
 
@@ -225,7 +227,7 @@ func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
 	missingIdentities := s.addresses.record(addr, class, now)
 	switch {
 	case class == nodeerror.IdentityAbsent && missingIdentities < sweepsWithoutIdentity:
-		// The machine may be booting. The next sweep asks again, because the number of requests for each address is limited.
+		// Do not report the missing identity yet, because the machine may be booting. The next sweep asks again.
 		s.count(&s.answered)
 	case class == "" || class == nodeerror.IdentityAbsent:
 		s.count(&s.answered)
@@ -236,6 +238,7 @@ func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
 // read returns the hardware of the machine at an address, and the class of the error, or "". It closes the connection before any API call.
 func (s *sweep) read(ctx context.Context, addr netip.Addr) (maintenance.Hardware, nodeerror.Class) {
 	target := machines.Target(addr)
+	// Check the port of an unknown address first, because that fails faster than a full connection.
 	listens := false
 	if !s.knownAddresses[addr] && !s.addresses.answeredBefore(addr) {
 		if err := s.Predial(ctx, target); err != nil {

@@ -1,4 +1,4 @@
-// Package etcdbackup takes the backups that spec.backup of a TalosCluster defines (L-07).
+// Package etcdbackup takes the backups that spec.backup of a TalosCluster defines (requirement L-07).
 //
 // It writes status.backup and the condition BackedUp of TalosClusters.
 package etcdbackup
@@ -52,7 +52,7 @@ func New(o Options) *Controller {
 	c := &Controller{Options: o, loop: backuploop.New(Name, o.Volume, o.Recorder, o.Clock)}
 	c.sources = []work.Source{
 		work.OnChange(o.Clusters, c.clusterChanged),
-		// The first backup waits until the cache has the machines.
+		// Changes of machines need no action. This source only makes the workers wait until the cache has the machines.
 		work.OnChange(o.Machines, func(_, _ *v1alpha1.TalosMachine) {}),
 	}
 	return c
@@ -69,6 +69,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 		return
 	}
 	backupsInSpec := wantsBackups(before) || wantsBackups(after)
+	// Skip a cluster without backups, unless it still has the condition BackedUp, which reconcile must remove.
 	if !backupsInSpec && condition(after) == nil {
 		return
 	}

@@ -40,7 +40,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if !expected {
 		return work.Again{}, c.awaitBootstrap(ctx, cluster)
 	}
-	// A scheduled backup that is due also answers a request.
+	// Take an extra backup for a user's request only if no scheduled backup is due, because that one would answer the request too.
 	request := requestedAt(cluster)
 	requestIsOpen := request.After(Last(cluster))
 	scheduledIsLater := due.After(now) && due.After(request)
@@ -85,7 +85,7 @@ func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster, o
 	source.SecretData = data
 	source.Folder = backup.ClusterFolder(cluster.Namespace, cluster.Name, hash)
 	if onRequest {
-		// Otherwise a series of requests would delete all scheduled backups.
+		// Keep requested backups in their own folder, with their own limit. Otherwise many requests would push out all scheduled backups.
 		source.Folder = backup.RequestedFolder(source.Folder)
 		source.Keep = keepRequested
 	}
@@ -128,11 +128,12 @@ func (c *Controller) snapshot(ctx context.Context, m *v1alpha1.TalosMachine, loa
 	if err != nil {
 		return 0, err
 	}
-	// A compromised worker has a certificate of the cluster and can report any UUID. Its snapshots would replace all real ones.
+	// Require the keys that only control planes have. A compromised worker has a certificate of the cluster and can report any UUID, and
+	// its forged snapshots would replace all real ones.
 	if !render.HasKeys(config, loaded) {
 		return 0, errNoKeys
 	}
-	// A member that is cut off from the others would send old data. It cannot list the members.
+	// List the members as a test of the quorum. That fails on a member that is cut off from the others, which would send old data.
 	if _, err := session.EtcdMembers(ctx); err != nil {
 		return 0, err
 	}

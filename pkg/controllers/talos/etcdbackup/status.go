@@ -26,6 +26,7 @@ func Due(cluster *v1alpha1.TalosCluster, now time.Time) (time.Time, bool) {
 	if err != nil {
 		return time.Time{}, false // Validation refuses it.
 	}
+	// The time at which backups were enabled is not stored. Use the time of the condition BackedUp, or else that of the cluster.
 	enabled := cluster.CreationTimestamp
 	if current := condition(cluster); current != nil {
 		enabled = current.LastTransitionTime
@@ -70,12 +71,13 @@ func (c *Controller) begin(ctx context.Context, cluster *v1alpha1.TalosCluster, 
 			c.setCondition(latest, cluster.Generation, metav1.ConditionFalse, v1alpha1.ReasonFirstBackup,
 				"the server takes the first backup")
 		case current.LastTransitionTime.After(now):
-			// The time comes from a wrong clock. It would hide that the backup is late.
+			// Correct a time in the future. It comes from a wrong clock, and would hide that the backup is late.
 			current.LastTransitionTime = metav1.NewTime(now)
 		}
 	})
 }
 
+// record stores the result of an attempt in status.backup and in the condition BackedUp.
 func (c *Controller) record(ctx context.Context, cluster *v1alpha1.TalosCluster, result backuploop.Result) error {
 	return c.update(ctx, cluster, func(latest *v1alpha1.TalosCluster) {
 		latest.Status.Backup = cmp.Or(latest.Status.Backup, &v1alpha1.BackupStatus{})

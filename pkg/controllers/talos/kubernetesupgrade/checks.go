@@ -52,13 +52,14 @@ func (s *subject) drifted() Outcome {
 func (s *subject) findProblems(ctx context.Context) ([]string, error) {
 	problems := s.skewProblems()
 	from := render.VersionsOf(s.cluster).APIServer
-	// Patch versions remove nothing. So they need no Kubernetes API, and can repair an API server that does not start.
+	// Skip the other checks for a patch version, which removes nothing. Such an upgrade then works without the Kubernetes API, so it
+	// can repair an API server that does not start.
 	if render.MinorOf(from) == render.MinorOf(s.version) {
 		return problems, nil
 	}
 	path, err := upgrade.NewPath(from, s.version)
 	if err != nil || !path.IsSupported() {
-		// The library would pass such a path without any check.
+		// Refuse versions that the library does not know, because it would accept them without any check.
 		return append(problems, fmt.Sprintf("this version of fieldplane has no checks for the change from %s to %s", from, s.version)), nil
 	}
 	removed, err := s.findRemoved(ctx, path)
@@ -124,28 +125,29 @@ func (s *subject) readState(ctx context.Context, m Machine) (state.State, error)
 	}
 	out := state.WrapCore(inmem.NewState(k8s.NamespaceName))
 	for _, component := range []render.Component{render.APIServer, render.ControllerManager, render.Scheduler, render.Kubelet} {
-		words, starts := arguments[string(component)]
+		commandLine, isRunning := arguments[string(component)]
 		if _, enabled := m.Target.Components[component]; !enabled {
 			continue
 		}
-		if !starts {
+		if !isRunning {
 			return nil, fmt.Errorf("TalosMachine %s does not run %s yet, so the server cannot check its flags", m.title(), component)
 		}
-		if err := out.Create(ctx, resourceOf(component, words)); err != nil {
+		if err := out.Create(ctx, resourceOf(component, commandLine)); err != nil {
 			return nil, err
 		}
 	}
 	return out, nil
 }
 
-func resourceOf(component render.Component, words []string) resource.Resource {
+// resourceOf wraps the command line of a component in the Talos resource in which the library looks for it.
+func resourceOf(component render.Component, commandLine []string) resource.Resource {
 	if component == render.Kubelet {
 		kubelet := k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID)
-		kubelet.TypedSpec().Args = words
+		kubelet.TypedSpec().Args = commandLine
 		return kubelet
 	}
 	pod := k8s.NewStaticPod(k8s.NamespaceName, string(component))
-	pod.TypedSpec().Pod = map[string]any{"spec": map[string]any{"containers": []any{map[string]any{"command": words}}}}
+	pod.TypedSpec().Pod = map[string]any{"spec": map[string]any{"containers": []any{map[string]any{"command": commandLine}}}}
 	return pod
 }
 

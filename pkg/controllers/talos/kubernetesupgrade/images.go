@@ -19,6 +19,7 @@ func (s *subject) pullImages(ctx context.Context, name string) Outcome {
 			return result
 		}
 	}
+	// At the start of the step, index is -1, so the first machine is next.
 	if index+1 == len(s.members) {
 		return Outcome{}
 	}
@@ -36,7 +37,7 @@ func (s *subject) pullOn(ctx context.Context, m Machine) Outcome {
 	defer cancel()
 	for _, component := range render.Components() {
 		image := m.Target.Components[component]
-		// Workers run kube-proxy too, but only control planes have it in their configuration.
+		// Take the image of kube-proxy from a control plane. Workers run it too, but do not have it in their configuration.
 		if component == render.Proxy {
 			image = s.controlPlane().Target.Components[component]
 		}

@@ -80,9 +80,13 @@ func (s *subject) openManifests(ctx context.Context) ([]*unstructured.Unstructur
 	if err != nil {
 		return nil, nil, err
 	}
+	// These kinds are applied first, in this order, because other objects depend on them.
+	firstKinds := []string{"Namespace", "CustomResourceDefinition", "ConfigMap", "Secret"}
 	rank := func(object *unstructured.Unstructured) int {
-		// The last kind of this list comes first, and unlisted kinds come last. Workloads must find their new ConfigMaps and Secrets.
-		return -slices.Index([]string{"Secret", "ConfigMap", "CustomResourceDefinition", "Namespace"}, object.GetKind())
+		if index := slices.Index(firstKinds, object.GetKind()); index >= 0 {
+			return index
+		}
+		return len(firstKinds)
 	}
 	slices.SortStableFunc(objects, func(a, b *unstructured.Unstructured) int { return cmp.Compare(rank(a), rank(b)) })
 
@@ -108,7 +112,8 @@ func (s *subject) readManifests(ctx context.Context, m Machine) ([]*unstructured
 	if err != nil {
 		return nil, s.machineError(m, err)
 	}
-	// The server applies the objects as an administrator. A compromised worker has a certificate of the cluster and can report any UUID.
+	// Accept manifests only from a machine with the keys of a control plane, because the server applies them as an administrator. A
+	// compromised worker has a certificate of the cluster too, and can report any UUID.
 	if !render.HasKeys(config, s.bundle) {
 		return nil, fmt.Errorf("the machine that answers as TalosMachine %s has no control plane keys of this cluster", m.title())
 	}
@@ -134,7 +139,7 @@ type clusterAPI struct {
 	resources map[schema.GroupVersion][]metav1.APIResource
 }
 
-// errUnknownKind may end by itself: a CustomResourceDefinition takes a moment.
+// errUnknownKind can be temporary, because the cluster serves a new CustomResourceDefinition only after a moment.
 var errUnknownKind = errors.New("the cluster does not serve this kind")
 
 // applyMode selects whether apply changes the cluster.
@@ -194,7 +199,8 @@ func (a *clusterAPI) clientFor(ctx context.Context, object *unstructured.Unstruc
 		a.resources[version] = list.APIResources
 	}
 	for _, served := range a.resources[version] {
-		if served.Kind != kind.Kind || strings.Contains(served.Name, "/") {
+		isSubresource := strings.Contains(served.Name, "/")
+		if served.Kind != kind.Kind || isSubresource {
 			continue
 		}
 		namespace := ""

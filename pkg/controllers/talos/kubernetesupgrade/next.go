@@ -1,5 +1,5 @@
-// Package kubernetesupgrade has the steps of an upgrade of Kubernetes, in the order of talosctl upgrade-k8s (L-01). Package taloscluster
-// runs them.
+// Package kubernetesupgrade has the steps of an upgrade of Kubernetes, in the order of talosctl upgrade-k8s (requirement L-01).
+// Package taloscluster runs them.
 //
 // It sends no configuration. A step releases a component by writing its new version into status.upgrade.components. The machines then get
 // that as an ordinary change. The status has all progress, so another process can continue.
@@ -73,7 +73,7 @@ func (in Input) outcome() Outcome {
 	case current.component != "":
 		return in.rollout(current.component)
 	case current.name == stepChecks && withdrawn(in.Cluster):
-		// The kubelet is the last component, so this waits until all components have their previous version again.
+		// A user has cancelled the upgrade. Wait until all components, up to the kubelet as the last, run their previous version again.
 		precondition = in.rollout(render.Kubelet)
 	}
 	if !precondition.done() {
@@ -94,6 +94,7 @@ func Work(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster, uptime
 }
 
 func (o Options) work(ctx context.Context, cluster *v1alpha1.TalosCluster, uptime time.Duration) Outcome {
+	// problem is an Outcome. Its method done returns true if it is empty, which here means that there is no problem.
 	s, problem, err := o.gather(ctx, cluster, cluster.Spec.KubernetesVersion)
 	if err == nil && problem.done() {
 		problem, err = s.renderTargets(ctx)
@@ -113,7 +114,9 @@ func (o Options) work(ctx context.Context, cluster *v1alpha1.TalosCluster, uptim
 	case progress.Step == stepImages:
 		result = s.pullImages(ctx, progress.MachineName)
 	case progress.Step == stepManifests:
-		result = s.syncManifests(ctx, min(uptime, runningFor(progress, o.Clock.Now())))
+		// The time in which this process did not run does not count against the time limit of the step.
+		elapsed := min(uptime, runningFor(progress, o.Clock.Now()))
+		result = s.syncManifests(ctx, elapsed)
 	}
 	result.message = render.Redact(result.message, s.bundle)
 	return result

@@ -55,7 +55,7 @@ func (a *clusterAPI) disabledWorkloads(ctx context.Context, manifests []*unstruc
 		if err != nil {
 			return nil, apiError(own.name, err)
 		}
-		// Users often install their own workload with the same name.
+		// Check the owner, because users often install their own workload with the same name.
 		fromTalos := found.GetAnnotations()[inventoryAnnotation] == constants.KubernetesBootstrapManifestsInventoryName
 		wanted := slices.ContainsFunc(manifests, func(object *unstructured.Unstructured) bool { return nameOf(object) == nameOf(found) })
 		if fromTalos && !wanted {

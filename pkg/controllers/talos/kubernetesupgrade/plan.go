@@ -38,7 +38,7 @@ func Plan(
 	if problem.done() {
 		problem = s.checkVersion(cmp.Or(versions.TalosVersion, cluster.Spec.Upgrade.TalosVersion))
 	}
-	// Rendering also fails for a version that a machine does not support, but checkVersion names the remedy.
+	// Render only after checkVersion has passed. Both fail for an unsupported version, but only checkVersion names the remedy.
 	if problem.done() {
 		if problem, err = s.renderTargets(ctx); err != nil {
 			return nil, nil, err
@@ -49,9 +49,11 @@ func Plan(
 	}
 
 	controlPlanes := slices.DeleteFunc(slices.Clone(s.members), func(m Machine) bool { return !m.isControlPlane() })
+	// status.nodeName is set if the machine is a Node of the cluster that runs fieldplane. While the only API server of that cluster
+	// restarts, users cannot send commands to the plant, so add a warning to those steps.
 	if len(controlPlanes) == 1 && controlPlanes[0].Status.NodeName != "" {
 		for i, step := range steps() {
-			// Talos restarts the API server with the scheduler.
+			// The scheduler's step counts too, because Talos then also restarts the API server.
 			if step.component == render.APIServer || step.component == render.Scheduler {
 				plan.Steps[i] += " No HOLD can be sent meanwhile, so this waits until all Units are at rest, or for consent."
 			}
@@ -97,6 +99,7 @@ func (s *subject) checkVersion(nextTalos string) Outcome {
 		if err == nil {
 			continue
 		}
+		// If the planned Talos version would solve the problem, report that Talos must be upgraded first.
 		upgraded := m.DeepCopy()
 		upgraded.Status.TalosVersion = nextTalos
 		if nextTalos != "" && render.ValidateUpgrade(spec.KubernetesVersion, s.version, spec, upgraded) == nil {
@@ -117,7 +120,7 @@ func (s *subject) planManifests(ctx context.Context, plan *v1alpha1.KubernetesPl
 	if err != nil {
 		return nil, err
 	}
-	// The manifests get the new kube-proxy only during the upgrade.
+	// The dry run cannot show a new version of kube-proxy, because the manifests get it only during the upgrade. List it anyway.
 	newProxy := s.controlPlane().lacks([]render.Component{render.Proxy}) != ""
 	for _, object := range objects {
 		_, changed, err := api.apply(ctx, object, dryRun)
@@ -127,7 +130,7 @@ func (s *subject) planManifests(ctx context.Context, plan *v1alpha1.KubernetesPl
 		switch {
 		case isRefusal(err):
 			refused = append(refused, apiError(nameOf(object), err).Error())
-		// An earlier object of the manifests may create the kind or the namespace.
+		// A missing kind or namespace is no error, because an earlier object of the manifests may create it.
 		case changed || lacksKindOrNamespace(err):
 			plan.Manifests = append(plan.Manifests, nameOf(object))
 		case err != nil:

@@ -16,9 +16,9 @@ import (
 // rollout returns what the machines still need until all run the new version of the component last. The outcome is empty when they do.
 // It also checks the components of earlier steps, because a machine may have joined since.
 func (in Input) rollout(last render.Component) Outcome {
-	members, missing := membersAmong(in.Machines, in.Cluster.Spec.KubernetesVersion)
-	if !missing.done() {
-		return missing
+	members, problem := membersAmong(in.Machines, in.Cluster.Spec.KubernetesVersion)
+	if !problem.done() {
+		return problem
 	}
 	released := render.Components()[:slices.Index(render.Components(), last)+1]
 	behind := slices.DeleteFunc(slices.Clone(members), func(m Machine) bool { return m.needs(released) == "" })
@@ -26,6 +26,7 @@ func (in Input) rollout(last render.Component) Outcome {
 	if len(behind) > 0 {
 		paused = blockedBy(in.Cluster.UpgradeBlocker(in.Now))
 	}
+	// Report the first of these findings that applies. An outcome is done if its check has found nothing.
 	for _, result := range []Outcome{
 		firstOf(members, Machine.operating),
 		firstOf(members, Machine.unrendered),
@@ -79,11 +80,11 @@ func (m Machine) lacks(components []render.Component) string {
 // operating returns the outcome for a machine whose operation is underway, or whose change has failed.
 func (m Machine) operating() Outcome {
 	op := m.Status.Operation
-	changes := op.Is(v1alpha1.OperationConfigure)
+	isConfigure := op.Is(v1alpha1.OperationConfigure)
 	switch {
-	case changes && op.Step == v1alpha1.StepFailed:
+	case isConfigure && op.Step == v1alpha1.StepFailed:
 		return failed(m.Name, "TalosMachine "+m.title()+" has failed: "+op.Message, "You can also go back to the previous version")
-	case changes && op.Underway():
+	case isConfigure && op.Underway():
 		return running(m.Name, "TalosMachine %s: %s", m.title(), op.Message)
 	case op.Underway():
 		return waiting(v1alpha1.ReasonWaitingForLock, m.Name,
@@ -92,6 +93,7 @@ func (m Machine) operating() Outcome {
 	return Outcome{}
 }
 
+// unrendered returns a waiting outcome if the machine's configuration cannot be rendered, and otherwise an empty one.
 func (m Machine) unrendered() Outcome {
 	if blocker := v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRenderFailed); blocker != nil {
 		return waiting(blocker.Reason, m.Name, "the configuration of TalosMachine %s cannot be rendered: %s", m.title(), blocker.Message)
@@ -99,6 +101,7 @@ func (m Machine) unrendered() Outcome {
 	return Outcome{}
 }
 
+// unready returns a waiting outcome if the machine is not ready, and otherwise an empty one.
 func (m Machine) unready() Outcome {
 	unknown := metav1.Condition{Message: "its state is unknown"}
 	ready := ptr.Deref(meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionReady), unknown)

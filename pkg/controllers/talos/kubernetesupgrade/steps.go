@@ -72,7 +72,7 @@ func retrying(machine string, err error) Outcome {
 
 // failed stops the upgrade. The advice is the first thing to do.
 func failed(machine, problem, advice string) Outcome {
-	// The advice must not be cut off.
+	// Shorten the problem, so that the limit for messages leaves room for the advice.
 	const maxProblem = notice.Max - 300
 	message := fmt.Sprintf("%s. %s. Then resume the upgrade", notice.Cut(problem, maxProblem), advice)
 	return Outcome{phase: v1alpha1.UpgradeFailed, machine: machine, message: message}
@@ -113,7 +113,8 @@ func IsNew(cluster *v1alpha1.TalosCluster) bool {
 	if p.Phase == v1alpha1.UpgradeComplete || unknownStep {
 		return true
 	}
-	// The status loses the released version if a user has changed the spec back and forth since the last reconcile.
+	// Begin again if the status no longer has the new version for the component of the current step. That happens if a user has changed
+	// the spec back and forth since the last reconcile.
 	released := steps()[stepIndex(p.Step)].component
 	return released != "" && *released.In(cluster.Status.Upgrade.Components) != p.Version
 }
@@ -150,6 +151,7 @@ func enter(status *v1alpha1.ClusterUpgradeStatus, index int, now time.Time) {
 func advance(cluster *v1alpha1.TalosCluster, result Outcome, now time.Time) *v1alpha1.ClusterUpgradeStatus {
 	status := cluster.Status.Upgrade.DeepCopy()
 	p := status.Kubernetes
+	// Begin the next step only if nothing blocks upgrades of the cluster now.
 	if result.done() {
 		result = blockedBy(cluster.UpgradeBlocker(now))
 	}
@@ -164,7 +166,7 @@ func advance(cluster *v1alpha1.TalosCluster, result Outcome, now time.Time) *v1a
 		p.StepStartedAt = nil
 		p.CompletedAt = new(metav1.NewTime(now))
 	case result.phase == v1alpha1.UpgradeRunning && p.Phase != v1alpha1.UpgradeRunning:
-		// The time limits of a step do not include pauses.
+		// Restart the step's clock, so that a pause does not count against its time limit.
 		p.StepStartedAt = new(metav1.NewTime(now))
 	}
 	p.Phase = result.phase

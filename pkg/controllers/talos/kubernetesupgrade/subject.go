@@ -55,7 +55,7 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 	if problem != nil {
 		return nil, waiting(problem.Reason, "", "%s", problem.Message), nil
 	}
-	// An old status in the cache could end a step too early.
+	// Read the machines live, because an old status in the cache could end a step too early.
 	list, err := o.Client.TalosV1alpha1().TalosMachines(cluster.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, Outcome{}, fmt.Errorf("TalosMachines of %s: %w", cluster.Namespace, err)
@@ -66,9 +66,9 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 			all = append(all, Machine{TalosMachine: m})
 		}
 	}
-	members, missing := membersAmong(all, version)
-	if !missing.done() {
-		return nil, missing, nil
+	members, blocked := membersAmong(all, version)
+	if !blocked.done() {
+		return nil, blocked, nil
 	}
 	return &subject{Options: o, cluster: cluster, version: version, bundle: bundle, members: members}, Outcome{}, nil
 }
@@ -100,7 +100,7 @@ func membersAmong(all []Machine, version string) ([]Machine, Outcome) {
 		case !v1alpha1.IsConfigured(m.TalosMachine):
 		case machines.Approved(m.TalosMachine):
 			members = append(members, m)
-		// Its API server keeps running, and no other component may be newer than an API server.
+		// Wait for an unapproved control plane: its old API server keeps running, and no component may be newer than an API server.
 		case m.isControlPlane() && render.MinorOf(m.Status.KubernetesVersion) < render.MinorOf(version):
 			return nil, waiting(v1alpha1.ReasonAwaitingApproval, m.Name,
 				"TalosMachine %s is not approved, so its API server gets no upgrade. Approve it, or delete it if it is gone", m.title())

@@ -67,6 +67,7 @@ func progressOf(workload *unstructured.Unstructured) (selector *metav1.LabelSele
 		observed = set.Status.ObservedGeneration
 		wanted = set.Status.DesiredNumberScheduled
 		done = set.Status.NumberAvailable
+		// Count only updated pods, except with the strategy OnDelete, where Kubernetes does not replace the old ones.
 		if set.Spec.UpdateStrategy.Type != appsv1.OnDeleteDaemonSetStrategyType {
 			done = min(done, set.Status.UpdatedNumberScheduled)
 		}
@@ -76,6 +77,7 @@ func progressOf(workload *unstructured.Unstructured) (selector *metav1.LabelSele
 		selector = deployment.Spec.Selector
 		observed = deployment.Status.ObservedGeneration
 		wanted = ptr.Deref(deployment.Spec.Replicas, 1)
+		// AvailableReplicas includes the pods of the previous version, so subtract them.
 		previous := deployment.Status.Replicas - deployment.Status.UpdatedReplicas
 		done = max(0, deployment.Status.AvailableReplicas-previous)
 	}

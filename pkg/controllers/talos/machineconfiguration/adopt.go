@@ -18,12 +18,14 @@ import (
 // certificate of the cluster's bundle and the approved UUID. It gets no configuration; differences are reported as drift. adopt returns nil
 // if there is no such machine. reason is why the connection in maintenance mode has failed.
 func (c *Controller) adopt(ctx context.Context, a attempt, reason string) *attemptResult {
+	// A running member either refuses the connection or has moved to another address. If the server may have sent a configuration itself,
+	// this is no adoption.
 	otherFailure := reason != v1alpha1.ReasonNotInMaintenance && reason != v1alpha1.ReasonUnreachable
 	if otherFailure || perhapsSent(a.machine) {
 		return nil
 	}
 	for _, addr := range addresses.Of(a.machine) {
-		// The attempt has just found this address unreachable.
+		// Skip the address that the attempt has just found unreachable.
 		if reason == v1alpha1.ReasonUnreachable && addr.String() == a.intent.Endpoint {
 			continue
 		}

@@ -1,5 +1,5 @@
 // Package machineconfiguration sends each approved TalosMachine its first configuration, exactly once and only to the approved machine
-// (T-11, T-12, T-15, T-16, T-18).
+// (requirements T-11, T-12, T-15, T-16, T-18).
 package machineconfiguration
 
 import (

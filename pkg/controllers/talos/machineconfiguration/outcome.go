@@ -38,8 +38,9 @@ const (
 //   - Installing: the machine has its configuration.
 func outcomes() map[string]attemptOutcome {
 	retryNever := work.Again{}
-	retryPoll := work.After(pollInterval) // No informer reports the change.
+	retryPoll := work.After(pollInterval) // For problems whose end no informer reports, such as a corrected Secret.
 	retryBackoff := work.Backoff()
+	// The columns are the type of the Event, the conditions Rendered and Configured, the phase, and the retry.
 	return map[string]attemptOutcome{
 		// Before the cluster was checked.
 		v1alpha1.ReasonClusterNotFound: {normal, "", no, v1alpha1.MachineApproved, retryNever},
@@ -67,7 +68,7 @@ func outcomes() map[string]attemptOutcome {
 		// Sent, and not taken.
 		v1alpha1.ReasonMachineBusy: {normal, yes, no, v1alpha1.MachineApproved, retryBackoff},
 		v1alpha1.ReasonRefused:     {warning, yes, no, v1alpha1.MachineFailed, retryNever},
-		// Perhaps sent. The configuration may have been rendered differently since.
+		// Perhaps sent. The condition Rendered is left as it is, because the configuration may be rendered differently by now.
 		v1alpha1.ReasonOutcomeUnknown: {warning, "", unknown, v1alpha1.MachineConfiguring, retryBackoff},
 		// Sent and taken.
 		v1alpha1.ReasonApplied: {normal, yes, yes, v1alpha1.MachineInstalling, retryNever},

@@ -70,7 +70,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 
 // advance checks each step up to sending the configuration and stops at the first blocker.
 func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine) (attemptResult, error) {
-	stop := func(reason, format string, args ...any) (attemptResult, error) {
+	blocked := func(reason, format string, args ...any) (attemptResult, error) {
 		return attemptResult{attemptProblem: attemptProblem{reason, fmt.Sprintf(format, args...)}, machine: machine}, nil
 	}
 	cluster, err := c.LiveCluster(ctx, machine.Namespace, machine.Spec.ClusterRef.Name)
@@ -78,11 +78,11 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	case err != nil:
 		return attemptResult{}, err
 	case cluster == nil:
-		return stop(v1alpha1.ReasonClusterNotFound, "TalosCluster %s does not exist in this namespace", machine.Spec.ClusterRef.Name)
+		return blocked(v1alpha1.ReasonClusterNotFound, "TalosCluster %s does not exist in this namespace", machine.Spec.ClusterRef.Name)
 	case !cluster.DeletionTimestamp.IsZero():
-		return stop(v1alpha1.ReasonClusterNotFound, "TalosCluster %s is being deleted", cluster.Name)
+		return blocked(v1alpha1.ReasonClusterNotFound, "TalosCluster %s is being deleted", cluster.Name)
 	case cluster.Spec.Paused:
-		return stop(v1alpha1.ReasonPaused,
+		return blocked(v1alpha1.ReasonPaused,
 			"spec.paused is true in TalosCluster %s, so the server does not configure the machine", cluster.Name)
 	}
 
@@ -100,7 +100,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	}
 
 	if sharing := c.unacceptedSharing(machine); len(sharing) > 0 {
-		return stop(v1alpha1.ReasonSharedHardwareNotAccepted,
+		return blocked(v1alpha1.ReasonSharedHardwareNotAccepted,
 			"%s. Probably it is the same machine. If not, approve it again with acceptSharedHardware", machines.ExplainSharing(sharing))
 	}
 
@@ -109,7 +109,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		if other := c.Machines.Get(machine.Namespace, changed); other != nil {
 			changed = machinename.Of(other)
 		}
-		return stop(v1alpha1.ReasonChangeUnverified,
+		return blocked(v1alpha1.ReasonChangeUnverified,
 			"the machine waits until TalosMachine %s is healthy with a change. If it has failed, correct the configuration. "+
 				"After a rollback or its removal, you can also continue: kubectl fieldplane -n %s cluster resume %s",
 			changed, cluster.Namespace, cluster.Name)
@@ -120,35 +120,36 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		return attemptResult{}, err
 	}
 	if bundleProblem != nil {
-		return stop(bundleProblem.Reason, "%s", bundleProblem.Message)
+		return blocked(bundleProblem.Reason, "%s", bundleProblem.Message)
 	}
 	in := render.Input{Cluster: cluster, Machine: machine, Bundle: bundle}
-	earlier := slices.DeleteFunc(c.Machines.In(machine.Namespace), func(other *v1alpha1.TalosMachine) bool {
+	approvedEarlier := slices.DeleteFunc(c.Machines.In(machine.Namespace), func(other *v1alpha1.TalosMachine) bool {
 		return !machines.Approved(other) || !approvedBefore(other, machine)
 	})
-	if in.Secrets, err = c.Bundles.Patches(ctx, cluster, append(earlier, machine)...); err != nil {
+	if in.Secrets, err = c.Bundles.Patches(ctx, cluster, append(approvedEarlier, machine)...); err != nil {
 		return attemptResult{}, err
 	}
 
 	config, err := render.Render(in)
 	if err != nil {
-		return stop(v1alpha1.ReasonRenderFailed, "%s", notice.Redacted(err.Error(), bundle))
+		return blocked(v1alpha1.ReasonRenderFailed, "%s", notice.Redacted(err.Error(), bundle))
 	}
-	// Admission checks the same, but two approvals may come at the same time, and Secrets may change.
-	in.Machines = earlier
+	// Check for a host name or address that another machine has. Admission checks that too, but misses two approvals at the same time, and
+	// later changes of Secrets.
+	in.Machines = approvedEarlier
 	if claim, other := render.Duplicate(render.ClaimsOf(config), nil, in); other != nil {
 		// Both machines may have the same name, so only the UUID identifies the other one.
-		return stop(v1alpha1.ReasonDuplicateValue, "%s: TalosMachine %s has the same %s %s. Give one of them another %s",
+		return blocked(v1alpha1.ReasonDuplicateValue, "%s: TalosMachine %s has the same %s %s. Give one of them another %s",
 			claim.FieldIn(&machine.Spec), other.Name, claim.What, claim.Value, claim.What)
 	}
 	addr, err := netip.ParseAddr(machine.Spec.Endpoint)
 	if err != nil || !addr.Is4() {
-		return stop(v1alpha1.ReasonEndpointInvalid,
+		return blocked(v1alpha1.ReasonEndpointInvalid,
 			"spec.endpoint %q is not an IPv4 address. Set it to the machine's address", machine.Spec.Endpoint)
 	}
 
 	if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Spec.Trust == nil {
-		return stop(v1alpha1.ReasonFingerprintRequired,
+		return blocked(v1alpha1.ReasonFingerprintRequired,
 			"a control plane gets the cluster's keys. "+
 				"Approve it with spec.trust: the fingerprint that its console shows, or the mode Unverified")
 	}
@@ -230,7 +231,7 @@ func (c *Controller) hasLeftMaintenance(ctx context.Context, endpoint string) bo
 	session, err := c.Dial(ctx, machines.Target(addr))
 	if err == nil {
 		defer session.Close()
-		// A TLS 1.3 handshake succeeds before the machine asks for the certificate.
+		// Send a request, because with TLS 1.3 the handshake succeeds even if the machine requires a client certificate.
 		_, err = session.Identity(ctx)
 	}
 	return nodeerror.ClassOf(err) == nodeerror.NotInMaintenance

@@ -61,8 +61,8 @@ func (c *Controller) send(ctx context.Context, a attempt) (attemptResult, error)
 		return a.result(v1alpha1.ReasonPaused,
 			fmt.Sprintf("spec.paused is true in TalosCluster %s, so the server does not configure the machine", cluster.Name)), nil
 	}
-	// An earlier attempt without a result may have configured the machine.
-	uncertain := perhapsSent(a.machine)
+	// Note whether an earlier attempt may have configured the machine, before intend overwrites its record.
+	earlierResultUnknown := perhapsSent(a.machine)
 	a.intent.Fingerprint = session.Fingerprint()
 	recorded, err := c.intend(ctx, a)
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *Controller) send(ctx context.Context, a attempt) (attemptResult, error)
 	defer cancel()
 	result, err := session.ApplyConfiguration(applyCtx, a.config, maintenance.ApplyOptions{})
 	if err != nil {
-		return c.notApplied(a, err, uncertain), nil
+		return c.notApplied(a, err, earlierResultUnknown), nil
 	}
 	now := metav1.NewTime(c.Clock.Now())
 	configuration := recorded.Status.Configuration.DeepCopy()
@@ -102,7 +102,7 @@ func (c *Controller) connect(ctx context.Context, a *attempt) (maintenance.Clien
 			message = fmt.Sprintf(
 				"the server does not know whether %s took the configuration: %s", a.machine.Status.Configuration.Endpoint, message)
 		}
-		// The text comes from the machine.
+		// Redact the message, because parts of it come from the machine.
 		return new(a.result(reason, notice.Redacted(message, a.bundle)))
 	}
 
@@ -110,43 +110,46 @@ func (c *Controller) connect(ctx context.Context, a *attempt) (maintenance.Clien
 	if err != nil {
 		return nil, notSent(askReason(nodeerror.ClassOf(err)), machines.Explain(err, a.bundle))
 	}
-	stop := func(reason, message string) (maintenance.Client, *attemptResult) {
+	closeAndRefuse := func(reason, message string) (maintenance.Client, *attemptResult) {
 		session.Close()
 		return nil, notSent(reason, message)
 	}
 
 	hardware, err := session.Identity(ctx)
 	if err != nil {
-		return stop(askReason(nodeerror.ClassOf(err)), machines.Explain(err, a.bundle))
+		return closeAndRefuse(askReason(nodeerror.ClassOf(err)), machines.Explain(err, a.bundle))
 	}
 	if mismatch := inventory.Verify(a.machine, a.intent.Endpoint, hardware, session.Fingerprint()); mismatch != nil {
-		return stop(mismatch.Reason, mismatch.Message+adviceFor(mismatch.Reason))
+		return closeAndRefuse(mismatch.Reason, mismatch.Message+adviceFor(mismatch.Reason))
 	}
-	if problem := a.followMedium(hardware); problem != nil {
-		return stop(problem.reason, problem.message)
+	if problem := a.renderForBootMedium(hardware); problem != nil {
+		return closeAndRefuse(problem.reason, problem.message)
 	}
+	// Do not send again too early, because a machine that took the earlier configuration needs a moment to leave maintenance mode.
 	if perhapsSent(a.machine) && c.Clock.Since(a.machine.Status.Configuration.IntendedAt.Time) < settleTime {
-		return stop(v1alpha1.ReasonMachineBusy, "the machine is still in maintenance mode after its configuration")
+		return closeAndRefuse(v1alpha1.ReasonMachineBusy, "the machine is still in maintenance mode after its configuration")
 	}
 	return session, nil
 }
 
-// followMedium renders the configuration for the medium that the machine has booted. It returns why the machine must not get it, or nil.
-func (a *attempt) followMedium(read maintenance.Hardware) *attemptProblem {
+// renderForBootMedium renders the configuration for the medium that the machine has booted.
+// It returns why the machine must not get it, or nil.
+func (a *attempt) renderForBootMedium(read maintenance.Hardware) *attemptProblem {
 	medium := v1alpha1.BootMedium(ptr.Deref(read.BootMedium, maintenance.BootMedium{}))
 	installs := installdisk.System(inventory.Disks(read)) == nil
-	fit, err := render.CheckInstaller(a.input, medium, installs)
+	installer, err := render.CheckInstaller(a.input, medium, installs)
 	if err == nil {
 		err = a.render(&medium)
 	}
+	// A schematic identifies the extensions of a Talos image. Do not install one that the approver could not see.
 	approvedWithoutMedium := ptr.Deref(a.machine.Status.Approval, v1alpha1.MachineApproval{}).BootMedium == nil
-	mediumSelectsInstaller := installs && !fit.Declared
+	mediumSelectsInstaller := installs && !installer.Declared
 	unapprovedSchematic := approvedWithoutMedium && render.IsCustomized(medium)
 	switch {
 	case err != nil:
 		return &attemptProblem{v1alpha1.ReasonRenderFailed, err.Error()}
-	case fit.Blocker != "":
-		return &attemptProblem{v1alpha1.ReasonNoFittingInstaller, fit.Blocker}
+	case installer.Blocker != "":
+		return &attemptProblem{v1alpha1.ReasonNoFittingInstaller, installer.Blocker}
 	case mediumSelectsInstaller && unapprovedSchematic:
 		return &attemptProblem{v1alpha1.ReasonBootMediumChanged, "the machine was approved before it reported its schematic " +
 			medium.Schematic + ". Approve it again when discovery has found it, or name the installer in spec.installImage or a patch"}
@@ -182,13 +185,14 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosMach
 }
 
 // notApplied returns the result of a failed attempt. The record stays while the machine may have the configuration.
-func (c *Controller) notApplied(a attempt, err error, uncertain bool) attemptResult {
+func (c *Controller) notApplied(a attempt, err error, earlierResultUnknown bool) attemptResult {
 	reason := applyReason(nodeerror.ClassOf(err))
-	// The machine may be busy because of the earlier attempt.
-	if uncertain && reason != v1alpha1.ReasonRefused {
+	// Keep the result unknown: the machine may have failed this request because it took the earlier one.
+	if earlierResultUnknown && reason != v1alpha1.ReasonRefused {
 		reason = v1alpha1.ReasonOutcomeUnknown
 	}
 	out := a.result(reason, machines.Explain(err, a.bundle))
+	// The machine certainly has no configuration. Store the record without IntendedAt, so that it no longer counts as perhaps sent.
 	if reason != v1alpha1.ReasonOutcomeUnknown {
 		out.configuration = a.intent.DeepCopy()
 	}

@@ -39,11 +39,11 @@ func (c *Controller) record(ctx context.Context, res attemptResult) error {
 	return err
 }
 
-// apply writes a result into a status.
+// apply writes a result into a status. machine is a copy of the object before this change.
 func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha1.TalosMachine, res attemptResult) {
-	meaning := outcomes()[res.reason]
+	outcome := outcomes()[res.reason]
 	status.ObservedGeneration = res.machine.Generation
-	status.Phase = cmp.Or(meaning.phase, status.Phase)
+	status.Phase = cmp.Or(outcome.phase, status.Phase)
 	if res.configuration != nil {
 		status.Configuration = res.configuration.DeepCopy()
 	}
@@ -64,7 +64,7 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 	set := func(kind string, value metav1.ConditionStatus) { setWith(kind, value, res.reason, res.message) }
 
 	status.Blockers = nil
-	if meaning.configured != metav1.ConditionTrue {
+	if outcome.configured != metav1.ConditionTrue {
 		status.Blockers = []v1alpha1.Blocker{{Reason: res.reason, Message: notice.Bounded(res.message)}}
 	}
 	// These two problems also have a condition with their name.
@@ -76,17 +76,17 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 		}
 	}
 
-	set(v1alpha1.ConditionConfigured, meaning.configured)
+	set(v1alpha1.ConditionConfigured, outcome.configured)
 	switch {
 	case res.reason == v1alpha1.ReasonPaused:
-		// No controller acts on the machine, so clients have nothing to wait for.
+		// Remove Ready, so that clients do not wait for it: no controller acts on the machine during a pause.
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionReady)
 	case !v1alpha1.IsConfigured(machine):
 		// The machine does not run yet. From its configuration on, package taloscluster sets this condition.
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse)
 	}
 
-	switch meaning.rendered {
+	switch outcome.rendered {
 	case metav1.ConditionFalse:
 		set(v1alpha1.ConditionRendered, metav1.ConditionFalse)
 	case metav1.ConditionTrue:

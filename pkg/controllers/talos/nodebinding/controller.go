@@ -1,5 +1,5 @@
-// Package nodebinding finds the Node of each Controller, and reports whether it exists and is ready (P-03, P-04). It never creates a
-// Controller or a Node. It writes the status of Controllers, except lastAlive.
+// Package nodebinding finds the Node of each Controller, and reports whether it exists and is ready (requirements P-03, P-04).
+// It never creates a Controller or a Node. It writes the status of Controllers, except lastAlive.
 package nodebinding
 
 import (
@@ -79,13 +79,13 @@ var everything types.NamespacedName
 
 func (c *Controller) objectChanged(before, after metav1.Object) {
 	isUpdate := before != nil && after != nil
-	if !isUpdate || concerns(before, after) {
+	if !isUpdate || affectsBinding(before, after) {
 		c.queue.AddAfter(everything, batchWindow)
 	}
 }
 
-// concerns reports whether an update can change a binding. Heartbeats cannot.
-func concerns(before, after metav1.Object) bool {
+// affectsBinding reports whether an update can change a binding. Heartbeats cannot.
+func affectsBinding(before, after metav1.Object) bool {
 	if before.GetUID() != after.GetUID() {
 		return true
 	}
@@ -102,7 +102,7 @@ func concerns(before, after metav1.Object) bool {
 		if old.Generation != current.Generation || !equality.Semantic.DeepEqual(old.Spec, current.Spec) {
 			return true
 		}
-		// A user may have changed the status that this controller wrote.
+		// Reconcile after a change of the status too, to undo edits by users. Ignore lastAlive, which is a heartbeat.
 		oldStatus := old.Status
 		newStatus := current.Status
 		oldStatus.LastAlive = nil

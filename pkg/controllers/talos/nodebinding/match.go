@@ -40,7 +40,7 @@ func (b bindings) node(machine *v1alpha1.TalosMachine) string {
 	if len(names) != 1 {
 		return ""
 	}
-	// A machine keeps its Node after its approval is withdrawn.
+	// Also accept the Node in status.nodeName, because a machine keeps its Node after its approval is withdrawn.
 	if bindable(machine) || machine.Status.NodeName == names[0] {
 		return names[0]
 	}

@@ -58,7 +58,7 @@ func stateOf(controller *physicalv1alpha1.Controller, found bindings) controller
 	if !ok {
 		return awaiting("Node %s does not exist", name)
 	}
-	// The message of the kubelet stays on the Node. A compromised machine could mislead readers here.
+	// Do not copy the kubelet's message into the Controller, because a compromised machine could mislead readers with it.
 	switch readyStatus(node) {
 	case corev1.ConditionTrue:
 		return controllerState{

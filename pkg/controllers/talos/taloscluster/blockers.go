@@ -22,8 +22,8 @@ func requestFailed(message string) v1alpha1.Blocker {
 	return newBlocker(v1alpha1.ReasonRequestFailed, nil, message)
 }
 
-// assess returns the blockers and warnings of an operation, without those that a user has accepted. The plan repeats it until the operation
-// stops its machine.
+// assess returns the blockers and warnings of an operation, without those that a user has accepted. Each reconcile calls it again, until
+// the operation interrupts its machine.
 func (s *observedState) assess(m *member, op *v1alpha1.MachineOperation) v1alpha1.Assessment {
 	assessment := s.effectsOf(m, op.Type)
 	assessment.Blockers = slices.Concat(s.clusterBlockers(m, op), assessment.Blockers)
@@ -38,6 +38,7 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 	case v1alpha1.OperationReset, v1alpha1.OperationReplace:
 		return s.removalBlockers(m, op.Type)
 	case v1alpha1.OperationConfigure:
+		// Report only the first of these blockers that is not nil.
 		found = append(found, cmp.Or(s.rollbackBlocker(), s.trialBlocker(m), s.failedChangeBlocker(m),
 			s.healthBlocker(m, op.Type), s.unverifiedChangeBlocker(m), s.workerBlocker(m)))
 	default:
@@ -60,7 +61,7 @@ func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) 
 	case !m.isUp():
 		return new(newBlocker(v1alpha1.ReasonMachineBusy, m.BlockerObject(), "waits until the machine runs: its stage is "+m.stage()))
 	case s.inTrial(m) && m.Status.Trial.RolledBackAt == nil:
-		// A reboot would also roll back a good change.
+		// The machine runs a change that is not confirmed yet. Wait, because a reboot would roll that change back even if it is good.
 		return new(newBlocker(v1alpha1.ReasonUpdating, m.BlockerObject(), describeTrial(m.Status.Trial)))
 	case op.Change != nil:
 		return cmp.Or(m.change.blocker, s.rollbackBlocker())
@@ -72,7 +73,8 @@ func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) 
 	return nil
 }
 
-// serverBlocker returns a blocker if the only server is on a Node with a cordon that it cannot undo.
+// serverBlocker returns a blocker if the only server runs on the machine, and another client has cordoned its Node. The server does not
+// undo that cordon, so its pod would not start again.
 func (s *observedState) serverBlocker(m *member) *v1alpha1.Blocker {
 	cordoned := m.hostCordoned
 	if m.node != nil {

@@ -52,7 +52,7 @@ const (
 type callKey struct {
 	kind    callKind
 	machine string
-	// subject separates the results for other operations, steps or configurations.
+	// subject identifies the operation, step or configuration that the call is for, so that a later one does not see its result.
 	subject string
 }
 
@@ -138,7 +138,7 @@ func (m *memory) results() map[callKey]result {
 	return results
 }
 
-// keepOnly ends and forgets all other calls.
+// keepOnly cancels and forgets all calls that are not in wanted.
 func (m *memory) keepOnly(wanted map[callKey]bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -39,7 +39,8 @@ func (c change) isLive() bool { return c.mayBeLive() && c.prepared }
 // needsNoUser reports whether the machine will get a change by itself.
 func (c change) needsNoUser() bool { return c.withoutReboot() && !c.needsUser }
 
-// changeCheck is a condition for sending a configuration. check returns why it is not met, or "".
+// changeCheck is a condition for sending a configuration. Each check function is named after the condition. It returns "" if the condition
+// is met, and otherwise the message for users.
 type changeCheck struct {
 	reason    string
 	needsUser bool
@@ -117,7 +118,8 @@ func (d *decision) recordConfiguration(m *member) {
 	status := &m.Status
 	d.recordComponents(m)
 	status.ClusterNetwork = cmp.Or(m.running.summary.Network, status.ClusterNetwork)
-	// A user may have applied the desired configuration, or its record was lost.
+	// Accept the running configuration as the server's own if the server wants it: a user may have applied it by hand, or the record of
+	// the request was lost. A configuration on trial does not count yet, because the machine may roll it back.
 	wanted := m.running.hash == m.desired.hash || m.running.hash == m.operation().ConfigHash()
 	lasting := m.running.hash != "" && !m.isTrialOf(m.running.hash)
 	if wanted && lasting {
@@ -150,7 +152,7 @@ func (d *decision) findChange(m *member) {
 	unsettled := m.desired.problem != "" || status.Trial != nil
 	m.change.needed = differs || unsettled
 	if m.change.needed {
-		// The status keeps the result of the dry run while the machine or the server restarts.
+		// Begin with the stored result of the last dry run, because no new one is available while the machine or the server restarts.
 		m.change.needsReboot = status.PendingConfigHash != "" && status.PendingConfigHash == m.desired.hash
 		d.prepareChange(m)
 		d.noteManifestChange(m)

@@ -20,6 +20,7 @@ func (d *decision) bootstrapEtcd() {
 	if deleted || done {
 		return
 	}
+	// The text is only compared with that of the last call. Any difference repeats the call without a pause.
 	inputs := []string{fmt.Sprint(d.cluster.UID, d.cluster.Spec.Paused, d.bundleHash, d.failureOfControlPlanes() != "")}
 	for _, m := range d.members {
 		inputs = append(inputs, fmt.Sprint(m.UID, m.Generation, m.Status.Phase, m.managed(), m.isUp(), len(m.etcdMembers)))
@@ -84,8 +85,9 @@ func (s *observedState) readyCondition(others []metav1.Condition) metav1.Conditi
 	if spec.Paused {
 		return condition(yes, v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster")
 	}
+	// A cluster is also ready if it uses no discovery, or if it only waits for the approval of its first control plane.
 	awaitsApproval := !s.bootstrapped() && !s.hasControlPlane()
-	optional := map[string]bool{
+	mayBeFalse := map[string]bool{
 		v1alpha1.ConditionDiscoveryReady: len(spec.Discovery.Addresses)+len(spec.Discovery.Cidrs) == 0,
 		v1alpha1.ConditionBootstrapped:   awaitsApproval,
 	}
@@ -93,7 +95,7 @@ func (s *observedState) readyCondition(others []metav1.Condition) metav1.Conditi
 		switch other := meta.FindStatusCondition(others, kind); {
 		case other == nil:
 			return condition(unknown, v1alpha1.ReasonNotObserved, "the condition "+kind+" is unknown")
-		case other.Status != yes && !optional[kind]:
+		case other.Status != yes && !mayBeFalse[kind]:
 			return condition(other.Status, other.Reason, other.Message)
 		}
 	}

@@ -24,7 +24,7 @@ func (m *member) lastComponents() v1alpha1.KubernetesComponents {
 // changes. The first kubelet of a machine needs no proof: the machine is ready only if that kubelet runs.
 func (s *observedState) runsKubelet(m *member, version string) bool {
 	isFirst := m.lastComponents().Kubelet == "" && !render.Upgrading(s.cluster)
-	// The tag of the image may have a suffix, such as -fat.
+	// Compare up to a hyphen, because the tag of the image may have a suffix: v1.34.1-fat matches v1.34.1, but v1.34.10 does not.
 	reported := m.nodeReady() && strings.HasPrefix(version+"-", m.node.Status.NodeInfo.KubeletVersion+"-")
 	needsNoProof := isFirst || !s.bootstrapped()
 	confirmed := reported || needsNoProof
@@ -59,7 +59,7 @@ func (s *observedState) runningVersion(m *member, component render.Component) st
 		return configured
 	case component == render.Kubelet && s.runsKubelet(m, configured):
 		return configured
-	// The name of a running image has no version if the configuration also has its digest.
+	// If the configuration pins the image by digest, the name of the running image has no version. Use the configured one then.
 	case image != "" && strings.Contains(m.running.summary.Components[component], "@"):
 		return cmp.Or(render.ImageVersion(image), configured)
 	}
@@ -72,6 +72,7 @@ func (d *decision) recordComponents(m *member) {
 	for _, component := range render.Components() {
 		field := component.In(&seen)
 		*field = cmp.Or(d.runningVersion(m, component), *field)
+		// Forget the version of a component for which the running configuration names none.
 		if configured := m.running.summary; configured.Components != nil && configured.Version(component) == "" {
 			*field = ""
 		}
@@ -80,11 +81,11 @@ func (d *decision) recordComponents(m *member) {
 	if seen != (v1alpha1.KubernetesComponents{}) {
 		m.Status.Components = &seen
 	}
-	main := seen.Kubelet
+	machineVersion := seen.Kubelet
 	if m.controlPlane() {
-		main = seen.APIServer
+		machineVersion = seen.APIServer
 	}
-	m.Status.KubernetesVersion = cmp.Or(main, m.Status.KubernetesVersion)
+	m.Status.KubernetesVersion = cmp.Or(machineVersion, m.Status.KubernetesVersion)
 }
 
 // awaitedComponent explains which component of the running configuration has not replaced its previous version yet, or returns "".
@@ -118,14 +119,15 @@ func (s *observedState) whyNoOtherVersions(m *member) string {
 	changes := func(component render.Component) bool {
 		return knownToDiffer(m.running.summary.Version(component), m.desired.summary.Version(component))
 	}
-	ran := m.lastComponents().APIServer
+	lastAPIServer := m.lastComponents().APIServer
 	switch {
 	case !s.bootstrapped() || !slices.ContainsFunc(render.Components(), changes):
 		return ""
-	// After talosctl upgrade-k8s or a restore of the store, the machine is newer than the spec that admission has checked.
-	case changes(render.APIServer) && render.MinorOf(m.desired.summary.Version(render.APIServer)) < render.MinorOf(ran):
-		return "the machine has run kube-apiserver " + ran + ", and Kubernetes cannot be downgraded. Set spec.kubernetesVersion to it"
-	// A machine that is drained for this change finishes it.
+	// Refuse a downgrade. Admission checks only the spec, and after talosctl upgrade-k8s or a restore the machine can be newer.
+	case changes(render.APIServer) && render.MinorOf(m.desired.summary.Version(render.APIServer)) < render.MinorOf(lastAPIServer):
+		return "the machine has run kube-apiserver " + lastAPIServer +
+			", and Kubernetes cannot be downgraded. Set spec.kubernetesVersion to it"
+	// Do not block a reboot that is already underway, so that a drained machine finishes its change.
 	case m.operation().Is(v1alpha1.OperationReboot) && m.operation().Underway():
 		return ""
 	case render.UpgradeFailed(s.cluster):

@@ -46,7 +46,7 @@ func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) str
 	switch reason {
 	case v1alpha1.ReasonUpToDate:
 		if previous == nil || previous.Status == unknown {
-			return "" // Nothing was changed.
+			return "" // The machine was not out of date before, so there is no finished change to report.
 		}
 		return corev1.EventTypeNormal
 	case v1alpha1.ReasonUnreachable, v1alpha1.ReasonNodeError, v1alpha1.ReasonNotReady:

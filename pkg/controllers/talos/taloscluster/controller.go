@@ -1,5 +1,5 @@
 // Package taloscluster is the one reconciler of each TalosCluster. It reports the state of the configured machines, changes their
-// configuration, reboots, upgrades, resets and replaces them, bootstraps etcd, and keeps the taints of workers (L-01 to L-14).
+// configuration, reboots, upgrades, resets and replaces them, bootstraps etcd, and keeps the taints of workers (requirements L-01 to L-14).
 //
 // A reconcile observes all machines once (observe.go), computes a plan with a pure function (plan.go), stores it (reconcile.go), and only
 // then starts the calls of the plan (calls.go). Calls and reconciles run concurrently, so a slow machine never stops the observation.
@@ -174,7 +174,8 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	}
 }
 
-// clusterInputs returns the fields of a cluster whose change causes a reconcile. Messages are left out, so that they end no backoff.
+// clusterInputs returns the fields of a cluster whose change causes a reconcile. It leaves out messages. Otherwise each new message would
+// cause a reconcile at once, and cut the backoff short.
 func clusterInputs(cluster *v1alpha1.TalosCluster) []any {
 	inputs := []any{cluster.DeletionTimestamp, cluster.Status.Lock, machines.Bootstrapped(cluster)}
 	for _, kind := range []string{v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {

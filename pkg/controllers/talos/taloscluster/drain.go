@@ -44,13 +44,14 @@ func (d *decision) drain(m *member) {
 		return
 	}
 	op.Assessment = d.assess(m, op)
-	switch closed := d.closedMark(m); {
+	// The mark is a label that closes the Node to new pods, usually together with a cordon or a taint.
+	switch wantedMark := d.closedMark(m); {
 	case d.isSuspended(m):
 		d.step(m, v1alpha1.StepWaiting, "the drain is undone for now")
 	case len(op.Blockers) > 0:
 		d.showBlockers(m)
-	case m.node != nil && !hasMark(m.node, closed):
-		d.request(markCall(m, closed), draining)
+	case m.node != nil && !hasMark(m.node, wantedMark):
+		d.request(markCall(m, wantedMark), draining)
 	case m.podsProblem != "":
 		d.wait(m, requestFailed(m.podsProblem))
 	default:
@@ -68,6 +69,7 @@ func (d *decision) isSuspended(m *member) bool {
 			return true
 		}
 	}
+	// A blocked drain frees the lock for a repair at once. A drain that makes progress first gets stuckTime to finish.
 	if len(op.Blockers) > 0 {
 		return overdue || d.first(d.awaitsRepair) != nil
 	}
@@ -97,11 +99,11 @@ func (d *decision) finishDrain(m *member, pending remainder) {
 	case pending.message != "" && !d.stepLasts(m, drainTime):
 		d.show(m, pending.message)
 	case pending.message != "":
-		stop := "machine withdraw " + m.title()
+		endCommand := "machine withdraw " + m.title()
 		if m.operation().Type == v1alpha1.OperationUpgrade {
-			stop = "cluster pause " + d.cluster.Name
+			endCommand = "cluster pause " + d.cluster.Name
 		}
-		message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, d.command(stop))
+		message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, d.command(endCommand))
 		d.wait(m, newBlocker(v1alpha1.ReasonWaitingForDrain, nil, message))
 	case m.bootID == "":
 		d.wait(m, requestFailed("waits for the boot id of the machine"))
@@ -124,7 +126,8 @@ func (d *decision) empty(m *member) remainder {
 	movable, pinned := splitUnits(m.usage)
 	if len(movable) > 0 {
 		moving = remainder{"Units move to other nodes: " + nameUnits(movable), "Check these Units, or bring them to rest"}
-		// A shared probe may move only after a Unit that needs it is held.
+		// Wait for the moves. But if there are pinned Units, go on after moveTime and hold them: a probe that they share with a
+		// movable Unit may move only then.
 		if len(pinned) == 0 || !d.stepLasts(m, moveTime) {
 			return moving
 		}
@@ -136,7 +139,7 @@ func (d *decision) empty(m *member) remainder {
 	if len(unsafe) == 0 {
 		return moving
 	}
-	// The operation has no blocker, so its consent covers these Units.
+	// Hold the pinned Units. A user has consented to that, because otherwise they would have blocked the operation before this point.
 	planned := disturbing(callHold, m)
 	for _, unit := range unsafe {
 		planned.units = append(planned.units, unit.NamespacedName)

@@ -58,6 +58,7 @@ func (m *member) foreignStagedHash() string {
 		return ""
 	}
 	hash := render.HashOf(m.running.staged)
+	// A change on trial is not saved for the next boot, so the configuration from before the trial is expected there.
 	if m.isTrialOf(m.running.hash) && hash == m.Status.Trial.NextBootHash {
 		return ""
 	}

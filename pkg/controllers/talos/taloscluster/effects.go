@@ -27,16 +27,16 @@ const (
 
 // hasOnlyServer reports whether fieldplane's server runs on a machine, and no other replica can take over.
 func (s *observedState) hasOnlyServer(m *member) bool {
-	here := false
+	runsOnMachine := false
 	for _, pod := range s.servers {
 		switch {
 		case m.hostNode != "" && pod.Spec.NodeName == m.hostNode:
-			here = here || !hasEnded(&pod)
+			runsOnMachine = runsOnMachine || !hasEnded(&pod)
 		case isReady(&pod):
 			return false
 		}
 	}
-	return here
+	return runsOnMachine
 }
 
 func hasEnded(pod *corev1.Pod) bool {
@@ -57,10 +57,10 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 	add := func(effect v1alpha1.Blocker) {
 		switch {
 		case kind == v1alpha1.OperationReplace:
-			// The machine is already gone.
+			// The machine is already gone, so waiting would prevent nothing. Only warn.
 			effects.Warnings = append(effects.Warnings, effect)
 		case kind == v1alpha1.OperationReset && effect.Reason != v1alpha1.ReasonDrainImpossible:
-			// No consent removes a machine that Units need.
+			// The blocker is final: even with consent, the server does not erase a machine that Units need.
 			effect.Message += ". Bring the Units to rest"
 			effects.Blockers = append(effects.Blockers, effect)
 		default:
@@ -69,7 +69,7 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 		}
 	}
 	if kind == v1alpha1.OperationConfigure {
-		// No pod stops.
+		// Ignore the Units on the Node, because a change without a reboot stops none of their pods.
 		usage.Units = nil
 	}
 	undrainable := kind != v1alpha1.OperationConfigure && m.nodeProblem != ""
@@ -89,6 +89,7 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 			"the cluster's etcd would lose its quorum, and the Kubernetes API would be down"))
 	}
 
+	// Collect the namespaces of all affected Units, because the consent must name each of them.
 	namespaces := sets.New[string]()
 	if cause := s.whyNoHold(m, kind); cause != "" {
 		for _, unit := range s.activeUnits {
@@ -169,7 +170,7 @@ func (s *observedState) hasOtherAPIServer(m *member) bool {
 	return slices.ContainsFunc(s.controlPlanes(), func(other *member) bool { return other != m && other.runsAPIServer() })
 }
 
-// restartsOnlyAPIServer reports whether a change restarts an API server that no other one replaces. One that has crashed serves no user.
+// restartsOnlyAPIServer reports whether a change restarts the only API server. A crashed one does not count, because it is down anyway.
 func (s *observedState) restartsOnlyAPIServer(m *member) bool {
 	interruptsService := m.change.effect.RestartsAPIServer && !m.hasCrashedAPIServer()
 	return interruptsService && !s.hasOtherAPIServer(m)
@@ -182,17 +183,17 @@ func (s *observedState) runsOnlyAPIServer(m *member) bool {
 // whyNoHold returns why no user can send HOLD during an operation, or "".
 func (s *observedState) whyNoHold(m *member, kind v1alpha1.OperationType) string {
 	isHostCluster := s.first(func(other *member) bool { return other.hostNode != "" }) != nil
-	changes := kind == v1alpha1.OperationConfigure
+	isLiveChange := kind == v1alpha1.OperationConfigure
 	switch {
 	case !isHostCluster:
 		return ""
-	case changes && s.restartsOnlyAPIServer(m):
+	case isLiveChange && s.restartsOnlyAPIServer(m):
 		return "the change restarts the only server of the Kubernetes API that fieldplane needs"
-	case !changes && s.hasOnlyServer(m):
+	case !isLiveChange && s.hasOnlyServer(m):
 		return "fieldplane's server runs on this machine"
 	case s.losesQuorum(m, kind):
 		return "the Kubernetes API that fieldplane needs is down"
-	case !changes && s.runsOnlyAPIServer(m):
+	case !isLiveChange && s.runsOnlyAPIServer(m):
 		return "no other machine serves the Kubernetes API that fieldplane needs"
 	}
 	return ""

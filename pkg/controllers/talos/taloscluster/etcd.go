@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 )
@@ -67,13 +69,15 @@ func (s *observedState) etcdRefusal(m *member) string {
 	own, found := s.etcdMemberOf(m, members)
 	others := slices.DeleteFunc(s.controlPlanes(), func(other *member) bool { return other == m })
 	switch {
+	// etcd has more members than the other control planes account for. One may be this machine, but the server cannot tell which.
 	case !found && len(members) > len(others):
 		return "no member of etcd has the machine's host name or address. Remove its member with talosctl etcd remove-member"
+	// The machine has no vote, so its removal does not affect the quorum.
 	case !found || own.Learner:
 		return ""
 	}
-	voters := len(slices.DeleteFunc(slices.Clone(members), func(candidate machine.EtcdMember) bool { return candidate.Learner }))
-	working := len(slices.DeleteFunc(s.controlPlanes(), func(other *member) bool { return !s.votes(other, members) }))
+	voters := len(xslices.Filter(members, func(candidate machine.EtcdMember) bool { return !candidate.Learner }))
+	working := len(xslices.Filter(s.controlPlanes(), func(other *member) bool { return s.votes(other, members) }))
 	remaining := working
 	if s.votes(m, members) {
 		remaining--

@@ -24,7 +24,8 @@ import (
 // unhealthy returns why a machine is not known to be healthy, or "". Consent to its operation can waive a missing observation.
 func (s *observedState) unhealthy(m *member) string {
 	op := m.operation()
-	// The Kubernetes API may need the repair of other machines too. Their operations check this machine again.
+	// After a repair, do not require observations from a Kubernetes API that is down, because it may stay down until other machines are
+	// repaired too. Their operations check this machine again.
 	awaitsAPI := isRepair(op) && s.nodesProblem != ""
 	if awaitsAPI || skipsDrain(op) {
 		return s.fault(m)
@@ -167,7 +168,8 @@ func (s *observedState) unknownHealth(target *member, kind v1alpha1.OperationTyp
 		return "the cluster has no approved control plane that has run"
 	}
 	for _, m := range s.managed() {
-		// A reboot may bring back the pods of its own machine. Another operation checks its machine until it frees the lock.
+		// Skip a machine whose own operation is underway, because that operation checks it. Skip the target only for a reboot, which may
+		// bring back its missing pods.
 		ignored := isUnderway(m)
 		if m == target {
 			ignored = kind == v1alpha1.OperationReboot
@@ -204,17 +206,18 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 	ignored := target
 	upgrades := kind == v1alpha1.OperationUpgrade
 	if upgrades && !target.hasRun() {
-		ignored = nil // It is still being installed.
+		ignored = nil // Check the target too, so that the upgrade waits until its installation has finished.
 	}
 	// An upgrade never counts as a repair, because the server has chosen its machine, and not a user.
 	repair := !upgrades && s.needsRepair(target)
 	repairsControlPlane := repair && target.controlPlane()
 	rebootsBrokenControlPlane := repairsControlPlane && kind == v1alpha1.OperationReboot
 	if rebootsBrokenControlPlane && s.etcdIsDown() {
-		return nil // Without a quorum no member answers, so each control plane would wait for the others.
+		return nil // Allow the reboot. Without a quorum no member answers, so each control plane would wait for the others.
 	}
 	restoresAPI := !upgrades && s.mayRestoreAPI(target)
-	// One mistake may have broken several machines, and workers cannot recover before the control planes.
+	// A repair does not wait for machines that may have the same fault, or may need the target to recover. So the repair of a control
+	// plane ignores all other machines, and the repair of a worker ignores the other workers.
 	mayNeedTarget := func(other *member) bool {
 		if other.controlPlane() {
 			return repairsControlPlane
@@ -250,11 +253,11 @@ func (s *observedState) etcdProblem(ignored *member) string {
 	others := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == ignored })
 	for _, m := range others {
 		members := m.etcdMembers
-		var own machine.EtcdMember
+		var ignoredMember machine.EtcdMember
 		if ignored != nil {
-			own, _ = s.etcdMemberOf(ignored, members)
+			ignoredMember, _ = s.etcdMemberOf(ignored, members)
 		}
-		isLearner := func(candidate machine.EtcdMember) bool { return candidate.Learner && candidate.ID != own.ID }
+		isLearner := func(candidate machine.EtcdMember) bool { return candidate.Learner && candidate.ID != ignoredMember.ID }
 		switch {
 		case len(members) == 0:
 			return "etcd of TalosMachine " + m.title() + " does not answer"

@@ -61,7 +61,7 @@ func (o Options) planTalos(ctx context.Context, key types.NamespacedName, target
 	}
 	outdated := s.where(func(m *member) bool { return m.needs(target) })
 	for _, m := range outdated {
-		// The upgrade follows the machine's present operation.
+		// Ignore the present operation in this copy of the machine, because the upgrade would only begin after it.
 		m.Status.Operation = nil
 		o.observeUsage(m)
 	}
@@ -112,7 +112,8 @@ func (i *Inspector) CheckReboot(ctx context.Context, namespace, name string) (v1
 	if pending := m.Status.PendingConfigHash; pending != "" {
 		op.Change = &v1alpha1.MachineChange{ConfigHash: pending}
 	}
-	return s.assessStart(m, op, s.locked() && s.holder() != m), nil
+	otherHasLock := s.locked() && s.holder() != m
+	return s.assessStart(m, op, otherHasLock), nil
 }
 
 // CheckRemoval returns what a reset or a replacement of a machine would erase, and what blocks it.
@@ -124,7 +125,7 @@ func (i *Inspector) CheckRemoval(
 		return v1alpha1.RemovalRequestStatus{}, err
 	}
 	out := v1alpha1.RemovalRequestStatus{Assessment: s.assess(m, &v1alpha1.MachineOperation{Type: kind})}
-	// A removal may wait for the lock, but not for the end of a pause.
+	// Report a pause as a blocker, but not a busy lock: a removal may wait for the lock, but not for the end of a pause.
 	if paused := s.cluster.PauseBlocker(); paused != nil {
 		out.Blockers = append(out.Blockers, *paused)
 	}

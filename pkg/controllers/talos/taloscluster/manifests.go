@@ -14,7 +14,8 @@ import (
 // Talos creates the objects of its manifests, but never updates or deletes them. The server does not do that for a change either, because
 // it can restart the network plugin on all Nodes. It only reports the difference.
 
-// noteManifestChange records a change of manifests before it is sent. An upgrade of Kubernetes applies the manifests itself.
+// noteManifestChange sets status.manifestsChanged before a change of manifests is sent, so that checkManifests compares them later. It
+// does not during an upgrade of Kubernetes, which applies the manifests itself.
 func (d *decision) noteManifestChange(m *member) {
 	needsManualUpdate := d.bootstrapped() && !render.Upgrading(d.cluster)
 	if m.change.effect.ChangesManifests && needsManualUpdate {

@@ -55,6 +55,7 @@ func (s *observedState) closedMark(m *member) nodeMark {
 	return markCordoned
 }
 
+// hasForeignCordon reports whether another client than the server has cordoned a Node.
 func hasForeignCordon(node *corev1.Node) bool {
 	return node.Spec.Unschedulable && nodeMark(node.Labels[v1alpha1.MaintenanceLabel]) != markCordoned
 }
@@ -69,7 +70,9 @@ func hasMark(node *corev1.Node, mark nodeMark) bool {
 	case mark == markCordoned:
 		return node.Spec.Unschedulable
 	}
-	return slices.ContainsFunc(node.Spec.Taints, isMaintenanceTaint) == (mark == markTainted)
+	hasTaint := slices.ContainsFunc(node.Spec.Taints, isMaintenanceTaint)
+	needsTaint := mark == markTainted
+	return hasTaint == needsTaint
 }
 
 func markCall(m *member, mark nodeMark) call {
@@ -114,7 +117,7 @@ func (s *observedState) markNode(ctx context.Context, m *member, mark nodeMark) 
 		taints = append(taints, corev1.Taint{Key: v1alpha1.MaintenanceLabel, Effect: corev1.TaintEffectNoSchedule})
 	}
 	if len(taints) != len(m.node.Spec.Taints) {
-		// The patch replaces the whole list.
+		// The patch replaces the whole list. Require the version that was read, so that no new taint of another client is lost.
 		metadata["resourceVersion"] = m.node.ResourceVersion
 		spec["taints"] = taints
 	}
@@ -124,7 +127,7 @@ func (s *observedState) markNode(ctx context.Context, m *member, mark nodeMark) 
 	return nil
 }
 
-// patchNode changes a Node. An update would drop the fields of newer versions of Kubernetes.
+// patchNode changes a Node with a patch, because an update would drop the fields of newer versions of Kubernetes.
 func (s *observedState) patchNode(ctx context.Context, node *corev1.Node, metadata, spec map[string]any) error {
 	patch, err := json.Marshal(map[string]any{"metadata": metadata, "spec": spec})
 	if err != nil {

@@ -42,7 +42,7 @@ func (o Options) observe(ctx context.Context, key types.NamespacedName, last *ob
 		err = o.ask(ctx, s, last)
 	}
 	s.now = o.Clock.Now()
-	// Unfinished requests say nothing about the machines.
+	// Fail if the context has ended, because interrupted requests would make the machines look unreachable.
 	return s, cmp.Or(ctx.Err(), err)
 }
 
@@ -75,6 +75,7 @@ func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last
 	}
 	slices.SortFunc(s.members, func(a, b *member) int { return strings.Compare(a.Name, b.Name) })
 
+	// Match the host's Nodes against the machines of all clusters, because a match can depend on the UUIDs of the other machines.
 	others := slices.DeleteFunc(o.Machines.All(), func(m *v1alpha1.TalosMachine) bool { return clusterOf(m) == key })
 	s.hostNodes = o.HostNodes.All()
 	names := machines.HostNodeNames(slices.Concat(others, objectsOf(s.members)), s.hostNodes)
@@ -101,12 +102,12 @@ func (o Options) readBundle(ctx context.Context, s, last *observedState) {
 func (o Options) loadBundle(ctx context.Context, s, last *observedState) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	loaded, found, err := o.Bundles.Load(ctx, s.cluster)
+	loaded, bundleProblem, err := o.Bundles.Load(ctx, s.cluster)
 	if err != nil {
 		return err
 	}
-	if found != nil {
-		s.bundleProblem = problem(found.Reason, found.Message)
+	if bundleProblem != nil {
+		s.bundleProblem = problem(bundleProblem.Reason, bundleProblem.Message)
 		return nil
 	}
 	if last != nil && last.bundle == loaded {
@@ -202,7 +203,8 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	holder := s.holder()
 	beforeStop := holder != nil && !stopsMachine(holder.operation())
 	if beforeStop && s.cluster.Outage() != nil {
-		// The outage refuses new START commands. The caches must also show the earlier ones: see passesLastCheck.
+		// The lock's outage already refuses new START commands. Find out whether the caches show the effect of all earlier ones, because
+		// only then may the operation interrupt its machine (see passesLastCheck).
 		settled, err := o.Plant.Settled(ctx)
 		if err != nil {
 			return err
@@ -221,6 +223,7 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	return nil
 }
 
+// observeUsage reads which Units and pods need a machine. If the server does not see its Node, none of these Units can move.
 func (o Options) observeUsage(m *member) {
 	if m.hostNode == "" {
 		return

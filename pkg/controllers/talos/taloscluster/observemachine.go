@@ -95,7 +95,7 @@ func (o Options) observeMachine(ctx context.Context, s *observedState, m *member
 		fmt.Sprintf("spec.endpoint %q is not an IPv4 address. Set it to the machine's address", m.Spec.Endpoint))}
 	for i, address := range addresses.Of(m.TalosMachine) {
 		seen := o.observeAt(ctx, s, m, address, previous)
-		// An answer matters more than no answer at another address.
+		// Prefer an address at which the machine answers. Among failures, prefer any other one to "unreachable".
 		showsMore := seen.contactProblem == nil || best.contactProblem.Reason == v1alpha1.ReasonUnreachable
 		if i == 0 || showsMore {
 			best = seen
@@ -136,7 +136,7 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 	if seen.running, err = readConfigurations(ctx, session, s.bundle, previous.running); err != nil {
 		seen.configProblem = err.Error()
 	}
-	// The plan waits if one of these answers is missing.
+	// Ignore the errors of the next two requests. The fields then stay empty, which makes the plan wait.
 	if m.operation() != nil || m.Status.Trial != nil {
 		seen.bootID, _ = session.BootID(ctx)
 	}
@@ -172,7 +172,7 @@ func readStatus(
 		texts = append(texts, &programs.Failures[i].Program, &programs.Failures[i].Cause)
 	}
 	for _, text := range texts {
-		// Redacting is slow, and the previous texts have no secrets.
+		// Redacting is slow, so skip a stage or version that the previous observation has already redacted.
 		if *text != previous.Stage && *text != previous.TalosVersion {
 			*text = notice.Redacted(*text, bundle)
 		}

@@ -81,6 +81,7 @@ func (o Options) listNodes(ctx context.Context, s *observedState, members []*v1a
 	return xslices.Map(list.Items, ptr.To), nil
 }
 
+// findNode sets a machine's Node, or the reason why it is unknown. In that case it keeps the last known Node of the host cluster.
 func (o Options) findNode(s *observedState, m *member, nodes []*corev1.Node) {
 	switch {
 	case s.nodesProblem != "":
@@ -91,12 +92,12 @@ func (o Options) findNode(s *observedState, m *member, nodes []*corev1.Node) {
 		m.hostNode = m.Status.NodeName
 	case len(m.nodeNames) == 1:
 		m.node = nodes[slices.IndexFunc(nodes, func(node *corev1.Node) bool { return node.Name == m.nodeNames[0] })]
-		// Any machine can claim the name and the UUID of a host's Node, but only the host cluster knows its UID.
+		// Compare the UIDs to prove that this is a Node of the host cluster. Any machine could claim the name and the UUID of one.
 		if host := o.HostNodes.Get("", m.node.Name); host != nil && host.UID == m.node.UID {
 			m.hostNode = host.Name
 		}
 	case m.reported.Ready:
-		// Talos is ready only if its Node is. That Node has another UUID, and may run pods.
+		// Talos is ready only if its Node is. So the machine has a Node with another UUID, and the server cannot rule out pods on it.
 		m.nodeProblem = "the machine is ready, but no Node has its UUID"
 	}
 	if host := o.HostNodes.Get("", m.hostNode); host != nil {

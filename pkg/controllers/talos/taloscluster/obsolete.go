@@ -27,7 +27,7 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	case v1alpha1.OperationUpgrade:
 		return d.isUpgradeObsolete(m, op)
 	case v1alpha1.OperationReplace:
-		// The machine is back. If the request stayed, the next power cut would remove the machine.
+		// Drop the request if the machine answers again. Otherwise the next power cut would remove the machine.
 		return op.In(v1alpha1.StepWaiting) && m.answers()
 	}
 	return false
@@ -49,7 +49,8 @@ func isBeforeStop(op *v1alpha1.MachineOperation) bool {
 // endsWithoutApproval reports whether an operation ends when its machine loses the approval.
 func (d *decision) endsWithoutApproval(m *member, op *v1alpha1.MachineOperation) bool {
 	if leavesCluster(op) {
-		// The server withdraws the approval after the machine has left. Before that, a user has done it to stop the removal.
+		// If the machine has left the cluster, the server itself has withdrawn the approval, and the removal goes on. Before that, a user
+		// has withdrawn it to cancel the removal.
 		return !d.hasLeft(m)
 	}
 	// The step Rebooting goes on: the machine goes down anyway, so it keeps the cluster's lock until it is back.
@@ -68,7 +69,8 @@ func (d *decision) isChangeObsolete(m *member, op *v1alpha1.MachineOperation) bo
 		return corrected || !m.change.mayBeLive()
 	// In the remaining cases, the change has failed.
 	case corrected && m.running.hash != "":
-		// A silent machine keeps its operation. Otherwise the failed configuration would count as drift when the machine returns.
+		// A user has corrected the configuration. Drop the failure only while the running configuration can be read. Otherwise the
+		// failed configuration would count as drift when a silent machine returns.
 		return true
 	case m.runsOtherConfig() && d.hasShownFailure(m):
 		return true // The machine has refused the change, or a user has repaired it with talosctl.
@@ -103,7 +105,7 @@ func (d *decision) isUpgradeObsolete(m *member, op *v1alpha1.MachineOperation) b
 	case op.In(v1alpha1.StepWaiting):
 		return !m.needs(target) || m.change.mayBeLive()
 	case op.In(v1alpha1.StepFailed):
-		// The cluster's status must have the failure first, so that the upgrade stays stopped while the change runs.
+		// Make way for a change only after the cluster's status has the failure, so that the upgrade stays stopped meanwhile.
 		yieldsToChange := m.change.isLive() && failedUpgrade(d.cluster) != nil
 		return isResumed(d.cluster) || yieldsToChange
 	}

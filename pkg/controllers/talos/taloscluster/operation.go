@@ -30,7 +30,7 @@ const (
 //	Reset      Waiting → Draining * → Removing → Erasing
 //	Replace    Waiting → Removing
 
-// stopsMachine reports whether an operation has passed its last check of the Units.
+// stopsMachine reports whether an operation is in a step that can interrupt its machine. Those come after the last check of the Units.
 func stopsMachine(op *v1alpha1.MachineOperation) bool {
 	return op.In(v1alpha1.StepApplying, v1alpha1.StepRebooting) || leavesCluster(op)
 }
@@ -57,7 +57,10 @@ func (d *decision) advance(m *member) {
 	default:
 		d.fail(m, fmt.Sprintf("an operation %s has no step %s", op.Type, op.Step))
 	}
-	d.busy = d.busy || len(op.Blockers) == 0
+	// An operation without blockers is about to change its machine, so observe the cluster again soon.
+	if len(op.Blockers) == 0 {
+		d.busy = true
+	}
 }
 
 // planOperation ends an operation that is no longer needed, and creates one for a change or an upgrade. A change comes first.
@@ -136,7 +139,7 @@ func (d *decision) step(m *member, step v1alpha1.OperationStep, message string) 
 	switch {
 	case step == v1alpha1.StepFailed:
 		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed, fmt.Sprintf("%s: %s", op.Type, op.Message))
-	// The condition UpToDate has the Events of a change.
+	// The steps of a Configure need no Events, because the condition UpToDate already causes them.
 	case op.Type != v1alpha1.OperationConfigure:
 		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationStep, fmt.Sprintf("%s: %s", op.Type, op.Message))
 	}

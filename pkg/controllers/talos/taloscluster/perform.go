@@ -1,7 +1,6 @@
 package taloscluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,6 +83,7 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 	panic("no call " + string(planned.kind))
 }
 
+// answerOfMachine turns the error of a request to a machine, which may be nil, into a result without secrets.
 func (s *observedState) answerOfMachine(err error) result {
 	switch {
 	case err == nil:
@@ -94,6 +94,7 @@ func (s *observedState) answerOfMachine(err error) result {
 	return result{failure: machines.Explain(err, s.bundle), class: nodeerror.ClassOf(err), pause: waitingInterval}
 }
 
+// answerOfKubernetes does the same for a request to an API server.
 func (s *observedState) answerOfKubernetes(err error) result {
 	if err != nil {
 		return result{failure: s.explain(err), pause: activeInterval}
@@ -197,7 +198,7 @@ func (o Options) prepare(ctx context.Context, s *observedState, m *member) resul
 		return result{reason: v1alpha1.ReasonImagePullFailed, failure: cannot + pulled.failure, pause: refusalPause}
 	}
 	// If the dry run reports no mode, assume that no reboot is needed. If that is wrong, the machine refuses the real request.
-	talosReboots := cmp.Or(mode, machine.ModeNoReboot) != machine.ModeNoReboot
+	talosReboots := mode != "" && mode != machine.ModeNoReboot
 	return result{effect: found, needsReboot: talosReboots || found.Class == kinds.NeedsReboot}
 }
 
@@ -247,7 +248,8 @@ func (o Options) hold(ctx context.Context, planned call) error {
 // reboot stops a drained machine. An upgrade always reboots through the firmware: a Talos that starts only with kexec would otherwise fail
 // at the next power cut, on all machines at once.
 func (o Options) reboot(ctx context.Context, s *observedState, m *member) result {
-	// The server may need other pods of its Node to start again. The label still keeps runtimes and probes away.
+	// Remove the taint from the server's own Node before the reboot, because the server may need other pods there to start again. The
+	// label stays, and keeps runtimes and probes away.
 	if m.node != nil && s.hasOnlyServer(m) {
 		if err := s.markNode(ctx, m, markOnly); err != nil {
 			return s.answerOfKubernetes(err)

@@ -89,7 +89,8 @@ func (d *decision) reportPause() {
 			d.wait(m, *d.pausedBy)
 		}
 	}
-	// The outage of a lock keeps Units from starting. No operation ends during a pause, so the outage must end here.
+	// End the lock's outage, which keeps Units from starting, unless the machine may still be down. Otherwise it would last for the
+	// whole pause, because no operation ends meanwhile.
 	if holder := d.holder(); holder != nil {
 		mayBeDown := stopsMachine(holder.operation()) && d.stepAge(holder) < returnTime
 		if !mayBeDown {
@@ -99,6 +100,7 @@ func (d *decision) reportPause() {
 	d.suspendTalosProgress()
 }
 
+// newDecision copies the cluster and the machines, so that the plan can change their status without changing the observation.
 func newDecision(observed *observedState) *decision {
 	s := *observed
 	s.cluster = observed.cluster.DeepCopy()
@@ -135,7 +137,7 @@ func (d *decision) start(planned call) {
 	d.calls = append(d.calls, planned)
 }
 
-// repeat starts a call unless it runs or pauses, and returns its last result.
+// repeat starts a call, unless it is still running or the pause after its last run is not over. It returns the last result.
 func (d *decision) repeat(planned call) result {
 	last := d.resultOf(planned.callKey)
 	remaining := last.endedAt.Add(last.pause).Sub(d.now)

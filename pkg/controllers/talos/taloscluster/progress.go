@@ -70,11 +70,12 @@ func (d *decision) setTalosProgress() {
 	switch {
 	case failed != nil:
 		showOperation(&progress, v1alpha1.UpgradeFailed, failed)
-		// The machine may start the new version later, although its installer has failed.
+		// Name the running version, because the machine may have started the new one although its installer has failed.
 		if running := failed.reported.TalosVersion; running != "" {
 			progress.Message = notice.Bounded(
 				fmt.Sprintf("the machine runs Talos %s now, and its upgrade has failed: %s", running, progress.Message))
 		}
+	// Keep showing a failure after its operation is gone, until a user resumes the upgrade.
 	case previous != nil && progress.Done < progress.Total:
 		progress.Phase = v1alpha1.UpgradeFailed
 		progress.MachineName = previous.MachineName
@@ -119,7 +120,11 @@ func (d *decision) nextUpgrade() *member {
 	if len(upgrades) == 0 {
 		return nil
 	}
-	return cmp.Or(d.first(func(m *member) bool { return isUnderway(m) && m.operation().Is(v1alpha1.OperationUpgrade) }), upgrades[0])
+	isUpgrading := func(m *member) bool { return isUnderway(m) && m.operation().Is(v1alpha1.OperationUpgrade) }
+	if underway := d.first(isUpgrading); underway != nil {
+		return underway
+	}
+	return upgrades[0]
 }
 
 func (d *decision) phaseOf(op *v1alpha1.MachineOperation) v1alpha1.UpgradePhase {
@@ -173,6 +178,7 @@ func (d *decision) storeTalosProgress(progress v1alpha1.UpgradeProgress) {
 	switch {
 	case progress.Phase == v1alpha1.UpgradeComplete:
 		progress.CompletedAt = cmp.Or(previous.CompletedAt, new(d.stamp()))
+	// A complete upgrade has work again, so it gets a new start time.
 	case previous.CompletedAt != nil:
 		progress.StartedAt = new(d.stamp())
 	}

@@ -23,7 +23,8 @@ func (d *decision) beginNext() {
 			locked = true // Later operations must not overtake the change during its dry run.
 			continue
 		}
-		if op.Assessment = d.assessStart(m, op, locked); len(op.Blockers) > 0 {
+		op.Assessment = d.assessStart(m, op, locked)
+		if len(op.Blockers) > 0 {
 			d.showBlockers(m)
 			continue
 		}
@@ -125,17 +126,19 @@ func (s *observedState) positionOf(m *member) int {
 		}
 		return worker
 	}
-	changes := m.operation().Is(v1alpha1.OperationConfigure)
+	isConfigure := m.operation().Is(v1alpha1.OperationConfigure)
 	switch {
+	// A waiting request with a start time has had the lock before, and has given it up.
 	case m.operation().Requested() && m.operation().StepStartedAt != nil:
 		return positionOfSuspendedRequest
 	case m.operation().Requested():
 		return positionOfRequest
-	case changes && s.needsRepair(m):
+	case isConfigure && s.needsRepair(m):
 		return byRole(positionOfControlPlaneRepair, positionOfWorkerRepair)
-	case changes:
+	case isConfigure:
 		return byRole(positionOfControlPlaneChange, positionOfWorkerChange)
 	}
+	// All remaining operations are upgrades.
 	needsConsent := s.effectsOf(m, v1alpha1.OperationUpgrade).RequiredConsent != nil
 	switch {
 	case s.hasOnlyServer(m) && needsConsent:

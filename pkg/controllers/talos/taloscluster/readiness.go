@@ -30,7 +30,7 @@ func (d *decision) setReadiness(m *member) {
 		m.warn(v1alpha1.WarningNewerTalos, warning)
 	}
 	if d.cluster.Spec.Paused {
-		// No controller acts on the machine, so clients have nothing to wait for.
+		// Remove Ready, so that clients do not wait for it: no controller acts on the machine during a pause.
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionReady)
 		d.setCondition(m, v1alpha1.ConditionPaused, yes, v1alpha1.ReasonPaused,
 			"spec.paused is true in TalosCluster "+d.cluster.Name+", so the server does not check the machine")
@@ -56,7 +56,7 @@ func (d *decision) setReadiness(m *member) {
 // setReported handles a machine that reports its stage.
 func (d *decision) setReported(m *member) {
 	const kind = v1alpha1.ConditionReady
-	// A control plane stays in stage booting until etcd runs.
+	// Before the bootstrap, treat the stage booting of a control plane as running, because it cannot get further without etcd.
 	lacksEtcd := m.controlPlane() && !d.bootstrapped()
 	awaitsEtcd := lacksEtcd && m.reported.Stage == machine.StageBooting
 	failsBeforeEtcd := awaitsEtcd && m.failures() != ""
@@ -156,7 +156,8 @@ func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
 	leaving := problem(v1alpha1.ReasonLeavingMaintenance,
 		"the machine has its configuration and pulls the installer image. It is still in maintenance mode")
 	since := d.sinceConfiguration(m)
-	// A machine has a new certificate after each start. Without this, a short loss of the network would look like a restart.
+	// A machine has a new certificate after each start, so the same fingerprint shows that it has not restarted since its configuration.
+	// Without this check, a short loss of the network would look like a restart.
 	sameStart := maintenance.SameFingerprint(m.fingerprint, m.Status.Configuration.Fingerprint)
 	// The condition is already set if discovery has read the identity of this machine in maintenance mode.
 	identified := isBackInMaintenance(m.TalosMachine)

@@ -19,10 +19,10 @@ import (
 // reconcile observes a cluster, plans, stores the plan, and starts its calls. Its errors come from API calls and have no secrets.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	if !c.Plant.Synced() {
-		return work.Backoff(), nil // An empty cache would look like a plant without Units.
+		return work.Backoff(), nil // Wait, because an empty cache would look like a plant without Units.
 	}
 	memory := c.memories.of(key)
-	// The results come first, so that the observation shows the effect of each finished call.
+	// Read the results of the calls before observing, so that the observation shows the effect of each finished call.
 	results := memory.results()
 	s, err := c.observe(ctx, key, memory.last)
 	if err != nil {

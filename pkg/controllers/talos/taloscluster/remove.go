@@ -38,7 +38,7 @@ func (d *decision) remove(m *member) {
 		// The outage keeps Units from starting, but a long pause has ended it. So the Units must be checked again.
 		d.step(m, v1alpha1.StepDraining, draining)
 	case m.isUp() && len(effects.FinalBlockers()) > 0:
-		// A Unit needs the machine again. The outage refuses neither HOLD nor STOP, and both make a Unit active.
+		// Wait, because a Unit needs the machine again. Only START is refused meanwhile, and HOLD or STOP also make a Unit active.
 		d.waitToErase(m, effects.FinalBlockers()...)
 	case !m.answers() && stuck:
 		// Free the cluster's lock, because the repair of etcd or of the Kubernetes API needs it.
@@ -52,7 +52,7 @@ func (d *decision) remove(m *member) {
 	case m.hasNode():
 		d.request(disturbing(callDeleteNode, m), "the server deletes the Node")
 	case machines.Approved(m.TalosMachine):
-		// Otherwise the server would install the machine again.
+		// Withdraw the approval, because the server would install an approved machine again.
 		d.request(disturbing(callUnapprove, m), "the server withdraws the approval")
 	default:
 		d.forget(m)
@@ -98,7 +98,7 @@ func (d *decision) leaveEtcd(m *member) {
 	refusal := d.etcdRefusal(m)
 	switch {
 	case refusal != "" && d.isInEtcd(m):
-		// Nothing is removed yet, and the repair of etcd may need the lock.
+		// Go back to Waiting, which frees the cluster's lock for the repair of etcd. That is safe, because nothing is removed yet.
 		d.step(m, v1alpha1.StepWaiting, refusal)
 	case refusal != "":
 		d.waitToErase(m, newBlocker(v1alpha1.ReasonOperationUnsafe, m.BlockerObject(), refusal))
@@ -140,7 +140,7 @@ func (d *decision) forget(m *member) {
 		ObservedGeneration: m.Generation, Phase: v1alpha1.MachinePending,
 		ObservedEndpoint: m.Status.ObservedEndpoint, Hardware: m.Status.Hardware.DeepCopy(),
 	}
-	// The machine now boots another Talos than before its installation. The next sweep reads it.
+	// Forget the boot medium, because the machine now boots another Talos than before its installation. Discovery reads it again.
 	if m.Status.Hardware != nil {
 		m.Status.Hardware.BootMedium = nil
 	}

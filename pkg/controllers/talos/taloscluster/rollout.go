@@ -15,8 +15,8 @@ import (
 
 // observeSources sets sourceHash, which changes when a user edits the cluster's part of the configurations, or a Secret with a patch.
 func (o Options) observeSources(ctx context.Context, s *observedState) error {
-	changes := s.first(func(m *member) bool { return m.operation().Is(v1alpha1.OperationConfigure) || m.hasOpenChange() }) != nil
-	if !changes && s.cluster.Status.UnverifiedChange == nil {
+	changeInProgress := s.first(func(m *member) bool { return m.operation().Is(v1alpha1.OperationConfigure) || m.hasOpenChange() }) != nil
+	if !changeInProgress && s.cluster.Status.UnverifiedChange == nil {
 		return nil
 	}
 	// The hash must not depend on which machines exist, so compute it for a blank machine that gets every patch.
@@ -63,7 +63,8 @@ func (d *decision) trackChange() {
 func (d *decision) unverifiedSince(m *member) (metav1.Time, bool) {
 	switch trial := m.Status.Trial; {
 	case trial != nil && trial.RolledBackAt == nil:
-		// The trial of a dead machine stays in its status. After its timeout, a corrected configuration must be able to go on.
+		// Stop counting a trial when it has timed out and a user has corrected the configuration. Otherwise the trial of a dead machine,
+		// which stays in its status, would block the rollout forever.
 		corrected := m.desired.hash != "" && m.desired.sourceHash != trial.SourceHash
 		return trial.StartedAt, d.inTrial(m) || !corrected
 	case m.triesChange() && !hasRolledBack(m):

@@ -111,7 +111,7 @@ func (m *member) managed() bool {
 
 // hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.
 func (m *member) hasRun() bool {
-	// A Node is no proof without the components, because it may be that of a previous installation.
+	// Require seen components in addition to a Node, because the Node may be left from a previous installation.
 	ranKubernetes := m.Status.NodeName != "" && m.Status.Components != nil
 	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && ranKubernetes
 	return m.Status.Phase == v1alpha1.MachineRunning || failedAsNode
@@ -124,7 +124,7 @@ func (m *member) operation() *v1alpha1.MachineOperation { return m.Status.Operat
 // answers reports whether the machine has proved its identity.
 func (m *member) answers() bool { return m.contactProblem == nil }
 
-// isUp reports whether the machine can take a request. Without etcd a control plane stays in stage booting.
+// isUp reports whether the machine can take a request. That includes the stage booting, in which a control plane waits for etcd.
 func (m *member) isUp() bool { return m.reported.IsUp() }
 
 // reportsReady reports whether Talos calls the machine ready.

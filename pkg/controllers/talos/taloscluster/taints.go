@@ -59,6 +59,7 @@ func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reaso
 
 	planned.taints = wanted.taints
 	planned.previousKeys = m.Status.ManagedTaints
+	// repeat adds to d.calls only if it starts the call now. In that case, claim the new keys in the status, which is stored first.
 	before := len(d.calls)
 	d.repeat(planned)
 	if started := len(d.calls) > before; started {
@@ -78,6 +79,7 @@ func (s *observedState) patchTaints(ctx context.Context, planned call) result {
 	r.previousKeys = planned.previousKeys
 	var answer apierrors.APIStatus
 	if errors.As(err, &answer) {
+		// Only a 4xx response proves that the taints were not stored.
 		r.unchanged = answer.Status().Code >= http.StatusBadRequest && answer.Status().Code < http.StatusInternalServerError
 		nodeChanged := apierrors.IsConflict(err) || apierrors.IsNotFound(err)
 		r.refused = r.unchanged && !nodeChanged

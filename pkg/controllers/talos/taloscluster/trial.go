@@ -32,7 +32,7 @@ func timeoutOf(trial *v1alpha1.ConfigTrial) time.Duration {
 func (d *decision) beginTrial(m *member) (begun bool) {
 	change := m.operation().Change
 	unhealthy := change.Repair || d.trialProblem(m) != ""
-	// If the machine already has this configuration, the server could observe neither the rollback nor the confirmation.
+	// Use no trial if the machine already has this configuration, because neither a rollback nor a confirmation could be observed.
 	hasChange := change.ConfigHash == m.running.hash || change.ConfigHash == m.nextBootHash()
 	if unhealthy || hasChange {
 		return false
@@ -95,12 +95,14 @@ func (d *decision) recordTrial(m *member) {
 	}
 }
 
-// keepsChange reports whether the machine has saved a configuration during its trial, which cancels the timer. Talos reports no
-// saved configuration after a boot, or before version 1.10.
+// keepsChange reports whether the machine has saved a configuration during its trial, which cancels the timer. Call it while the machine
+// runs the change.
 func (d *decision) keepsChange(m *member) bool {
 	if m.running.next != nil {
 		return m.nextBootHash() != m.Status.Trial.NextBootHash
 	}
+	// Talos reports no saved configuration after a boot, or before version 1.10. Then the proof is an answered confirmation, or that the
+	// change has survived a reboot.
 	sent := d.resultOf(callOfTrial(callConfirm, m).callKey)
 	answered := sent.ended() && sent.failure == ""
 	return answered || m.rebootedInTrial()
@@ -189,16 +191,16 @@ func (d *decision) advanceTrial(m *member) {
 	}
 	d.busy = d.busy || d.inTrial(m)
 	cause := d.trialProblem(m)
-	recovers := trial.RolledBackAt != nil
+	rolledBack := trial.RolledBackAt != nil
 	runsChange := m.running.hash == trial.ConfigHash
-	awaitsHealth := recovers || runsChange
+	awaitsHealth := rolledBack || runsChange
 	if awaitsHealth && cause == "" {
 		trial.HealthyAt = cmp.Or(trial.HealthyAt, new(d.stamp()))
 	} else {
 		trial.HealthyAt = nil
 	}
 	healthy := trial.HealthyAt != nil && d.observedFor(minHealthyTime, *trial.HealthyAt)
-	if recovers {
+	if rolledBack {
 		if healthy || !d.inTrial(m) {
 			m.Status.Trial = nil
 		}
@@ -206,7 +208,7 @@ func (d *decision) advanceTrial(m *member) {
 	}
 	switch {
 	case runsChange && m.desired.hash == trial.PreviousHash:
-		// A user has undone the change, so the machine need not wait for its timer.
+		// A user has undone the change. Send the previous configuration now, instead of waiting for the machine's timer.
 		d.repeat(callOfTrial(callApply, m))
 	case healthy:
 		if failure := d.repeat(callOfTrial(callConfirm, m)).failure; failure != "" {

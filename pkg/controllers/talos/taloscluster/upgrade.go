@@ -45,7 +45,7 @@ func (s *observedState) imageFor(m *member, target string) (string, error) {
 		Schematic: m.reported.Schematic, ImageFactory: m.reported.ImageFactory, Extensions: m.reported.Extensions,
 		SecureBoot: new(m.reported.SecureBoot),
 	}
-	// An adopted machine may have no installer in its configuration.
+	// Fall back to the cluster's installer, because an adopted machine may have none in its configuration.
 	configured := cmp.Or(m.desired.summary.InstallImage, render.InstallerOf(&s.cluster.Spec, nil))
 	return render.UpgradeImage(configured, build, target)
 }
@@ -63,6 +63,7 @@ func (d *decision) beginUpgrade(m *member) {
 		d.wait(m, newBlocker(v1alpha1.ReasonCannotUpgrade, m.BlockerObject(), "cannot be upgraded: "+d.explain(err)))
 		return
 	}
+	// BootID records a finished installation. Forget it if that installation was of another image.
 	if image != op.Upgrade.Image {
 		op.BootID = ""
 	}
@@ -87,7 +88,7 @@ func (d *decision) install(m *member) {
 		d.show(m, installing(op)) // The installer may still report a failure.
 	case m.hasStartedUpgrade() && last.class != nodeerror.Rejected:
 		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
-	// A second installation could overwrite the running Talos, to which the machine falls back.
+	// Go on without installing again, because that could overwrite the running Talos, which the machine needs as its fallback.
 	case justInstalled || installedInThisBoot:
 		d.step(m, v1alpha1.StepDraining, draining)
 	case last.class == nodeerror.Rejected || d.stepLasts(m, upgradeTime):

@@ -17,23 +17,23 @@ func (d *decision) setUpToDate(m *member) {
 		d.setCondition(m, v1alpha1.ConditionRebootRequired, no, v1alpha1.ReasonAsExpected, "no change needs a reboot")
 	}
 
-	set := func(reason, message string) { d.setCondition(m, v1alpha1.ConditionUpToDate, no, reason, message) }
+	setOutdated := func(reason, message string) { d.setCondition(m, v1alpha1.ConditionUpToDate, no, reason, message) }
 	op := m.operation()
-	changes := op.ConfigHash() != ""
-	changeFailed := changes && op.Step == v1alpha1.StepFailed
+	sendsConfig := op.ConfigHash() != ""
+	changeFailed := sendsConfig && op.Step == v1alpha1.StepFailed
 	switch {
 	case hasRolledBack(m):
-		set(v1alpha1.ReasonRolledBack, m.Status.Rollback.Message+d.adviceAfterRollback())
+		setOutdated(v1alpha1.ReasonRolledBack, m.Status.Rollback.Message+d.adviceAfterRollback())
 	case changeFailed && !m.runsOtherConfig():
-		set(v1alpha1.ReasonOperationFailed, op.Message)
-	case changes && op.Step == v1alpha1.StepRebooting:
-		set(v1alpha1.ReasonUpdating, op.Message)
+		setOutdated(v1alpha1.ReasonOperationFailed, op.Message)
+	case sendsConfig && op.Step == v1alpha1.StepRebooting:
+		setOutdated(v1alpha1.ReasonUpdating, op.Message)
 	case len(m.Status.Blockers) > 0 && !op.In(v1alpha1.StepApplying):
-		set(m.Status.Blockers[0].Reason, m.Status.Blockers[0].Message)
+		setOutdated(m.Status.Blockers[0].Reason, m.Status.Blockers[0].Message)
 	case op.Is(v1alpha1.OperationConfigure):
-		set(reasonOfChange(op), op.Message)
+		setOutdated(reasonOfChange(op), op.Message)
 	case m.change.needed:
-		set(v1alpha1.ReasonWaitingForLock, "the change waits for the end of the machine's operation")
+		setOutdated(v1alpha1.ReasonWaitingForLock, "the change waits for the end of the machine's operation")
 	case m.running.hash == "":
 		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, cannotRead)
 	default:
@@ -72,6 +72,7 @@ func (d *decision) compareSoftware(m *member) {
 		d.setCondition(m, kind, no, v1alpha1.ReasonTalosDiffers, difference)
 	case manifests != nil:
 		d.setCondition(m, kind, manifests.Status, manifests.Reason, manifests.Message)
+	// No user has changed anything, so the difference comes from a new version of fieldplane. That still counts as up to date.
 	case m.running.hash != m.desired.hash:
 		d.setCondition(m, kind, yes, v1alpha1.ReasonRenderingChanged, "this version of fieldplane renders the configuration differently. "+
 			"The machine gets that with its next change. See the difference: "+d.command("machine config "+m.title())+" --diff")

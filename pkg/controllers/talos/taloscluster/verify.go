@@ -48,7 +48,8 @@ func (d *decision) check(m *member) {
 		d.step(m, v1alpha1.StepWaiting, preparing)
 		return
 	}
-	if op.Assessment = d.assess(m, op); len(op.Blockers) > 0 {
+	op.Assessment = d.assess(m, op)
+	if len(op.Blockers) > 0 {
 		op.Step = v1alpha1.StepWaiting
 		return
 	}
@@ -67,7 +68,7 @@ func (d *decision) check(m *member) {
 func (d *decision) verifyChange(m *member) {
 	sent := d.resultOf(callOfStep(callApply, m).callKey)
 	cannotArrive := !sent.running && d.stepAge(m) >= settleTime
-	// After another error than a rejection, the machine may have the configuration.
+	// Only a rejection proves that the machine did not take the configuration. Other errors count only if it is seen to run another.
 	failed := isRefusal(sent.class) && m.runsOtherConfig()
 	onTrial := m.isTrialOf(m.operation().ConfigHash())
 	switch {
@@ -109,14 +110,14 @@ func (d *decision) verifyReboot(m *member) {
 	sent := d.resultOf(callOfStep(callReboot, m).callKey)
 	sameBoot := m.bootID != "" && m.bootID == op.BootID
 	overdue := !sent.running && d.stepLasts(m, reactionTime)
-	lost := sameBoot && overdue
+	requestLost := sameBoot && overdue
 	switch {
 	case sameBoot && isRefusal(sent.class):
 		d.fail(m, "the machine refuses to reboot: "+sent.failure)
-	case lost && d.observedFor(retryTime, d.cluster.Status.Lock.AcquiredAt):
+	case requestLost && d.observedFor(retryTime, d.cluster.Status.Lock.AcquiredAt):
 		d.fail(m, withDetail("the machine does not take the request to reboot", sent.failure))
-	case lost:
-		// The checks before the lost request are old, so all are repeated.
+	case requestLost:
+		// Go back to the drain instead of only sending again, because the checks before the lost request are out of date.
 		d.step(m, v1alpha1.StepDraining, "the machine did not get the request to reboot")
 	case sameBoot:
 		d.show(m, withDetail(rebooting(op), sent.failure))
@@ -192,16 +193,16 @@ func (d *decision) unseenControlPlane(m *member) string {
 // staysHealthy reports whether the goal of an operation is observed, and for a change also that it lasts. It sets HealthyAt.
 func (d *decision) staysHealthy(m *member) bool {
 	inEffect := d.notInEffect(m) == ""
-	taken := m.operation().Change
+	change := m.operation().Change
 	switch {
-	case taken == nil:
+	case change == nil:
 		return inEffect
 	case !inEffect:
-		taken.HealthyAt = nil
+		change.HealthyAt = nil
 		return false
 	}
-	taken.HealthyAt = cmp.Or(taken.HealthyAt, new(d.stamp()))
-	return d.observedFor(minHealthyTime, *taken.HealthyAt)
+	change.HealthyAt = cmp.Or(change.HealthyAt, new(d.stamp()))
+	return d.observedFor(minHealthyTime, *change.HealthyAt)
 }
 
 // awaitEffect ends an operation when its goal is observed, and fails it if that takes longer than limit.
@@ -219,9 +220,10 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 	case healthy && !d.stepLasts(m, limit):
 		d.request(markCall(m, unmarked), "the server uncordons the Node")
 	case healthy:
-		d.complete(m) // releaseNode goes on trying.
+		d.complete(m) // The Node is still marked. End the operation anyway: releaseNode keeps trying to remove the mark.
 	case cause == "":
 		d.show(m, "the machine runs the new configuration, and the server checks that it stays healthy")
+	// In the remaining cases, the machine is not healthy. Stop waiting early if a corrected configuration could repair it.
 	case corrected && op.Type == v1alpha1.OperationConfigure:
 		d.cancel(m)
 	case corrected && configurationSuspected:

@@ -45,6 +45,7 @@ func Open(address string, conn *tls.Conn) (*Channel, error) {
 	var dialed atomic.Bool
 	channel, err := grpc.NewClient("passthrough:///"+address,
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
+			// Give gRPC the existing connection once, and refuse each attempt to reconnect.
 			if dialed.Swap(true) {
 				return nil, errSessionOver
 			}
@@ -95,7 +96,7 @@ func (c *Channel) Accepted(ctx context.Context) error {
 	return nil
 }
 
-// COSI gives access to the node's resources.
+// COSI returns a client for the node's resources. COSI is the API through which Talos shows its internal state.
 func (c *Channel) COSI() state.State {
 	return state.WrapCore(cosiclient.NewAdapter(cosiv1alpha1.NewStateClient(c.ClientConn)))
 }
@@ -130,9 +131,9 @@ type watchedConn struct {
 	net.Conn
 
 	// head contains bytes that Accepted has already read.
-	head  []byte
-	read  atomic.Int64
-	first atomic.Pointer[error]
+	head     []byte
+	read     atomic.Int64
+	firstErr atomic.Pointer[error]
 
 	// unpacked counts the bytes after decompression.
 	unpacked atomic.Int64
@@ -156,7 +157,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 		err = errTooMuch
 	}
 	if err != nil {
-		c.first.CompareAndSwap(nil, &err)
+		c.firstErr.CompareAndSwap(nil, &err)
 	}
 	return n, err
 }
@@ -166,13 +167,13 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 func (c *watchedConn) unpack(n int) {
 	if c.unpacked.Add(int64(n)) > c.limit() {
 		err := errTooMuch
-		c.first.CompareAndSwap(nil, &err)
+		c.firstErr.CompareAndSwap(nil, &err)
 		c.Close()
 	}
 }
 
 func (c *watchedConn) readError() error {
-	if err := c.first.Load(); err != nil {
+	if err := c.firstErr.Load(); err != nil {
 		return *err
 	}
 	return nil

@@ -23,8 +23,7 @@ func DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// From the server, such an address leads to another device, for example to a cloud's metadata
-	// service.
+	// Refuse these addresses, because from the server they lead to other devices, for example to a cloud's metadata service.
 	if target.Addr().IsLinkLocalUnicast() || target.Addr().IsMulticast() {
 		return nil, fmt.Errorf("%s is a link-local or multicast address, not that of a machine", target.Addr())
 	}

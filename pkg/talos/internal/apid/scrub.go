@@ -16,6 +16,7 @@ const redacted = "***"
 const minSecretLength = 6
 
 // keyMaterial matches texts that look like keys, certificates and tokens, or parts of them.
+// Its alternatives are a PEM block, a token of the form ID.SECRET, and 24 or more characters of base64.
 var keyMaterial = regexp.MustCompile(`-----BEGIN[\s\S]*?(-----END[^-]*-----|$)|[a-z0-9]{6}\.[a-z0-9]{8,}|[A-Za-z0-9+/_-]{24,}={0,2}`)
 
 // MaxRemarks is the maximum number of a node's remarks on a configuration. It is limited because searching each remark for

@@ -55,6 +55,7 @@ func (c *Checker) check(node *yaml.Node, depth, pathLength int) error {
 		return fmt.Errorf("must have at most %d levels, but has more in line %d: remove levels, or an alias inside its anchor",
 			maxDepth, node.Line)
 	}
+	// Estimate the size of the node when it is written out: its text, and the indentation of each of its lines.
 	lines := 1 + strings.Count(node.Value, "\n")
 	c.remaining -= len(node.Value) + lines*depth
 	if c.remaining < 0 {
@@ -87,6 +88,7 @@ func (c *Checker) check(node *yaml.Node, depth, pathLength int) error {
 	}
 
 	for i, child := range node.Content {
+		// A mapping has keys and values in turn. The path of a value includes the key before it.
 		keyLength := 0
 		if node.Kind == yaml.MappingNode && i%2 == 1 {
 			keyLength = len(node.Content[i-1].Value)
@@ -108,7 +110,7 @@ func CheckDocuments(text []byte) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return errors.New("must be YAML") // the cause may quote it
+			return errors.New("must be YAML") // The cause is left out: it may quote secrets.
 		}
 		if err := checker.Check(&document); err != nil {
 			return err

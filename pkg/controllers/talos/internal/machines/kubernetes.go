@@ -45,7 +45,8 @@ func KubernetesAPI(
 			endpoints = append(endpoints, "https://"+netip.AddrPortFrom(address, constants.DefaultControlPlanePort).String())
 		}
 	}
-	for _, config.Host = range endpoints {
+	for _, endpoint := range endpoints {
+		config.Host = endpoint
 		if answers(ctx, config) {
 			return config, nil
 		}

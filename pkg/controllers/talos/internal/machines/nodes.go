@@ -26,7 +26,7 @@ const (
 func NodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.NamespacedName][]string {
 	byUUID := make(map[string][]string, len(nodes))
 	for _, node := range nodes {
-		// identity.UUID returns "" for the placeholders that some firmware reports on every machine.
+		// Skip the placeholder UUIDs that some firmware reports on every machine. identity.UUID returns "" for them.
 		if uuid := identity.UUID(node.Status.NodeInfo.SystemUUID); uuid != "" {
 			byUUID[uuid] = append(byUUID[uuid], node.Name)
 		}
@@ -34,16 +34,16 @@ func NodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.Nam
 	for _, names := range byUUID {
 		slices.Sort(names)
 	}
-	claimed := make(map[string]bool, len(all))
+	isMachineUUID := make(map[string]bool, len(all))
 	for _, machine := range all {
-		claimed[uuidOf(machine)] = true
+		isMachineUUID[uuidOf(machine)] = true
 	}
 
 	out := make(map[types.NamespacedName][]string)
 	for _, machine := range all {
 		uuid := uuidOf(machine)
 		names := byUUID[uuid]
-		if swapped := identity.SwappedUUID(uuid); len(names) == 0 && !claimed[swapped] {
+		if swapped := identity.SwappedUUID(uuid); len(names) == 0 && !isMachineUUID[swapped] {
 			names = byUUID[swapped]
 		}
 		if len(names) > 0 {
@@ -56,12 +56,14 @@ func NodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.Nam
 // HostNodeNames is NodeNames for the Nodes of the host cluster, and the machines of all clusters. After its approval is withdrawn, a
 // machine keeps its Node.
 func HostNodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.NamespacedName][]string {
-	return NodeNames(slices.DeleteFunc(slices.Clone(all), func(machine *v1alpha1.TalosMachine) bool {
+	mayHaveNode := func(machine *v1alpha1.TalosMachine) bool {
 		if Approved(machine) {
-			return !v1alpha1.IsConfigured(machine)
+			return v1alpha1.IsConfigured(machine)
 		}
-		return machine.Status.NodeName == ""
-	}), nodes)
+		return machine.Status.NodeName != ""
+	}
+
+	return NodeNames(xslices.Filter(all, mayHaveNode), nodes)
 }
 
 func uuidOf(machine *v1alpha1.TalosMachine) string {
@@ -80,8 +82,9 @@ func ExplainSeveralNodes(names []string) string {
 	return "the Nodes " + shortlist.Join(names, maxNamedNodes) + " have this machine's UUID. Delete the Nodes that do not belong to it"
 }
 
-// TaintsOfNewNode returns status.managedTaints for a worker without a Node. Its kubelet may create the Node with the taints of the spec,
-// or with those of an earlier configuration. If there are too many keys, the oldest ones are dropped.
+// TaintsOfNewNode returns status.managedTaints for a worker without a Node: the keys of the taints that the server may later remove. It
+// keeps the previous keys next to those of the spec, because the kubelet may create the Node from an earlier configuration. If there are
+// too many keys, the oldest ones are dropped.
 func TaintsOfNewNode(machine *v1alpha1.TalosMachine) []string {
 	current := xslices.Map(machine.Spec.NodeTaints, func(taint v1alpha1.NodeTaint) string { return taint.Key })
 	previous := slices.DeleteFunc(slices.Clone(machine.Status.ManagedTaints), func(key string) bool {

@@ -56,6 +56,7 @@ func SharedParts(machine *v1alpha1.TalosMachine) []string {
 	id := machine.Spec.Identity
 	var keys []string
 	if swapped := identity.SwappedUUID(id.UUID); swapped != "" {
+		// Use the smaller of the two spellings, so that both byte orders give the same key.
 		keys = append(keys, "uuid "+min(id.UUID, swapped))
 	}
 	if serial := identity.Serial(id.Serial); serial != "" {
@@ -69,7 +70,7 @@ func SharedParts(machine *v1alpha1.TalosMachine) []string {
 
 func share(a, b v1alpha1.MachineIdentity) Sharing {
 	var out Sharing
-	// A user may have registered a placeholder that many machines have.
+	// A placeholder serial number, which many machines have, does not count as shared: identity.Serial turns it into "".
 	if serial := identity.Serial(a.Serial); serial == identity.Serial(b.Serial) {
 		out.Serial = serial
 	}

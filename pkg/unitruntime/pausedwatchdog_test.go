@@ -285,3 +285,31 @@ func TestOnlyReadHeartbeatCancelsConfirmedStop(t *testing.T) {
 		assert.Equal(t, "False", s.observeFor(10*time.Second, plc).safeState, "the heartbeat stands still")
 	})
 }
+
+// The machine has stopped by itself during the gap. Its state is read before the stop command that it has missed arrives.
+//
+// Req: S-13, S-23
+func TestConfirmationWaitsForMissedStopCommand(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.device("uid-plc")
+		plc.set("state", executes)
+		s.runDevices([]string{moduleEntry("plc", 1)}, safeWhenStopped+","+stopsWith(write("command", "4")),
+			tagEntry("m/command", "plc", commandWord), tagEntry("m/state", "plc", ""))
+		plc.cut()
+		s.next(isa88.Holding)
+		after(time.Minute)
+		plc.set("state", stopped)
+		arrives := make(chan struct{})
+		plc.with(func(f *fakeDevice) { f.writeHangs = arrives })
+		plc.restore()
+		time.AfterFunc(3*time.Second, func() { close(arrives) })
+		var wasSafe bool
+		for range 2000 {
+			after(10 * time.Millisecond)
+			safe := s.outputs.Standing().SafeState == "True"
+			require.False(t, wasSafe && !safe, "the confirmation was withdrawn")
+			wasSafe = safe
+		}
+		assert.True(t, wasSafe)
+	})
+}

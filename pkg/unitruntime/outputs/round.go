@@ -206,6 +206,9 @@ func (r *round) delivered() bool {
 	return true
 }
 
+// showsStandstill reports whether the equipment is safe, and no stop command is about to change its state.
+func (r *round) showsStandstill() bool { return !r.safeSince.IsZero() && !r.retries() }
+
 // retries reports whether safe equipment is about to get the stop commands that it has missed. It may still react to them.
 func (r *round) retries() bool {
 	for module, d := range r.deliveries {

@@ -205,7 +205,7 @@ func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 		in.contradiction = contradiction{tag: f.Tag, message: f.Message, readAt: f.ReadAt, delivered: r.delivered()}
 	case r.notSafe && check.fails():
 		in.motion = motionUnknown
-	case !r.safeSince.IsZero() && !r.retries():
+	case r.showsStandstill():
 		in.motion = motionEnded
 	}
 	in.addOutputs(o.surveyOutputs())
@@ -228,7 +228,7 @@ func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
 		return equipment(runtimeapi.EquipmentNotSafe, append(check.messages, check.failures...))
 	case r.notSafe:
 		return equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
-	case r.safeSince.IsZero(), awaited:
+	case !r.showsStandstill(), awaited:
 		return equipment(runtimeapi.EquipmentPending, all.messages)
 	case !all.met, len(unverified) > 0:
 		return equipment(runtimeapi.EquipmentUnsupervised, append(unverified, all.messages...))

@@ -34,7 +34,7 @@ func runHelp(help *cobra.Command, args []string) error {
 
 // printHelp prints the help of a command. It breaks all lines again, so the texts in the source may have any width.
 func printHelp(cmd *cobra.Command, _ []string) {
-	// A second folding would turn the end of a comment in an example into a command.
+	// Bypass the automatic line wrapping of the output. It would move the end of an example's comment to a line without "#".
 	out := terminal.Verbatim(cmd.OutOrStdout())
 	printDescription(out, cmp.Or(cmd.Long, cmd.Short+"."))
 	usage := strings.TrimSuffix(cmd.UseLine(), " [flags]")
@@ -100,7 +100,7 @@ func printFlags(out io.Writer, cmd *cobra.Command) {
 		if flag.Hidden || common {
 			return
 		}
-		// Only a set can describe a flag with its type and its default.
+		// Put the flag into a FlagSet of its own, because pflag formats the type and the default only for a whole set.
 		set := pflag.NewFlagSet("", pflag.ContinueOnError)
 		set.AddFlag(flag)
 		name, usage, _ := strings.Cut(strings.TrimSpace(set.FlagUsages()), "  ")

@@ -31,7 +31,7 @@ func refuseUnknownCommands(cmd *cobra.Command) {
 		cmd.Args = cobra.ArbitraryArgs
 	}
 	cmd.Args = cobra.MatchAll(checkCommand, cmd.Args)
-	// The flags of the intended command must not hide the suggestion.
+	// After a mistyped command, its flags are unknown too. Report the command first, because that error has the suggestion.
 	explainFlag := cmd.FlagErrorFunc()
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return cmp.Or(checkCommand(cmd, cmd.Flags().Args()), explainFlag(cmd, err))
@@ -74,7 +74,8 @@ func checkCommand(cmd *cobra.Command, args []string) error {
 	return frontend.NewError(problem, "Did you mean this?\n  "+strings.Join(closest, "\n  "))
 }
 
-// verbBeforeNoun reports whether the words are VERB NOUN NAME for a verb that both the top level and the noun have.
+// verbBeforeNoun reports whether the user has swapped verb and noun, as in "status cluster plant" for "cluster status plant". Cobra
+// does not notice that if the verb is also a top-level command.
 func verbBeforeNoun(cmd *cobra.Command, args []string) bool {
 	if cmd.Parent() != cmd.Root() || len(args) < 2 {
 		return false

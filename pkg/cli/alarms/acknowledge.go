@@ -96,34 +96,35 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 	if len(alarms) == 0 {
 		fmt.Fprintf(c.Out, "No selected alarm in namespace %s waits for an acknowledgement.\n", c.Namespace)
 	}
-	var done, again []string
+	var acknowledged, begunAgain []string
 	defer func() {
-		if len(done) > 0 {
-			fmt.Fprintln(c.Out, terminal.Names(done), "acknowledged")
+		if len(acknowledged) > 0 {
+			fmt.Fprintln(c.Out, terminal.Names(acknowledged), "acknowledged")
 		}
 	}()
 	for _, alarm := range alarms {
 		err := c.send(ctx, &alarm)
-		// An alarm that is gone has ended, and another user has acknowledged it.
+		// Count a deleted alarm as acknowledged, because the server deletes an alarm after it has ended and a user has acknowledged
+		// it.
 		gone := err != nil && isUnknownAlarm(err, alarm.Name)
 		switch {
 		case err == nil || gone:
-			done = append(done, alarm.Name)
+			acknowledged = append(acknowledged, alarm.Name)
 		case apierrors.IsConflict(err):
-			again = append(again, alarm.Name)
+			begunAgain = append(begunAgain, alarm.Name)
 		default:
 			failed := explainWrite(err, "acknowledge", alarm.Name)
-			failed.Unfinished = failed.Unfinished || len(done) > 0
+			failed.Unfinished = failed.Unfinished || len(acknowledged) > 0
 			return failed
 		}
 	}
-	if len(again) == 0 {
+	if len(begunAgain) == 0 {
 		return nil
 	}
 	return &frontend.Error{
-		Problem:    "these alarms have begun again, and are not acknowledged: " + strings.Join(again, ", "),
+		Problem:    "these alarms have begun again, and are not acknowledged: " + strings.Join(begunAgain, ", "),
 		Advice:     "Look at them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
-		Unfinished: len(done) > 0,
+		Unfinished: len(acknowledged) > 0,
 	}
 }
 
@@ -148,6 +149,7 @@ func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, erro
 	}), nil
 }
 
+// send acknowledges the occurrence of the alarm that was read. The server returns a conflict if the alarm has begun again since then.
 func (c *acknowledgeCommand) send(ctx context.Context, alarm *v1alpha1.Alarm) error {
 	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()

@@ -44,6 +44,7 @@ type sourceFigures struct {
 // figuresOf returns the figures of a period. For each source, began has the times at which its alarm began.
 func figuresOf(began map[string][]time.Time, since, before time.Time) figures {
 	f := figures{Sources: []sourceFigures{}}
+	// The keys of counts and flooded are the numbers of the intervals: 0 is the first 10 minutes of the period.
 	counts := map[int]int{}
 	for name, times := range began {
 		f.Total += len(times)
@@ -61,6 +62,7 @@ func figuresOf(began map[string][]time.Time, since, before time.Time) figures {
 		f.Peak = max(f.Peak, counts[i])
 		switch {
 		case flooded[i-1] && counts[i] >= floodEnd:
+			// The flood of the previous interval continues.
 			flooded[i] = true
 		case counts[i] > floodBegin:
 			flooded[i] = true

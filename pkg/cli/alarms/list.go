@@ -100,6 +100,7 @@ func list(ctx context.Context, t frontend.Target, unit string) ([]v1alpha1.Alarm
 
 func resourceName(name string) string { return "alarm." + v1alpha1.GroupName + "/" + name }
 
+// hides reports whether the list leaves out an alarm. It shows either the shelved alarms or the others.
 func (c *listCommand) hides(alarm v1alpha1.Alarm) bool { return Shelved(alarm) != c.shelved }
 
 func (c *listCommand) show(ctx context.Context) error {
@@ -152,8 +153,9 @@ func (c *listCommand) table(alarms []v1alpha1.Alarm) *terminal.Table {
 // watch prints the alarms and then their changes, until it is interrupted or the server refuses a read.
 func (c *listCommand) watch(ctx context.Context) error {
 	var previous []v1alpha1.Alarm
+	// widths has the column widths of the last printed table, so that later lines align with it. It is nil before the first table.
 	var widths []int
-	lost := false
+	disconnected := false
 	for {
 		current, err := list(ctx, c.Target, c.unit)
 		now := c.Clock.Now().Format(frontend.RecordTimeFormat)
@@ -162,16 +164,18 @@ func (c *listCommand) watch(ctx context.Context) error {
 			return nil
 		case err != nil && !frontend.Retriable(err):
 			return err
-		case err != nil && !lost:
+		case err != nil && !disconnected:
 			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Trying again.\n", now, frontend.FirstLine(err))
-		case err == nil && lost:
+		case err == nil && disconnected:
 			fmt.Fprintln(c.ErrOut, now, "Connected again.")
 		}
-		if lost = err != nil; !lost {
+		disconnected = err != nil
+		if err == nil {
 			if changed := changes(previous, current, c.hides); len(changed) > 0 {
 				table := c.table(changed)
 				table.MinWidths = widths
-				if err := c.PrintLines(table.Lines(c.noHeaders || widths != nil)); err != nil {
+				headerPrinted := widths != nil
+				if err := c.PrintLines(table.Lines(c.noHeaders || headerPrinted)); err != nil {
 					return err
 				}
 				widths = table.Widths()
@@ -204,6 +208,7 @@ func changes(previous, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool
 		}
 	}
 	for _, alarm := range previous {
+		// The loop above has removed all current alarms from shown, so the remaining ones were deleted.
 		if old, gone := shown[key(alarm)]; gone {
 			alarm.Status = v1alpha1.AlarmStatus{Priority: old.Priority, Count: old.Count, Summary: "no longer an alarm"}
 			changed = append(changed, alarm)

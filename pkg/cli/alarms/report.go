@@ -87,7 +87,7 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 
 func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	var beginnings []v1alpha1.JournalRecord
-	// The server may find the cause of an alarm only after its beginning.
+	// Collect all records before counting, because the record that suppresses an alarm can follow the record of its beginning.
 	suppressed := map[string]bool{}
 	gaps := 0
 	selectors := fields.Set{
@@ -112,6 +112,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	for _, record := range beginnings {
 		if !suppressed[record.CorrelationID] {
 			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+frontend.AlarmSource(&record)))
+			// One record can stand for several beginnings of the same alarm.
 			for range min(max(record.Count, 1), maxRepeats) {
 				began[source] = append(began[source], record.OccurredAt.Time)
 			}

@@ -36,8 +36,16 @@ func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
 func compare(a, b *v1alpha1.Alarm) int {
 	// last sorts the alarms in a state after the others.
 	last := func(state v1alpha1.AlarmState) int {
-		rank := map[v1alpha1.AlarmState]int{state: 1}
-		return cmp.Compare(rank[a.Status.State], rank[b.Status.State])
+		switch {
+		case a.Status.State == b.Status.State:
+			return 0
+		case a.Status.State == state:
+			return 1
+		case b.Status.State == state:
+			return -1
+		default:
+			return 0
+		}
 	}
 	return cmp.Or(
 		last(v1alpha1.AlarmShelved),

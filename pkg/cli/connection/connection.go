@@ -47,7 +47,7 @@ func Open(flags *Flags, errOut io.Writer) (frontend.Target, error) {
 		return frontend.Target{}, frontend.NewError("cannot read the kubeconfig: "+err.Error(), check)
 	}
 	restConfig.WarningHandler = rest.NewWarningWriter(errOut, rest.WarningWriterOptions{Deduplicate: true})
-	// A HOLD for many Units must not wait in the client. The API servers limit requests themselves.
+	// Turn off the client's rate limit, because it would delay a HOLD for many Units. The API servers limit requests themselves.
 	restConfig.QPS = -1
 	dialer := frontend.NewDialer()
 	restConfig.Dial = dialer.DialContext

@@ -26,7 +26,7 @@ func AcceptDays(cmd *cobra.Command) {
 			flag.Value = durationWithDays{flag.Value}
 		}
 		if flag.DefValue == "0s" {
-			// The help leaves out a default of 0s only for the original type.
+			// Keep "(default 0s)" out of the help. pflag hides "0s" only for its own duration type, but hides "0" for any type.
 			flag.DefValue = "0"
 		}
 	})

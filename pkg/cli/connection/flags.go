@@ -11,8 +11,8 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
-// Flags are the flags of kubectl that select a cluster, a namespace and a user. The package genericclioptions has them too, but
-// it links kustomize, which loads Go plugins. The linker then keeps every method of every type.
+// Flags are the flags of kubectl that select a cluster, a namespace and a user. They replace the package genericclioptions to keep the
+// binary small: that package links kustomize, which loads Go plugins, so the linker would keep every method of every type.
 type Flags struct {
 	kubeconfig string
 	userExtra  []string
@@ -25,6 +25,7 @@ func FlagsOf(kubeconfig string) *Flags { return &Flags{kubeconfig: kubeconfig} }
 // Add registers the flags.
 func (f *Flags) Add(set *pflag.FlagSet) {
 	names := clientcmd.RecommendedConfigOverrideFlags("")
+	// An empty FlagInfo leaves out the flag.
 	names.AuthOverrideFlags.Username = clientcmd.FlagInfo{}
 	names.AuthOverrideFlags.Password = clientcmd.FlagInfo{}
 	names.ClusterOverrideFlags.APIServer.ShortName = "s"

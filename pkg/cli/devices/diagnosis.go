@@ -74,24 +74,25 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 	status := &module.Status
 	online := status.State == v1alpha1.ModuleOnline
 	reason := cmp.Or(status.Reason, string(driver.ReasonNotMeasured))
-	problem, known := remedyOf(reason)
-	if !known && !online {
+	problem, hasRemedy := remedyOf(reason)
+	if !hasRemedy && !online {
 		problem, _ = remedyOf(string(driver.ReasonProbeUnavailable))
 	}
 	advice := adviceFor(module, problem)
 	if online && problem.check < checkValue {
-		// The device answers, but refuses the read of the check. Its values show whether that matters.
+		// The device is Online, so the connection works, even if it refuses the probe's test read. Ignore that reason, and let the
+		// values of the channels decide.
 		problem.check = checkValue
-		known = false
+		hasRemedy = false
 	}
 	var findings []checkResult
-	failed := false
+	earlierCheckFailed := false
 	for _, c := range withDifferences(checksOf(module), module) {
 		f := checkResult{check: c, result: resultOK, detail: describe(module, c)}
-		hasProblem := known && c == problem.check
+		hasProblem := hasRemedy && c == problem.check
 		problemWhileOnline := online && hasProblem
 		switch {
-		case failed:
+		case earlierCheckFailed:
 			f.result = resultNotTried
 			f.detail = ""
 		case !online && c == problem.check:
@@ -99,6 +100,8 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 			f.detail = reason + ": " + cmp.Or(status.Message, "no message")
 			f.advice = advice
 		case c == checkIdentity:
+			// This check always fails, because withDifferences adds it only for an exchanged device. The same holds for checkState
+			// and a halted device.
 			f.result = resultFailed
 			f.advice = "Check that this is the right device. Then: kubectl fieldplane device accept IOMODULE"
 		case online && c == checkValue:
@@ -114,7 +117,7 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 			f.advice = advice
 		}
 		f.advice = forModule(f.advice, module)
-		failed = failed || f.result == resultFailed
+		earlierCheckFailed = earlierCheckFailed || f.result == resultFailed
 		findings = append(findings, f)
 	}
 	return findings

@@ -91,25 +91,26 @@ func examine(ctx context.Context, target frontend.Target, name string) (*examina
 		}
 	}
 	var channels *v1alpha1.IOModuleChannels
-	var findings []v1alpha1.DeviceQuirk
+	var quirks []v1alpha1.DeviceQuirk
 	if module.Status.State == v1alpha1.ModuleOnline || mayBeQuirk(module) {
 		channels, err = target.ReadChannels(ctx, target.Namespace, name, v1alpha1.ChannelListOptions{Limit: doctorValues, Values: true})
 		if !apierrors.IsForbidden(err) {
-			findings = readQuirks(ctx, target, name)
+			quirks = readQuirks(ctx, target, name)
 		}
 	}
 	if module.Status.Reason == string(driver.ReasonAccessDenied) {
-		// The refusals of single addresses would repeat the failed check, with worse advice.
-		findings = nil
+		// Drop the quirks: they would only repeat the denied access for each address, with worse advice.
+		quirks = nil
 	}
 	suspectsQuirk := err != nil && mayBeQuirk(module)
 	isProblem := func(q v1alpha1.DeviceQuirk) bool { return q.Type != v1alpha1.QuirkIncomplete }
 	var checks []reportedCheck
 	for _, f := range diagnose(module, channels, err) {
-		// Any problem can explain such a failed check. Wrong values also fail a check of values that has passed.
+		// Look for a quirk that explains this check. If the check has failed and depends on quirks, take the first problem. Otherwise,
+		// only wrong values count: they fail the check of values even though the read has succeeded.
 		dependsOnQuirks := f.check == checkValue || suspectsQuirk
 		explainable := f.result == resultFailed && dependsOnQuirks
-		cause := slices.IndexFunc(findings, func(q v1alpha1.DeviceQuirk) bool {
+		cause := slices.IndexFunc(quirks, func(q v1alpha1.DeviceQuirk) bool {
 			if explainable {
 				return isProblem(q)
 			}
@@ -117,20 +118,20 @@ func examine(ctx context.Context, target frontend.Target, name string) (*examina
 		})
 		if cause >= 0 {
 			f.result = resultFailed
-			f.detail = findings[cause].Evidence
-			f.advice = quirkAdvice(module, findings[cause])
-			findings = slices.Delete(findings, cause, cause+1)
+			f.detail = quirks[cause].Evidence
+			f.advice = quirkAdvice(module, quirks[cause])
+			quirks = slices.Delete(quirks, cause, cause+1)
 		}
 		checks = append(checks, reportedCheck{Name: f.check.nameFor(module), Result: f.result, Found: f.detail, Advice: f.advice})
 	}
 	e := &examination{module: module, Checks: checks}
-	problem := slices.IndexFunc(findings, isProblem)
+	problem := slices.IndexFunc(quirks, isProblem)
 	if problem >= 0 && e.failure() == nil {
-		quirk := findings[problem]
+		quirk := quirks[problem]
 		e.Checks = append(checks, reportedCheck{"all values", resultFailed, quirk.Evidence, quirkAdvice(module, quirk)})
-		findings = slices.Delete(findings, problem, problem+1)
+		quirks = slices.Delete(quirks, problem, problem+1)
 	}
-	e.Hints = slices.Concat(findings, runtimeHints(ctx, target, module))
+	e.Hints = slices.Concat(quirks, runtimeHints(ctx, target, module))
 	return e, nil
 }
 
@@ -140,7 +141,7 @@ func (e *examination) print(t terminal.Terminal) {
 	var untried string
 	for _, check := range e.Checks {
 		if check.Result == resultFailed {
-			// The error has the cause.
+			// Leave the cause out of the table, because the command prints it as its error.
 			check.Found = ""
 		}
 		if check.Result == resultNotTried && check.Advice != "" {
@@ -193,7 +194,7 @@ func quirkAdvice(module *v1alpha1.IOModule, q v1alpha1.DeviceQuirk) string {
 	if q.Patch == "" {
 		return remedy
 	}
-	// The patch comes from a probe. A quote in it must not end the argument in a shell.
+	// Escape single quotes, so that a patch from a probe cannot end the quoted argument in the user's shell.
 	patch := strings.ReplaceAll(frontend.Clean(q.Patch), "'", `\u0027`)
 	return fmt.Sprintf("%s\nkubectl patch iomodule %s -n %s --type merge -p '%s'", remedy, module.Name, module.Namespace, patch)
 }

@@ -20,7 +20,7 @@ func printManifests(out io.Writer, output terminal.Output, objects ...runtime.Ob
 	if err != nil {
 		return err
 	}
-	// Only YAML can have several documents.
+	// Wrap the objects in one List for other formats, because only YAML can have several documents.
 	if output.Format != "yaml" && len(manifests) != 1 {
 		return output.Print(out, terminal.List(manifests))
 	}

@@ -65,6 +65,7 @@ func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule
 	_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
 	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.HasStatusCause(err, plantconfig.CauseUnitLocked) {
 		for _, unit := range refusal.Status().Details.Causes {
+			// The message of each cause is the name of a locked Unit.
 			lock, err := c.unlock(ctx, unit.Message)
 			if err != nil {
 				return err
@@ -90,7 +91,7 @@ func (c *moduleCommand) unlock(ctx context.Context, unit string) (lock func(), e
 		return nil, err
 	}
 	c.Warn("Unit %s is unlocked for this edit.", unit)
-	// Without the subject, it would also end the unlocks of other users.
+	// Name the subject of this unlock. Otherwise the request would also end the unlocks of other users.
 	end := v1alpha1.OverrideRequestSpec{Type: v1alpha1.OverrideUnlock, Subject: began[0].Subject, End: true}
 	return func() { _, _ = frontend.Override(ctx, c.Target, unit, end) }, nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// runtimeHints returns what the Units of an IOModule report about their subscriptions. The probe does not see their sessions.
-// It returns none if the user may not read Units.
+// runtimeHints returns a hint for each Unit that uses the IOModule and reports an unreliable subscription. It reads the Units because
+// their runtimes have their own sessions, which the IOModule's probe does not see. It returns none if it cannot list Units.
 func runtimeHints(ctx context.Context, target frontend.Target, module *v1alpha1.IOModule) (hints []v1alpha1.DeviceQuirk) {
 	if !protocol.Subscribes(&module.Spec) {
 		return nil

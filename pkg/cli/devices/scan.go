@@ -156,29 +156,29 @@ func needsProfile(device v1alpha1.FoundDevice) bool {
 
 // follow shows the progress of a scan until it ends.
 func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceScan, error) {
-	shown := c.NewProgress()
-	defer shown.End()
-	explained := ""
+	progressLine := c.NewProgress()
+	defer progressLine.End()
+	printedMessage := ""
 	for {
 		scan, err := c.get(ctx, name)
 		switch {
 		case frontend.Retriable(err):
-			shown.Show("no answer from the server; trying again")
+			progressLine.Show("no answer from the server; trying again")
 		case err != nil:
 			return nil, c.explain(err)
 		case scan.Status.CompletedAt != nil:
 			return scan, nil
 		case scan.Status.Phase == v1alpha1.ScanRunning:
-			if message := scan.Status.Message; message != "" && message != explained {
-				// The line of the progress has no room for it.
-				shown.End()
+			if message := scan.Status.Message; message != "" && message != printedMessage {
+				// Print each new message on its own line, because the progress line has no room for it.
+				progressLine.End()
 				fmt.Fprintln(c.ErrOut, frontend.Clean(message))
-				explained = message
+				printedMessage = message
 			}
-			shown.Show(
+			progressLine.Show(
 				fmt.Sprintf("DeviceScan %s: %d addresses tried, %d devices answered", name, scan.Status.Tried, len(scan.Status.Devices)))
 		default:
-			shown.Show(fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(frontend.Clean(scan.Status.Message), "waiting")))
+			progressLine.Show(fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(frontend.Clean(scan.Status.Message), "waiting")))
 		}
 		if err := c.Pause(ctx, frontend.PollInterval); err != nil {
 			return nil, err

@@ -48,7 +48,7 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 		since = &exchanged.LastTransitionTime
 	}
 	if out := module.OutOfServiceAt(now); out != nil {
-		// A user works on it already.
+		// Rank the device last, because a user has taken it out of service and so already knows about it.
 		rank = rankOutOfService
 		emphasis = terminal.Warning
 		reason = strings.TrimSuffix(string(out.Type)+", "+reason, ", ")

@@ -60,7 +60,7 @@ func (c *trustCommand) run(ctx context.Context) error {
 	if err := c.ConfirmUnless(c.yes, "Does the device show the same thumbprint, and do you trust it?", "changed"); err != nil {
 		return err
 	}
-	// The certificate may have changed while the user compared it.
+	// Read the IOModule again, because the certificate may have changed while the user compared it.
 	if module, err = c.read(ctx); err != nil {
 		return err
 	}
@@ -112,7 +112,8 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 		frontend.Clean(module.Spec.OPCUA.Endpoint), frontend.OrUnknown(certificate.Subject), expires,
 		frontend.Clean(certificate.Thumbprint))
 	trusted := trustedThumbprint(module)
-	// A SHA-1 thumbprint cannot be compared with this one, but the state shows whether it matches.
+	// The status has a SHA-256 thumbprint, but the spec may have a shorter SHA-1 thumbprint. The two cannot be compared, so in that
+	// case the IOModule's reason shows whether the certificate has changed.
 	changed := trusted != certificate.Thumbprint
 	if len(trusted) != len(certificate.Thumbprint) {
 		changed = trusted != "" && module.Status.Reason == string(driver.ReasonCertificateUntrusted)

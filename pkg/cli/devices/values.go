@@ -26,6 +26,7 @@ func (c channelsCommand) watch(ctx context.Context) error {
 		table.MaxWidth = width
 		return append(lines, table.Lines(c.noHeaders)...)
 	}
+	// Closing the screen removes the table, so print the last values again as ordinary output.
 	defer func() {
 		screen.Close()
 		if display.Draws && last != nil {
@@ -85,7 +86,7 @@ func (c channelsCommand) printChanges(last, now *v1alpha1.IOModuleChannels) {
 	if len(changed) == 0 {
 		return
 	}
-	// All lines have the widths of the whole table.
+	// Use the column widths of the table of all channels, so that the changed lines align with earlier ones.
 	table := c.table(changed)
 	table.MinWidths = c.table(now.Items).Widths()
 	stamp := c.Clock.Now().UTC().Format(terminal.TimeFormat)

@@ -168,7 +168,7 @@ func (c *command) readFlags() (err error) {
 		return err
 	}
 	c.selectors = fields.Set{v1alpha1.RecordUnitField: c.unit, v1alpha1.RecordActorField: c.user}
-	// The server selects only one type.
+	// The server can filter by only one type. With several types, read all records and let printWanted filter them.
 	if len(c.types) == 1 {
 		c.selectors[v1alpha1.RecordTypeField] = c.types[0]
 	}
@@ -195,7 +195,7 @@ func (c *command) selectTimes() (err error) {
 	case c.before != "" && !begin.Before(end):
 		return frontend.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
 	case c.cursor.set:
-		// A follower that was stopped for long must not skip its older records.
+		// Continue at the cursor and set no start time. Otherwise a run after a long pause would skip records.
 	case c.since != "" || defaultsToShift:
 		c.selectors[v1alpha1.RecordSinceField] = SelectorTime(begin)
 	}

@@ -60,7 +60,7 @@ func (c *cursor) advance(resourceVersion string) error {
 	number, err := strconv.ParseUint(resourceVersion, 10, 64)
 	alreadyPassed := c.set && number <= c.number
 	if err != nil || alreadyPassed {
-		// A cursor that stays behind loses no record.
+		// Keep the cursor where it is. That is safe even for an unreadable version: a record may be repeated, but none is skipped.
 		return nil
 	}
 	c.number = number

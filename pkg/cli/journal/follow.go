@@ -18,14 +18,14 @@ const reconnectAfter = time.Second
 
 // follow prints records until it is interrupted. Each attempt continues at the cursor, so no record is repeated or skipped.
 func (c *command) follow(ctx context.Context) error {
-	lost := false
+	disconnected := false
 	for {
 		err := c.catchUp(ctx)
 		if err == nil {
-			if lost {
+			if disconnected {
 				c.remark("Connected again.")
 			}
-			lost = false
+			disconnected = false
 			err = c.watch(ctx)
 		}
 		switch {
@@ -35,8 +35,8 @@ func (c *command) follow(ctx context.Context) error {
 			return nil
 		case err != nil && !frontend.Retriable(err):
 			return explain(err)
-		case err != nil && !lost:
-			lost = true
+		case err != nil && !disconnected:
+			disconnected = true
 			c.remark("Cannot read the journal: " + frontend.FirstLine(err) + ". Trying again.")
 		}
 		if c.Pause(ctx, reconnectAfter) != nil {
@@ -55,7 +55,8 @@ func (c *command) catchUp(ctx context.Context) error {
 		if err := c.emit(page.Items); err != nil || page.Continue != "" {
 			return err
 		}
-		// Without this, the cursor of a selection with few records would expire.
+		// After the last page, move the cursor to the end of the journal, also past records that are not selected. Otherwise the
+		// cursor of a rare selection would stay at an old record until the server deletes it, and the next read would fail.
 		return c.cursor.advance(page.ResourceVersion)
 	})
 }

@@ -23,7 +23,7 @@ type printer func([]v1alpha1.JournalRecord) error
 
 // printer returns the printer of the output format.
 func (c *command) printer() printer {
-	// The output of a cursor continues a file that has the headers.
+	// Leave out the headers if a cursor file exists, because the output is then appended to that of an earlier run.
 	continuesFile := c.cursor.set && c.cursor.file != ""
 	noHeaders := c.noHeaders || continuesFile
 	switch {
@@ -49,6 +49,7 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 	if wide {
 		timeFormat += ".000 -0700"
 	}
+	// widths has the column widths of the previous call, so that later lines align with them. It is nil until the header is printed.
 	var widths []int
 	return func(records []v1alpha1.JournalRecord) error {
 		if len(records) == 0 {

@@ -50,9 +50,10 @@ func (c *command) reportRun(ctx context.Context, id string) error {
 		if err := c.printHead(report); err != nil {
 			return err
 		}
+		// Use a new printer, so that the table of each run has its own header.
 		c.print = c.printer()
 	}
-	// The head needs all records of the run, but the table shows only the selected ones.
+	// The head above needed all records of the run. Read again with --user, --since and --before, which apply only to the table.
 	limitsTime := c.since != "" || c.before != ""
 	if c.user != "" || limitsTime {
 		maps.Copy(selectors, c.selectors)
@@ -80,6 +81,7 @@ func (c *command) printHead(report *frontend.RunReport) error {
 			name = ""
 		}
 	}
+	// A nil line is an empty line. One follows the head, and one separates it from the previous report.
 	lines := append(table.Lines(terminal.NoHeaders), nil)
 	if c.printed > 0 {
 		lines = slices.Insert(lines, 0, nil)

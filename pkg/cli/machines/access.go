@@ -153,7 +153,7 @@ func (a *accessCommand) request(ctx context.Context, key access.Key) (*v1alpha1.
 	if a.subresource == v1alpha1.SubresourceTalosconfig {
 		send = clusters.RequestTalosconfig
 	}
-	// A longer time must not wrap around to one that the server accepts.
+	// Clamp to the range of int32, so that a huge --for cannot overflow into a lifetime that the server accepts.
 	seconds := int32(min(max(a.ttl.Seconds(), math.MinInt32), math.MaxInt32))
 	spec := v1alpha1.AccessRequestSpec{PublicKey: string(key.PublicPEM), ExpirationSeconds: &seconds, Groups: a.groups}
 	response, err := send(ctx, a.cluster, &v1alpha1.AccessRequest{Spec: spec}, metav1.CreateOptions{})

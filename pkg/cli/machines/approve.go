@@ -132,7 +132,7 @@ func (f *approveFlags) addMachineFlags(set *pflag.FlagSet) {
 		"Fingerprint from the machine's console. Only a machine with this fingerprint gets the configuration")
 }
 
-// addDryRunFlag adds --dry-run. effect completes "the server".
+// addDryRunFlag adds --dry-run. effect is the end of its help text, such as "checks the request and stores nothing".
 func addDryRunFlag(cmd *cobra.Command, value *string, effect string) {
 	cmd.Flags().StringVar(value, "dry-run", "none", "none or server. With server, or without a value, the server "+effect)
 	cmd.Flags().Lookup("dry-run").NoOptDefVal = "server"
@@ -260,7 +260,8 @@ func (a approveCommand) show(approval *frontend.ReviewedApproval) error {
 	return a.output.print(approval.Review)
 }
 
-// warnWithoutControlPlane prints nothing if it cannot list the machines: an approver may have permissions for only one.
+// warnWithoutControlPlane warns if the cluster has no control plane that a worker could join. It ignores a failure to list the
+// machines, because an approver may have permissions for only one machine.
 func (a approveCommand) warnWithoutControlPlane(ctx context.Context, cluster string) {
 	machines, err := listMachines(ctx, a.Target)
 	found := slices.ContainsFunc(machines, func(machine v1alpha1.TalosMachine) bool {

@@ -75,9 +75,9 @@ func (b *backupCommand) run(ctx context.Context) error {
 
 // follow returns the cluster when it has a backup that began after the request.
 func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1alpha1.TalosCluster, error) {
-	shown := b.NewProgress()
-	defer shown.End()
-	answers := func(at *metav1.Time) bool { return at != nil && !at.Before(requested) }
+	progressLine := b.NewProgress()
+	defer progressLine.End()
+	afterRequest := func(at *metav1.Time) bool { return at != nil && !at.Before(requested) }
 	for deadline := b.Clock.Now().Add(b.timeout); b.Clock.Now().Before(deadline); {
 		if err := b.Pause(ctx, frontend.PollInterval); err != nil {
 			return nil, err
@@ -85,22 +85,22 @@ func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1
 		cluster, err := pollCluster(ctx, b.Target, b.cluster)
 		switch {
 		case err != nil && frontend.OutcomeUnknown(err):
-			// The request is stored, so it survives a restart of the server.
-			shown.Show("no answer from the server; trying again")
+			// Keep waiting: the server has stored the request, and continues with it after a restart.
+			progressLine.Show("no answer from the server; trying again")
 		case err != nil:
 			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: b.Namespace, Cluster: b.cluster}.Explain(err)
 		case cluster.Status.Backup == nil:
 			return nil, frontend.NewError(fmt.Sprintf("spec.backup of TalosCluster %s/%s was removed", b.Namespace, b.cluster),
 				"Set it again, and run the command again.")
-		case answers(cluster.Status.Backup.SucceededAt):
+		case afterRequest(cluster.Status.Backup.SucceededAt):
 			return cluster, nil
-		case answers(cluster.Status.Backup.FailedAt):
+		case afterRequest(cluster.Status.Backup.FailedAt):
 			return nil, frontend.NewError("the backup failed: "+frontend.Clean(backupCondition(cluster).Message),
 				"The server tries again until it succeeds. "+b.seeCondition())
-		case answers(cluster.Status.Backup.AttemptedAt):
-			shown.Show("the server takes the backup")
+		case afterRequest(cluster.Status.Backup.AttemptedAt):
+			progressLine.Show("the server takes the backup")
 		default:
-			shown.Show("waiting for the backup to begin")
+			progressLine.Show("waiting for the backup to begin")
 		}
 	}
 	return nil, frontend.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())

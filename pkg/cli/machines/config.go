@@ -65,7 +65,7 @@ func printConfiguration(
 		return nil
 	}
 	for line := range strings.Lines(string(text)) {
-		// The text may come from the machine.
+		// Remove control characters, because the text may come from the machine.
 		fmt.Fprintln(terminal.Verbatim(env.Out), frontend.Clean(strings.TrimRight(line, "\r\n")))
 	}
 	return nil

@@ -96,6 +96,7 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 		fmt.Fprint(c.Out, "The operation does not wait for consent. Nothing to do.\n")
 		return nil
 	}
+	// Accept everything that the server requires, except skipping the drain: that needs the explicit flag.
 	waitsForDrain := consent.SkipDrain && !c.skipDrain
 	consent.SkipDrain = c.skipDrain
 	consent.Reason = c.reason

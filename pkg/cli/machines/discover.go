@@ -113,28 +113,29 @@ func (d *discoverCommand) knownMachines(ctx context.Context) (map[string]bool, e
 func (d *discoverCommand) follow(
 	ctx context.Context, requestedAt *metav1.Time, before *v1alpha1.DiscoveryStatus,
 ) (*v1alpha1.TalosCluster, error) {
-	shown := d.NewProgress()
-	defer shown.End()
+	progressLine := d.NewProgress()
+	defer progressLine.End()
 	deadline := d.Clock.Now().Add(d.timeout)
 	for {
 		cluster, err := pollCluster(ctx, d.Target, d.cluster)
-		// The request is stored, so it survives a restart of the server.
+		// Keep waiting if the server does not answer: it has stored the request, and continues with it after a restart.
 		temporary := err != nil && frontend.OutcomeUnknown(err)
 		begun := false
 		switch {
 		case temporary:
-			shown.Show("no answer from the server; trying again")
+			progressLine.Show("no answer from the server; trying again")
 		case err != nil:
 			return nil, frontend.MachineRequest{Operation: "read the cluster", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 		default:
 			search := cluster.Status.Discovery
-			if begun = startedAfterRequest(search, before, requestedAt); begun && search.CompletedAt != nil {
+			begun = startedAfterRequest(search, before, requestedAt)
+			if begun && search.CompletedAt != nil {
 				return cluster, nil
 			}
-			showSearch(shown, search, begun)
+			showSearch(progressLine, search, begun)
 		}
 		if !d.Clock.Now().Before(deadline) {
-			shown.End()
+			progressLine.End()
 			return nil, d.timedOut(err, begun)
 		}
 		if err := d.Pause(ctx, frontend.PollInterval); err != nil {
@@ -148,20 +149,20 @@ func hasStarted(search *v1alpha1.DiscoveryStatus) bool {
 	return search != nil && search.StartedAt != nil
 }
 
-func showSearch(shown *terminal.Progress, search *v1alpha1.DiscoveryStatus, begun bool) {
+func showSearch(progressLine *terminal.Progress, search *v1alpha1.DiscoveryStatus, begun bool) {
 	switch {
 	case begun:
-		shown.ShowBar(search.Asked, search.Candidates,
+		progressLine.ShowBar(search.Asked, search.Candidates,
 			fmt.Sprintf("%d/%d asked, %d answered, %d registered", search.Asked, search.Candidates, search.Answered, search.Registered))
 	case hasStarted(search) && search.CompletedAt == nil:
-		shown.Show("waiting for the end of an earlier search")
+		progressLine.Show("waiting for the end of an earlier search")
 	default:
-		shown.Show("waiting for the search to begin")
+		progressLine.Show("waiting for the search to begin")
 	}
 }
 
 // startedAfterRequest reports whether a search began after the request. Times have whole seconds, so an earlier search may have the
-// same time.
+// same start time. The function therefore also compares with before, which is the status before the request.
 func startedAfterRequest(search, before *v1alpha1.DiscoveryStatus, requestedAt *metav1.Time) bool {
 	switch {
 	case !hasStarted(search):
@@ -171,6 +172,7 @@ func startedAfterRequest(search, before *v1alpha1.DiscoveryStatus, requestedAt *
 	case !hasStarted(before) || !before.StartedAt.Equal(search.StartedAt):
 		return true
 	default:
+		// Both began in the same second. This is a new search only if the earlier one had ended, and the end time has changed since.
 		return before.CompletedAt != nil && !before.CompletedAt.Equal(search.CompletedAt)
 	}
 }
@@ -226,9 +228,9 @@ func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClu
 	if err := d.output.print(result); err != nil {
 		return err
 	}
-	failed := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionDiscoveryReady)
-	if failed != nil && failed.Status == metav1.ConditionFalse {
-		return frontend.NewError("the search failed: "+frontend.Clean(failed.Message),
+	discoveryReady := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionDiscoveryReady)
+	if discoveryReady != nil && discoveryReady.Status == metav1.ConditionFalse {
+		return frontend.NewError("the search failed: "+frontend.Clean(discoveryReady.Message),
 			"The next search, within a minute, tries again to register the other machines.")
 	}
 	return nil
@@ -257,7 +259,8 @@ func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[
 	return append(fresh, old...)
 }
 
-// printAnswerCount prints how many known machines answered. The status does not contain their names.
+// printAnswerCount prints a note if some known machines did not answer. The status has only the total number of answers, so the
+// function subtracts the answers of new and unregistered machines.
 func (d *discoverCommand) printAnswerCount(search *v1alpha1.DiscoveryStatus, seen []sighting) {
 	old := 0
 	answered := int(search.Answered) - len(search.Weak)

@@ -72,7 +72,7 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
 }
 
-// describeErasure completes "This" with what a first configuration does to the install disk.
+// describeErasure returns what a first configuration does to the install disk, as part of a sentence: "erases /dev/sda".
 func describeErasure(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
 	if disk != nil && disk.System {
 		return "uses the installation on " + frontend.DescribeDisk(disk)

@@ -45,8 +45,8 @@ type follower struct {
 // follow prints the progress until the work is done, and returns the time that it took.
 func (f follower) follow(ctx context.Context, read func(context.Context) (progress, error)) (string, error) {
 	started := f.Clock.Now()
-	shown := f.NewProgress()
-	defer shown.End()
+	progressLine := f.NewProgress()
+	defer progressLine.End()
 	warned := ""
 	notRefusedAt := started
 	for {
@@ -62,8 +62,9 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 		case deleted, now.Sub(notRefusedAt) >= refusalPatience:
 			return "", f.request.Explain(err)
 		case err != nil:
-			shown.Show("no answer from the server; trying again")
+			progressLine.Show("no answer from the server; trying again")
 			if !frontend.Answered(err) {
+				// The connection may be dead. Close it, so that the next read opens a new one.
 				f.Live.Disconnect()
 			}
 		case current.failure != nil:
@@ -72,17 +73,17 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 			return terminal.Age(now, metav1.NewTime(started)), nil
 		case current.needsUser && current.text != warned:
 			warned = current.text
-			shown.End()
+			progressLine.End()
 			f.Warn("%s", current.text)
 		default:
-			shown.Show(frontend.Clean(current.text))
+			progressLine.Show(frontend.Clean(current.text))
 		}
 		if now.Sub(started) >= f.timeout {
 			problem := fmt.Sprintf("%s after %s", f.unfinished, f.timeout)
 			if err != nil {
 				problem += ": " + frontend.FirstLine(err)
 			} else if !current.needsUser {
-				// Without a terminal, the user has not seen any step.
+				// Add the current step, because a user without a terminal has not seen the progress line.
 				problem += " (" + frontend.Clean(current.text) + ")"
 			}
 			return "", frontend.NewUnfinished(problem, f.advice)

@@ -203,7 +203,8 @@ func machineWithOtherSecrets(cluster *v1alpha1.TalosCluster, machines []v1alpha1
 		if sent.IntendedAt == nil && sent.AppliedAt == nil {
 			continue
 		}
-		// If the status of a machine has no hash, the operator decides.
+		// New secrets (hash is "") differ from those of any machine. Imported secrets are accepted if the machine's status has no hash
+		// to compare with.
 		otherBundle := sent.BundleHash != "" && sent.BundleHash != hash
 		if hash == "" || otherBundle {
 			return machinename.Of(machine)
@@ -221,7 +222,7 @@ func (g *genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Se
 	switch {
 	case err == nil:
 	case g.output.Structured() && cannotCreate:
-		// Another user may apply the output.
+		// Only warn, because a user with more permissions may apply the printed manifest.
 		g.Warn("you cannot create it now: %s", err)
 	default:
 		return g.explain(secret.Name, err)

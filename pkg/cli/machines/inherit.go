@@ -41,7 +41,7 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 
 // choosesInstallDisk reports whether a patch has only an install section with a disk, as an adopted machine may have.
 func choosesInstallDisk(patch v1alpha1.ConfigPatch) bool {
-	settings, _ := setting.List([]byte(patch.Inline)) // Admission has read it.
+	settings, _ := setting.List([]byte(patch.Inline)) // The server has accepted the patch, so it can be parsed.
 	isDisk := func(s setting.Setting) bool { return s.Field().Decisions().DecidedBy == kinds.Install }
 	isOther := func(s setting.Setting) bool { return s.Field().Kind != "UnattendedInstallConfig" }
 	return slices.ContainsFunc(settings, isDisk) && !slices.ContainsFunc(settings, isOther)
@@ -96,6 +96,7 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 	for _, mac := range used {
 		switch same := slices.IndexFunc(cabled, func(link v1alpha1.MachineLink) bool { return link.Name == oldNames[mac] }); {
 		case newMACs[mac] != "":
+			// --link has chosen the link.
 		case same >= 0:
 			newMACs[mac] = cabled[same].PermanentMAC
 		case len(used) == 1 && len(cabled) == 1:

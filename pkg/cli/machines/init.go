@@ -68,12 +68,13 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if flags.listImages && len(args) == 0 {
+				// The images do not depend on the name, so use a placeholder.
 				args = []string{"cluster"}
 			}
 			if len(args) != 1 {
 				return frontend.NewError("init needs one name for the new cluster", "See "+cmd.CommandPath()+" --help")
 			}
-			// The namespace of the kubeconfig belongs to another cluster.
+			// Use only the flag -n, because the namespace in the kubeconfig belongs to another cluster.
 			namespace, _ := cmd.Flags().GetString("namespace")
 			request, err := flags.parse(cmp.Or(namespace, metav1.NamespaceDefault), args[0])
 			if err != nil {
@@ -168,7 +169,7 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 func readPatches(paths []string) ([][]byte, error) {
 	var patches [][]byte
 	for _, path := range paths {
-		// talosctl marks files with @.
+		// Also accept @FILE, which is the notation of talosctl.
 		patch, err := os.ReadFile(strings.TrimPrefix(path, "@"))
 		if err != nil {
 			return nil, frontend.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")

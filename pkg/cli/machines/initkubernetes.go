@@ -37,6 +37,7 @@ func openNewCluster(env connection.Environment, kubeconfig string, timeout time.
 	if err != nil {
 		return nil, err
 	}
+	// Turn off the client's rate limit.
 	config.QPS = -1
 	objects, err := dynamic.NewForConfig(config)
 	if err != nil {

@@ -100,7 +100,7 @@ func (c listCommand) run(ctx context.Context) error {
 	clusters, err := c.Client.TalosV1alpha1().TalosClusters(c.Namespace).List(ctx, metav1.ListOptions{})
 	switch {
 	case apierrors.IsForbidden(err):
-		// An approver needs no permission on clusters.
+		// Continue without the clusters, because an approver may have permissions only for machines.
 		fmt.Fprintln(c.ErrOut, "Machines without a usable identity are not shown: you may not list talosclusters.")
 		clusters = &v1alpha1.TalosClusterList{}
 	case err != nil:
@@ -113,7 +113,7 @@ func (c listCommand) run(ctx context.Context) error {
 	} else {
 		c.explainEmpty(clusters.Items)
 	}
-	// Programs that read the rows expect only machines.
+	// Leave out the second table with --no-headers, because programs that read the rows expect only machines.
 	showsFindings := c.name == "" && !c.noHeaders
 	if showsFindings && len(found) > 0 {
 		if len(machines) > 0 {

@@ -23,7 +23,8 @@ const nameHelp = "\n\nMACHINE is the host name, the serial number or the UUID of
 
 // resolveMachine returns the name of the TalosMachine that a user means.
 func resolveMachine(ctx context.Context, t frontend.Target, name string) (string, error) {
-	// A UUID needs no permission to list machines, and no machine can claim it as its serial number. Firmware shows it in upper case.
+	// Use a complete UUID without a lookup. Then the user needs no permission to list machines, and no other machine can claim the
+	// UUID as its serial number. Convert it to lower case, because firmware shows it in upper case.
 	if machinename.IsUUID(name) {
 		return strings.ToLower(name), nil
 	}
@@ -42,7 +43,7 @@ func resolveMachine(ctx context.Context, t frontend.Target, name string) (string
 	case 1:
 		return found[0].Name, nil
 	}
-	// No candidate takes precedence: a machine reports its own serial number, which may be the host name of another.
+	// Let the user choose. A machine reports its own serial number, so it could use that to claim the host name of another machine.
 	advice := "Use the UUID of one of them:"
 	for _, machine := range found {
 		details := "not approved"
@@ -73,6 +74,7 @@ func matchMachines(machines []v1alpha1.TalosMachine, name string) []*v1alpha1.Ta
 		case strings.EqualFold(machine.Name, name):
 			exact = append(exact, machine)
 		case nameInherited(machine, name, machines):
+			// Skip the machine: the name now means its replacement.
 		case slices.ContainsFunc(otherNames(machine), func(other string) bool { return strings.EqualFold(other, name) }),
 			len(name) >= shortestPrefix && strings.HasPrefix(machine.Name, strings.ToLower(name)):
 			found = append(found, machine)
@@ -129,7 +131,7 @@ func parseMachine(verb string, args []string) (string, error) {
 	if found && slices.Contains([]string{"talosmachine", "talosmachines", "tm"}, kind) {
 		return name, nil
 	}
-	// A serial number can contain a slash.
+	// Keep the whole argument, because a slash can be part of a serial number.
 	return args[0], nil
 }
 

@@ -151,6 +151,7 @@ func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine)
 func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, begun bool) progress {
 	fail := func(problem, advice string) progress { return progress{failure: frontend.NewError(problem, advice)} }
 	operation := frontend.RebootOperation(machine)
+	// hash identifies the configuration that waited for the reboot. If there was none, it is enough that the reboot has begun.
 	reached := begun
 	if hash != "" {
 		reached = machine.Status.ConfigHash == hash

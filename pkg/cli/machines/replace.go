@@ -196,11 +196,11 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 // machine, because the server refuses a host name or an address that two machines have.
 func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) error {
 	values := next.values
-	// The labels select the patches of the cluster.
+	// Keep the inherited labels, because they select which patches of the cluster the machine gets.
 	values.Inherited = &v1alpha1.TalosMachineSpec{NodeLabels: next.values.Inherited.NodeLabels}
 	values.Hostname = ""
 	_, err := approveCommand{Target: r.Target}.approver(next.stored).RequestUnblocked(ctx, values.ApplyTo(next.stored), "")
-	// An interrupted run may have copied patches with such values.
+	// Ignore duplicates, because an interrupted run may already have copied patches with the old machine's host name or addresses.
 	if apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueDuplicate) {
 		return nil
 	}
@@ -296,7 +296,7 @@ func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) erro
 func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
 	err := approveCommand{
 		Environment: r.Environment, Target: r.Target, machine: next.stored.Name, values: next.values, yes: r.approval.yes,
-		// The links and disks were chosen for this hardware.
+		// Refuse the approval if the machine has changed, because the links and disks were chosen for this hardware.
 		expected: next.stored,
 	}.run(ctx)
 	if err != nil {

@@ -49,7 +49,7 @@ func describeErasedDisk(review *v1alpha1.MachineReview) string {
 }
 
 func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
-	// Folding would change the scripts that the user approves, and would begin lines without the bar.
+	// Turn off line wrapping. It would change the scripts that the user approves, and would create lines without the leading "|".
 	out = terminal.Verbatim(out)
 	if len(settings) == 0 {
 		fmt.Fprint(out, "  no settings\n")

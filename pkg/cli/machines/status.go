@@ -40,6 +40,7 @@ func MachineRow(machine *v1alpha1.TalosMachine) (terminal.Row, bool) {
 
 // attention returns what a machine waits for or its problem, and how urgent that is.
 func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
+	// The row shows one reason. The checks below are in order of precedence: the first one that sets waits wins.
 	waits := frontend.ApprovalReason(machine)
 	rank := rankWaiting
 	emphasis := terminal.Warning
@@ -62,7 +63,8 @@ func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
 	case operation.AwaitsConsent:
 		waits = frontend.JoinParts("consent", operation.Title, operation.Summary)
 	case machine.Status.Operation.Underway() || machine.Status.Operation.Requested():
-		// Machines that only wait for the lock in a rollout would fill the table.
+		// Show only operations that run or that a user has requested. During a rollout, all other machines wait for their turn, and
+		// would fill the table.
 		rank = rankRoutine
 		waits = frontend.JoinParts(operation.Title, string(operation.Step), operation.Message)
 	}
@@ -76,9 +78,9 @@ func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
 		rank = rankProblem
 		waits = problem.Reason + ": " + problem.Message
 	}
-	if missing := missingControlPlane(machine); waits == "" && missing != nil {
+	if readyCondition := missingControlPlane(machine); waits == "" && readyCondition != nil {
 		waits = "a control plane"
-		if missing.Reason == v1alpha1.ReasonNoControlPlane {
+		if readyCondition.Reason == v1alpha1.ReasonNoControlPlane {
 			waits += ": approve one"
 		}
 	}

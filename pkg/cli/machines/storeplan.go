@@ -129,6 +129,7 @@ func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) err
 			send: func(ctx context.Context, dryRun []string) error {
 				sent := secret.DeepCopy()
 				if dryRun != nil {
+					// Do not send the secrets in a dry run.
 					sent.Data = nil
 				}
 				_, err := objects.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
@@ -178,7 +179,8 @@ func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCl
 			send: func(ctx context.Context, dryRun []string) error {
 				sent := cluster.DeepCopy()
 				if dryRun != nil {
-					// The server would warn that the Secrets do not exist.
+					// Leave out patches from Secrets. A dry run has not stored these Secrets, so the server would warn that they are
+					// missing.
 					sent.Spec.ConfigPatches = slices.DeleteFunc(sent.Spec.ConfigPatches, inSecret)
 				}
 				_, err := objects.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
@@ -235,6 +237,7 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 		write.permissions = append(write.permissions, talosPermission("update", "talosmachines", "", machine.Namespace))
 		write.send = func(ctx context.Context, dryRun []string) error { return p.replacePending(ctx, machine, dryRun) }
 	}
+	// Setting an endpoint outside the cluster's discovery ranges needs an extra permission.
 	declared, err := ranges.Parse(p.discovery.Addresses, p.discovery.Cidrs)
 	inDeclaredRange := err == nil && declared.Contains(machine.Spec.Endpoint)
 	if machine.Spec.Endpoint != stored.Spec.Endpoint && !inDeclaredRange {
@@ -244,7 +247,8 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 	return nil
 }
 
-// replacePending gives the planned spec to a machine that discovery has registered. Discovery may write its status at the same time.
+// replacePending gives the planned spec to a machine that discovery has registered. It retries after a conflict, because discovery may
+// write the status at the same time.
 func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.TalosMachine, dryRun []string) error {
 	objects := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
 	return retry.RetryOnConflict(retry.DefaultRetry, func() error {

@@ -180,6 +180,7 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 	if u.dryRun {
 		return nil
 	}
+	// Do not wait for a version that the cluster already runs. An empty version is not awaited.
 	awaited := u.versions
 	if len(plan.Status.Machines) == 0 && !unfinished(frontend.ProgressOfTalos(u.cluster)) {
 		awaited.TalosVersion = ""
@@ -264,6 +265,7 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 func (u *upgradeCommand) resume(ctx context.Context) error {
 	paused := u.cluster.Spec.Upgrade.PauseBeforeNextMachine
 	failed := slices.ContainsFunc(frontend.UpgradesOf(u.cluster), frontend.Upgrade.Failed)
+	// A change of the configuration also stops if its first machine rolls it back, or is removed before it is healthy.
 	change := u.cluster.Status.UnverifiedChange
 	rolledBack := change != nil && change.RolledBack
 	abandoned := change != nil && u.cluster.Status.Lock == nil

@@ -76,7 +76,7 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 			text += ", " + terminal.Age(u.Clock.Now(), *upgrade.CompletedAt) + " ago"
 		}
 		printItems(u.Out, text)
-		// A failed operation has the command in its details.
+		// Do not print the command twice: printMachines prints it with the details of a failed operation.
 		hasDetails := machine != nil && frontend.OperationOf(machine).Failed()
 		if upgrade.Failed() && !hasDetails {
 			printCommand(u.Out, upgrade.Command)
@@ -180,6 +180,7 @@ func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.Talos
 		})
 		switch {
 		case target.version == "":
+			// The command does not wait for this product.
 		case !sameVersion(target.spec, target.version):
 			return progress{failure: frontend.NewUnfinished(frontend.Clean("the spec of the cluster no longer has "+title),
 				"See the current upgrade: "+frontend.PluginCommand(u.Namespace, "cluster status", cluster.Name))}

@@ -27,7 +27,7 @@ func waitingFor(machine *v1alpha1.TalosMachine) string {
 	return waits
 }
 
-// listMachines lists all machines by name. Approved machines can wait too, in any phase.
+// listMachines returns all machines, sorted by namespace and name.
 func listMachines(ctx context.Context, t frontend.Target) ([]v1alpha1.TalosMachine, error) {
 	list, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {

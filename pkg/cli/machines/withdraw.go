@@ -54,7 +54,7 @@ func withdraw(ctx context.Context, env connection.Environment, t frontend.Target
 		return err
 	}
 	wanted := frontend.WithoutApproval(shown)
-	// The resourceVersion is that of the machine that was shown.
+	// wanted keeps the resourceVersion of the machine that was shown, so the update fails if the machine has changed since then.
 	if _, err := frontend.UpdateApproval(ctx, t, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}

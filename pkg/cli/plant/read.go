@@ -30,10 +30,10 @@ type plant struct {
 	clusters    []talos.TalosCluster
 	// texts are those of the Unit that the user named.
 	texts frontend.Texts
-	// missing has the kinds that could not be read. notes explain why.
-	missing map[string]bool
-	notes   []string
-	now     time.Time
+	// unread has the resources that were skipped or could not be read. notes explain the failures to the user.
+	unread map[string]bool
+	notes  []string
+	now    time.Time
 }
 
 // read reads all kinds in parallel, or only the Unit that the user named and its alarms. It fails only if no kind can be read, because a
@@ -41,7 +41,7 @@ type plant struct {
 func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	ctx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 	defer cancel()
-	plant := &plant{missing: map[string]bool{}, now: c.Clock.Now()}
+	plant := &plant{unread: map[string]bool{}, now: c.Clock.Now()}
 	ofPhysical := c.Client.PhysicalV1alpha1()
 	ofTalos := c.Client.TalosV1alpha1()
 	reads := []kindReader{
@@ -55,7 +55,7 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	if c.unit != "" {
 		const unitsAndAlarms = 2
 		for _, other := range reads[unitsAndAlarms:] {
-			plant.missing[other.resource] = true
+			plant.unread[other.resource] = true
 		}
 		reads = reads[:unitsAndAlarms]
 	}
@@ -67,10 +67,11 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	all.Wait()
 
 	plant.noteMissing(reads, errs)
+	unitsErr := errs[0]
 	allFailed := !slices.Contains(errs, nil)
-	namedUnitFailed := c.unit != "" && errs[0] != nil
+	namedUnitFailed := c.unit != "" && unitsErr != nil
 	if allFailed || namedUnitFailed {
-		return nil, c.explain(errs[0])
+		return nil, c.explain(unitsErr)
 	}
 	plant.alarms = alarms.Select(plant.alarms, c.unit)
 	if c.unit != "" {
@@ -120,7 +121,7 @@ func (p *plant) noteMissing(reads []kindReader, errs []error) {
 		default:
 			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. Cannot read them: %s", resource, frontend.Clean(err.Error())))
 		}
-		p.missing[resource] = true
+		p.unread[resource] = true
 	}
 	if len(forbidden) > 0 {
 		p.notes = append(p.notes, "Not shown: "+strings.Join(forbidden, ", ")+". You may not list them.")

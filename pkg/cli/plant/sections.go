@@ -56,7 +56,7 @@ func (p *plant) sections() []section {
 				terminal.Column{Name: "HELD BY", MinWidth: 16}, terminal.Column{Name: "RUNTIME"},
 				terminal.Column{Name: "NOTES", MinWidth: 16}),
 		},
-		// Alarms have a table of their own.
+		// This section needs no columns, because alarms.Table builds its table.
 		{kind: physical.SchemeGroupVersion.WithKind("Alarm")},
 		{
 			kind:   physical.SchemeGroupVersion.WithKind("IOModule"),

@@ -139,14 +139,14 @@ func (c *statusCommand) tables(plant *plant, hideHealthy bool, maxWidth int) []t
 		if len(table.Rows) > 0 {
 			lines = append(lines, table.Lines(c.noHeaders)...)
 		}
-		if well := all - len(section.rows); well > 0 {
-			lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", well), Tone: terminal.Dim}})
+		if healthy := all - len(section.rows); healthy > 0 {
+			lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", healthy), Tone: terminal.Dim}})
 		}
 	}
 	if c.noHeaders {
 		return lines
 	}
-	// The details of a Unit have its overrides.
+	// Leave out this table for a single Unit, because its details below already list its overrides.
 	if table := plant.overrides(namespaces); c.unit == "" && len(table.Rows) > 0 {
 		table.MaxWidth = maxWidth
 		lines = append(append(lines, nil), table.Lines(terminal.WithHeaders)...)

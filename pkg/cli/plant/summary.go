@@ -3,6 +3,7 @@ package plant
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -28,90 +29,117 @@ func (p *plant) summaryLines(where string, width int) []terminal.Line {
 	return terminal.Fit(width, append(out, terminal.Line{{Text: line, Tone: whole.Tone}})...)
 }
 
-// summary counts all objects in one line.
+// summary counts all objects in one line. The line has the tone of the most urgent object.
 func (p *plant) summary(where string) terminal.Line {
-	var parts []string
-	emphasis := terminal.Good
-	escalate := func(tone terminal.Tone) {
-		if emphasis == terminal.Good || tone == terminal.Alarm {
-			emphasis = tone
-		}
-	}
 	sections := p.sections()
-	// count adds a part such as "3 Units (1 Held, 2 Running)". of has the number of objects in each state.
-	count := func(resource, one, many string, total int, of map[string]int, order []string, tones map[string]terminal.Tone) {
-		if p.missing[resource] {
-			return
-		}
-		name := many
-		if total == 1 {
-			name = one
-		}
-		text := fmt.Sprintf("%d %s", total, name)
-		var states []string
-		for _, state := range order {
-			if of[state] > 0 {
-				states = append(states, fmt.Sprintf("%d %s", of[state], state))
-				if tone, bad := tones[state]; bad {
-					escalate(tone)
-				}
-			}
-		}
-		if len(states) > 0 {
-			text += " (" + strings.Join(states, ", ") + ")"
-		}
-		parts = append(parts, text)
-	}
+	s := &summaryBuilder{unread: p.unread, tone: terminal.Good}
+	s.addUnits(sections[unitSection].rows)
+	s.addAlarms(p.alarms)
+	s.addModules(p.modules)
 
-	states := map[string]int{}
-	order := []string{}
-	tones := map[string]terminal.Tone{}
-	for _, row := range sections[unitSection].rows {
-		state := cmp.Or(frontend.Clean(row.Cells[0].Text), "without state")
-		if states[state]++; states[state] == 1 {
-			order = append(order, state)
-		}
-		if t := row.Cells[0].Tone; t == terminal.Alarm || t == terminal.Warning {
-			tones[state] = t
-		}
-		if row.Rank == units.RankAlarm {
-			escalate(terminal.Alarm)
-		} else if row.Rank == units.RankUnhealthy {
-			escalate(terminal.Warning)
-		}
-	}
-	count("units", "Unit", "Units", len(p.units), states, order, tones)
-
-	if len(p.alarms) > 0 {
-		states = map[string]int{}
-		for i := range p.alarms {
-			states[string(p.alarms[i].Status.State)]++
-			if tone := alarms.Tone(&p.alarms[i]); tone != terminal.Plain {
-				escalate(tone)
-			}
-		}
-		count("alarms", "alarm", "alarms", len(p.alarms), states, []string{"Unacknowledged", "Acknowledged", "Returned", "Shelved"},
-			map[string]terminal.Tone{"Unacknowledged": terminal.Warning, "Returned": terminal.Warning})
-	}
-
-	states = map[string]int{}
-	for i := range p.modules {
-		states[string(cmp.Or(p.modules[i].Status.State, physical.ModuleUnknown))]++
-	}
-	count("iomodules", "IOModule", "IOModules", len(p.modules), states, []string{"Fault", "Offline", "Unknown", "Online"},
-		map[string]terminal.Tone{"Fault": terminal.Alarm, "Offline": terminal.Alarm, "Unknown": terminal.Warning})
-
+	// These sections have rows only for the objects that need attention.
 	notReady := len(sections[controllerSection].rows)
-	count("controllers", "Controller", "Controllers", len(p.controllers),
-		map[string]int{"not ready": notReady, "ready": len(p.controllers) - notReady},
-		[]string{"not ready", "ready"}, map[string]terminal.Tone{"not ready": terminal.Warning})
+	s.add("controllers", "Controller", len(p.controllers),
+		stateCount{"not ready", notReady, terminal.Warning},
+		stateCount{"ready", len(p.controllers) - notReady, terminal.Plain})
+	s.add("talosmachines", "machine", len(p.machines),
+		stateCount{"to check", len(sections[machineSection].rows), terminal.Warning})
+	s.add("talosclusters", "TalosCluster", len(p.clusters),
+		stateCount{"with a problem", len(sections[clusterSection].rows), terminal.Warning})
+	return terminal.Line{{Text: frontend.Clean(where + ": " + strings.Join(s.parts, "; ")), Tone: s.tone}}
+}
 
-	const toCheck = "to check"
-	count("talosmachines", "machine", "machines", len(p.machines), map[string]int{toCheck: len(sections[machineSection].rows)},
-		[]string{toCheck}, map[string]terminal.Tone{toCheck: terminal.Warning})
-	unsettled := len(sections[clusterSection].rows)
-	count("talosclusters", "TalosCluster", "TalosClusters", len(p.clusters), map[string]int{"with a problem": unsettled},
-		[]string{"with a problem"},
-		map[string]terminal.Tone{"with a problem": terminal.Warning})
-	return terminal.Line{{Text: frontend.Clean(where + ": " + strings.Join(parts, "; ")), Tone: emphasis}}
+// summaryBuilder collects one part of the summary for each kind, and the most urgent tone.
+type summaryBuilder struct {
+	// unread has the resources that were not read. They get no part.
+	unread map[string]bool
+	parts  []string
+	tone   terminal.Tone
+}
+
+// stateCount is the number of objects in one state, and the urgency of that state.
+type stateCount struct {
+	state string
+	count int
+	tone  terminal.Tone
+}
+
+// escalate raises the tone of the summary to Warning or Alarm. It never lowers it, and ignores other tones.
+func (s *summaryBuilder) escalate(tone terminal.Tone) {
+	urgent := tone == terminal.Warning || tone == terminal.Alarm
+	if urgent && s.tone != terminal.Alarm {
+		s.tone = tone
+	}
+}
+
+// add adds a part such as "3 Units (1 Held, 2 Running)". noun is in the singular. States without objects are left out.
+func (s *summaryBuilder) add(resource, noun string, total int, counts ...stateCount) {
+	if s.unread[resource] {
+		return
+	}
+	if total != 1 {
+		noun += "s"
+	}
+	text := fmt.Sprintf("%d %s", total, noun)
+	var states []string
+	for _, c := range counts {
+		if c.count > 0 {
+			states = append(states, fmt.Sprintf("%d %s", c.count, c.state))
+			s.escalate(c.tone)
+		}
+	}
+	if len(states) > 0 {
+		text += " (" + strings.Join(states, ", ") + ")"
+	}
+	s.parts = append(s.parts, text)
+}
+
+// addUnits counts the Units by state. The states keep the order of the rows, so the most urgent one comes first.
+func (s *summaryBuilder) addUnits(rows []plantRow) {
+	var counts []stateCount
+	for _, row := range rows {
+		stateCell := row.Cells[0]
+		state := cmp.Or(frontend.Clean(stateCell.Text), "without state")
+		if i := slices.IndexFunc(counts, func(c stateCount) bool { return c.state == state }); i >= 0 {
+			counts[i].count++
+		} else {
+			counts = append(counts, stateCount{state: state, count: 1})
+		}
+		s.escalate(stateCell.Tone)
+		switch row.Rank {
+		case units.RankAlarm:
+			s.escalate(terminal.Alarm)
+		case units.RankUnhealthy:
+			s.escalate(terminal.Warning)
+		}
+	}
+	s.add("units", "Unit", len(rows), counts...)
+}
+
+func (s *summaryBuilder) addAlarms(all []physical.Alarm) {
+	if len(all) == 0 {
+		return
+	}
+	counts := map[string]int{}
+	for i := range all {
+		counts[string(all[i].Status.State)]++
+		s.escalate(alarms.Tone(&all[i]))
+	}
+	s.add("alarms", "alarm", len(all),
+		stateCount{"Unacknowledged", counts["Unacknowledged"], terminal.Warning},
+		stateCount{"Acknowledged", counts["Acknowledged"], terminal.Plain},
+		stateCount{"Returned", counts["Returned"], terminal.Warning},
+		stateCount{"Shelved", counts["Shelved"], terminal.Plain})
+}
+
+func (s *summaryBuilder) addModules(all []physical.IOModule) {
+	counts := map[string]int{}
+	for i := range all {
+		counts[string(cmp.Or(all[i].Status.State, physical.ModuleUnknown))]++
+	}
+	s.add("iomodules", "IOModule", len(all),
+		stateCount{"Fault", counts["Fault"], terminal.Alarm},
+		stateCount{"Offline", counts["Offline"], terminal.Alarm},
+		stateCount{"Unknown", counts["Unknown"], terminal.Warning},
+		stateCount{"Online", counts["Online"], terminal.Plain})
 }

@@ -18,7 +18,7 @@ import (
 // statusEvery is the time between two reads of the plant.
 const statusEvery = 2 * time.Second
 
-// watch shows the plant until it is interrupted. It returns an error only if the server refuses the first read.
+// watch shows the plant until it is interrupted or the server refuses a read.
 func (c *statusCommand) watch(ctx context.Context) error {
 	ticks, stop := c.Ticks(terminal.FrameInterval)
 	defer stop()
@@ -32,6 +32,7 @@ func (c *statusCommand) watch(ctx context.Context) error {
 		plant *plant
 		err   error
 	}
+	// Reads run in the background, so that the screen is still redrawn while the server is slow. pendingRead is nil between two reads.
 	var pendingRead chan reading
 	next := c.Clock.Now()
 	for {
@@ -79,7 +80,7 @@ type statusView struct {
 	notes  string
 
 	drawn terminal.Frame
-	// changes counts reads.
+	// changes counts the reads, so that each read causes a new frame.
 	changes int
 }
 
@@ -148,7 +149,7 @@ func (v *statusView) logChanges() {
 // readFailed reports whether the last read of an object's kind failed.
 func (v *statusView) readFailed(name string) bool {
 	kind, _, _ := strings.Cut(name, " ")
-	return v.plant.missing[strings.ToLower(kind)+"s"]
+	return v.plant.unread[strings.ToLower(kind)+"s"]
 }
 
 func (v *statusView) frame() error {
@@ -188,11 +189,12 @@ func (v *statusView) render(width, height int) []terminal.Line {
 	for _, note := range v.plant.notes {
 		lines = append(lines, terminal.Span{Text: note, Tone: terminal.Warning}.Fold(width)...)
 	}
-	// Ages grow even if the server does not answer.
+	// Update the time, so that the shown ages keep growing even if the server does not answer.
 	v.plant.now = now
 	lines = append(lines, v.plant.summaryLines(v.scope(), width)...)
 	shown := v.tables(v.plant, false, width)
 	if len(lines)+len(shown) > height {
+		// The screen is too small, so hide the healthy Units.
 		shown = v.tables(v.plant, true, width)
 	}
 	return terminal.Clip(append(lines, shown...), width, height, "Without -w, the command shows all")

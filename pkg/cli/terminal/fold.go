@@ -16,9 +16,10 @@ var (
 	word = regexp.MustCompile(` *[^ ]+`)
 	// shellWord matches a word of a command with its quoted parts. A flag and its value stay together.
 	shellWord = regexp.MustCompile(` *(?:[\[(]?--?[\w-]+ \b)?(?:'[^']*'|"[^"]*"|[^ ])+`)
-	// continuedCommand matches a line of a command that already has several lines.
+	// continuedCommand matches a line of a command that already has several lines: it begins with an indented flag, or ends with "\".
 	continuedCommand = regexp.MustCompile(`^    --\w| \\$`)
-	// suggestedCommand matches a command up to the end of its clause.
+	// suggestedCommand matches a command in a sentence, such as "List them with: kubectl get units." Its group is the command without
+	// the punctuation after it.
 	suggestedCommand = regexp.MustCompile(
 		`(?:^|: |\bwith |\b[Rr]un |\b[Uu]se |\b[Ss]ee )((?:kubectl|talosctl|helm) (?:'[^']*'|"[^"]*"|.)+?)(?:[.,;] |\b\.$|$)`)
 )
@@ -91,11 +92,12 @@ func fold(line string, width int, hanging string) []string {
 		if match == nil {
 			return append(lines, FoldWords(prefix, rest, indent, width)...)
 		}
-		if before := strings.TrimSpace(rest[:match[2]]); before != "" {
+		commandStart, commandEnd := match[2], match[3]
+		if before := strings.TrimSpace(rest[:commandStart]); before != "" {
 			lines = append(lines, FoldWords(prefix, before, indent, width)...)
 			prefix = indent
 		}
-		lines = append(lines, FoldCommand(prefix, rest[match[2]:match[3]], continuation, width)...)
+		lines = append(lines, FoldCommand(prefix, rest[commandStart:commandEnd], continuation, width)...)
 		rest = rest[match[1]:]
 		if rest == "" {
 			return lines
@@ -106,7 +108,7 @@ func fold(line string, width int, hanging string) []string {
 // FoldWords breaks a text between words. The first line begins with prefix, and the others with indent.
 func FoldWords(prefix, text, indent string, width int) []string {
 	lines := fill(prefix, word.FindAllString(text, -1), "", indent, width)
-	// A question ends with a space.
+	// Keep a final space, because it separates a question from the answer that the user types.
 	if last := &lines[len(lines)-1]; strings.HasSuffix(text, " ") && TextWidth(*last) < width {
 		*last += " "
 	}

@@ -11,7 +11,8 @@ const (
 // layout places the columns of a table. It refers to them by index.
 type layout struct {
 	*Table
-	// beside are the columns with a header. below are those without room: their cells follow each row, with their names.
+	// beside are the columns that appear side by side under the header. below are the columns for which the terminal is too narrow:
+	// their cells appear under each row, as "NAME: value".
 	beside, below []int
 	widths        []int
 	gap           int
@@ -112,6 +113,7 @@ func (l *layout) align(row Line) []Line {
 // overflow returns the lines of the cells that are below their row. Short cells share a line.
 func (l *layout) overflow(row Line) []Line {
 	var lines []Line
+	// room is the free width at the end of the last line.
 	room := 0
 	for _, i := range l.below {
 		cell := row[i]
@@ -133,7 +135,8 @@ func (l *layout) overflow(row Line) []Line {
 		case width <= room:
 			lines[len(lines)-1] = append(lines[len(lines)-1], cell)
 		case width > l.MaxWidth && l.Header[i].MinWidth == 0:
-			// An address can contain spaces, and users copy it.
+			// Put the value on a line of its own, and do not wrap it. It may be an address with spaces, which users must be able to
+			// copy.
 			lines = append(lines, TextLine(strings.TrimSuffix(cell.Text, row[i].Text)), Line{spaces(2 * len(indentation)), row[i]})
 		default:
 			lines = append(lines, cell.Fold(l.MaxWidth)...)

@@ -42,10 +42,11 @@ func TextLine(pieces ...string) Line { return Line{{Text: frontend.Clean(strings
 
 // Render returns the line, cut to a width; 0 means no limit.
 func (l Line) Render(width int, colours bool) string {
-	// Spaces at the end would end up in copied text.
+	// Remove trailing spaces, because users would copy them with the text.
 	for len(l) > 0 {
 		last := l[len(l)-1]
 		last.Text = strings.TrimRight(last.Text, " ")
+		// Limit the capacity, so that append does not change the caller's line.
 		l = l[: len(l)-1 : len(l)-1]
 		if last.Text != "" {
 			l = append(l, last)
@@ -80,6 +81,7 @@ func TextWidth(text string) int {
 	for _, r := range text {
 		switch kind := unicodewidth.LookupRune(r).Kind(); {
 		case unicode.In(r, unicode.Mn, unicode.Me):
+			// Combining marks, such as accents, take no column.
 		case kind == unicodewidth.EastAsianWide, kind == unicodewidth.EastAsianFullwidth:
 			count += 2
 		default:
@@ -108,7 +110,8 @@ func cut(text string, width int) string {
 	}
 	usedWidth := 0
 	for i, r := range text {
-		if usedWidth += TextWidth(string(r)); usedWidth > width-1 {
+		usedWidth += TextWidth(string(r))
+		if usedWidth > width-1 {
 			return text[:i] + "…"
 		}
 	}

@@ -20,7 +20,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// Output is the flag -o. It has no go-template: with text/template, the linker keeps every method of every type.
+// Output is the flag -o. It offers no go-template, to keep the binary small: with text/template, the linker keeps every method of
+// every type.
 type Output struct {
 	// Format is the value of the flag without its template.
 	Format string
@@ -88,10 +89,10 @@ func (o *Output) Print(out io.Writer, value any) error {
 	if err != nil {
 		return err
 	}
-	// The YAML printer reads the JSON as YAML, which allows no control characters.
+	// Escape control characters first, because the YAML printer parses this JSON as YAML, which forbids them.
 	var object runtime.Object = &runtime.Unknown{Raw: []byte(escape(string(data), notYAML))}
 	if strings.HasPrefix(o.Format, "jsonpath") {
-		// The printer's own conversion would turn integers into floats.
+		// Decode the JSON here, because the JSONPath printer's own conversion would turn integers into floats.
 		fields := &unstructured.Unstructured{}
 		if err := json.Unmarshal(data, &fields.Object); err != nil {
 			return err
@@ -103,7 +104,7 @@ func (o *Output) Print(out io.Writer, value any) error {
 		return frontend.NewError("cannot print the result: "+frontend.FirstLine(err), "Look at its fields with -o json.")
 	}
 	printed := text.String()
-	// YAML has its own escapes.
+	// Escape characters that could harm a terminal. The YAML printer already uses its own escapes.
 	if o.Format != "yaml" {
 		printed = escape(printed, unprintable)
 	}

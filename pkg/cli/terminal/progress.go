@@ -37,7 +37,7 @@ func (p *Progress) ShowBar(done, total int32, text string) {
 		filled := int(barWidth * int64(min(max(done, 0), total)) / int64(total))
 		line = "[" + strings.Repeat("#", filled) + strings.Repeat(".", barWidth-filled) + "] " + text
 	}
-	// The terminal cannot overwrite a wrapped line.
+	// Cut the text to one line, because "\r" cannot overwrite a line that the terminal has wrapped.
 	line = cut(line, widthOf(t.ErrOut)-1)
 	fmt.Fprint(Verbatim(t.ErrOut), "\r"+line+strings.Repeat(" ", max(0, p.drawnWidth-TextWidth(line))))
 	p.drawnWidth = TextWidth(line)

@@ -65,6 +65,7 @@ func (l Line) split(width int) []Line {
 		return []Line{l}
 	}
 	var lines []Line
+	// room is the free width of the current line. It starts below 0, so that the first character begins a line.
 	room := -1
 	for _, span := range l {
 		for _, r := range span.Text {

@@ -13,7 +13,7 @@ type Column struct {
 	AlignRight bool
 	// MinWidth is the width down to which texts may be folded between words. 0 keeps each cell on one line.
 	MinWidth int
-	// Sentences need no name when they are below their row.
+	// Sentences marks a column of prose. If a narrow terminal moves its cells below their rows, they appear without the column's name.
 	Sentences bool
 	// Wide shows the column only with -o wide.
 	Wide bool
@@ -127,7 +127,8 @@ func NewDetails() *Table { return &Table{Header: []Column{{}, SentenceColumn("")
 // Print writes a table without colours to any stream. It leaves out a header without names.
 func (t *Table) Print(out io.Writer) {
 	t.MaxWidth = widthOf(out)
-	_ = writeLines(out, t.Lines(t.Header[len(t.Header)-1].Name == ""), false)
+	noHeaders := t.Header[len(t.Header)-1].Name == ""
+	_ = writeLines(out, t.Lines(noHeaders), false)
 }
 
 func writeLines(out io.Writer, lines []Line, colours bool) error {

@@ -43,6 +43,7 @@ func Since(now time.Time, at *metav1.Time) string {
 	return Age(now, *at)
 }
 
+// plainShellWord matches a text that needs no quotes in a shell.
 var plainShellWord = regexp.MustCompile(`^[\w./][\w./:,=-]*$`)
 
 // QuoteForShell returns a text as one argument of a command that users can copy. It adds quotes only if they are needed.

@@ -84,19 +84,19 @@ func (u uninstallCommand) run(ctx context.Context) error {
 	if err != nil {
 		return explain(err, terminal.ExitFailed)
 	}
-	// After an interrupted run, the cluster may no longer know the namespace.
+	// Require the flag instead of using the detected namespace, because a repeated run may no longer be able to detect it.
 	if namespace != "" && namespace != u.serverNamespace {
 		return frontend.NewError(fmt.Sprintf("the server is in namespace %s, not in %s", namespace, u.serverNamespace),
 			"Add --server-namespace="+namespace)
 	}
-	active, served, err := u.unitsNotAtRest(ctx)
+	active, serverAnswers, err := u.unitsNotAtRest(ctx)
 	if err != nil {
 		return explain(err, terminal.ExitFailed)
 	}
 	if len(active) > 0 {
 		names := shortlist.Join(active, maxNamed)
 		advice := "Stop them first: kubectl fieldplane stop UNIT -n NAMESPACE"
-		if served {
+		if serverAnswers {
 			advice += ". If one cannot become safe, unlock and delete it."
 		} else {
 			advice += fmt.Sprintf(
@@ -113,18 +113,18 @@ func (u uninstallCommand) run(ctx context.Context) error {
 		return err
 	}
 
-	// A Unit that a user starts now is safe: its runtime writes the hold values before it ends.
-	if u.deleteData && served {
+	// The Units are not checked again. If a user starts one from now on, its runtime still writes the hold values before it ends.
+	if u.deleteData && serverAnswers {
 		if err := u.unapprove(ctx); err != nil {
 			return explain(err, terminal.ExitUnfinished)
 		}
 	}
-	for _, step := range steps(u.serverNamespace, u.deleteData, served) {
+	for _, step := range steps(u.serverNamespace, u.deleteData, serverAnswers) {
 		if err := u.remove(ctx, step); err != nil {
 			return explain(err, terminal.ExitUnfinished)
 		}
 	}
-	u.printRest(served)
+	u.printRest(serverAnswers)
 	return nil
 }
 
@@ -143,9 +143,9 @@ func (u uninstallCommand) installedNamespace(ctx context.Context) (string, error
 	return namespace, err
 }
 
-// unitsNotAtRest returns the Units that are active or not safe. served is false if the server does not answer. Then the names come
+// unitsNotAtRest returns the Units that are active or not safe. If the server does not answer, the names come
 // from the ConfigMap that the server keeps.
-func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, served bool, err error) {
+func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, serverAnswers bool, err error) {
 	units, err := u.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err == nil {
 		for _, unit := range units.Items {
@@ -192,7 +192,7 @@ func (u uninstallCommand) unapprove(ctx context.Context) error {
 	return nil
 }
 
-func (u uninstallCommand) printRest(served bool) {
+func (u uninstallCommand) printRest(serverAnswers bool) {
 	fmt.Fprintln(u.Out, "fieldplane is removed.")
 	if !u.deleteData {
 		fmt.Fprintf(u.Out, "Its store, its journal and your Secrets stay in namespace %s. A new installation uses them.\n",
@@ -201,7 +201,7 @@ func (u uninstallCommand) printRest(served bool) {
 	}
 	fmt.Fprintln(u.Out, "A journal in your own PostgreSQL stays. So does the namespace, because it may have the secrets of machines.")
 	fmt.Fprintln(u.Out, "To delete it: kubectl delete namespace", u.serverNamespace)
-	if !served {
+	if !serverAnswers {
 		u.Warn("the server did not answer. If it used your own etcd, its objects are still there. Delete the keys below /fieldplane.")
 	}
 }

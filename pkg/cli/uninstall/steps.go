@@ -48,7 +48,7 @@ type step struct {
 }
 
 // steps returns the steps in their order. An interrupted run can begin again with the first.
-func steps(namespace string, deleteData, served bool) []step {
+func steps(namespace string, deleteData, serverAnswers bool) []step {
 	resource := func(group, version, name string) schema.GroupVersionResource {
 		return schema.GroupVersionResource{Group: group, Version: version, Resource: name}
 	}
@@ -59,34 +59,36 @@ func steps(namespace string, deleteData, served bool) []step {
 
 	var steps []step
 	if deleteData {
-		// This policy refuses to delete the store. It goes first, because the kube-apiserver applies it for a second longer.
+		// Remove the admission policy that forbids deleting the store. Do it first, because the kube-apiserver still enforces it for
+		// about a second.
 		bindings := resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
 		steps = append(steps, step{resource: bindings, name: "fieldplane-store"})
 	}
-	if deleteData && served {
-		// The store may be an etcd that is not deleted. Clusters first, because they discover machines again.
+	if deleteData && serverAnswers {
+		// Delete the objects through the API, because the store may be an external etcd, which stays. Delete clusters before machines,
+		// because their discovery would register the machines again.
 		for _, name := range []string{"talosclusters", "talosmachines"} {
 			steps = append(steps, step{resource: resource("talos.fieldplane.dev", "v1alpha1", name)})
 		}
 		for _, name := range []string{"units", "controlmodules", "iomodules", "controllers", "devicescans", "deviceprofiles"} {
 			steps = append(steps, step{resource: resource("physical.fieldplane.dev", "v1alpha1", name)})
 		}
-		// The server would raise its own alarms again.
+		// Skip the alarms about the server itself, because it would raise them again.
 		steps = append(steps, step{resource: resource("physical.fieldplane.dev", "v1alpha1", "alarms"), fields: "spec.kind!=Server"})
 	}
 	steps = append(steps,
-		// An APIService without a server keeps every namespace from being deleted.
+		// Delete the APIServices before the server, because an APIService without a server blocks the deletion of every namespace.
 		step{resource: apiServices, labels: partOf},
-		// The server would create probes and runtimes again. This also removes the console.
+		// Delete the server before probes and runtimes, because it would create them again. This also removes the console.
 		step{resource: deployments, namespace: namespace, labels: partOf},
-		// The pod of the Job that copies the store mounts its volume.
+		// Delete the Job that copies the store, because its pod keeps the store's volume in use.
 		step{resource: resource("batch", "v1", "jobs"), namespace: namespace, labels: partOf},
-		// Without the server, the alerts would never end.
+		// Delete the monitoring, because its alerts about the missing server would never end.
 		step{resource: resource("monitoring.coreos.com", "v1", "prometheusrules"), namespace: namespace, labels: partOf},
 		step{resource: resource("monitoring.coreos.com", "v1", "servicemonitors"), namespace: namespace, labels: partOf},
 		step{resource: resource("monitoring.coreos.com", "v1", "podmonitors"), namespace: namespace, labels: partOf},
 		step{resource: pods, namespace: namespace, labels: "app.kubernetes.io/name=" + server},
-		// The server may have created them again before it ended.
+		// Delete the APIServices a second time, because the server may have created them again before it ended.
 		step{resource: apiServices, labels: partOf},
 
 		step{resource: resource("policy", "v1", "poddisruptionbudgets"), labels: fieldPods},
@@ -116,11 +118,11 @@ func steps(namespace string, deleteData, served bool) []step {
 		step{resource: resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"), labels: partOf},
 	)
 	if deleteData {
-		// Devices trust this certificate, so it stays as long as their IOModules.
+		// Delete the client certificate only with the data. Devices trust it, so a new installation with the same IOModules needs it.
 		steps = append(steps, step{resource: core("secrets"), name: protocol.ClientCertificateName})
 		steps = append(steps, step{resource: core("persistentvolumeclaims"), namespace: namespace, labels: partOf})
 	}
-	// Last, because an interrupted run needs the names of the Units that are not at rest.
+	// Delete the server's ConfigMaps last, because a repeated run reads the names of the active Units from one of them.
 	return append(steps, step{resource: core("configmaps"), namespace: namespace, labels: partOf})
 }
 

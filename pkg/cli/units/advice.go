@@ -43,6 +43,7 @@ func commandLine(unit *v1alpha1.Unit, step v1alpha1.AdviceStep) string {
 	case v1alpha1.AdviceCommand:
 		words = []string{strings.ToLower(string(step.Command)), unit.Name}
 	case v1alpha1.AdviceOperate:
+		// Use the first tag as the example.
 		words = []string{"write", unit.Name, cmp.Or(step.Tags...) + "=VALUE"}
 	case v1alpha1.AdviceWrite:
 		words = []string{"write", unit.Name, terminal.QuoteForShell(step.Object + "=" + cmp.Or(step.Value, "VALUE"))}
@@ -76,7 +77,8 @@ func (c *unitCommand) nextSteps(unit *v1alpha1.Unit) string {
 	return strings.Join(lines, "\n")
 }
 
-// awaitAdvice waits a moment for the end of Holding, because the advice follows the stop. The Unit may be nil.
+// awaitAdvice waits a moment for the end of Holding, because the server gives its advice only after the equipment has stopped. It
+// returns the latest Unit. The argument and the result are nil if the Unit could not be read.
 func (c *unitCommand) awaitAdvice(ctx context.Context, unit *v1alpha1.Unit) *v1alpha1.Unit {
 	const limit = 5 * time.Second
 	for started := c.Clock.Now(); unit != nil && c.Clock.Since(started) < limit; {

@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// BlockerDetails returns a detail for each blocker of a Unit.
+// BlockerDetails returns a detail for each blocker of a Unit. A blocker is a reason for which the server refuses a command such as
+// START.
 func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 	var all []Detail
 	add := func(text string) {
@@ -45,7 +46,7 @@ func (c *unitCommand) warnOfOverride(ctx context.Context) error {
 	case unit == nil:
 		c.Warn("the blockers are not shown: you may not read Units.")
 	case !c.beginsManualRun() && !stateAllows(unit.Status.State, c.command):
-		// The blockers are those of another command. The server refuses this one.
+		// Show nothing. The state does not allow this command, so the server refuses it, and the blockers belong to another command.
 	case len(unit.Status.Blockers) == 0 && frontend.UnlistedBlockers(unit) <= 0:
 		c.Warn("the server reports no blocker now. A blocker that appears before the command is executed is ignored too.")
 	default:

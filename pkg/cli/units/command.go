@@ -41,7 +41,8 @@ type unitCommand struct {
 	timeout  time.Duration
 	output   terminal.Output
 
-	// confirmedHold is the frontend.HoldVersion of one of several Units that restart.
+	// confirmedHold identifies the hold that the user saw before restarting several Units (frontend.HoldVersion). A Unit does not
+	// restart if its hold has changed since then.
 	confirmedHold string
 	// messages gets the texts for people. It is Out, or ErrOut if -o reserves Out for objects.
 	messages io.Writer
@@ -146,7 +147,7 @@ func (c *unitCommand) start(ctx context.Context) error {
 		c.messages = c.ErrOut
 	}
 	c.progress = c.NewProgress()
-	// All attempts have the same id.
+	// Choose the id once, so that the server recognizes a repeated attempt and executes the command only once.
 	if c.id == "" {
 		c.id = c.NewID()
 	}

@@ -22,6 +22,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 	started := c.Clock.Now()
 	executed := false
 	goal := destination(c.command)
+	// unit is the result of the last successful read, or nil before it. readErr is the error of the last read.
 	var unit *v1alpha1.Unit
 	var readErr error
 	for {
@@ -136,7 +137,7 @@ func (c *unitCommand) arrived(ctx context.Context, state, goal v1alpha1.UnitStat
 		return false, nil
 	}
 	if unit == nil {
-		// Without the Unit, the error only lacks the cause.
+		// The Unit has gone to another state. Read it to name the cause; if that fails, report the error without the cause.
 		if read, err := frontend.GetUnit(ctx, c.Target, c.unit); err == nil {
 			unit = read
 		}
@@ -146,7 +147,7 @@ func (c *unitCommand) arrived(ctx context.Context, state, goal v1alpha1.UnitStat
 		Advice:  c.nextSteps(c.awaitAdvice(ctx, unit)),
 	}
 	if c.hasSteps(unit) || c.endsSafe() {
-		// Steps, hold values or the run may have moved equipment.
+		// Do not use the exit code for "nothing changed", because steps, hold values or the run may have moved equipment.
 		missed.Unfinished = true
 	}
 	return false, missed
@@ -273,7 +274,7 @@ func heldBy(unit *v1alpha1.Unit) string {
 		if hold.Cause() == v1alpha1.HoldCauseManual {
 			line = "End of manual run"
 		}
-		// The IOModules belong to later causes.
+		// The first cause is not a device, so list the IOModules as later causes.
 		joined = "; then "
 	}
 	if modules := hold.Modules(); len(modules) > 0 {

@@ -56,7 +56,7 @@ func (c *unitCommand) restartSeveral(ctx context.Context) error {
 	if err := c.confirmRestart(selected); err != nil {
 		return err
 	}
-	// Until here, Ctrl-C ends the plugin at once, also at the question.
+	// Catch Ctrl-C only from here on, so that it ends the plugin at once during the question above.
 	ctx, cancel := c.Interruptible(ctx)
 	defer cancel()
 	shared := &sharedTerminal{progress: c.progress}

@@ -84,7 +84,7 @@ func (c *unitCommand) completeParameters(cmd *cobra.Command, args []string, pref
 
 // printManualRun prints the end and the limits of the manual run that the command has begun.
 func (c *unitCommand) printManualRun(ctx context.Context) {
-	// The command does not need the permission to read Units.
+	// Ignore an error, because a user may send the command without the permission to read Units.
 	if unit, err := frontend.GetUnit(ctx, c.Target, c.unit); err == nil {
 		for _, detail := range manualDetails(unit, c.Clock.Now()) {
 			c.Warn("%s", detail.Text)

@@ -22,7 +22,7 @@ const StopLocally = "The safe state is not confirmed: stop the equipment locally
 // CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
 const CheckAfterSequence = "The equipment may have missed steps. Check it."
 
-// idleCheckTimeout is short, because the check delays StopLocally.
+// idleCheckTimeout limits the read in refusedAsIdle. It is short, because the read delays the urgent advice to stop locally.
 const idleCheckTimeout = time.Second
 
 // describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2". The Unit must have the condition SafeState.

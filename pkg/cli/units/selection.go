@@ -31,7 +31,7 @@ func (f *selectorFlag) String() string { return string(*f) }
 func (f *selectorFlag) Type() string { return "string" }
 
 func (f *selectorFlag) Set(value string) error {
-	// Completion parses the same flags twice.
+	// Accept the same value again, because shell completion parses the flags twice.
 	if *f != "" && f.String() != value {
 		return errors.New("nothing was sent. Use only one selector, for example -l 'line in (1,2)'")
 	}
@@ -42,7 +42,8 @@ func (f *selectorFlag) Set(value string) error {
 // selectedUnit is a Unit of a selection.
 type selectedUnit struct {
 	namespace, name string
-	// invalid is why the Unit gets no command, such as an argument that is no name. A typo must not keep the other Units running.
+	// invalid is why the Unit gets no command, such as a malformed name. The error is kept for each Unit, so that one typo does not
+	// prevent a HOLD of the others.
 	invalid error
 	// held is the Unit as it was listed before a RESTART, or nil.
 	held *v1alpha1.Unit

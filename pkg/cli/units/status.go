@@ -197,7 +197,7 @@ func conditionNotes(unit *v1alpha1.Unit) (notes []string, urgent bool) {
 	for _, check := range []struct {
 		kind   string
 		status metav1.ConditionStatus
-		// urgent applies to active Units.
+		// urgent highlights the notes. It also raises the rank of a Unit that is in use.
 		urgent bool
 	}{
 		{v1alpha1.ConditionEquipmentHealthy, metav1.ConditionFalse, true},
@@ -213,7 +213,7 @@ func conditionNotes(unit *v1alpha1.Unit) (notes []string, urgent bool) {
 			continue
 		}
 		urgent = urgent || check.urgent
-		// The column RUNTIME shows a runtime that does not answer.
+		// Add no note for an unreachable runtime, because the column RUNTIME already shows it.
 		if found.Reason != v1alpha1.ReasonRuntimeUnreachable {
 			notes = append(notes, cmp.Or(found.Reason, check.kind))
 		}

@@ -172,32 +172,33 @@ func (c *tagsCommand) show(ctx context.Context) error {
 	if err != nil {
 		return c.explain(err)
 	}
-	missing := c.missing(tags.Items)
+	// Print the tags that exist, and only then fail for those that do not.
+	unknownTagsErr := c.checkTagsExist(tags.Items)
 	tags.Items = slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return !c.only.Selects(tag.Tag) })
 	switch {
 	case c.output.Structured():
 		if err := c.output.Print(c.Out, tags); err != nil {
 			return err
 		}
-		return missing
+		return unknownTagsErr
 	case c.output.Format == "name":
 		for _, tag := range tags.Items {
 			fmt.Fprintln(c.Out, frontend.Clean(tag.Tag))
 		}
-		return missing
+		return unknownTagsErr
 	}
 	if len(tags.Items) == 0 {
-		if missing == nil {
+		if unknownTagsErr == nil {
 			c.explainEmpty()
 		}
-		return missing
+		return unknownTagsErr
 	}
 	if c.since > 0 {
 		c.showTrends(tags.Items)
-		return missing
+		return unknownTagsErr
 	}
 	c.PrintTable(c.tagGrid(tags.Items, c.Clock.Now(), true), c.noHeaders)
-	return missing
+	return unknownTagsErr
 }
 
 // list reads the selected tags, page by page.
@@ -225,6 +226,8 @@ func (c *tagsCommand) options() v1alpha1.TagListOptions {
 	if c.since > 0 {
 		options.Since = c.since.String()
 	}
+	// With more patterns than the server accepts, read all tags and filter them here. For trends, always send the patterns, because
+	// the server limits the number of trends.
 	if len(c.only) <= runtimeapi.MaxPatterns || c.since > 0 {
 		options.Tags = c.only.Patterns()
 	}
@@ -260,8 +263,8 @@ func (c *tagsCommand) explainEmpty() {
 	fmt.Fprintf(c.ErrOut, "Unit %s has no tags. ControlModules with this Unit in unitRef declare them.\n", c.unit)
 }
 
-// missing returns an error if a named tag does not exist. A script must not take a typo for a tag without a value.
-func (c *tagsCommand) missing(tags []v1alpha1.TagValue) error {
+// checkTagsExist returns an error if a named tag does not exist. A script must not take a typo for a tag without a value.
+func (c *tagsCommand) checkTagsExist(tags []v1alpha1.TagValue) error {
 	var names []string
 	for _, only := range c.only {
 		if slices.ContainsFunc(tags, func(tag v1alpha1.TagValue) bool { return frontend.TagSelection{only}.Selects(tag.Tag) }) {
@@ -318,7 +321,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 	return table
 }
 
-// tagAge returns the age of a value. A device's clock may be ahead.
+// tagAge returns the age of a value. If the device's clock is ahead, it returns a text such as "in 5s".
 func tagAge(tag *v1alpha1.TagValue, now time.Time) string {
 	if tag.SourceTimestamp == nil || tag.SourceTimestamp.IsZero() {
 		return ""

@@ -84,7 +84,9 @@ func (v *tagObjects) Changed(_ *frontend.TagBoard, event watch.EventType, tags *
 // tagLines writes a line for each changed value, quality or status.
 type tagLines struct {
 	tagRemarks
-	widths  []int
+	// widths has the column widths of the last lines. It is nil until the header is printed.
+	widths []int
+	// started is true after the first event.
 	started bool
 }
 
@@ -193,7 +195,7 @@ func (v *tagScreen) render(board *frontend.TagBoard, stream terminal.Line, width
 		return append(lines, nil, terminal.TextLine("The Unit has no tags. ControlModules with this Unit in unitRef declare them."))
 	}
 	lines = append(lines, nil)
-	// A tag can take several lines.
+	// A tag can take several lines, so try fewer and fewer tags until the table fits the screen.
 	for count := min(len(keys), height); ; count-- {
 		table := v.tagGrid(board.Values(keys[:count]), now, board.Current(now))
 		table.MinWidths = v.widths
@@ -202,7 +204,8 @@ func (v *tagScreen) render(board *frontend.TagBoard, stream terminal.Line, width
 		if count < len(keys) {
 			body = append(body, v.countHidden(board, keys[count:]))
 		}
-		if body = terminal.Fit(width, body...); len(lines)+len(body) <= height || count == 0 {
+		body = terminal.Fit(width, body...)
+		if len(lines)+len(body) <= height || count == 0 {
 			v.widths = table.Widths()
 			return append(lines, body...)
 		}

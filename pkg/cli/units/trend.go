@@ -29,7 +29,7 @@ type trendPrinter struct {
 
 func newTrendPrinter(tags []v1alpha1.TagValue, since time.Duration, now time.Time) trendPrinter {
 	p := trendPrinter{since, now}
-	// The clock of this computer may be behind.
+	// Move the end to the newest interval if that is later, because the clock of this computer may be behind.
 	for i := range tags {
 		if trend := tags[i].Trend; len(trend) > 0 && trend[len(trend)-1].StartedAt.After(p.end) {
 			p.end = trend[len(trend)-1].StartedAt.Time
@@ -78,7 +78,7 @@ func (p trendPrinter) table(tags []v1alpha1.TagValue, width int) *terminal.Table
 	return table
 }
 
-// currentValue returns the value of a tag now. A Bad value is not the current one.
+// currentValue returns the cell for the column NOW. For Bad quality, it shows only the quality, because the value is out of date.
 func currentValue(tag *v1alpha1.TagValue) terminal.Span {
 	switch tag.Quality {
 	case v1alpha1.QualityGood:
@@ -125,10 +125,11 @@ func (p trendPrinter) sparkline(trend []v1alpha1.TagInterval, cells int) string 
 		if age >= p.since+runtimeapi.TrendInterval {
 			continue
 		}
+		// The newest interval goes into the rightmost cell.
 		cell := min(max(cells-1-int(age*time.Duration(cells)/p.since), 0), cells-1)
 		level := 0
 		if high > low {
-			// Users who can edit the namespace control the runtime, so the last value may be outside this range.
+			// Clamp the level. The numbers come from the Unit's runtime, which is not trusted, so Last may be outside low and high.
 			level = min(max(int((interval.Last-low)/(high-low)*levelCount), 0), levelCount-1)
 		}
 		line[cell] = []rune(levels)[level]

@@ -92,7 +92,8 @@ func isWritable(unit *v1alpha1.Unit, name string, role v1alpha1.TagRole) bool {
 	return slices.Contains(frontend.WritableRoles(unit.Status.State), role) && !reserved
 }
 
-// parseAssignment reads CONTROLMODULE/TAG=VALUE. A tag name may contain =, so declared names win.
+// parseAssignment reads CONTROLMODULE/TAG=VALUE. It splits at the first "=", unless only a longer name is a declared tag: with a tag
+// "a=b", the text "pump/a=b=1" writes 1.
 func parseAssignment(assignment string, declared []v1alpha1.Tag) (v1alpha1.TagWrite, error) {
 	controlModule, rest, ok := strings.Cut(assignment, "/")
 	name, value, assigned := strings.Cut(rest, "=")
@@ -144,7 +145,7 @@ func (w *writeCommand) parse(ctx context.Context, assignment string) (v1alpha1.T
 	name := runtimeapi.ParseTagKey(write.Tag).ControlModule
 	controlModule, err := w.Client.PhysicalV1alpha1().ControlModules(w.Namespace).Get(reading, name, metav1.GetOptions{})
 	if err != nil {
-		// The server reports the problem.
+		// Keep the split at the first "=". If that tag does not exist, the server refuses the write.
 		return write, nil
 	}
 	return parseAssignment(assignment, controlModule.Spec.Tags)

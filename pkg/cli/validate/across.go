@@ -57,7 +57,9 @@ func separate(objects []object) [][]object {
 	var sets [][]object
 	all := slices.Sorted(maps.Keys(folders))
 	for _, folder := range all {
-		if !slices.ContainsFunc(all, func(other string) bool { return other != folder && within(other, folder) }) {
+		// Only the innermost folders get a set. It also has the objects of the folders above.
+		hasSubfolder := slices.ContainsFunc(all, func(other string) bool { return other != folder && within(other, folder) })
+		if !hasSubfolder {
 			sets = append(sets, slices.DeleteFunc(slices.Clone(objects), func(o object) bool {
 				// The owner of an object is the nearest of these folders above it, or the root.
 				owner := o.document.file.path
@@ -89,7 +91,7 @@ func (v *validation) withoutDuplicates(set []object) []object {
 	seen := map[string]object{}
 	return slices.DeleteFunc(set, func(o object) bool {
 		first, isDuplicate := seen[o.key()]
-		// An object without a name has generateName.
+		// Objects without a name use generateName, so they are never duplicates.
 		if !isDuplicate || o.Metadata.Name == "" {
 			seen[o.key()] = o
 			return false
@@ -114,7 +116,7 @@ func (v *validation) lint(ctx context.Context, set []object) {
 			continue
 		}
 		if found.Err.Type == field.ErrorTypeNotFound {
-			// The cluster may have the object.
+			// A missing reference is only a warning, because the object may already exist in the cluster.
 			found.Severity = lint.Warning
 			name := fmt.Sprint(found.Err.BadValue)
 			if _, err := frontend.IncludedProfile(name); err == nil && found.Err.Field == "spec.profileRef.name" {
@@ -130,7 +132,7 @@ func (v *validation) isFollowUp(err *field.Error) bool {
 	if err.Type == field.ErrorTypeNotFound {
 		return v.broken[fmt.Sprint(err.BadValue)] || v.broken[unknownName]
 	}
-	// A pattern can match the tags of any ControlModule.
+	// A tag pattern can match any ControlModule, so any invalid object may be the one that it needs.
 	isPattern := strings.HasPrefix(err.Field, "spec.publish.") || strings.HasPrefix(err.Field, "spec.metrics.")
 	return isPattern && len(v.broken) > 0
 }
@@ -139,7 +141,7 @@ func (v *validation) isFollowUp(err *field.Error) bool {
 func (v *validation) checkMachines(set []object) {
 	clusters := map[string]*talos.TalosCluster{}
 	approved := map[string][]*talos.TalosMachine{}
-	// These functions never fail, so the checker does not either.
+	// These functions never fail, so the code below can ignore the checker's error result.
 	checker := configcheck.Checker{
 		Cluster:          func(name string) (*talos.TalosCluster, error) { return clusters[name], nil },
 		ApprovedMachines: func(cluster *talos.TalosCluster) ([]*talos.TalosMachine, error) { return approved[cluster.Name], nil },

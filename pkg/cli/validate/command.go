@@ -1,5 +1,5 @@
-// Package validate has the command that checks manifests without a cluster. It has no rules of its own: it reads files, calls the
-// checks of the server, and finds the line of each problem.
+// Package validate has the command that checks manifests without a cluster (requirement A-14). It has no rules of its own: it reads
+// files, calls the checks of the server, and finds the line of each problem.
 package validate
 
 import (
@@ -41,7 +41,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 		Long:       long,
 		Example:    example,
 		SuggestFor: []string{"lint", "check"},
-		// The shell turns -f *.yaml into one flag and many arguments.
+		// Treat arguments as more paths, because the shell turns -f *.yaml into one flag and many arguments.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			namespace, _ := cmd.Flags().GetString("namespace")
 			v := &validation{Terminal: env.Terminal, namespace: cmp.Or(namespace, metav1.NamespaceDefault), broken: map[string]bool{}}
@@ -84,7 +84,7 @@ type finding struct {
 	line, column int
 	severity     lint.Severity
 	text         string
-	// mistake distinguishes the findings at one position.
+	// mistake is the field and the problem. Findings with the same position and mistake are printed once.
 	mistake string
 }
 

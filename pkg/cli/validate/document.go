@@ -36,7 +36,8 @@ func split(f file) []*document {
 	for line := range bytes.Lines(f.text) {
 		lines++
 		rest, isSeparator := bytes.CutPrefix(line, []byte("---"))
-		if rest, _, _ = bytes.Cut(rest, []byte("#")); isSeparator && len(bytes.TrimSpace(rest)) == 0 {
+		rest, _, _ = bytes.Cut(rest, []byte("#")) // A comment may follow the separator.
+		if isSeparator && len(bytes.TrimSpace(rest)) == 0 {
 			last = &document{file: f, linesBefore: lines}
 			documents = append(documents, last)
 		} else {
@@ -59,14 +60,15 @@ func (d *document) parse() ([]byte, error) {
 		return nil, cmp.Or(err, errors.New("put a line with only --- between two objects"))
 	}
 	d.root = parsed.Content[0]
-	if spend(d.root, maxFileBytes, 0) < 0 {
+	if remainingBudget(d.root, maxFileBytes, 0) < 0 {
 		return nil, errors.New("the document is too large or too deep when its aliases are replaced: use fewer aliases")
 	}
 	return kubeyaml.YAMLToJSON(d.text)
 }
 
-// spend returns the bytes that are left after a node with its aliases replaced. It stops below 0.
-func spend(node *yaml.Node, left, depth int) int {
+// remainingBudget subtracts the size of a node, with its aliases expanded, from left bytes. The result is negative if the node is too
+// large or too deep. This protects against a small file whose aliases expand to a huge document.
+func remainingBudget(node *yaml.Node, left, depth int) int {
 	if node.Alias != nil {
 		node = node.Alias
 	}
@@ -76,7 +78,7 @@ func spend(node *yaml.Node, left, depth int) int {
 		return -1
 	}
 	for i := 0; i < len(node.Content) && left >= 0; i++ {
-		left = spend(node.Content[i], left, depth+1)
+		left = remainingBudget(node.Content[i], left, depth+1)
 	}
 	return left
 }
@@ -122,30 +124,31 @@ func (d *document) find(path string) *yaml.Node {
 }
 
 // descend returns the deepest key or item on a path below a node, and the length of the rest of the path. start is the key of the node.
-func descend(node, start *yaml.Node, path string) (found *yaml.Node, missing int) {
+func descend(node, start *yaml.Node, path string) (found *yaml.Node, unmatched int) {
 	if node.Alias != nil {
 		node = node.Alias
 	}
 	found = start
-	missing = len(path)
+	unmatched = len(path)
 	for i, child := range node.Content {
 		key := child
 		name := strconv.Itoa(i)
 		if node.Kind == yaml.MappingNode {
+			// Keys and values alternate, so the key of this child has the even index.
 			key = node.Content[i-i%2]
 			name = key.Value
 		}
-		// A key may contain dots, so several can match.
+		// Try all children, because a key may contain dots, so several can match. Also look into YAML's merge key "<<".
 		rest, matches := strings.CutPrefix(path, name+".")
 		isMerge := name == "<<"
 		if !matches && !isMerge {
 			continue
 		}
-		// As in kubectl, the last value wins.
-		if deeper, left := descend(child, key, rest); left < len(path) && left <= missing {
+		// Keep the child that matches most of the path. Among equals the last one wins, as in kubectl.
+		if deeper, left := descend(child, key, rest); left < len(path) && left <= unmatched {
 			found = deeper
-			missing = left
+			unmatched = left
 		}
 	}
-	return found, missing
+	return found, unmatched
 }

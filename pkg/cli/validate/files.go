@@ -40,7 +40,8 @@ func (v *validation) findFiles(names []string) ([]file, error) {
 			return nil, frontend.NewError(frontend.Clean(err.Error()), advice)
 		}
 		for _, file := range found {
-			if file.path, _ = filepath.Abs(file.name); !seen[file.path] {
+			file.path, _ = filepath.Abs(file.name)
+			if !seen[file.path] {
 				seen[file.path] = true
 				files = append(files, file)
 			}
@@ -84,7 +85,8 @@ func (v *validation) readFolder(root string) ([]file, error) {
 		if strings.HasPrefix(entry.Name(), "kustomization.") {
 			patches = append(patches, v.patchesOf(filepath.Dir(name), text)...)
 		}
-		// Other files of a repository may have another syntax, such as JSON with comments.
+		// Skip files that do not look like manifests. They may have another syntax, such as JSON with comments, and cause false
+		// errors.
 		if bytes.Contains(text, []byte("apiVersion")) || bytes.Contains(text, []byte("kind")) {
 			files = append(files, file{name: name, text: text})
 		}

@@ -41,7 +41,8 @@ func (o object) key() string { return o.Kind + "/" + o.Metadata.Name }
 
 func (v *validation) addAt(o object, at *yaml.Node, severity lint.Severity, path, problem string) {
 	subject := fmt.Sprintf("%.300s: %.500s: ", cmp.Or(strings.Trim(o.key(), "/"), "document"), path)
-	// An alias repeats a mistake with another beginning of its path.
+	// Identify the mistake by only the last field of its path, so that it is reported once if a YAML alias repeats it under other
+	// paths.
 	mistake := path[strings.LastIndex(path, ".")+1:] + problem
 	line := o.document.linesBefore + at.Line
 	v.findings = append(v.findings, finding{o.document.file.name, line, at.Column, severity, subject + problem, mistake})
@@ -67,10 +68,12 @@ func (v *validation) checkFile(ctx context.Context, f file) {
 		}
 		o := object{document: d}
 		_ = json.Unmarshal(body, &o.header)
+		// A document without a kind that follows one of our objects may be a part of it, cut off by a stray ---.
 		if o.APIVersion+o.Kind == "" && v.total > before {
 			v.add(o, lint.Error, field.Required(field.NewPath("kind"), "add apiVersion and kind, or remove the --- above this part"))
 		}
-		// If a --- is missing, an object of another API can hide one of ours.
+		// Report duplicate keys in any document that mentions fieldplane's API. If a --- is missing, two objects merge, and one of
+		// another API can overwrite ours.
 		if path, first, second := firstDuplicate(d.root, nil); path != nil && bytes.Contains(d.text, []byte(".fieldplane.dev/v")) {
 			problem := fmt.Sprintf("duplicate field, also in line %d; remove one, or add a missing - or ---", d.linesBefore+first.Line)
 			v.addAt(o, second, lint.Error, path.String(), problem)

@@ -43,16 +43,20 @@ const (
 var (
 	// apiAddress matches the notation of the API, such as holding:100, holding:100[4] or holding:100.3.
 	apiAddress = regexp.MustCompile(`^(?:(coil|discrete|input|holding):([0-9]+)|sunspec:[^.]*)(\[[0-9]+\])?(?:\.(.+))?$`)
-	// listAddress matches a number, then a last register or a part.
-	listAddress    = regexp.MustCompile(`^(\$?\w+)(?:\s*(-|–|~|…|\.\.+|/|,|\+|&| to )\s*(\w+)|\.b?([0-9]{1,2}(?:-[0-9]{1,2})?|low|high))?$`)
-	markedHex      = regexp.MustCompile(`^(?i)(?:(?:0?x|\$)([0-9a-f]{1,4})|([0-9a-f]+)h)$`)
-	possibleHex    = regexp.MustCompile(`^(?i)(0[0-9]{1,3}|[0-9]+[a-f][0-9a-f]*|[a-f][0-9a-f]{0,3})$`)
+	// listAddress matches 100, 100-101 or 100.3. Its groups are: first register, separator, last register, part.
+	listAddress = regexp.MustCompile(`^(\$?\w+)(?:\s*(-|–|~|…|\.\.+|/|,|\+|&| to )\s*(\w+)|\.b?([0-9]{1,2}(?:-[0-9]{1,2})?|low|high))?$`)
+	// markedHex matches a number that is marked as hexadecimal: 0x64, $64 or 64h.
+	markedHex = regexp.MustCompile(`^(?i)(?:(?:0?x|\$)([0-9a-f]{1,4})|([0-9a-f]+)h)$`)
+	// possibleHex matches an unmarked number that looks hexadecimal: 0064 or 1A.
+	possibleHex = regexp.MustCompile(`^(?i)(0[0-9]{1,3}|[0-9]+[a-f][0-9a-f]*|[a-f][0-9a-f]{0,3})$`)
+	// kepwareAddress matches 40001.10H or 40001[5]. Its groups are: register, bytes of a string, byte order, length of an array.
 	kepwareAddress = regexp.MustCompile(`^([0-9]+)(?:\.([0-9]{1,3})([HL])| ?\[([0-9]{1,4})\])$`)
-	bitRange       = regexp.MustCompile(`^(?i)(?:bits?|b)? ?([0-9]{1,2})(?: ?(?:-|–|~|\.\.+) ?([0-9]{1,2}))?$`)
-	tablesByDigit  = map[byte]string{'0': "coil", '1': "discrete", '3': "input", '4': "holding"}
+	// bitRange matches "3", "bit 3" or "4-6". Its groups are the two ends.
+	bitRange      = regexp.MustCompile(`^(?i)(?:bits?|b)? ?([0-9]{1,2})(?: ?(?:-|–|~|\.\.+) ?([0-9]{1,2}))?$`)
+	tablesByDigit = map[byte]string{'0': "coil", '1': "discrete", '3': "input", '4': "holding"}
 )
 
-// inspectAddresses settles the properties of the whole column of addresses.
+// inspectAddresses counts the lines of each address. For Modbus, it also decides whether the addresses are hexadecimal, or asks.
 func (p *parser) inspectAddresses() {
 	c := p.column(columnAddress)
 	for _, row := range p.rows {
@@ -65,14 +69,16 @@ func (p *parser) inspectAddresses() {
 		p.list.Addressing = v1alpha1.ModbusAddressingReference
 	}
 	header := normalize(c.header)
-	plain := slices.ContainsFunc(c.values, func(cell string) bool { return atoi(cell) > 9 })
+	// Numbers up to 9 do not count, because they are the same in both bases.
+	hasUnmarkedNumbers := slices.ContainsFunc(c.values, func(cell string) bool { return atoi(cell) > 9 })
 	switch {
 	case p.radix != "" || p.exported:
+		// The base is known.
 	case strings.Contains(header, "hex") && !strings.Contains(strings.ReplaceAll(header, "hexadec", ""), "dec"):
 		p.radix = "16"
 		p.note("The addresses are hexadecimal.")
 	case strings.Contains(header, "hex"), slices.ContainsFunc(c.values, possibleHex.MatchString),
-		plain && slices.ContainsFunc(c.values, markedHex.MatchString):
+		hasUnmarkedNumbers && slices.ContainsFunc(c.values, markedHex.MatchString):
 		p.ask("Are the addresses without 0x decimal (10) or hexadecimal (16)?", "radix", "<10|16>")
 		p.radix = "16" // Both kinds of numbers can be read, so that the other questions are found.
 	}
@@ -119,6 +125,7 @@ func (e *entry) readLocation(text string) {
 	if last := cmp.Or(parts[3], e.cell(columnLastAddress)); last != "" {
 		size := e.register(last) - first + 1
 		otherSize := e.registers != 0 && e.registers != size
+		// A notation such as 100/101 or 100+101 must name two adjacent registers.
 		badPair := strings.ContainsAny(parts[2], "/,+&") && size != 2
 		contradictory := otherSize || badPair
 		if size < 1 || contradictory {
@@ -186,7 +193,7 @@ func (e *entry) cutKepwareSize(text string) string {
 // readReference reads a number whose first digit is the table.
 func (e *entry) readReference(text, table string) {
 	if len(text) < minReferenceDigits {
-		// Spreadsheets remove the leading zeros of coils.
+		// Restore the leading zeros that spreadsheets remove: coil 00017 arrives as 17.
 		if cmp.Or(table, e.table) != "coil" {
 			e.askLine(columnTable, "has a reference number with less than 5 digits, which only a coil can have")
 			return
@@ -194,6 +201,7 @@ func (e *entry) readReference(text, table string) {
 		text = strings.Repeat("0", minReferenceDigits-len(text)) + text
 	}
 	referencedTable := tablesByDigit[text[0]]
+	// The last digit of --first-register (40001 or 40000) is the number that the list uses for offset 0.
 	offset := atoi(text[1:]) - atoi(e.firstRegister)%10
 	if table == "" && e.table != "coil" {
 		table = e.table
@@ -254,7 +262,8 @@ func (e *entry) readBit() {
 	case part != "low" && part != "high":
 		e.askCell(columnBit, "must be a bit such as 3, bits such as 4-6, low or high")
 	}
-	if e.location.part = part; part != "" {
+	e.location.part = part
+	if part != "" {
 		e.channel.Address += "." + part
 	}
 }
@@ -275,7 +284,7 @@ func (e *entry) bitsOf(from, to int) string {
 	isNumber := t != "" && t != v1alpha1.DataTypeBool
 	allBits := low == 0 && high == 16*widthOf(t)-1
 	severalRegisters := widthOf(t) > 1 || t == v1alpha1.DataTypeString
-	// Lists often repeat the type of a status word in the line of each of its bits.
+	// Accept a 16-bit type for one bit if several lines share the address. Lists often repeat the type of a status word for each bit.
 	sharedWord := e.addressUses[e.cell(columnAddress)] > 1 && strings.HasSuffix(string(t), "int16")
 	switch {
 	case allBits && isNumber:
@@ -320,7 +329,8 @@ func (e *entry) fitToRegisters() {
 	case unsizedString && !e.incomplete:
 		e.askLine(columnRegisters, "has a string without its number of registers")
 	case stated > 0 && stated != e.registers:
-		if e.confirmSize(); !e.incomplete {
+		e.confirmSize()
+		if !e.incomplete {
 			e.askLine(columnType, fmt.Sprintf("has %d registers, but %s needs %d. Set type, registers or elements", stated, t, e.registers))
 		}
 	case smallInteger && namesBitTable():

@@ -21,10 +21,13 @@ import (
 type decimal rune
 
 var (
-	plainNumber   = regexp.MustCompile(`^[-+]?[0-9]+([.,][0-9]+)?([eE][-+]?[0-9]+)?$`)
+	// plainNumber matches 12, -1,5 or 1.5e3.
+	plainNumber = regexp.MustCompile(`^[-+]?[0-9]+([.,][0-9]+)?([eE][-+]?[0-9]+)?$`)
+	// groupedNumber matches thousands that are grouped by spaces or apostrophes: 1 500 or 1'500.
 	groupedNumber = regexp.MustCompile(`^[-+]?[0-9]{1,3}([\pZ'][0-9]{3})+([.,][0-9]+)?$`)
 	// thousands matches a number such as 1,500, whose separator can also group thousands.
-	thousands     = regexp.MustCompile(`^[-+]?[1-9][0-9]{0,2}[.,][0-9]{3}$`)
+	thousands = regexp.MustCompile(`^[-+]?[1-9][0-9]{0,2}[.,][0-9]{3}$`)
+	// rangeOfValues matches "0..100", "[0; 10]" or "4 to 20 mA". Its groups are: low, high, unit.
 	rangeOfValues = regexp.MustCompile(
 		`^\[?\s*([-+]?[0-9][0-9.,]*)\s*(?:\.\.+|\.*…\.*|to|bis|-|–|;|~)\s*([-+]?[0-9][0-9.,]*)\s*\]?\s*([\pL°%]*)$`)
 )
@@ -204,8 +207,10 @@ var (
 		"3": "holding", "6": "holding", "16": "holding", "23": "holding", "x3": "holding", "x6": "holding", "x10": "holding",
 		"4": "input", "x4": "input",
 	}
+	// functionCode matches 3, FC03 or 0x10. Its two groups together are a key of tablesByCode.
 	functionCode = regexp.MustCompile(`(?i)\b(?:fc? ?)?(?:0(x))?0*([0-9]+|f)\b`)
-	aroundTable  = regexp.MustCompile(`modbus|read|registers?|regs?|functions?`)
+	// aroundTable matches the filler words around the name of a table, as in "read holding registers".
+	aroundTable = regexp.MustCompile(`modbus|read|registers?|regs?|functions?`)
 )
 
 // tablesOf returns the tables that a cell names in words or by function codes. It returns nil if a part is unknown.
@@ -225,6 +230,7 @@ func tablesOf(cell string) []string {
 }
 
 var (
+	// keyOfText matches the number and the separator before a text, such as "1=", "0x10:" or "2 - ".
 	keyOfText = regexp.MustCompile(`(?:^|[\s;,|]+)(0x[0-9a-fA-F]+|-?(?:0|[1-9][0-9]*))\s*(?:[=:：]|\s[-–]\s)\s*`)
 	// notOnlyText matches the rest of a range, or of an entry in another notation.
 	notOnlyText = regexp.MustCompile(`(?i)^$|=|[0-9]\s*:|[;,|\n]\s*[0-9]|\bbit$`)
@@ -241,6 +247,7 @@ func textsOf(cell string) map[string]string {
 		return nil
 	}
 	for i, key := range keys {
+		// key has the start and end of the match, then those of its number. The text reaches to the next match.
 		end := len(cell)
 		if i+1 < len(keys) {
 			end = keys[i+1][0]
@@ -251,7 +258,7 @@ func textsOf(cell string) map[string]string {
 		if err != nil || texts[number] != "" {
 			return nil
 		}
-		// "1 = 0.1 V" is a factor, and "0 - 100" is a range.
+		// Refuse a single entry with digits in its text, because "1 = 0.1 V" is a factor, and "0 - 100" is a range.
 		looksNumeric := len(keys) == 1 && strings.ContainsAny(text, "0123456789")
 		if notOnlyText.MatchString(text) || looksNumeric {
 			return nil

@@ -20,21 +20,27 @@ import (
 // Hints match words in free text that can change a value, such as "in tenths" or "low word". The parser never applies such a remark.
 // It only asks the user to check it.
 var (
+	// factorHint matches remarks about a scale: "x10", "0.1", "in tenths", "divide by".
 	factorHint = regexp.MustCompile(`(?i)(?:[×*/÷]|(?:^|[^0-9])x)\s*10+(?:\b|\pL)|\b10+ ?(?:x\b|[×*]|ths|m[AVs]\b|k?Wh?\b)|10\^|` +
 		`(?:^|[^0-9.])0[.,][0-9]*[1-9]|[0-9] ?(?:=|->|means|is) ?-?[0-9]+[.,][0-9]|\b1 ?= ?10+|[×*÷] ?[0-9]|\b100+ ?= ?[0-9]|` +
 		`tenth|hundredth|thousandth|zehntel|deci[^bs]|centi[^gm]|multipl[iy]|\bdivi[ds]|scal(?:e|ing)|skalier|fa[ck]tor\W*(?:of )?[0-9]|` +
 		`[0-9][.,’][0-9]+ ?(?:[°%]|(?:~|-|–|\.\.+|to) ?[-+]?[0-9]|[km]?(?:[VAW]h?|Hz|bar)\b)|times 10|fixed.point|\bfix[1-9]`)
+	// encodingHint matches remarks about byte order or an offset: "low word", "MSB", "swapped", "offset 40".
 	encodingHint = regexp.MustCompile(`(?i)\b(?:hi|high|higher|lo|low|lower|upper|significant)[ -]?(?:order )?(?:word|byte|16|8)|` +
 		`\b[ml]s[wb]\b|endian|swap|offset\W*(?:of |by )?[0-9]|(?:value|raw) ?[-+] ?[0-9]|sign bit`)
+	// halfHint matches the name of one half of a 32-bit value: "Energy high", "Counter (L)".
 	halfHint = regexp.MustCompile(
 		`(?i)[ (](?:h|l|hi|lo)\)?$|\((?:high|low)\)|(?:energy|total|count|counter|hours|time|power) (?:high|low)$`)
+	// typeHint matches remarks about a data type: "signed", "32 bit", "BCD".
 	typeHint = regexp.MustCompile(
 		`(?i)\b(?:(?:un)?signed|complement|float|ascii|bcd|(?:32|64)[ -]?bit|(?:u?int|float|[us])(?:16|32|64))\b`)
+	// tableHint matches remarks about a Modbus table: "holding", "FC04", "3x".
 	tableHint = regexp.MustCompile(`(?i)holding|input.?(?:reg|status)|discrete|\bcoils?\b|\bfc ?0?[1-4]\b|\b[134]x\b|^\W*input\W*$`)
 	// noValueHint matches the numbers with which devices report a missing value. They are also common ends of a numberRange.
 	noValueHint = regexp.MustCompile(`(?i)\b(?:0x(?:80{3,}|[7f]f{3,})|(?:80{3,}|[7f]f{3,})h|3276[78]|65535)\b`)
 	numberRange = regexp.MustCompile(`(?i)\b(?:0x)?[0-9][0-9a-f]*h? *(?:-|–|~|…|\.\.+|to|bis) *[-+]?(?:0x)?[0-9a-f]+h?\b`)
-	codeHint    = regexp.MustCompile(`(?i)fun[ck]tions?\W*(?:code)?\W*(?:0x)?0?([1-4])`)
+	// codeHint matches a function code that reads, such as "function code 03".
+	codeHint = regexp.MustCompile(`(?i)fun[ck]tions?\W*(?:code)?\W*(?:0x)?0?([1-4])`)
 )
 
 // askRemark asks the user to check a text that matches a hint.
@@ -59,6 +65,7 @@ func (p *parser) readTitle(row record) {
 	}
 }
 
+// radixHint matches titles that may change the meaning of addresses: they mention hexadecimal numbers or a unit id.
 var radixHint = regexp.MustCompile(`(?i)\bhex|\b(?:slave|unit.?id)\b`)
 
 // findSectionTable remembers the Modbus table that a title names, such as "Input registers", for the lines below it.
@@ -76,7 +83,8 @@ func (e *entry) checkRemarks() {
 		return
 	}
 	factor, _, source := e.source(columnFactor)
-	// A factor from --set has no column. Like a factor in an unclear column, it has the user's attention.
+	// Do not ask about a factor that the user decides anyway: one from --set (source is nil), or one in a column with an open
+	// question.
 	userDecides := source == nil || source.unclear
 	factorOfUser := factor != "" && userDecides
 	scaled := isScaled(e.channel.Scaling) || e.channel.ScaleFrom != ""
@@ -90,6 +98,7 @@ func (e *entry) checkRemarks() {
 			e.askRemark(e.row.line, text, factorHint)
 		}
 		if e.channel.NoValue == nil {
+			// Remove ranges first, because 65535 in "0..65535" does not mean a missing value.
 			e.askRemark(e.row.line, numberRange.ReplaceAllString(text, "…"), noValueHint)
 		}
 		if !e.isModbus() {
@@ -237,6 +246,7 @@ func (e *entry) askField(field, detail string) {
 		return
 	}
 	m := cmp.Or(meaningOfField[field], meaning(field))
+	// Texts and ranges can also come from other columns. Ask about the first of these cells that is filled.
 	sources := map[meaning][]meaning{columnTexts: {columnRange, columnUnit}, columnRange: {columnMin, columnMax}}[m]
 	for _, source := range sources {
 		if e.cell(m) == "" {

@@ -97,6 +97,7 @@ func headerOf(all []record) int {
 	for i, row := range all[:min(len(all), searchedLines)] {
 		known := knownHeaders(row)
 		score := headerScore*known + len(row.filled())
+		// A clear header has at least two known headers. bestScore shows whether an earlier line had that many.
 		firstClearHeader := known >= 2 && bestScore <= 2*headerScore
 		switch {
 		case isData(row):
@@ -134,9 +135,10 @@ func (p *parser) findHeader(all []record) error {
 			p.readTitle(row)
 		}
 	}
-	// Printed tables repeat the headers on each page.
+	// Drop copies of the header, because printed tables repeat it on each page.
 	p.rows = slices.DeleteFunc(all[at+1:], func(row record) bool { return slices.Equal(row.cells, p.header.cells) })
 	p.exported = isExport(p.header, p.rows)
+	// This column identifies an export of the OPC server Kepware.
 	p.kepware = slices.Contains(p.header.cells, "Respect Data Type")
 	if len(p.rows) == 0 {
 		return errNoChannels
@@ -226,7 +228,8 @@ func (p *parser) answerColumns() error {
 	return nil
 }
 
-// answerCell applies one --cell. Both texts may contain "=", so the longest cell that fits decides.
+// answerCell applies one --cell COLUMN:TEXT=NEW, and reports whether the column has TEXT. Both texts may contain "=", so it tries each
+// "=" as the separator, from right to left.
 func (p *parser) answerCell(text string) bool {
 	name, rest, _ := strings.Cut(text, ":")
 	c := p.columnNamed(name)
@@ -329,24 +332,25 @@ func (p *parser) hasUnclearColumn() bool {
 
 // doubtAbout returns a question if data sheets use the header of a column in several ways, and its cells do not decide.
 func (p *parser) doubtAbout(c *column) string {
-	only := func(allowed ...string) bool {
+	allCellsAre := func(allowed ...string) bool {
 		return !slices.ContainsFunc(c.values, func(cell string) bool { return !slices.Contains(allowed, cell) })
 	}
 	header := normalize(c.header)
 	unclearFactor := func(cell string) bool { return p.isUnclearFactor(c, cell) }
 	powerOfTen := c.meaning == columnDecimals || c.meaning == columnExponent
-	unclearPower := powerOfTen && !only("0")
+	unclearPower := powerOfTen && !allCellsAre("0")
 	unclearFactors := c.meaning == columnFactor && slices.ContainsFunc(c.values, unclearFactor)
+	beginsAtBitZero := func(cell string) bool { return cell == "0" || strings.HasPrefix(cell, "0-") }
 	rawLimits := []meaning{columnRawMin, columnRawMax, columnRawRange}
 	// Exports of Kepware have these columns.
-	clamps := strings.HasPrefix(header, "clamp") && !only("0")
-	rounds := header == "scaleddatatype" && !only("Float", "Double")
+	clamps := strings.HasPrefix(header, "clamp") && !allCellsAre("0")
+	rounds := header == "scaleddatatype" && !allCellsAre("Float", "Double")
 	switch {
 	case unclearFactors || unclearPower:
 		return "can mean raw × n (factor), raw ÷ n (divisor), raw × 10^n (exponent) or raw ÷ 10^n (decimals). Which one?"
-	case c.meaning == columnOffset && !only("0", "0.0"):
+	case c.meaning == columnOffset && !allCellsAre("0", "0.0"):
 		return "can be added after the factor (offset) or before it (rawOffset), or be an address. Which one?"
-	case c.meaning == columnBit && !slices.ContainsFunc(c.values, func(cell string) bool { return strings.HasPrefix(cell+"-", "0-") }):
+	case c.meaning == columnBit && !slices.ContainsFunc(c.values, beginsAtBitZero):
 		return "has no bit 0. Is the lowest bit 0 (bit) or 1 (bitFrom1)?"
 	case slices.Contains(rawLimits, c.meaning):
 		return "can be a limit, or a point of the scaling (rawLow, rawHigh). Which one?"

@@ -113,6 +113,7 @@ func textsCell(texts map[string]string) string {
 // referenceHeader replaces the header "address" above reference numbers.
 const referenceHeader = "referenceNumber"
 
+// exportedReference matches an address that is a Modbus reference number: 40001, 40001.3 or 40001[4].
 var exportedReference = regexp.MustCompile(`^[0-9]{5,6}($|[.\[])`)
 
 // escape makes a cell harmless in spreadsheets and terminals. It also marks a text as literal if Parse would change it.
@@ -145,6 +146,7 @@ func isExport(header record, rows []record) bool {
 	if header.at(0) != string(columnName) || noAddress {
 		return false
 	}
+	// The headers after name and address must be in the order of formats. Some may be missing.
 	rest := header.cells[2:]
 	for _, format := range formats[2:] {
 		if len(rest) > 0 && rest[0] == string(format.column) {

@@ -58,6 +58,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 // lineSet has the first and the last line of each range.
 type lineSet [][2]int
 
+// parseLines reads line numbers such as "4,7-9,20-", and reports whether they are valid. "20-" reaches to the end of the file.
 func parseLines(text string) (lineSet, bool) {
 	var set lineSet
 	for part := range strings.SplitSeq(text, ",") {
@@ -119,6 +120,7 @@ func printable(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
 }
 
+// placeholder matches an answer that still has the <...> of the suggested command.
 var placeholder = regexp.MustCompile(`(^|=)<[^<>]+>$`)
 
 // readOptions checks the options that do not depend on the file.

@@ -1,4 +1,4 @@
-// Package channellist reads and writes lists of channels in the forms in which engineers have them (F-07, F-10).
+// Package channellist reads and writes lists of channels in the forms in which engineers have them (requirements F-07, F-10).
 // It never guesses: anything that could change a value is understood, or becomes a Question.
 //
 // A file becomes records (text.go, workbook.go, studio.go). Each column gets a meaning (meanings.go, columns.go). Each line
@@ -135,14 +135,21 @@ func parseWithBudget(data []byte, o Options, b budget) (List, error) {
 	return p.result(), nil
 }
 
+// The first bytes of a file show its format.
+const (
+	zipSignature = "PK\x03\x04"       // xlsx
+	oleSignature = "\xD0\xCF\x11\xE0" // xls, or encrypted xlsx
+)
+
+// readRecords returns the lines of a CSV or xlsx file, except those of --skip-lines.
 func (p *parser) readRecords(data []byte) (all []record, err error) {
 	switch {
-	case bytes.HasPrefix(data, []byte("PK\x03\x04")):
+	case bytes.HasPrefix(data, []byte(zipSignature)):
 		p.workbook = true
 		if all, err = p.readWorkbook(data); err != nil {
 			return nil, fmt.Errorf("cannot read the workbook: %w", err)
 		}
-	case bytes.HasPrefix(data, []byte("\xD0\xCF\x11\xE0")), bytes.HasPrefix(data, []byte("%PDF")):
+	case bytes.HasPrefix(data, []byte(oleSignature)), bytes.HasPrefix(data, []byte("%PDF")):
 		return nil, errors.New("the file is PDF, xls or encrypted: save the list as xlsx or CSV")
 	default:
 		if all, err = p.readText(data); err != nil {
@@ -166,8 +173,10 @@ func (p *parser) result() List {
 	for _, text := range slices.Sorted(maps.Keys(p.lineNotes)) {
 		p.note(text + ": line " + FormatLines(p.lineNotes[text]))
 	}
-	for i, question := range p.list.Questions {
+	if len(p.list.Questions) > 0 {
 		p.list.Channels = nil
+	}
+	for i, question := range p.list.Questions {
 		if question.Flag == "set" {
 			p.list.Questions[i].Answer = FormatLines(question.Lines) + ":" + question.Answer
 		}

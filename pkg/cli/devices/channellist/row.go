@@ -52,7 +52,7 @@ func (e *entry) cell(m meaning) string {
 	return unescape(text)
 }
 
-// variant returns the alternative of a meaning that the line has.
+// variant returns the alternative of a meaning that the line has. For columnFactor, that may be columnDivisor.
 func (e *entry) variant(m meaning) meaning {
 	_, actual, _ := e.source(m)
 	return actual
@@ -121,7 +121,7 @@ func (p *parser) readRows() error {
 		e := &entry{parser: p, row: row}
 		text := e.cell(columnAddress)
 		if text == "" && e.cell(columnBit) != "" {
-			// The bits of a register often follow it without an address.
+			// Use the address of the previous line, because the bits of a register often follow it without an address.
 			text = address
 			if err := p.spend(len(text), textCost); err != nil {
 				return err
@@ -212,8 +212,8 @@ func (e *entry) read(address string) {
 		e.askCell(columnElements, "must be a whole number, at least 1")
 	}
 	e.readSize()
-	numbered := e.isModbus() && !e.exported
-	if numbered {
+	hasRegisterNumber := e.isModbus() && !e.exported
+	if hasRegisterNumber {
 		e.readLocation(address)
 		if e.continuesPrevious() {
 			e.noteLine(e.row.line, "Part of the value in the line before")
@@ -225,7 +225,7 @@ func (e *entry) read(address string) {
 		e.readSiemensAddress()
 	}
 	e.readBit()
-	if numbered {
+	if hasRegisterNumber {
 		e.fitToRegisters()
 	}
 	e.readWordOrder()
@@ -270,6 +270,7 @@ func (e *entry) continuesPrevious() bool {
 	return !slices.ContainsFunc(e.columns, hasNewText)
 }
 
+// sizeWithUnit matches a size such as "2", "16 bit" or "4 bytes". Its groups are the number and the unit.
 var sizeWithUnit = regexp.MustCompile(`^([1-9][0-9]{0,3})(?:\.0)?[ -]*(?:(bit|byte|word|register)s?)?$`)
 
 func (e *entry) readSize() {
@@ -283,6 +284,7 @@ func (e *entry) readSize() {
 		return
 	}
 	bits := atoi(parts[1])
+	// If the cell has no unit, the meaning of its column is the unit: registers, bytes or bits.
 	switch cmp.Or(parts[2], strings.TrimSuffix(string(e.variant(columnRegisters)), "s")) {
 	case "byte":
 		bits *= 8
@@ -350,7 +352,8 @@ func (e *entry) readType() {
 	}
 	name := string(e.encoding.dataType)
 	if signed, found := lookUp(e, columnSigned, booleans, "must be yes or no"); found && strings.Contains(name, "int") {
-		if name = strings.TrimPrefix(name, "u"); !signed {
+		name = strings.TrimPrefix(name, "u")
+		if !signed {
 			name = "u" + name
 		}
 	}

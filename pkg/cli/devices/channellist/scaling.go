@@ -21,6 +21,7 @@ func (e *entry) numberIn(m meaning, text string, parse func(decimal, string) (fl
 	}
 	separator := e.decimal
 	if _, _, c := e.source(m); c == nil {
+		// The value comes from --set, so the list's decimal separator does not apply.
 		separator = '.'
 	}
 	value, err := parse(separator, text)
@@ -39,6 +40,7 @@ var (
 // readFactor reads a factor, a divisor, an exponent or a number of decimals.
 func (e *entry) readFactor() *float64 {
 	text := e.cell(columnFactor)
+	// scale_reg_pow_10(NAME) means that the channel NAME has the exponent.
 	if name, found := argumentOf("scale_reg_pow_10", text); found {
 		e.channel.ScaleFrom = name
 		return nil
@@ -78,6 +80,7 @@ func (e *entry) readFactor() *float64 {
 // readUnit reads the unit, and returns the factor in it.
 func (e *entry) readUnit() float64 {
 	text := e.cell(columnUnit)
+	// The export has escaped this cell to mark it as literal, so do not look for a factor in it.
 	if raw, _, _ := e.source(columnUnit); raw != text && e.exported {
 		e.channel.EngineeringUnit = text
 		return 1
@@ -123,7 +126,7 @@ func (e *entry) readScaling() {
 		s.Offset = ptr.To(driver.NewScaling(ptr.Deref(s.Factor, 1), 0).ScaleFloat(*s.Offset, 64, 0))
 	}
 	e.readTwoPoints(&s)
-	// Many lists have the factor 1 in all lines.
+	// Drop a scaling without effect from bools and strings, because many lists have the factor 1 in all lines.
 	declaresScaling := s != (v1alpha1.Scaling{}) && e.isScalable()
 	if isScaled(&s) || declaresScaling {
 		e.channel.Scaling = &s
@@ -185,7 +188,8 @@ func (e *entry) limit(m meaning, text string) *float64 {
 		return n
 	}
 	e.confirm(m, "has limits of scaled values. Do they apply after the scaling, or to the raw value?")
-	if e.variant(m) == m {
+	alreadyScaled := e.variant(m) == m // For example min, and not rawMin.
+	if alreadyScaled {
 		return n
 	}
 	return ptr.To(driver.NewScaling(ptr.Deref(s.Factor, 1), ptr.Deref(s.Offset, 0)).ScaleFloat(*n, 64, 0))

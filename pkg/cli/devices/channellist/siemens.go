@@ -31,13 +31,16 @@ var siemensTypes = map[string]string{
 }
 
 var (
-	siemensArray  = regexp.MustCompile(`^(?i)array ?\[ ?(-?\d{1,6}) ?\.\. ?(-?\d{1,6}) ?\] of (.+)$`)
+	// siemensArray matches "Array[0..9] of Int". Its groups are: first index, last index, type.
+	siemensArray = regexp.MustCompile(`^(?i)array ?\[ ?(-?\d{1,6}) ?\.\. ?(-?\d{1,6}) ?\] of (.+)$`)
+	// siemensString matches "String[20]", or "String", which has 254 characters.
 	siemensString = regexp.MustCompile(`^(?i)string(?: ?\[(\d{1,3})\])?$`)
 	// siemensComposite matches the types that cannot be one channel. The names of the user's types are in quotes.
 	siemensComposite = regexp.MustCompile(
 		`^(?i)(array.* of )?(struct|".+"|dtl|dt|date_and_time|(iec_)?(timer|counter)|t(on|of|p)_time|wstring.*)$` +
 			`|^(?i)array.*(,| of string)`)
-	dataBlock   = regexp.MustCompile(`^(?i)DB[1-9]\d{0,4}$`)
+	dataBlock = regexp.MustCompile(`^(?i)DB[1-9]\d{0,4}$`)
+	// blockOffset matches a byte in a data block with an optional bit: 4 or 4.1.
 	blockOffset = regexp.MustCompile(`^(\d{1,7})(?:[.,]([0-7]))?$`)
 	// firstBit matches the address that a tag table has for a value with 64 bits.
 	firstBit = regexp.MustCompile(`^(%?[IEQAM])(\d+)\.0$`)
@@ -101,6 +104,7 @@ func (e *entry) cutSiemensSize(text string) string {
 func (e *entry) readSiemensAddress() {
 	t := e.channel.DataType
 	if strings.HasSuffix(string(t), "64") {
+		// Address the first byte instead of the first bit: %M8.0 becomes %MB8.
 		e.channel.Address = firstBit.ReplaceAllString(e.channel.Address, "${1}B$2")
 	}
 	parts := blockOffset.FindStringSubmatch(e.channel.Address)
@@ -128,7 +132,7 @@ func (e *entry) readSiemensAddress() {
 	default:
 		e.channel.Address = fmt.Sprintf("%s.DB%s%d", block, widthLetter(t), offset)
 	}
-	// Some versions of STEP 7 count the offsets of members from the start of their structure.
+	// Ask if the offsets go backwards, because some versions of STEP 7 count a member's offset from the start of its structure.
 	if offset < e.blockOffsets[block] && !slices.Contains(e.accepted, "overlaps") {
 		e.ask("has a lower offset than the line before. Check that all offsets count from the start of one block",
 			"accept", "<overlaps>", e.row.line)

@@ -9,6 +9,7 @@ import (
 )
 
 var (
+	// studioType matches a simple type with an optional array length, such as DINT[10]. The type may be empty.
 	studioType   = regexp.MustCompile(`^(BOOL|U?[SDL]?INT|L?REAL|STRING|)(?:\[([0-9]+)\])?$`)
 	studioAccess = regexp.MustCompile(`ExternalAccess := ([^,)]+)`)
 	// studioEscapes are the escapes in descriptions. Line breaks and tabs become spaces.
@@ -40,7 +41,7 @@ func (p *parser) convertStudio(all []record) []record {
 	}
 	p.note("Studio 5000: SCOPE and NAME give name and address, DATATYPE gives type and elements, and ATTRIBUTES gives access.")
 	at := slices.IndexFunc(all, isStudioHeader)
-	// With the header "description", the list would count as an exported one.
+	// "Description" has a capital letter on purpose. Otherwise isExport would take this list for one that Format has written.
 	converted := []record{{all[at].line, []string{"name", "address", "type", "elements", "access", "Description"}}}
 	for _, row := range all[at+1:] {
 		scope := row.at(studioScope)

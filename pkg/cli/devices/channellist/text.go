@@ -15,11 +15,14 @@ import (
 
 // decode returns a file as text. Excel writes UTF-8 with a byte order mark, UTF-16, or the code page of Windows.
 func decode(data []byte) (text string, windows bool) {
-	order := binary.ByteOrder(binary.LittleEndian)
+	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(data, []byte{0xFE, 0xFF}):
 		order = binary.BigEndian
-	case !bytes.HasPrefix(data, []byte{0xFF, 0xFE}):
+	case bytes.HasPrefix(data, []byte{0xFF, 0xFE}):
+		order = binary.LittleEndian
+	default:
+		// The file has no byte order mark of UTF-16.
 		data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 		if utf8.Valid(data) {
 			return string(data), false
@@ -127,7 +130,7 @@ func split(text string, separator rune) []record {
 		}
 		cells, length, err := next(text, false)
 		if err != nil {
-			// A stray quote must not swallow the following lines.
+			// Read only this line again, with lazy quotes, so that a stray quote does not swallow the following lines.
 			first, _, _ := strings.Cut(text, "\n")
 			cells, _, _ = next(first, true)
 			length = len(first)

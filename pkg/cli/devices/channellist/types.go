@@ -72,8 +72,10 @@ var (
 		`^(u|ui|unsigned|bitfield|bitmap|enum|acc|s|signed|i|)(int|integer|)(8|16|32|64)(?:bits?|t|)(unsigned|signed|u|s|)(int|integer|)$`)
 	unsizedInteger = regexp.MustCompile(`^(u?int|(un)?signed(int|integer)?)$`)
 	// typeName excludes signs with a meaning, as in ">f32" or "int[16]".
-	typeName         = regexp.MustCompile(`^[\pL0-9 _-]+$`)
-	typeWithOrder    = regexp.MustCompile(`^(?i)(.+?)[ _(-]*(AB ?CD|CD ?AB|BA ?DC|DC ?BA)\)?$`)
+	typeName = regexp.MustCompile(`^[\pL0-9 _-]+$`)
+	// typeWithOrder matches a type with a word order, such as "float (CD AB)".
+	typeWithOrder = regexp.MustCompile(`^(?i)(.+?)[ _(-]*(AB ?CD|CD ?AB|BA ?DC|DC ?BA)\)?$`)
+	// stringWithLength matches "string(8)" or "char[16]". The length may count registers or bytes.
 	stringWithLength = regexp.MustCompile(`^(?i)(?:string|str|ascii|char) ?[(\[]?([0-9]+)[)\]]?$`)
 )
 
@@ -105,8 +107,10 @@ func encodingOf(cell string, registers int) (encoding, bool) {
 		name += strconv.Itoa(16 * registers)
 	}
 	e.dataType = dataTypes[name]
+	// A size without a sign or "int", such as "16bit", is not a clear type.
 	if parts := sizedInteger.FindStringSubmatch(name); parts != nil && parts[1]+parts[2]+parts[4] != "" {
 		e.dataType = v1alpha1.DataType("uint" + parts[3])
+		// The prefixes s, signed and i mean a signed integer, and so does "int" without a sign.
 		if sign := cmp.Or(parts[4], parts[1], "s"); sign[0] == 's' || sign[0] == 'i' {
 			e.dataType = v1alpha1.DataType("int" + parts[3])
 		}

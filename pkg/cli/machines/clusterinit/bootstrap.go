@@ -22,7 +22,8 @@ const (
 // reports on the same connection that it has never had an etcd.
 func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, error) {
 	if r.request.Reinstall {
-		// The machine is not in maintenance mode, so it keeps the configuration that it has.
+		// --reinstall has no effect, because the machine is not in maintenance mode and keeps its configuration. So check now that the
+		// flags still match that configuration; load has skipped this check.
 		r.request.Reinstall = false
 		if err := r.checkUnchanged(); err != nil {
 			return "", err
@@ -38,7 +39,7 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 	if err != nil {
 		return r.explain(err), nil
 	}
-	// Talos 1.14 answers during its installation, but can neither pull images nor bootstrap.
+	// Wait for the end of the installation. Talos 1.14 already answers during it, but can neither pull images nor bootstrap.
 	if status.Stage == machine.StageInstalling {
 		return cmp.Or(status.InstallProblem, talosInstalls), nil
 	}
@@ -48,7 +49,7 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 	case err == nil:
 		return "", r.save(func(saved *record) { saved.EtcdSeen = true })
 	case nodeerror.ClassOf(err) != nodeerror.NotBootstrapped:
-		// The machine may have an etcd that does not run.
+		// Wait and do not bootstrap, because the machine may have an etcd that is not running at the moment.
 		return cmp.Or(r.failures(ctx, session), r.explain(err)), nil
 	case r.record.EtcdSeen:
 		return "", frontend.NewError("the machine has lost its etcd; init does not bootstrap a cluster twice",
@@ -56,7 +57,7 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 	case r.Clock.Since(r.record.BootstrapAt) < settleTime:
 		return cmp.Or(r.failures(ctx, session), etcdStarts), nil
 	}
-	// A bootstrap restarts etcd, which hides its last failure.
+	// Read the failures first, because a bootstrap restarts etcd and so hides its last failure.
 	failures := r.failures(ctx, session)
 	blocker, err := r.bootstrap(ctx, session, status.TalosVersion)
 	return cmp.Or(failures, blocker), err
@@ -86,11 +87,12 @@ func (r *run) bootstrap(ctx context.Context, session machine.Client, talosVersio
 	err = session.Bootstrap(ctx)
 	switch nodeerror.ClassOf(err) {
 	case nodeerror.Busy:
+		// The machine has not begun the bootstrap. Clear the time, so that the next attempt does not wait for settleTime.
 		return r.explain(err), r.save(func(saved *record) { saved.BootstrapAt = time.Time{} })
 	case nodeerror.Rejected, nodeerror.Denied:
 		return "", frontend.NewUnfinished("the machine refuses to bootstrap etcd: "+r.explain(err),
 			"Read its console, and run the command again.")
 	}
-	// Only members prove a bootstrap, whatever the response was.
+	// Wait, whatever the response was. The bootstrap counts as done only when advanceEtcd sees the members of etcd.
 	return etcdStarts, nil
 }

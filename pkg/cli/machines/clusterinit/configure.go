@@ -41,16 +41,17 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 		return "", frontend.NewError(fmt.Sprintf("the machine at %s is not the one that got the configuration: %s",
 			r.request.finalAddress(), r.explain(err)), "Find out which machine has this address.")
 	}
-	moves := r.request.Address != r.request.finalAddress()
-	if class != nodeerror.InMaintenance && !moves {
+	changesAddress := r.request.Address != r.request.finalAddress()
+	if class != nodeerror.InMaintenance && !changesAddress {
 		return r.explain(err), nil
 	}
 	read, readErr := r.readHardware(ctx)
 	switch {
 	case readErr == nil && inventory.Equal(r.record.Identity, inventory.Identity(read)):
 		return r.advanceInMaintenance(ctx, read)
-	case readErr != nil || moves:
-		// DHCP may have given the previous address to another machine.
+	case readErr != nil || changesAddress:
+		// Keep waiting. If the machine moves to a static address, another machine at its previous address is no error: DHCP may have
+		// reassigned that address.
 		return r.explain(err), nil
 	}
 	return "", frontend.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),
@@ -106,7 +107,7 @@ func (r *run) advanceInMaintenance(ctx context.Context, read maintenance.Hardwar
 		if err := r.saveSecrets(); err != nil {
 			return "", err
 		}
-		// One flag allows one installation.
+		// Clear the flag, so that one --reinstall erases the disk only once.
 		r.request.Reinstall = false
 		return r.send(ctx, confirmed)
 	case resend:
@@ -197,7 +198,7 @@ func (r *run) saveSecrets() error {
 	if r.bundle != nil {
 		return nil
 	}
-	// All versions that init accepts have the same kinds of secrets.
+	// Use the Talos version of the library, because all versions that init accepts need the same kinds of secrets.
 	content, err := r.GenerateSecrets(gendata.VersionTag)
 	if err != nil {
 		return fmt.Errorf("cannot create the secrets: %w", err)
@@ -225,6 +226,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	}
 	defer session.Close()
 	p.machine.Status.Approval.InstallDisk = confirmed.InstallDisk
+	// Verify the connection against both the fingerprint that the user has confirmed and the one in --fingerprint.
 	for _, fingerprint := range []string{confirmed.Fingerprint, r.request.Fingerprint} {
 		p.machine.Spec.Trust = v1alpha1.NewFingerprintTrust(fingerprint)
 		if err := r.verify(p.machine, read, session.Fingerprint()); err != nil {
@@ -243,7 +245,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	result, err := session.ApplyConfiguration(ctx, config, maintenance.ApplyOptions{})
 	switch nodeerror.ClassOf(err) {
 	case nodeerror.Rejected, nodeerror.Busy:
-		// The machine is unchanged, so other flags are allowed again.
+		// Restore the previous record. The machine is unchanged, so the user may try again with other flags.
 		refusal := frontend.NewError("the machine refuses the configuration: "+r.explain(err), solveAndRepeat)
 		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = before }))
 	}

@@ -42,7 +42,7 @@ func openDirectory(path string) (*directory, error) {
 	case err != nil:
 		return nil, frontend.NewError("cannot write to --dir: "+err.Error(), "Choose a directory that you can write to. "+nothingSent)
 	}
-	// A new directory must survive a power cut too. The user may have no permission to read its parent.
+	// Sync the parent, so that a new directory survives a power cut. Ignore an error, because the user may not be allowed to read it.
 	_ = syncDirectory(filepath.Dir(d.path))
 	return d, nil
 }

@@ -62,7 +62,8 @@ type Image struct {
 
 // Images returns the images that the cluster needs. It contacts no machine.
 func Images(ctx context.Context, r Request) ([]Image, error) {
-	// Only the default installer depends on the machine. The list assumes a medium without extensions.
+	// Render the configuration for a placeholder machine. Only the default installer depends on the real machine, and for that the
+	// list assumes a boot medium without extensions.
 	r.Address = netip.MustParseAddr("192.0.2.1")
 	r.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 	p := newPlan(r, v1alpha1.MachineIdentity{UUID: "00000000-0000-4000-8000-000000000001"}, "", nil)

@@ -114,7 +114,8 @@ func (p plan) patches(flag string, files [][]byte, role v1alpha1.MachineRole) []
 	return out
 }
 
-// isPublic reports whether all viewers may read a patch. A comment can contain anything.
+// isPublic reports whether all viewers may read a patch. A patch with a YAML comment is not public, because the comment may contain a
+// secret.
 func isPublic(patch []byte) bool {
 	settings, err := setting.List(patch)
 	if err != nil || len(settings) == 0 {
@@ -142,7 +143,7 @@ func (p plan) objects(bundleYAML []byte) adoption.Plan {
 	if len(p.secretPatches) > 0 {
 		secrets = append(secrets, bundle.NewSecret(p.cluster, serverNamespace, p.patchSecretName(), p.secretPatches))
 	}
-	// The server finds the boot medium in the running configuration.
+	// Drop the status. The server does not need the boot medium from it, because it finds that in the running configuration.
 	p.machine.Status = v1alpha1.TalosMachineStatus{}
 	return adoption.Plan{Cluster: p.cluster, Machines: []*v1alpha1.TalosMachine{p.machine}, Secrets: secrets}
 }
@@ -161,7 +162,7 @@ func (p plan) validateFields(ctx context.Context) error {
 	if len(kubevalidation.IsDNS1123Label(p.cluster.Namespace)) > 0 {
 		return fmt.Errorf("--namespace %q is not the name of a namespace", p.cluster.Namespace)
 	}
-	// The volume selects the Node by this name, and the name of a Node ends at the first dot.
+	// Refuse a host name with dots. The store's volume selects the Node by this name, but the name of a Node ends at the first dot.
 	if hostname := p.machine.Spec.Network.Hostname; len(kubevalidation.IsDNS1123Label(hostname)) > 0 {
 		return fmt.Errorf("--hostname %q must have only lower-case letters, digits and -", hostname)
 	}

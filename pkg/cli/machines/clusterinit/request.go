@@ -72,7 +72,7 @@ func (r Request) fixedFlags() map[string]string {
 		"--control-plane-patch": describeFiles(r.ControlPlanePatches),
 		"--machine-patch":       describeFiles(r.MachinePatches),
 	}
-	// With a static address, DHCP may give the machine another address in maintenance mode.
+	// With a static address, --address may change between runs, because DHCP assigns the address in maintenance mode.
 	if r.StaticAddress.IsValid() {
 		flags["--static-address"] = r.StaticAddress.String()
 	} else {
@@ -88,7 +88,8 @@ func (r Request) fixedFlags() map[string]string {
 	return flags
 }
 
-// describeFiles identifies the content of files. The hash is too short to confirm a guessed password.
+// describeFiles identifies the content of files by a hash. The hash is short on purpose, so that it cannot confirm a guess of a
+// password in a file.
 func describeFiles(files [][]byte) string {
 	hashes := xslices.Map(files, func(file []byte) string { return "file with hash " + render.HashOf(file)[:4] })
 	return strings.Join(hashes, ", ")

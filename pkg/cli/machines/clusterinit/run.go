@@ -1,5 +1,5 @@
-// Package clusterinit turns one machine in maintenance mode into a cluster that runs fieldplane and manages itself (L-08). Each step
-// observes the machine or the cluster first, so a run can be repeated after a failure at any point.
+// Package clusterinit turns one machine in maintenance mode into a cluster that runs fieldplane and manages itself (requirement L-08).
+// Each step observes the machine or the cluster first, so a run can be repeated after a failure at any point.
 package clusterinit
 
 import (
@@ -98,7 +98,7 @@ func Run(ctx context.Context, options Options, request Request) error {
 	if err := r.writeCredentials(); err != nil {
 		return err
 	}
-	// Users may have upgraded fieldplane or changed the objects since.
+	// Do not install again after the adoption, because that would overwrite later upgrades and edits.
 	if !r.record.Adopted {
 		if err := r.installFieldplane(ctx); err != nil {
 			return err
@@ -226,7 +226,7 @@ func (r *run) installFieldplane(ctx context.Context) error {
 		{"the adoption", func(ctx context.Context) (string, error) {
 			r.progress.End()
 			err := cluster.Adopt(ctx, r.recordedPlan().objects(r.bundleYAML))
-			// A server that has just started may still fail a request.
+			// Wait and try again, because a server that has just started may still fail a request.
 			if frontend.Unavailable(err) || frontend.NotServed(err) {
 				return frontend.FirstLine(err), nil
 			}
@@ -289,10 +289,10 @@ func applyAll(ctx context.Context, cluster Kubernetes, objects []*unstructured.U
 	return "", nil
 }
 
-// await calls advance until it returns neither a blocker nor an error.
+// await calls advance until it returns neither a blocker nor an error. A blocker is the reason to wait, as text for the user.
 func (r *run) await(ctx context.Context, awaited string, advance func(context.Context) (blocker string, err error)) error {
 	defer r.progress.End()
-	// The time begins with the first blocker, because a user may take long to answer the question.
+	// Start the timeout at the first blocker, so that the time that a user takes to confirm the installation does not count.
 	var since time.Time
 	for {
 		blocker, err := advance(ctx)

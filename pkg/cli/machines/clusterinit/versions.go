@@ -33,7 +33,14 @@ func (r Request) contract(booted string) *config.VersionContract {
 
 // defaultKubernetes returns the newest Kubernetes that the Talos of a contract supports. The next two minor versions support it too.
 func defaultKubernetes(contract *config.VersionContract) string {
-	return cmp.Or(map[int]string{12: "v1.35.4", 13: "v1.36.3"}[contract.Minor], "v"+constants.DefaultKubernetesVersion)
+	switch contract.Minor {
+	case 12:
+		return "v1.35.4"
+	case 13:
+		return "v1.36.3"
+	default:
+		return "v" + constants.DefaultKubernetesVersion
+	}
 }
 
 // KnowsImages reports whether the images of etcd, CoreDNS, Flannel and pause are known for a version of Talos.
@@ -54,15 +61,17 @@ func imageIn(talosVersion, image string) string {
 	}
 	const coreDNS = constants.CoreDNSImage + ":"
 	const flannel = "ghcr.io/siderolabs/flannel:"
-	return cmp.Or(map[string]string{
+	previousImages := map[string]string{
 		defaultEtcdImage: constants.EtcdImage + ":v3.6.12",
 		coreDNS + constants.DefaultCoreDNSVersion: coreDNS + "v1.14.6",
 		flannel + constants.FlannelVersion:        flannel + "0.28.8",
 		pauseImage:                                "registry.k8s.io/pause:3.10.1",
-	}[image], image)
+	}
+	return cmp.Or(previousImages[image], image)
 }
 
-// knownImages returns the images that a version of Talos runs. It leaves out etcd if its tag is not known: a mirror would lack a guess.
+// knownImages returns the images that a version of Talos runs. It leaves out etcd if its tag is not known for that version, because
+// pulling a guessed tag from a mirror would fail.
 func knownImages(talosVersion string, images []render.Image) []render.Image {
 	if !KnowsImages(talosVersion) {
 		images = slices.DeleteFunc(images, func(image render.Image) bool { return image.Name == defaultEtcdImage })

@@ -111,6 +111,7 @@ func (a *Action) reads() bool {
 }
 
 // runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter.
+// There are two users only for a stop command at a station (an enrolled screen): the person who is logged in, and then the station.
 func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string, users []frontend.Target) (result any, err error) {
 	for i, user := range users {
 		attempt := ctx
@@ -119,7 +120,7 @@ func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string,
 			attempt, cancel = context.WithTimeout(ctx, nextUserAfter)
 		}
 		user.Namespace = site
-		// The shared console must survive whatever a page sends.
+		// Turn a panic into an error, so that one page cannot crash the console for all other pages.
 		err = panics.Catch(func() (err error) {
 			result, err = a.run(attempt, timers, user)
 			return err

@@ -183,12 +183,12 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 
 // commandForUnsafe returns the command that the alarm NotSafe of a Unit offers, or "".
 func commandForUnsafe(s *snapshot, unit *physical.Unit) string {
-	// The Unit and its Alarm have their own watches, so the Unit can be safe already.
+	// Offer nothing if the Unit is already safe. The Alarm arrives through another watch, and can be older than the Unit.
 	if frontend.Unsafe(unit) == nil {
 		return ""
 	}
 	command := offeredCommand(s, unit)
-	// The banner shows alarms on every page. CLEAR can start equipment, so users must not find it where they silence an alarm.
+	// Never offer CLEAR in an alarm. It can start equipment, so its button must not be where users routinely silence alarms.
 	if command == string(physical.CommandClear) {
 		return ""
 	}
@@ -250,15 +250,15 @@ func byUrgency(x, y *Alarm) int {
 
 // group lists many equal alarms under the first of them. Unsafe equipment is never in a group, because users can collapse groups.
 func group(sorted []*Alarm) {
-	type likeness struct {
+	type groupKey struct {
 		kind, reason, tag, interlock string
 		limit                        physical.AlarmLimit
 		priority, stage              int
 	}
-	equal := map[likeness][]*Alarm{}
+	equal := map[groupKey][]*Alarm{}
 	for _, alarm := range sorted {
 		if spec := &alarm.source.Spec; spec.Reason != physical.ReasonNotSafe && !alarm.shelved() {
-			key := likeness{
+			key := groupKey{
 				kind: spec.Kind, reason: spec.Reason, tag: runtimeapi.ParseTagKey(spec.Tag).Name, interlock: spec.Interlock,
 				limit: spec.Limit, priority: alarm.Priority, stage: alarm.stage(),
 			}
@@ -287,6 +287,7 @@ func (a *alarms) markTags(unit string, values []TagValue) []TagValue {
 	}
 	priority := map[string]int{}
 	exceeded := map[string]string{}
+	// Begin with the least urgent alarm, so that a more urgent alarm of the same tag overwrites the priority.
 	for _, alarm := range slices.Backward(a.ofUnit[unit]) {
 		spec := &alarm.source.Spec
 		if alarm.Unit != unit || !alarm.source.Active() {
@@ -303,7 +304,7 @@ func (a *alarms) markTags(unit string, values []TagValue) []TagValue {
 	for i := range values {
 		value := &values[i]
 		value.Alarm = priority[value.Name]
-		if value.Quality == "" {
+		if good := value.Quality == ""; good {
 			value.Outside = cmp.Or(exceeded[value.Name], value.Outside)
 		}
 	}

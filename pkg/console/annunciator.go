@@ -29,31 +29,34 @@ type annunciator struct {
 // update returns the annunciation of alarms, which are sorted by urgency.
 func (n *annunciator) update(sorted []*Alarm) Annunciation {
 	var out Annunciation
-	var newest, active *Alarm
+	var newest, mostUrgentActive *Alarm
+	// Build a new map, to forget the occurrences that are no longer Unacknowledged.
 	silenced := map[Occurrence]bool{}
 	for _, alarm := range sorted {
 		if alarm.shelved() {
 			continue
 		}
 		out.Alarms[alarm.Priority-1]++
-		if alarm.stage() == stageActive {
-			active = cmp.Or(active, alarm)
+		if mostUrgentActive == nil && alarm.stage() == stageActive {
+			mostUrgentActive = alarm
 		}
 		if alarm.State != physical.AlarmUnacknowledged {
 			continue
 		}
-		out.Banner = cmp.Or(out.Banner, alarm)
+		if out.Banner == nil {
+			out.Banner = alarm
+		}
 		out.Unacknowledged[alarm.Priority-1]++
 		silenced[alarm.Occurrence] = n.silenced[alarm.Occurrence]
-		if !silenced[alarm.Occurrence] {
-			out.Sound = cmp.Or(out.Sound, alarm.Priority)
+		if out.Sound == 0 && !silenced[alarm.Occurrence] {
+			out.Sound = alarm.Priority
 		}
 		if newest == nil || alarm.Since > newest.Since {
 			newest = alarm
 		}
 	}
 	n.silenced = silenced
-	out.Banner = cmp.Or(out.Banner, active)
+	out.Banner = cmp.Or(out.Banner, mostUrgentActive)
 	if newest != nil {
 		out.Newest = fmt.Sprintf("Priority %d: %s", newest.Priority, newest.Summary)
 	}

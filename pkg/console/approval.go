@@ -27,27 +27,28 @@ type Approval struct {
 	Renew        bool `json:"renew,omitempty"`
 }
 
-// approve returns the review of an approval. If the approval has the hash of this review, it also approves the machine.
+// approve is called twice for each approval. Without approval.Review, it only returns the review: what the approval would do to the
+// machine. When the page sends the hash of that review back, it approves the machine.
 func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.MachineReview, error) {
 	machine, err := frontend.GetMachine(ctx, t, approval.Machine)
 	if err != nil {
 		return nil, err
 	}
 	typed := strings.TrimSpace(approval.Fingerprint)
-	seen := frontend.HardwareOf(machine).Fingerprint
+	reported := frontend.HardwareOf(machine).Fingerprint
 	switch {
 	case len(typed) < fingerprintStart:
 		return nil, frontend.NewError(fmt.Sprintf("the first %d characters of the fingerprint are missing", fingerprintStart),
 			"Read them on the machine's own screen.")
-	case seen == "":
+	case reported == "":
 		return nil, frontend.NewError("the fingerprint of the machine is not known yet", "Wait for the next search.")
-	case !strings.HasPrefix(seen, typed):
+	case !strings.HasPrefix(reported, typed):
 		return nil, frontend.NewError("DO NOT APPROVE: the machine at this address has another fingerprint than its screen shows",
 			"Read the last line \"server certificate issued\" again, and wait a minute for the next search. "+
 				"If they still differ, find out which machine answers.")
 	}
 	values := frontend.ApprovalValues{
-		Role: approval.Role, Hostname: approval.Hostname, Fingerprint: seen, AcceptShared: approval.AcceptShared,
+		Role: approval.Role, Hostname: approval.Hostname, Fingerprint: reported, AcceptShared: approval.AcceptShared,
 	}
 	if approval.Disk != "" {
 		values.Install = &talos.MachineInstall{Disk: approval.Disk}

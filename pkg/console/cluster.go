@@ -81,6 +81,7 @@ func (c *clusters) get(name string) (*cluster, error) {
 
 // cluster is the connection of one user to one Kubernetes cluster. It checks that the cluster answers, and keeps the user's name, sites
 // and permissions up to date. All open pages of the user share it.
+// A site is a namespace, a feed is the cache of its objects, and a reader is one user's access to a feed.
 type cluster struct {
 	frontend.Timers
 	frontend.Target
@@ -132,7 +133,7 @@ func (c *cluster) repeatLookup() {
 	for c.context.Err() == nil {
 		if c.Clock.Now().Sub(last) >= lookupEvery && c.connected() {
 			now := c.Clock.Now()
-			// A refusal is an answer too. A lookup without an answer is repeated soon.
+			// If the cluster has answered, even with a refusal, wait for lookupEvery. Otherwise try again after the next pause.
 			if err := c.lookup(); err == nil || frontend.Answered(err) {
 				last = now
 			}
@@ -162,11 +163,12 @@ func (c *cluster) ping() {
 		return
 	}
 	if err != nil && !frontend.Answered(err) {
-		// Watches on a dead connection would be silent for up to a minute.
+		// Close the connections, so that the watches reconnect. On a dead connection, they would be silent for up to a minute.
 		c.Live.Disconnect()
 	}
 	if apierrors.IsUnauthorized(err) {
-		// The fieldplane server also answers 401 if it does not accept the kube-apiserver.
+		// Confirm the 401 with a request that the kube-apiserver answers itself. The ping is passed on to the fieldplane server, which
+		// also answers 401 if it rejects the credentials of the kube-apiserver.
 		if _, err := c.Live.UserName(ctx); apierrors.IsUnauthorized(err) {
 			c.refused()
 		}
@@ -201,7 +203,8 @@ func (c *cluster) lookup() error {
 
 // checkAccess keeps the permissions of a reader up to date until the context ends.
 func (c *cluster) checkAccess(ctx context.Context, r *reader) {
-	// A feed that is not shared tries all kinds. The server checks the permissions of its only user.
+	// In the local console (c.shared is nil), assume that all kinds are readable. The feed uses only this user's credentials, so the
+	// server enforces the permissions. A shared feed also has objects that other users have read, so each kind must be checked.
 	var assumedReadable []string
 	checked := r.kinds
 	if c.shared == nil {
@@ -226,8 +229,10 @@ func (c *cluster) checkAccess(ctx context.Context, r *reader) {
 			confirmedAt = began
 			pause = accessEvery
 		case c.shared == nil && confirmedAt.IsZero():
+			// No lookup has succeeded yet. Show the plant anyway, without buttons.
 			r.permit(access{readable: assumedReadable})
 		case c.shared != nil && unconfirmed:
+			// The user may have lost access, so stop showing changes from the shared feed.
 			r.freeze(err)
 		}
 		_ = c.Pause(ctx, pause)
@@ -246,7 +251,10 @@ func (c *cluster) followKinds(namespace string, kinds []kind) *reader {
 		return r
 	}
 	ctx, stop := context.WithCancel(c.context)
-	all := cmp.Or(c.shared, &feeds{})
+	all := c.shared
+	if all == nil {
+		all = &feeds{} // The local console shares no feed.
+	}
 	r := all.join(namespace, kinds, c.Timers)
 	r.stop = stop
 	c.readers[namespace] = r

@@ -117,8 +117,10 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 	return declared
 }
 
-// excerpt returns the tags that a page shows of a large Unit: its key values and count other tags. It is nil for other Units.
+// excerpt selects the tags to show of a Unit with more than maxTagRows tags: the first count tags of excerptOf, those of spec.keyValues,
+// and the tag that the current step waits for. It returns nil for a smaller Unit, which needs no selection.
 func (d *dependencies) excerpt(unit *physical.Unit, count int) []physical.TagReference {
+	// This call fills d.excerpts.
 	d.declarations(unit.Name)
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -80,10 +80,12 @@ type feed struct {
 	mu sync.Mutex
 	// readers are in the order in which the feed tries their credentials.
 	readers []*reader
-	// sameReaders ends when the feed gets or loses the credentials of a reader.
+	// sameReaders is cancelled and replaced when the feed gets or loses the credentials of a reader. That wakes the followers (one for
+	// each kind) that wait to retry. changeReaders cancels it.
 	sameReaders   context.Context
 	changeReaders context.CancelFunc
-	objects       map[string]map[string]metav1.Object
+	// objects is indexed by resource, and then by name.
+	objects map[string]map[string]metav1.Object
 	// problems has the kinds that are not up to date, with the reason. At first these are all.
 	problems map[string]error
 	// lostAt has the time at which each of them became out of date.
@@ -91,7 +93,8 @@ type feed struct {
 	// latest and dependencies are caches, which are emptied when their objects change. Equal permissions share an entry.
 	latest       []*snapshot
 	dependencies map[string]*dependencies
-	changed      chan struct{}
+	// changed is closed and replaced at each change.
+	changed chan struct{}
 }
 
 var (
@@ -154,7 +157,7 @@ func (s store) Update(item any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.objects[s.resource][object.GetName()]
-	// Most changes are of a status, which decides no dependency.
+	// Keep the cached dependencies if only the status has changed, because they are computed from specs.
 	if before == nil || !sameSpec(before, object) {
 		s.forgetDependencies()
 	}
@@ -218,7 +221,7 @@ func kindStateOf(problem error) kindState {
 	}
 }
 
-// report records why a kind is not up to date, or nil.
+// report records why a kind is not up to date. A nil problem means that it is up to date.
 func (f *feed) report(resource string, problem error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -227,7 +230,7 @@ func (f *feed) report(resource string, problem error) {
 		// Without any user who may read a kind, the feed keeps none of its objects.
 		case !slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) }):
 			problem = errNotReadYet
-		// A reader has come meanwhile.
+		// Ignore the problem, because a reader with confirmed permissions has joined since the attempt.
 		case slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) && !r.frozen }):
 			return
 		}
@@ -238,7 +241,7 @@ func (f *feed) report(resource string, problem error) {
 	} else {
 		f.problems[resource] = problem
 	}
-	// The server ends a watch whose user has lost the permission. The page must not keep the objects.
+	// Drop the cached objects of a kind that no user may read any longer, so that pages stop showing them.
 	unreadable := apierrors.IsForbidden(problem) || problem == errNotReadYet
 	revoked := unreadable && len(f.objects[resource]) > 0
 	if revoked {

@@ -28,7 +28,7 @@ const (
 
 // start follows all kinds until stop is called. The feed outlasts the page that starts it, so it has a context of its own.
 func (f *feed) start(kinds []kind) {
-	// The user's terminal is no place for the messages of the reflectors.
+	// Discard the logs of the reflectors, because they would appear in the user's terminal.
 	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), klog.Logger{}))
 	var all sync.WaitGroup
 	for _, kind := range kinds {
@@ -52,7 +52,7 @@ type follower struct {
 	endGap func()
 }
 
-// run follows the kind until the context ends. The reflector's own loop would wait up to a minute after an outage.
+// run follows the kind until the context ends. It does not use Reflector.Run, which would wait up to a minute after an outage.
 func (f *follower) run(ctx context.Context) {
 	options := cache.ReflectorOptions{Logger: &klog.Logger{}, Name: f.resource, Backoff: &wait.Backoff{Duration: retryEvery}}
 	reflector := cache.NewReflectorWithOptions(source{&cache.ListWatch{ListWithContextFunc: f.list, WatchFuncWithContext: f.watch}},
@@ -70,7 +70,7 @@ func (f *follower) run(ctx context.Context) {
 		if denied(err) || err == errNoReader {
 			pause = deniedRetry
 		}
-		// Another reader may succeed at once.
+		// End the pause early if the readers change, because new credentials may succeed at once.
 		_ = untilEitherEnds(ctx, sameReaders, func(ctx context.Context) error { return f.Pause(ctx, pause) })
 	}
 }
@@ -93,6 +93,7 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 			return nil
 		}
 		user.reader.moveToEnd()
+		// A watch has worked before it failed. Report no problem yet, and let run begin a new attempt.
 		if f.watched {
 			return nil
 		}
@@ -104,8 +105,8 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 	return problem
 }
 
-// beginGap reports a current kind as out of date after maxGap, unless end is called before. The requests of all readers together can take
-// minutes to fail.
+// beginGap starts a timer for a time without a watch. Unless end is called within maxGap, it reports the kind as out of date. Without the
+// timer, pages would show old objects as current until the requests of all readers have failed, which can take minutes.
 func (f *follower) beginGap() (end func()) {
 	done := make(chan struct{})
 	timer := time.AfterFunc(maxGap, func() {
@@ -149,7 +150,8 @@ func (f *follower) watch(ctx context.Context, options metav1.ListOptions) (watch
 	return stream, nil
 }
 
-// watchError hides an error from the reflector. After some errors, it would try the same credentials again and again.
+// watchError wraps an error so that the reflector cannot recognize it, and returns it. The reflector retries some errors itself, with the
+// same credentials, and the follower could then never try another reader.
 type watchError struct{ error }
 
 // source is the cache.ListerWatcher of a follower.

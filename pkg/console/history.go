@@ -131,6 +131,7 @@ func historyOf(unit *physical.Unit, recent, states, writes records, now time.Tim
 			history.Gaps = append(history.Gaps, Span{From: max(start, record.OccurredAt.UnixMilli()), To: record.Until.UnixMilli()})
 		}
 	}
+	// Mark each hold once: at Holding, or at Held if no Holding precedes it.
 	for i, span := range history.States {
 		afterHolding := i > 0 && history.States[i-1].State == string(physical.UnitHolding)
 		heldAtOnce := span.State == string(physical.UnitHeld) && !afterHolding
@@ -160,7 +161,7 @@ func statesOf(unit *physical.Unit, states records, start int64) []Span {
 			if last.State == state {
 				return
 			}
-			// Clocks step back, and the status has only whole seconds.
+			// Never end a span before its beginning. That could happen because clocks step back, and the status has only whole seconds.
 			at = max(at, last.From)
 			last.To = at
 		}
@@ -170,6 +171,7 @@ func statesOf(unit *physical.Unit, states records, start int64) []Span {
 		if record.Type != physical.RecordState {
 			continue
 		}
+		// If this is the oldest change in the timeline, the state that it left has lasted since the start of the timeline.
 		firstChange := len(spans) == 0 && !states.older
 		namesPreviousState := len(record.Changes) > 0 && record.Changes[0].From != ""
 		if firstChange && namesPreviousState {
@@ -177,9 +179,10 @@ func statesOf(unit *physical.Unit, states records, start int64) []Span {
 		}
 		begin(record.Action, record.OccurredAt.UnixMilli())
 	}
-	// The status is the truth about the present: the journal may be late or away.
+	// Take the current state from the status, because the journal may lag behind or be unavailable.
 	if unit.Status.State != "" {
 		begin(string(unit.Status.State), milliseconds(unit.Status.LastTransitionTime))
 	}
+	// Drop the spans that ended before the timeline starts. begin has moved their end to start.
 	return slices.DeleteFunc(spans, func(span Span) bool { return span.To == start })
 }

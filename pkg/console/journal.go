@@ -112,6 +112,7 @@ func (t *tail) run(ctx context.Context) {
 		t.mu.Unlock()
 
 		err := t.follow(attempt, limit)
+		// Do not show an interruption by extend, or an expired resource version, as a problem.
 		needsOnlyNewList := attempt.Err() != nil || apierrors.IsResourceExpired(err)
 		if err != nil && !needsOnlyNewList {
 			t.change(func(current *records) { current.problem = explainJournal(err) })
@@ -142,6 +143,7 @@ func (t *tail) follow(ctx context.Context, limit int) error {
 	if err != nil {
 		listed.problem = explainJournal(err)
 	}
+	// Show the listed records even if the watch has failed.
 	t.change(func(current *records) { *current = listed })
 	if err != nil {
 		return err
@@ -160,6 +162,7 @@ func (t *tail) follow(ctx context.Context, limit int) error {
 			}
 			if record, ok := event.Object.(*physical.JournalRecord); ok && event.Type == watch.Added {
 				t.change(func(current *records) {
+					// Put the new record first. If the list is full, drop its oldest record.
 					current.older = current.older || len(current.items) >= limit
 					current.items = slices.Concat([]physical.JournalRecord{*record}, current.items[:min(len(current.items), limit-1)])
 				})

@@ -7,8 +7,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// setLabels gives a label to each tag that has a description. Tags with equal descriptions keep their names beside them.
-// A description can be any text, so sentences use the names of tags, and never their labels.
+// setLabels uses the description of each tag as its label. If several tags have the same description, the name is added: "Level
+// (tank1/level)". Do not use labels inside sentences, because a description can be any text.
 func setLabels(declared map[physical.TagReference]declaration) {
 	uses := map[string]int{}
 	for _, tag := range declared {
@@ -48,7 +48,8 @@ func (d declaration) wordFor(value string) string {
 	}
 }
 
-// textsFor returns the texts of a tag with a value. A bool always has both, also if only its value shows its type.
+// textsFor returns the display text for each value of a tag. A bool always gets texts for "0" and "1", by default "Off" and "On". A tag
+// that is not a string also counts as a bool if its current value is "true" or "false".
 func (d declaration) textsFor(value string) map[string]string {
 	if d.Type != physical.DataTypeBool && d.wordFor(value) == "" {
 		return d.Texts

@@ -32,7 +32,8 @@ func (s *snapshot) annotate(
 	interlocks := frontend.Interlocks(frontend.WithParameters(unit, frontend.Parameters(unit)), now)
 	limits := interlockLimits(interlocks, tags)
 	declared := s.declarations(unit.Name)
-	for i := range a.markTags(unit.Name, values) {
+	values = a.markTags(unit.Name, values)
+	for i := range values {
 		v := &values[i]
 		v.Limits = slices.Concat(limits[v.Name], alarmLimits(declared[tagReference(v.Name)].Alarm, unit.Status.State))
 		v.explainHalt(s.modules[v.device])
@@ -47,14 +48,14 @@ func (s *snapshot) annotate(
 func interlockLimits(interlocks []frontend.Interlock, tags map[physical.TagReference]physical.TagValue) map[string][]Limit {
 	limits := map[string][]Limit{}
 	for _, interlock := range interlocks {
-		decides := interlock.State != frontend.InterlockNotArmed && len(interlock.And) == 0
+		tripsAlone := interlock.State != frontend.InterlockNotArmed && len(interlock.And) == 0
 		for _, c := range interlock.Comparisons() {
 			value := cmp.Or(c.Above, c.Below)
 			if other := tags[tagReference(c.LimitTag())]; other.Quality == physical.QualityGood {
 				value = numberIn(ptr.Deref(other.Value, ""))
 			}
 			if value != nil {
-				limit := Limit{Name: interlock.Name, Value: *value, Upper: c.IsAbove(), Interlock: true, applies: decides}
+				limit := Limit{Name: interlock.Name, Value: *value, Upper: c.IsAbove(), Interlock: true, applies: tripsAlone}
 				limits[c.Tag] = append(limits[c.Tag], limit)
 			}
 		}
@@ -80,7 +81,9 @@ func alarmLimits(alarm *physical.TagAlarm, state physical.UnitState) (limits []L
 	return limits
 }
 
-// markOutside names the most severe limit that a value is beyond. An active alarm keeps its mark inside the deadband.
+// markOutside sets v.Outside to the first of these that applies: a tripped interlock, an exceeded interlock limit, the limit of an active
+// alarm, an exceeded alarm limit, an exceeded end of the tag's range. markTags has already set v.Outside for an active alarm. That mark
+// is kept, because the alarm lasts until the value has left its deadband.
 func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 	for _, interlock := range interlocks {
 		trippedByValue := interlock.Trip != nil && interlock.Trip.BlindTag == ""
@@ -112,7 +115,7 @@ func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 	}
 }
 
-// numberIn returns the finite number in a text, or nil. JSON has no other numbers.
+// numberIn parses a number, or returns nil. It also returns nil for NaN and infinity, because JSON cannot encode them.
 func numberIn(text string) *float64 {
 	number, err := strconv.ParseFloat(text, 64)
 	finite := !math.IsNaN(number) && !math.IsInf(number, 0)

@@ -48,7 +48,8 @@ func (s *session) startStream(unit string, only []physical.TagReference) *stream
 	return one
 }
 
-// tags returns the last known values, whether they are current, and why the server refuses the stream. Without only, it returns all tags.
+// tags returns the last known values of the given tags, or of all tags if none is given. live is true if they are current. problem is the
+// reason if the server refuses the stream.
 func (s *stream) tags(only ...physical.TagReference) (tags map[physical.TagReference]physical.TagValue, live bool, problem string) {
 	tags, live, err := s.board.Tags(s.clock.Now(), only...)
 	if _, refused := errors.AsType[*frontend.Error](err); refused || apierrors.IsTooManyRequests(err) {
@@ -66,5 +67,5 @@ func (s *stream) Lost(*frontend.TagBoard) { s.wakeUp() }
 
 func (*stream) Found(*frontend.TagBoard, time.Duration) {}
 
-// Frame does nothing: the page is updated after each beat, and then shows that values have become old.
+// Frame does nothing, because the session already refreshes the page every second.
 func (*stream) Frame(*frontend.TagBoard) error { return nil }

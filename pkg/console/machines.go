@@ -72,7 +72,8 @@ const (
 	WaitsForReboot   WaitsFor = "reboot"
 )
 
-// machineRows returns the machines that wait for approval, and then the others. A failure does not move a machine.
+// machineRows returns the machines that wait for approval, and then the others. The order does not depend on whether a machine has
+// failed.
 func machineRows(s *snapshot) []MachineRow {
 	var rows []MachineRow
 	for _, name := range slices.Sorted(maps.Keys(s.machines)) {

@@ -116,6 +116,8 @@ func readAccess(ctx context.Context, live frontend.Live, namespace string, kinds
 	if err != nil {
 		return access{}, err
 	}
+	// onAll reports whether the user has a permission on all objects. It stores the first failure in err, and then sends no more
+	// requests.
 	onAll := func(r permission) (allowed bool) {
 		if !rules.Incomplete {
 			return grantOf(rules.ResourceRules, r).all
@@ -132,7 +134,8 @@ func readAccess(ctx context.Context, live frontend.Live, namespace string, kinds
 		granted.all = granted.all || onAll(r)
 		user.permissions[r] = granted
 	}
-	// A webhook may also refuse what the rules allow. The server checks each action again, but not what a page gets from the feed.
+	// For reading, do not trust incomplete rules, because a webhook may refuse what they allow. For the actions above that does no harm:
+	// the server checks each action again. But pages read from the console's cache, so this is their only check.
 	for _, kind := range kinds {
 		if onAll(permission{kind.group, "list", kind.resource, ""}) && onAll(permission{kind.group, "watch", kind.resource, ""}) {
 			user.readable = append(user.readable, kind.resource)

@@ -99,8 +99,8 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		row.OtherAlarms = len(active) - 1
 		return row
 	}
-	row.Subject, row.What = quietText(s, unit, now)
-	// The state suggests that the equipment has confirmed its safe state. Show if it has not.
+	row.Subject, row.What = textWithoutAlarm(s, unit, now)
+	// Users assume that the equipment of a held or stopped Unit is safe. Add a sentence if the equipment has not confirmed that.
 	safe := frontend.SafeState(unit)
 	unconfirmed := safe != nil && safe.Reason != physical.ReasonConfirmed
 	if unconfirmed && row.Step == "" {
@@ -126,8 +126,8 @@ func (row *UnitRow) addValues(s *snapshot, a *alarms, stream *stream, now time.T
 	row.Old = !live
 }
 
-// quietText returns what a Unit without an alarm waits for. The two results form a sentence.
-func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what string) {
+// textWithoutAlarm returns what a Unit without an alarm waits for. The two results form a sentence.
+func textWithoutAlarm(s *snapshot, unit *physical.Unit, now time.Time) (subject, what string) {
 	if operator := holdingOperator(unit.Status.Hold); operator != "" {
 		return userLabel(operator), "held it" + reasonOf(unit, physical.CommandHold)
 	}
@@ -179,7 +179,7 @@ func describeState(unit *physical.Unit) (subject, what string) {
 	status := &unit.Status
 	switch status.State {
 	case physical.UnitHolding, physical.UnitHeld:
-		// The alarm of the hold is shelved, or the user may not read it.
+		// An alarm normally explains a hold. Show the cause here for when that alarm is shelved, or the user may not read it.
 		hold := status.Hold
 		hasCause := hold != nil && len(hold.Causes) > 0
 		if hasCause && hold.Causes[0].Message != "" {
@@ -215,7 +215,7 @@ func firstBlocker(unit *physical.Unit) string {
 	return shortlist.AndMore(first, int(unit.Status.BlockerCount)-1) + "."
 }
 
-// reasonOf returns the reason of the last command after a colon, if it is of this kind, and ends the sentence.
+// reasonOf returns the end of a sentence: ": REASON." if the Unit's last command is the given one and has a reason, otherwise ".".
 func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
 	last := unit.Status.LastCommand
 	hasReason := last != nil && strings.TrimSpace(last.Reason) != ""
@@ -225,7 +225,7 @@ func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
 	return "."
 }
 
-// unknownHoldAfter returns how long a device of the Unit may be Unknown, or 0 for any time.
+// unknownHoldAfter returns how long a device may be Unknown before the Unit is held. It returns 0 if no such hold will occur.
 func unknownHoldAfter(unit *physical.Unit) time.Duration {
 	runtimeReads := meta.IsStatusConditionTrue(unit.Status.Conditions, physical.ConditionEquipmentHealthy)
 	if runtimeReads || !isa88.Active(isa88.State(unit.Status.State)) {
@@ -271,6 +271,7 @@ func nextCommand(unit *physical.Unit) (_ physical.UnitCommandName, manual bool) 
 	case unsafe.Reason == physical.ReasonHoldPlanOutdated, unsafe.Reason == physical.ReasonHoldValuesSkipped:
 		return "", false // only an edit helps
 	default:
+		// The equipment is not safe, so offer to repeat the command that should have stopped it.
 		return plantconfig.RepeatedStop(state), false
 	}
 }

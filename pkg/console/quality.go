@@ -36,10 +36,10 @@ func (v *TagValue) explainHalt(module *physical.IOModule) {
 	if !online || v.Quality != string(physical.QualityUncertain) {
 		return
 	}
-	stops := []driver.Reason{driver.ReasonProgramStopped, driver.ReasonServerNotRunning, driver.ReasonDeviceFailure}
-	// After a minor fault, the program still runs.
+	haltReasons := []driver.Reason{driver.ReasonProgramStopped, driver.ReasonServerNotRunning, driver.ReasonDeviceFailure}
+	// Also check the health, because a device that reports only a minor fault still runs its program.
 	severe := module.Status.Health == physical.HealthFailure || module.Status.Health == physical.HealthFunctionCheck
-	if severe && slices.Contains(stops, driver.Reason(module.Status.Reason)) {
+	if severe && slices.Contains(haltReasons, driver.Reason(module.Status.Reason)) {
 		v.Problem = "The device is halted, and may not update its values."
 		v.Message = module.Status.Message
 		v.Outside = ""

@@ -30,7 +30,8 @@ type reader struct {
 	// shown is the last snapshot of the reader. While its permissions are not confirmed, the reader is frozen and gets no new one.
 	shown  *snapshot
 	frozen bool
-	// confirmed ends when the reader is frozen, may read other kinds, or leaves.
+	// confirmed is the context of the requests that the feed sends as this reader. withdraw cancels it when the reader is frozen,
+	// when its readable kinds change, or when it leaves.
 	confirmed context.Context
 	withdraw  context.CancelFunc
 }
@@ -106,6 +107,7 @@ func (r *reader) freeze(cause error) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
 	last := *r.shown
+	// Keep the first reason. A new reader is also frozen, but has no reason to show yet.
 	if r.frozen && last.lostReason != "" {
 		return
 	}

@@ -22,7 +22,8 @@ func execute(ctx context.Context, c frontend.Command) error {
 	if err != nil {
 		return err
 	}
-	// A start waits until the runtime has checked its conditions. But a user whose HOLD is late must know that at once.
+	// Poll for the outcome of a start, which stays Accepted until the runtime has checked its conditions. Do not poll for a stop command,
+	// because a user whose HOLD is late must know that at once.
 	mayWait := !c.Spec.Command.Stops()
 	for started := c.Clock.Now(); mayWait && frontend.IsAccepted(response); {
 		if c.Clock.Since(started) >= c.Timeout || c.Pause(ctx, frontend.FollowEvery) != nil {
@@ -57,7 +58,7 @@ func acknowledge(ctx context.Context, t frontend.Target, seen []Occurrence, reas
 		case apierrors.IsConflict(err):
 			begunAgain++
 		case frontend.NotFound(err, occurrence.Name):
-			// The alarm has ended, and another user was faster.
+			// Nothing is left to do: the alarm has ended, and another user has acknowledged it.
 		case err != nil:
 			return 0, err
 		}

@@ -52,7 +52,7 @@ func scanRowOf(s *snapshot, scan *physical.DeviceScan) ScanRow {
 		Began:  milliseconds(cmp.Or(status.StartedAt, &scan.CreationTimestamp)),
 		MayAdd: s.permissions.allow(permissionCreateModule, ""),
 	}
-	missing := 0
+	withoutModule := 0
 	for _, found := range frontend.WithIncludedProfiles(status.Devices) {
 		device := FoundDevice{
 			Name: frontend.FoundName(&found), Protocol: string(found.Protocol), Profile: found.Profile, Module: found.IOModule,
@@ -61,7 +61,7 @@ func scanRowOf(s *snapshot, scan *physical.DeviceScan) ScanRow {
 			device.Product = productOf(found.Identity)
 		}
 		if device.Module == "" {
-			missing++
+			withoutModule++
 		}
 		row.Devices = append(row.Devices, device)
 	}
@@ -69,8 +69,8 @@ func scanRowOf(s *snapshot, scan *physical.DeviceScan) ScanRow {
 	if status.Tried > 0 {
 		sentences = append(sentences, fmt.Sprintf("Addresses tried: %d.", status.Tried))
 	}
-	if missing > 0 {
-		sentences = append(sentences, fmt.Sprintf("Without an IOModule: %d.", missing))
+	if withoutModule > 0 {
+		sentences = append(sentences, fmt.Sprintf("Without an IOModule: %d.", withoutModule))
 	}
 	row.What = strings.TrimSpace(strings.Join(sentences, " "))
 	return row

@@ -35,7 +35,7 @@ func (d *dependencies) labeled(unit *physical.Unit) *physical.Unit {
 func (d *dependencies) withTexts(unit *physical.Unit) *physical.Unit {
 	unit = unit.DeepCopy()
 	texts := frontend.Texts{}
-	// The references share their values with the Unit.
+	// Each r points into the copy of the Unit, so the assignments below edit that copy.
 	for _, r := range frontend.NamedValues(unit) {
 		declared := d.declarations(unit.Name)[tagReference(r.Tag.Path())]
 		if len(declared.Texts) > 0 {

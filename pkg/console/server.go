@@ -63,6 +63,7 @@ func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []by
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !Guard(w, r, "http://"+s.address):
+		// Guard has sent the refusal.
 	case r.URL.Path == "/live" && r.Method == http.MethodGet:
 		s.serveLive(w, r)
 	default:
@@ -82,7 +83,7 @@ func Guard(w http.ResponseWriter, r *http.Request, origin string) bool {
 	header.Set("Cache-Control", "no-store")
 	_, host, _ := strings.Cut(origin, "://")
 	from := r.Header.Get("Origin")
-	// A browser always sends the origin with a WebSocket.
+	// Require the header Origin for a WebSocket, where browsers always send it. Check it for other requests only if it is present.
 	needsOrigin := from != "" || websocket.IsWebSocketUpgrade(r)
 	switch {
 	// Refuse other host names: an attacker can let a name point to the console (DNS rebinding).
@@ -153,6 +154,6 @@ func (s *server) serveLive(w http.ResponseWriter, r *http.Request) {
 		socket.Close()
 		return
 	}
-	// A page that ends needs no answer.
+	// Ignore the error, because the connection on which it could be reported is closed.
 	_ = (&session{cluster: s.selected, all: s.clusters, page: socket}).run(s.context)
 }

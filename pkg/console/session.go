@@ -28,7 +28,7 @@ const (
 	maxRequest = 64 << 10
 	// maxStreams is the number of Units whose values a page can show at once.
 	maxStreams = 40
-	// maxActions is the number of actions of a page that may wait for the cluster. As many stop commands may wait besides.
+	// maxActions is the number of actions of a page that may wait for the cluster. Stop commands are counted separately.
 	maxActions = 100
 )
 
@@ -131,11 +131,11 @@ func (s *session) run(ctx context.Context) error {
 	// due limits the rate of updates, whatever the plant and the page do. Actions do not wait for it.
 	due := time.NewTimer(0)
 	defer due.Stop()
-	// last is the time of the last update, and next that of the timer, or zero.
-	var last, next time.Time
+	// lastUpdate is when the page was last updated. nextUpdate is when the timer fires, or zero if no event has scheduled an update.
+	var lastUpdate, nextUpdate time.Time
 	for {
 		var err error
-		gap := updateEvery
+		minInterval := updateEvery
 		delay := collectFor
 		select {
 		case <-ctx.Done():
@@ -143,13 +143,14 @@ func (s *session) run(ctx context.Context) error {
 		case err := <-ended:
 			return err
 		case <-due.C:
-			last = time.Now()
-			next = time.Time{}
+			lastUpdate = time.Now()
+			nextUpdate = time.Time{}
 			if changed, err = s.update(); err != nil {
 				return err
 			}
 			continue
 		case <-changed:
+			// The channel stays closed. Ignore it until update returns a new one.
 			changed = nil
 		case <-s.wake:
 		case <-beats:
@@ -157,16 +158,18 @@ func (s *session) run(ctx context.Context) error {
 		case reply := <-replies:
 			err = s.send(Update{Reply: &reply})
 		case request := <-requests:
-			gap = answerEvery
+			minInterval = answerEvery
 			delay = 0
 			err = s.handle(ctx, request, replies)
 		}
 		if err != nil {
 			return err
 		}
-		if at := time.Now().Add(max(delay, gap-time.Since(last))); next.IsZero() || at.Before(next) {
-			next = at
-			due.Reset(time.Until(next))
+		// Each event schedules an update: after delay, and at least minInterval after the last one. It never postpones an update.
+		at := time.Now().Add(max(delay, minInterval-time.Since(lastUpdate)))
+		if nextUpdate.IsZero() || at.Before(nextUpdate) {
+			nextUpdate = at
+			due.Reset(time.Until(nextUpdate))
 		}
 	}
 }
@@ -208,7 +211,7 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 		s.visitors.handle(request)
 	case request.Silence:
 		s.annunciator.silence()
-		// The page has changed its copy of the frame.
+		// Send the frame again with the next update, because the page has edited its own copy to stop the sound.
 		s.sent.frame = ""
 	case request.Older:
 		if s.place.View == PageJournal {
@@ -281,7 +284,7 @@ func (s *session) update() (<-chan struct{}, error) {
 	s.followTags(current)
 	now := s.Clock.Now().In(s.zone)
 	a := current.sortedAlarms()
-	begins := s.sent.rows == nil
+	firstUpdateOfView := s.sent.rows == nil
 	frame := s.frame(current, s.annunciator.update(a.list))
 	frame.Abnormal = a.abnormal
 	frame.Account = s.visitors.account()
@@ -289,7 +292,7 @@ func (s *session) update() (<-chan struct{}, error) {
 	if err != nil {
 		return nil, err
 	}
-	if begins {
+	if firstUpdateOfView {
 		update.Place = &s.place
 	}
 	if update.empty() {

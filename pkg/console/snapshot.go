@@ -87,6 +87,7 @@ func newSnapshot(f *feed, user access) *snapshot {
 			}
 		}
 	}
+	// Users who may read the same kinds share one cached index of dependencies.
 	kinds := strings.Join(user.readable, " ")
 	if f.dependencies[kinds] == nil {
 		f.dependencies[kinds] = newDependencies(s.controlModules, s.modules, typed[*physical.DeviceProfile](objects[resourceProfiles]))

@@ -41,7 +41,7 @@ type AbnormalUnits struct {
 
 func standingOf(s *snapshot, a *alarms, unit *physical.Unit) Standing {
 	standing := Standing{Name: unit.Name, State: plantconfig.DisplayState(unit), Mark: markOfUnit(s, unit)}
-	// After each edit, the hold plan is outdated for a moment. If that lasts, the alarm below marks the Unit.
+	// Ignore HoldPlanOutdated, because it occurs for a moment after each edit. If it lasts, an alarm sets NotSafe in the loop below.
 	if safe := frontend.SafeState(unit); safe != nil && safe.Reason != physical.ReasonHoldPlanOutdated {
 		standing.NotSafe = safe.Status == metav1.ConditionFalse
 	}
@@ -95,7 +95,10 @@ func abnormalUnits(s *snapshot, a *alarms) AbnormalUnits {
 		if standing.NotSafe {
 			return 0
 		}
-		return cmp.Or(standing.Priority, priorities+1)
+		if standing.Priority == 0 {
+			return priorities + 1 // Units without an alarm come last.
+		}
+		return standing.Priority
 	}
 	slices.SortFunc(all, func(x, y Standing) int { return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Name, y.Name)) })
 	return AbnormalUnits{First: slices.Clone(all[:min(len(all), namedInBanner)]), Count: len(all)}

@@ -56,7 +56,7 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 		return rows
 	}
 	rowOf := func(address string, identity talos.MachineIdentity, seenAt *metav1.Time) MachineRow {
-		// One address can have several findings, also of several clusters.
+		// Rows need unique names, but one address can have several findings. Append -2, -3 and so on.
 		name := address
 		for i := 2; slices.ContainsFunc(rows, func(row MachineRow) bool { return row.Name == name }); i++ {
 			name = fmt.Sprintf("%s-%d", address, i)

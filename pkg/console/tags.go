@@ -71,7 +71,7 @@ func valueOf(tag *physical.TagValue, declared declaration) TagValue {
 		v.Value = *tag.Value
 		v.Text = cmp.Or(v.Text, declared.wordFor(v.Value))
 	}
-	// The time of a good value changes with each read, and the page does not show it.
+	// Leave these fields empty for a Good value. The page does not show its timestamp, which would cause an update after each read.
 	if tag.Quality != physical.QualityGood {
 		v.Quality = string(tag.Quality)
 		v.Problem = qualityProblem(tag.Quality, tag.Status, tag.Reason)

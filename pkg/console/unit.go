@@ -152,6 +152,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 			head.Devices = append(head.Devices, chainOf(s, s.modules[module], now))
 		}
 	}
+	// The newest write comes first, so keep the first value of each tag.
 	for _, write := range status.Writes {
 		head.Commanded[write.Tag] = cmp.Or(head.Commanded[write.Tag], write.Value)
 	}
@@ -171,7 +172,8 @@ func parametersOf(unit *physical.Unit) []Parameter {
 	return all
 }
 
-// commandsOf returns the commands that a Unit allows, the safest first. A repetition is offered if it can help.
+// commandsOf returns the commands that a Unit allows, the safest first. A command that keeps the state, such as HOLD in Held, is offered
+// only if the equipment has failed to confirm its safe state.
 func commandsOf(unit *physical.Unit) []AllowedCommand {
 	if plantconfig.Monitoring(unit) {
 		return nil
@@ -191,10 +193,11 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 			continue
 		}
 		var steps []Step
-		// A repeated command sends only the stop commands of the sequence.
+		// List the steps only if the state changes. A repeated command does not run the whole sequence, but only its stop commands.
 		if string(next) != string(state) {
 			steps = stepsOf(plantconfig.StepsIn(unit, next))
 		}
+		// Show the final state, such as Held, instead of the transient one, such as Holding.
 		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) {
 			next = done
 		}
@@ -202,7 +205,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 		command := AllowedCommand{Name: string(name), Label: string(name), To: string(next), Starts: starts, Steps: steps}
 		if starts && len(unit.Status.Blockers) > 0 {
 			command.Blocked = true
-			// The blockers that no override ignores come first.
+			// It is enough to check the first blocker, because those that cannot be overridden are sorted first.
 			command.Overridable = unit.Status.Blockers[0].Overridable
 		}
 		out = append(out, command)
@@ -240,7 +243,7 @@ func manualCommandsOf(unit *physical.Unit) []AllowedCommand {
 func blockerOf(s *snapshot, blocker physical.UnitBlocker) Blocker {
 	shown := Blocker{What: strings.TrimSuffix(blocker.Message, ".") + ".", Overridable: blocker.Overridable}
 	aboutState := []string{physical.ReasonModuleFault, physical.ReasonModuleUnknown}
-	// The IOModule and the Unit have their own watches, so one of them can be older.
+	// Check the IOModule again. It arrives through another watch than the Unit, and may already be Online.
 	module := s.modules[blocker.Object]
 	stillNotOnline := module != nil && module.Status.State != physical.ModuleOnline
 	if !slices.Contains(aboutState, blocker.Reason) || !stillNotOnline {

@@ -51,11 +51,11 @@ func (replica *Replica) Serve(ctx context.Context, v Visit, w http.ResponseWrite
 	if err != nil {
 		return
 	}
-	// A tablet that leaves the network keeps what its user has sent, and TCP delivers it when the tablet returns. A START must not
-	// arrive then. Each beat has a ping, and browsers answer it.
-	alive := func(string) error { return socket.SetReadDeadline(time.Now().Add(silenceTimeout)) }
-	_ = alive("")
-	socket.SetPongHandler(alive)
+	// Close the connection if the browser stops answering the session's pings. Otherwise a START that a user sends while a tablet is out
+	// of range would wait in TCP's buffer, and start the Unit much later.
+	extendDeadline := func(string) error { return socket.SetReadDeadline(time.Now().Add(silenceTimeout)) }
+	_ = extendDeadline("")
+	socket.SetPongHandler(extendDeadline)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all := &visitors{Visit: v}
@@ -72,9 +72,9 @@ func (replica *Replica) Serve(ctx context.Context, v Visit, w http.ResponseWrite
 	shown.refused = cancel
 	shown.shared = &replica.feeds
 	go shown.run()
-	// A page that ends needs no answer.
+	// Ignore the error, because the connection on which it could be reported is closed.
 	_ = (&session{cluster: shown, all: &clusters{selected: shown}, page: socket, visitors: all}).run(ctx)
-	// The feed changes to another reader before the caller closes the connections of this one.
+	// The shared cache of the site may be watching with this page's credentials. Withdraw them before the caller closes the connections.
 	cancel()
 	shown.reading.Wait()
 }
@@ -137,6 +137,7 @@ func (v *visitors) addPermissions(s *snapshot) *snapshot {
 	if !v.personAtStation() {
 		return s
 	}
+	// Follow no kinds, because only the permissions of the person are needed.
 	ofPerson, _ := v.person.followKinds(s.site, nil).snapshot()
 	return s.withPermissions(s.permissions.plus(ofPerson.permissions))
 }

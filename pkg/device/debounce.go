@@ -14,7 +14,8 @@ const (
 	disconnected
 )
 
-// debounce derives the connectivity from the results of exchanges. Exchanges that measured nothing are not reported to it.
+// debounce decides whether a device is connected, so that one failed or successful exchange (a check or a read) does not flip its state.
+// Exchanges that measured nothing are not reported to it.
 type debounce struct {
 	connectivity connectivity
 	gap          Gap
@@ -23,7 +24,7 @@ type debounce struct {
 	successSince time.Time
 }
 
-// recordFailure disconnects a device whose gap is too long.
+// recordFailure marks the device as disconnected once its requests have failed for the whole fault time.
 func (d *debounce) recordFailure(f Failure, t Tolerance) {
 	d.successes = 0
 	d.gap.Record(f, t)
@@ -32,7 +33,8 @@ func (d *debounce) recordFailure(f Failure, t Tolerance) {
 	}
 }
 
-// recordSuccess connects a device after a number of successes in a row. A lost device must also be stable.
+// recordSuccess marks the device as connected after threshold successes in a row. For a disconnected device, these successes must also
+// span stableTime.
 func (d *debounce) recordSuccess(now time.Time, threshold int) {
 	d.gap = Gap{}
 	if d.successes == 0 {

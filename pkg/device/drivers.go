@@ -9,7 +9,7 @@ import (
 // Open creates the device of an IOModule's spec without connecting. Its errors are *driver.Error.
 type Open func(spec v1alpha1.IOModuleSpec) (driver.Device, error)
 
-// Drivers has one driver for each protocol (P-13). Without a driver, devices of the protocol are NotSupported.
+// Drivers has one driver for each protocol. Without a driver, devices of the protocol are NotSupported.
 type Drivers map[v1alpha1.Protocol]protocol.Driver
 
 // Dialer opens connections to devices of a protocol.

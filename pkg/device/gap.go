@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// Failure is a call of the driver that has failed.
+// Failure is a failed call of the driver. One call can consist of several requests.
 type Failure struct {
 	Started, Ended time.Time
 	Err            error
@@ -22,7 +22,8 @@ func toleranceOf(spec *v1alpha1.IOModuleSpec) Tolerance {
 	return Tolerance{FaultTime: plantconfig.FaultTime(spec), Timeout: plantconfig.RequestTimeout(spec)}
 }
 
-// Gap is a time in which all requests have failed. Its zero value is no gap. Only a failed request exceeds it, never the clock:
+// Gap is a time in which all requests have failed. Its zero value is no gap. The passing of time is not enough to set
+// Exceeded: a request that was sent after the fault time must fail too. Each x--- is a request that times out:
 //
 //	requests   ok    x---  x---  x---  x---  x---  x---
 //	                 |<------- fault time ------->|    ^ Exceeded
@@ -37,7 +38,8 @@ type Gap struct {
 
 // Record begins or continues the gap.
 func (g *Gap) Record(f Failure, t Tolerance) {
-	// The failed request is at most one timeout old, even if the call is older: it may have waited, or made other requests first.
+	// Estimate when the failed request was sent: not before the call started, and at most one timeout before it ended. The call itself
+	// can be older, because it may have waited for the connection, or made other requests first.
 	timeoutBegan := f.Ended.Add(-t.Timeout)
 	sent := times.Later(f.Started, timeoutBegan)
 	if !g.Open() {
@@ -45,8 +47,9 @@ func (g *Gap) Record(f Failure, t Tolerance) {
 	}
 	g.timedOut = g.timedOut || driver.ReasonOf(f.Err) == driver.ReasonTimeout
 	if g.timedOut {
-		// After a timeout, even a quick failure may be the effect of an older request, so assume the earliest time. Calls share one
-		// connection attempt, and a device with one connection refuses the next one for a moment.
+		// After a timeout, assume the earliest time, so that the gap is not exceeded too soon. Even a quick failure may then come from an
+		// older request: the call may have joined an earlier attempt to connect, or a device with only one connection may not have
+		// released the previous one yet.
 		sent = timeoutBegan
 	}
 	g.Exceeded = g.Exceeded || sent.Sub(g.Since) >= t.FaultTime

@@ -28,7 +28,8 @@ const (
 	maxPause     = time.Second
 	hurriedPause = 150 * time.Millisecond
 	hurryFor     = 2 * time.Second
-	// The pause is also at least the duration of the last reading times one of these factors. That leaves a slow line to the tags.
+	// The pause is also at least the duration of the last reading times one of these factors, so that a slow connection has time left to
+	// read tags.
 	usualRest   = 4
 	hurriedRest = 2
 )
@@ -78,7 +79,8 @@ type heartbeatSource struct {
 //	readings   |     |    |      |  | || | |||| ||
 //	           ^ last change     ^ timeout/2      ^ halted: the timeout has passed, and enough readings agree
 //
-// After a gap, the readings must go on for as long as it has lasted. A line may be too slow for that. Then many gaps are enough.
+// A long pause between two readings (a gap) can hide a change. So after a gap, the value must be observed for as long again. On a slow
+// connection, every pause is a gap, and that would never end. There, it is enough that the number of gaps reaches requiredReadings.
 type heartbeat struct {
 	source    heartbeatSource
 	timeout   time.Duration
@@ -178,7 +180,8 @@ func (h *heartbeat) recordValue(value string) {
 	case first || value != h.value:
 		if !first {
 			h.Program = Program{}
-			// Readings on two paths may overlap.
+			// The program ran at some time after the earlier of the two readings began. That can be either one, because a direct reading
+			// and one through the probe may overlap.
 			h.aliveAt = times.Later(h.aliveAt, times.Earlier(h.readAt, h.started))
 		}
 		if len(h.values) < maxValues && !slices.Contains(h.values, value) {
@@ -189,7 +192,7 @@ func (h *heartbeat) recordValue(value string) {
 		h.readings = 0
 		h.gaps = 0
 	case distance > h.timeout/gapShare:
-		// The value may have changed twice.
+		// The value may have changed and changed back during this gap, so extend the observation.
 		h.coveredAt = times.Later(h.coveredAt, h.ended.Add(min(distance, h.timeout)))
 		h.readings++
 		h.gaps++
@@ -198,27 +201,28 @@ func (h *heartbeat) recordValue(value string) {
 	}
 	h.value = value
 	h.readAt = h.started
-	agreed := h.readings >= h.needed()
-	covered := !h.started.Before(h.coveredAt) || h.gaps >= h.needed()
-	certain := agreed && covered
+	agreed := h.readings >= h.requiredReadings()
+	gapsMadeUpFor := !h.started.Before(h.coveredAt) || h.gaps >= h.requiredReadings()
+	certain := agreed && gapsMadeUpFor
 	if certain && h.started.Sub(h.changedAt) >= h.timeout {
 		h.Stopped = fmt.Sprintf("the program is stopped (its heartbeat has stood still for %s)", h.timeout)
 		h.StoodStill = true
 	}
 }
 
-// needed returns how many readings must agree: 30 for a bit, and 8 for a counter.
-func (h *heartbeat) needed() int {
+// requiredReadings returns how many readings must agree: 30 for a bit, and 8 for a counter.
+// A value with n possible states repeats by chance with probability 1/n, so each reading adds log2(n) bits of certainty.
+func (h *heartbeat) requiredReadings() int {
 	return int(math.Ceil(certainty / math.Log2(float64(max(2, len(h.values))))))
 }
 
-// followed reports whether the last reading has succeeded, and the device is not halted.
-func (h *heartbeat) followed() bool { return h.Stopped == "" && !h.unreadable.Open() }
+// readableAndNotHalted reports whether the last reading has succeeded, and the device is not halted.
+func (h *heartbeat) readableAndNotHalted() bool { return h.Stopped == "" && !h.unreadable.Open() }
 
 // stillFor reports whether the readings have shown the same value for a duration, although the device is not halted.
 func (h *heartbeat) stillFor(d time.Duration) bool {
 	unchanged := !h.changedAt.IsZero() && h.ended.Sub(h.changedAt) >= d
-	return h.followed() && unchanged
+	return h.readableAndNotHalted() && unchanged
 }
 
 // inDoubt reports whether the value has stood still for half of the timeout. The readings then become frequent.
@@ -230,7 +234,7 @@ func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
 // hurried reports whether a proof of life is wanted.
 func (h *heartbeat) hurried() bool {
 	awaitsProof := h.aliveAt.Before(h.wantedAt) && h.ended.Sub(h.wantedAt) < hurryFor
-	return h.followed() && awaitsProof
+	return h.readableAndNotHalted() && awaitsProof
 }
 
 // usualPause returns the mean pause while nothing is in doubt.
@@ -239,7 +243,7 @@ func (h *heartbeat) usualPause() time.Duration { return min(max(h.timeout/4, min
 // due returns the time of the next reading. paced is the period of checks on an overloaded line, or 0.
 func (h *heartbeat) due(paced time.Duration) time.Time {
 	if h.Stopped == "" && h.unreadable.Open() {
-		// After a longer pause, two gaps could look like one.
+		// Retry a failed reading after the usual pause. With a longer one, two short outages could look like one long outage.
 		return h.ended.Add(h.usualPause())
 	}
 	took := h.ended.Sub(h.started)
@@ -248,14 +252,14 @@ func (h *heartbeat) due(paced time.Duration) time.Time {
 		pause = min(pause, max(hurriedPause, hurriedRest*took))
 	}
 	if h.inDoubt() {
-		// The readings that are needed take a third of the timeout.
-		pause = min(pause, max(h.timeout/3/time.Duration(h.needed()), minPause, took))
+		// Shorten the pause, so that the required readings take a third of the timeout.
+		pause = min(pause, max(h.timeout/3/time.Duration(h.requiredReadings()), minPause, took))
 		// On a slow line, only a wide spread makes the readings independent of each other.
 		return h.ended.Add(time.Duration(2 * h.jitter * float64(pause)))
 	}
 	due := h.ended.Add(time.Duration((0.5 + h.jitter) * float64(pause)))
 	if h.stillFor(0) {
-		// Otherwise the frequent readings would begin late, and so would the halt.
+		// Read at half of the timeout at the latest, where the frequent readings begin. Otherwise a halt would be detected late.
 		return times.Earlier(due, h.changedAt.Add(h.timeout/2))
 	}
 	return due

@@ -1,5 +1,5 @@
-// Package device supervises one field device (P-06, P-13): its entry in the config file, its driver and credentials, and whether it
-// answers. Probes and runtimes share it, so that both reach the same result.
+// Package device supervises one field device (requirements P-06, P-13): its entry in the config file, its driver and credentials, and
+// whether it answers. Probes and runtimes share it, so that both reach the same result.
 package device
 
 import (
@@ -135,6 +135,7 @@ func NewModule(raw encodingjson.RawMessage, entry configfile.Module, profiles Pr
 
 // canonicalOf returns the same text for specifications that are supervised in the same way.
 func canonicalOf(spec v1alpha1.IOModuleSpec) ([]byte, error) {
+	// Leave this field out, so that an edit of it does not restart the supervision.
 	spec.AllowedIdentities = nil
 	return encodingjson.Marshal(spec)
 }

@@ -231,7 +231,7 @@ func (m *Monitor) CheckAfter(started time.Time) {
 func (m *Monitor) Record(started time.Time, err error) Change {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	// An exchange that found the line busy needs the new pace most.
+	// Update the pace on every path, also after NotMeasured, which often means that the line is overloaded.
 	defer m.updatePace()
 	now := m.options.Clock.Now()
 	limit := m.unmeasuredLimit()
@@ -239,7 +239,7 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	case err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		m.lastMeasurement = now
 	case m.debounce.connectivity == disconnected:
-		// A dead device can keep its own line busy. Only a response ends its fault.
+		// Count this as a measurement, so that the device stays lost until it responds. Its own timeouts may be what blocks the line.
 		m.lastMeasurement = now
 		return Change{Measured: true}
 	case limit == 0 || now.Sub(m.lastMeasurement) < limit+m.interval():
@@ -257,7 +257,8 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	if err == nil && !started.Before(m.concurrentTimeout) {
 		m.concurrentTimeout = time.Time{}
 	}
-	// Exchanges may come faster than checks. They must not connect the device sooner. A tenth of the interval allows for jitter.
+	// Count at most one success per check interval, so that frequent reads do not reach the success threshold sooner than checks would. A
+	// tenth of the interval allows for jitter.
 	checkDue := started.Sub(m.lastObservation) >= m.interval()*9/10
 	if err != nil {
 		m.recordFailure(Failure{Started: started, Ended: now, Err: err})
@@ -275,7 +276,8 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 		m.reason = ""
 		m.message = ""
 	}
-	if change.Connectivity = current != before; change.Connectivity {
+	change.Connectivity = current != before
+	if change.Connectivity {
 		m.options.Log.Info("Device connectivity changed", "module", m.name, "connected", current == connected, "reason", m.reason,
 			"message", m.message)
 	}
@@ -284,7 +286,8 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 
 // recordFailure records a failed exchange. If it has waited for a concurrent call without a response, the gap begins with that call.
 func (m *Monitor) recordFailure(f Failure) {
-	// A check may have ended between the two. It succeeds even if its last request, for the state of the device, times out.
+	// Allow a little more than one timeout between the concurrent call and this exchange, because a check may have run in between. Such a
+	// check succeeds even if its last request, for the state of the device, times out.
 	waited := f.Started.Sub(m.concurrentTimeout) < m.tolerance.Timeout*11/10
 	if waited {
 		m.debounce.recordFailure(Failure{Started: m.lastObservation, Ended: m.concurrentTimeout}, m.tolerance)
@@ -292,8 +295,8 @@ func (m *Monitor) recordFailure(f Failure) {
 	m.debounce.recordFailure(f, m.tolerance)
 }
 
-// RecordConcurrent records the result of a call that runs concurrently with the exchanges. Its timeout counts only if the next exchange
-// fails too. That exchange has waited for the line, and the device must not be lost later because of it.
+// RecordConcurrent remembers the timeout of a call that runs concurrently with the exchanges. Such a call blocks the line and delays the
+// next exchange. If that exchange fails too, the gap is counted from the concurrent call, so that the loss is detected in time.
 func (m *Monitor) RecordConcurrent(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -357,7 +360,8 @@ func (m *Monitor) excusePause(started time.Time, err error) error {
 	}
 }
 
-// Start runs poll until polling ends; poll uses ctx for its exchanges. The others run until ctx ends.
+// Start runs each function in a goroutine. poll gets two contexts: Finish cancels polling, so that no new exchange begins. Stop also
+// cancels ctx, which interrupts the current exchange and ends the other functions.
 func (m *Monitor) Start(poll func(ctx, polling context.Context), others ...func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	polling, finish := context.WithCancel(ctx)
@@ -381,7 +385,7 @@ func (m *Monitor) spread() {
 	now := m.options.Clock.Now()
 	spread := m.interval()
 	if m.debounce.connectivity != undetermined {
-		// An inherited measurement may be two periods old already. It must not become older than three.
+		// Check within half a period, because an inherited measurement may be two periods old, and becomes stale after three.
 		spread = max(1, m.settings.Period.Duration/2)
 	}
 	first := now.Add(time.Duration(m.options.Rand.Int64N(int64(spread))))

@@ -64,7 +64,8 @@ func (m *Monitor) FollowHeartbeat(ctx context.Context, read Read) {
 	}
 }
 
-// SampleHeartbeat reads the heartbeat on a path that is open only for a moment. It reads twice if a proof of life is wanted.
+// SampleHeartbeat reads the heartbeat once, over a connection that is open only for a moment. After WantProofOfLife, it may read a second
+// time, because only a change between two readings shows that the program runs.
 func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
 	if m.heartbeat == nil {
 		return
@@ -85,7 +86,7 @@ func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
 	h := m.heartbeat
 	started := m.options.Clock.Now()
 	if m.currentHeartbeat().overdue() {
-		// This reading decides whether the device is halted, so it gets the priority of a hold.
+		// This reading decides whether the program has stopped. Give it the high priority of the requests that hold a Unit.
 		ctx = driver.With(ctx, driver.Options{Hold: true})
 	}
 	var value string

@@ -73,7 +73,7 @@ func (m *Monitor) StaleAfter() time.Duration {
 	defer m.mu.Unlock()
 	check := m.settings.Timeout.Duration + m.delays(0)
 	if m.debounce.connectivity == disconnected {
-		// The check of a lost device may first wait for its previous one, and for a call of an examination.
+		// Allow for one more call. The check of a lost device may wait for the previous check, or for a read of "device doctor".
 		check += m.callTime(0)
 	}
 	return 3*max(m.settings.Period.Duration, m.pace.Period) + check

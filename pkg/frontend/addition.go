@@ -184,7 +184,7 @@ func moduleOf(device *physical.FoundDevice, scan *physical.DeviceScan, usedNames
 		spec.ProfileRef = &physical.DeviceProfileReference{Name: device.Profile}
 	}
 	if len(scan.Spec.NodeSelector) > 0 {
-		// The device is in the zone of the scan.
+		// Run the probe on the nodes that the scan has selected, because the device was reachable from there.
 		spec.ProbePlacement = &physical.ProbePlacement{NodeSelector: scan.Spec.NodeSelector}
 	}
 	return module

@@ -44,8 +44,8 @@ func (v ApprovalValues) Check() error {
 	return nil
 }
 
-// ApplyTo returns the approved machine. Empty values change nothing, with one exception: only the approver can accept an
-// unverified control plane or shared hardware, not the author of the manifest.
+// ApplyTo returns an approved copy of a machine. Empty values keep the stored settings, with one exception. A first approval resets
+// unverified trust and acceptSharedHardware, because only the approver may accept these risks, not the author of the manifest.
 func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine {
 	machine := stored.DeepCopy()
 	spec := &machine.Spec
@@ -66,11 +66,11 @@ func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 		spec.NodeLabels[key] = value
 	}
 	for _, taint := range v.Taints {
-		// Talos keeps one taint for each key.
+		// Replace a taint with the same key, because Talos keeps only one for each key.
 		spec.NodeTaints = slices.DeleteFunc(spec.NodeTaints, func(old talos.NodeTaint) bool { return old.Key == taint.Key })
 		spec.NodeTaints = append(spec.NodeTaints, taint)
 	}
-	// The order of taints does not matter.
+	// If only the order differs, keep the stored order, so that the spec does not count as changed.
 	if sameTaints(spec.NodeTaints, stored.Spec.NodeTaints) {
 		spec.NodeTaints = stored.DeepCopy().Spec.NodeTaints
 	}
@@ -80,7 +80,7 @@ func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 		}
 		spec.Network.Hostname = v.Hostname
 	}
-	// A choice to wipe the old disk does not apply to another disk.
+	// For another disk, replace all install settings, because a choice to wipe the old disk must not carry over.
 	if v.Install != nil && !sameDisk(v.Install, spec.Install) {
 		spec.Install = v.Install.DeepCopy()
 	}

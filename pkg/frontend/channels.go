@@ -16,7 +16,7 @@ const maxTags = 1024
 // Channels returns the channels of a device that match a filter. If values is true, it returns only the first page, with values.
 func Channels(ctx context.Context, t Target, module, filter string, values bool) (*physical.IOModuleChannels, error) {
 	all, err := readChannelPages(ctx, t, module, filter, values)
-	// The device's channels have changed meanwhile.
+	// Start again once if the device's channels have changed between two pages.
 	if apierrors.IsResourceExpired(err) {
 		return readChannelPages(ctx, t, module, filter, values)
 	}
@@ -45,7 +45,7 @@ func readChannelPages(ctx context.Context, t Target, module, filter string, valu
 			all.Truncated = all.Truncated || page.Truncated
 		}
 		if values {
-			// More pages would keep the device busy for long.
+			// Stop after one page, because reading more values would keep the device busy for a long time.
 			return all, nil
 		}
 		if next = page.Continue; next == "" || len(page.Items) == 0 {

@@ -15,7 +15,7 @@ import (
 const (
 	// CommandTimeout is the longest time to wait for an answer, and then for the new state.
 	CommandTimeout = 30 * time.Second
-	// sendAgainFor limits retries of commands that start equipment. A later start would surprise.
+	// sendAgainFor limits retries of commands that start equipment, so that it does not start when the user no longer expects it.
 	sendAgainFor = 10 * time.Second
 	// AttemptTimeout is the timeout of one attempt. The server answers within about 3 seconds.
 	AttemptTimeout = 5 * time.Second
@@ -51,6 +51,7 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 	if !c.Spec.Command.Stops() {
 		retryPeriod = min(retryPeriod, sendAgainFor)
 	}
+	// mayBeStored becomes true once an attempt ends without a clear answer. The server may then have the command.
 	mayBeStored := false
 	for {
 		attempt := c.post
@@ -79,7 +80,7 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 			return nil, c.unknownOutcome(fmt.Sprintf("no answer within %s", c.Timeout), err)
 		}
 		retrying(err)
-		// The loop checks the context.
+		// Ignore a cancelled context here. The next iteration reports it.
 		_ = c.Pause(ctx, PollInterval)
 	}
 }

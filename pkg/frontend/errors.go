@@ -82,6 +82,7 @@ func Retriable(err error) bool {
 }
 
 // refusedValue matches the beginning of the server's message about an invalid value.
+// For example: `Invalid value: "abc": `. The group is the quoted value.
 var refusedValue = regexp.MustCompile(`^(?:Invalid|Required|Unsupported|Forbidden) ?value: ("[^"]*"): `)
 
 // conflict matches the beginning of the server's message about a conflict.

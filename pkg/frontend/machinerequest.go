@@ -53,7 +53,7 @@ type MachineRequest struct {
 func (r MachineRequest) Explain(err error) error {
 	failed := Explain(err, r.Operation, "")
 	refusal := "the server refuses: " + Clean(err.Error())
-	// Every version of the server has the subresource approval.
+	// An unknown subresource suggests an old server. That does not apply to approval, which every version serves.
 	mayNeedNewerServer := r.Permission.Subresource != "" && r.Permission != approvePermission()
 	switch {
 	case NotServed(err) && mayNeedNewerServer:
@@ -187,7 +187,7 @@ const QuorumAdvice = "The Kubernetes API is down until the machine is back. If y
 func RequestReboot(
 	ctx context.Context, t Target, shown *talos.TalosMachine, acceptQuorumLoss bool, dryRun ...string,
 ) (*talos.RebootRequestStatus, error) {
-	// Without a hash, the server would take a configuration that was not shown.
+	// Send the hash of the configuration that the user has seen. Without it, the server could apply a newer one.
 	hash := cmp.Or(shown.Status.PendingConfigHash, shown.Status.ConfigHash)
 	body := &talos.RebootRequest{Spec: talos.RebootRequestSpec{Hash: hash, AcceptQuorumLoss: acceptQuorumLoss}}
 	machines := t.Client.TalosV1alpha1().TalosMachines(t.Namespace)

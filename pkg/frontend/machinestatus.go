@@ -122,10 +122,10 @@ func RunningProblem(machine *talos.TalosMachine) *metav1.Condition {
 	if ready := meta.FindStatusCondition(conditions, talos.ConditionReady); ready != nil && ready.Status != metav1.ConditionTrue {
 		return ready
 	}
-	proceeds := []string{talos.ReasonUpdating, talos.ReasonWaitingForLock, talos.ReasonWaitingForUpgrade}
+	normalProgress := []string{talos.ReasonUpdating, talos.ReasonWaitingForLock, talos.ReasonWaitingForUpgrade}
 	for _, kind := range []string{talos.ConditionUpToDate, talos.ConditionTaintsApplied} {
 		found := meta.FindStatusCondition(conditions, kind)
-		if isFalse(found) && !slices.Contains(proceeds, found.Reason) {
+		if isFalse(found) && !slices.Contains(normalProgress, found.Reason) {
 			return found
 		}
 	}

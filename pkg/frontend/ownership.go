@@ -10,7 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// fieldManager owns the fields that the plugin and the console write. Flux removes those of managers whose names begin with "kubectl".
+// fieldManager owns the fields that the plugin and the console write. It must not begin with "kubectl", because Flux removes the fields
+// of such managers.
 const fieldManager = "fieldplane"
 
 // ManifestWarning returns a warning if the next kubectl apply or GitOps sync would undo a change, or else "". spec is the merge patch of
@@ -43,7 +44,7 @@ func sharedFields(patch, applied map[string]any, prefix string) []string {
 	for key, value := range patch {
 		record, found := applied[prefix+key]
 		nested, isObject := value.(map[string]any)
-		// A manifest with false agrees with the removal of the field.
+		// Do not warn if the patch removes a field (nil) that the manifest sets to false, because both mean the same.
 		agrees := value == nil && record == false
 		manifestSetsValue := found && !isObject
 		if manifestSetsValue && !agrees {

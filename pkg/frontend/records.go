@@ -9,7 +9,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// RecordTimeFormat is the format of local times. It has the date, because a night shift has two.
+// RecordTimeFormat is the format of local times. It includes the date, because a night shift spans two days.
 const RecordTimeFormat = time.DateTime
 
 // dash comes before a message, which can have a colon of its own.
@@ -73,7 +73,7 @@ func recordEvent(record *physical.JournalRecord) (event, result, message string)
 func recordChange(record *physical.JournalRecord) string {
 	aboutMachine := record.Object != nil && record.Object.Kind == "TalosMachine"
 	if aboutMachine && record.Subject != "" {
-		// The subject begins with the name of the machine, which replaces its UUID.
+		// A TalosMachine is named by its UUID. Show its readable name instead, which is the first word of the subject.
 		record = record.DeepCopy()
 		record.Object.Name, record.Subject, _ = strings.Cut(record.Subject, " ")
 	}
@@ -181,7 +181,7 @@ func recordHold(record *physical.JournalRecord) (event, message string) {
 	case physical.ActionCauseAdded:
 		held = "Also held"
 	}
-	// The message of an interlock begins with its name.
+	// Write "Held by MESSAGE" for an interlock, because its message already begins with its name.
 	if record.Message == "" || strings.HasPrefix(record.Subject, string(physical.HoldCauseInterlock)) {
 		return held + " by " + cmp.Or(record.Message, record.Subject), ""
 	}
@@ -201,7 +201,8 @@ func recordAlarm(record *physical.JournalRecord) string {
 	return text
 }
 
-// recordOverride reads a subject such as "Bypass overfill". A user's name can have spaces.
+// recordOverride describes a record with a subject such as "Bypass overfill". It splits only at the first space, because the rest can be
+// a user name with spaces.
 func recordOverride(record *physical.JournalRecord) string {
 	kind, subject, _ := strings.Cut(record.Subject, " ")
 	module := ""

@@ -44,7 +44,7 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 	case len(hold.Causes) == 0, len(hold.Causes) >= physical.MaxHoldCauses:
 		return "its hold may have causes that are not listed"
 	case hold.PreviousState != physical.UnitRunning && hold.PreviousState != physical.UnitRestarting:
-		// RESTART does not continue the sequence of that state.
+		// The hold has interrupted another sequence, such as that of Starting, and RESTART would not finish it.
 		return "it was held while " + OrUnknown(string(hold.PreviousState))
 	case unit.Status.Advice.Next().Command == physical.CommandStop:
 		return "RESTART would fail. " + plantconfig.AdvisedSteps(unit)
@@ -53,7 +53,7 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 	}
 }
 
-// DescribeCauses returns a text such as "Operator bob, Device pump". Devices come last, so that they hide no other cause.
+// DescribeCauses returns a text such as "Operator bob, Device pump". Devices come last, so that a shortened list keeps the other causes.
 func DescribeCauses(causes []physical.UnitHoldCause) string {
 	var devices, others []string
 	for _, cause := range causes {
@@ -74,7 +74,7 @@ func DescribeCauses(causes []physical.UnitHoldCause) string {
 func HoldVersion(unit *physical.Unit) string {
 	hash := sha256.New()
 	if hold := unit.Status.Hold; hold != nil {
-		// A hold never loses a cause.
+		// The number of causes is enough, because causes are only ever added to a hold.
 		fmt.Fprintln(hash, hold.Episode, len(hold.Causes))
 	}
 	if last := unit.Status.LastCommand; last != nil {

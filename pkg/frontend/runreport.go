@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -56,7 +55,9 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 				r.manual = true
 			}
 		}
-		r.first = cmp.Or(r.first, &record)
+		if r.first == nil {
+			r.first = &record
+		}
 	}
 	if r.first == nil {
 		return nil
@@ -64,13 +65,14 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 	return r
 }
 
-// Excludes reports whether a record is a gap that cannot hide records of the run. The selector of a run matches all gaps.
+// Excludes reports whether a record is a gap that does not concern this run. Callers must filter with it, because the journal returns all
+// gaps when it is asked for the records of a run.
 func (r *RunReport) Excludes(record physical.JournalRecord) bool {
 	if record.Type != physical.RecordGap {
 		return false
 	}
 	ended, hasEnded := r.last[physical.ActionEnded]
-	// Any earlier gap may have taken the beginning of the run.
+	// Exclude earlier gaps only if the beginning of the run is recorded. Otherwise the run may have begun during any of them.
 	_, hasBegun := r.last[physical.ActionBegan]
 	before := hasBegun && ptr.Deref(record.Until, record.OccurredAt).Time.Before(r.first.OccurredAt.Time)
 	after := hasEnded && record.OccurredAt.After(ended.OccurredAt.Time)

@@ -33,7 +33,7 @@ func newConfigurationReader(client rest.Interface) ConfigurationReader {
 		if diff {
 			request = request.Param("diff", "running")
 		}
-		// The errors of DoRaw do not contain the server's message.
+		// Use Do instead of DoRaw, whose errors do not contain the server's message.
 		result := request.Do(ctx)
 		if err := result.Error(); err != nil {
 			return nil, err

@@ -48,9 +48,10 @@ func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.Unit
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	reconnected := !b.Live && b.StreamErr != nil
-	after := now.Sub(b.LostAt)
+	lostFor := now.Sub(b.LostAt)
 	b.Live = true
-	// An overloaded server can take long to go through all tags. Events without ObservedAt do not confirm the other tags.
+	// Count all values as confirmed only if the event has ObservedAt, or if they are the first ones. Other events show nothing about the
+	// tags that they leave out, because an overloaded server may not have sent their changes yet.
 	firstValues := b.observedAt == nil || event == watch.Added
 	if tags.ObservedAt != nil || firstValues {
 		b.ConfirmedAt = now
@@ -61,7 +62,7 @@ func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.Unit
 	b.PreviousValues = map[physical.TagReference]physical.TagValue{}
 	b.RemovedTags = nil
 	if event == watch.Bookmark {
-		return after, reconnected
+		return lostFor, reconnected
 	}
 	b.Known = true
 	for _, key := range b.removed(event, tags) {
@@ -85,7 +86,7 @@ func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.Unit
 		}
 		b.tags[key] = tag
 	}
-	return after, reconnected
+	return lostFor, reconnected
 }
 
 // Tags returns the last known values, whether they are up to date, and the error that ended the stream. Without only, it returns all tags.
@@ -135,8 +136,8 @@ func (b *TagBoard) Lose(now time.Time, cause error) bool {
 	if first {
 		b.LostAt = now
 	}
-	// A later error explains more than the end of the stream.
 	b.Live = false
+	// Keep the newest error, because a failed attempt to reconnect explains more than the end of the stream.
 	b.StreamErr = cause
 	b.Changes++
 	return first

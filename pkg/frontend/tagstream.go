@@ -120,21 +120,22 @@ type tagStream struct {
 	cancel  context.CancelFunc
 	stream  watch.Interface
 	events  <-chan watch.Event
-	// first has the first tags while more of them follow, or nil.
-	first *physical.UnitTags
-	// since is the time of the last progress.
-	since    time.Time
-	openedAt time.Time
-	retryAt  time.Time
-	failures int
+	// partialList collects the initial list of tags while the server sends it in several events. Otherwise it is nil.
+	partialList *physical.UnitTags
+	// lastProgress is the time of the last progress.
+	lastProgress time.Time
+	openedAt     time.Time
+	retryAt      time.Time
+	failures     int
 }
 
 func (s *tagStream) open(ctx context.Context) {
 	ctx, s.cancel = context.WithCancel(ctx)
 	results := make(chan openResult, 1)
 	s.opening = results
-	s.since = s.Clock.Now()
+	s.lastProgress = s.Clock.Now()
 	var patterns []string
+	// With more patterns than the server accepts, watch all tags. The board then filters them.
 	if len(s.only) <= runtimeapi.MaxPatterns {
 		patterns = s.only.Patterns()
 	}
@@ -150,8 +151,8 @@ func (s *tagStream) opened(result openResult) error {
 	case result.err == nil:
 		s.stream = result.stream
 		s.events = result.stream.ResultChan()
-		s.since = s.Clock.Now()
-		s.openedAt = s.since
+		s.lastProgress = s.Clock.Now()
+		s.openedAt = s.lastProgress
 	case !Retriable(result.err):
 		return TagsRequest(s.Namespace, s.unit, "watch").Explain(result.err)
 	default:
@@ -174,30 +175,30 @@ func (s *tagStream) receive(event watch.Event, open bool) error {
 		s.fail(fmt.Errorf("the server sent a %T", event.Object))
 	default:
 		s.failures = 0
-		s.since = s.Clock.Now()
+		s.lastProgress = s.Clock.Now()
 		return s.show(event.Type, tags)
 	}
 	return nil
 }
 
-// show puts an event on the board. It joins the events that have the first tags, so that Added has all of them.
+// show puts an event on the board. If the initial list comes in several events, it merges them into one Added event.
 func (s *tagStream) show(event watch.EventType, tags *physical.UnitTags) error {
-	if first := s.first; first != nil {
+	if partialList := s.partialList; partialList != nil {
 		for _, removed := range tags.Removed {
-			first.Items = slices.DeleteFunc(first.Items, func(tag physical.TagValue) bool {
+			partialList.Items = slices.DeleteFunc(partialList.Items, func(tag physical.TagValue) bool {
 				return tag.Tag == removed.Tag
 			})
 		}
-		tags.Items = append(first.Items, tags.Items...)
+		tags.Items = append(partialList.Items, tags.Items...)
 		tags.Removed = nil
 		event = watch.Added
 	}
-	s.first = nil
+	s.partialList = nil
 	if event == watch.Added && tags.RemainingItemCount > 0 {
-		s.first = tags
+		s.partialList = tags
 		return nil
 	}
-	if after, reconnected := s.board.put(s.since, event, tags, s.only); reconnected {
+	if after, reconnected := s.board.put(s.lastProgress, event, tags, s.only); reconnected {
 		s.view.Found(s.board, after)
 	}
 	return s.view.Changed(s.board, event, tags)
@@ -208,9 +209,9 @@ func (s *tagStream) checkTimes(ctx context.Context) {
 	closed := s.opening == nil && s.events == nil
 	now := s.Clock.Now()
 	switch {
-	case s.opening != nil && now.Sub(s.since) > OpenTimeout:
+	case s.opening != nil && now.Sub(s.lastProgress) > OpenTimeout:
 		s.fail(errors.New("no answer from the server"))
-	case s.events != nil && now.Sub(s.since) > StreamSilence:
+	case s.events != nil && now.Sub(s.lastProgress) > StreamSilence:
 		s.fail(errors.New("the server stopped sending"))
 	case closed && !now.Before(s.retryAt):
 		s.open(ctx)
@@ -237,5 +238,5 @@ func (s *tagStream) close() {
 	s.opening = nil
 	s.stream = nil
 	s.events = nil
-	s.first = nil
+	s.partialList = nil
 }

@@ -56,7 +56,7 @@ func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target
 	config = rest.CopyConfig(config)
 	config.QPS = cmp.Or(config.QPS, 50)
 	config.Burst = 100
-	// The server takes the field manager from the user agent, so no request can leave it out.
+	// The server uses the user agent as the default field manager. So this sets it for all requests.
 	config.UserAgent = fieldManager
 	// All clients share the connections of one HTTP client.
 	httpClient, err := rest.HTTPClientFor(config)

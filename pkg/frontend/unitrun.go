@@ -35,7 +35,8 @@ func WithParameters(unit *physical.Unit, values []physical.ParameterValue) *phys
 	return &shown
 }
 
-// DescribeCompletion describes the completeWhen of a Unit. It adds what the value of the counter does not show.
+// DescribeCompletion describes the completeWhen of a Unit. If the run's amount differs from the value of the counter tag, for example
+// because the counter did not begin at 0, it adds how to get the amount.
 func DescribeCompletion(unit *physical.Unit) string {
 	text := unit.Spec.CompleteWhen.Describe()
 	if unit.Status.Run == nil || unit.Status.Run.Count == nil {

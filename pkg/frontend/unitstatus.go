@@ -47,7 +47,8 @@ func StepsOf(unit *physical.Unit, sequence *physical.SequenceStatus) []physical.
 	return nil
 }
 
-// SafeState returns the condition SafeState, or nil if the Unit does not hold.
+// SafeState returns the condition SafeState, or nil. A Unit has it only while it "holds": while its equipment should be in the safe
+// state.
 func SafeState(unit *physical.Unit) *metav1.Condition {
 	return meta.FindStatusCondition(unit.Status.Conditions, physical.ConditionSafeState)
 }
@@ -191,7 +192,7 @@ func (t Texts) Label(unit *physical.Unit) *physical.Unit {
 		return unit
 	}
 	labeled := unit.DeepCopy()
-	// The references share their values with the Unit.
+	// Each r points into labeled, so the assignments below edit that copy.
 	for _, r := range NamedValues(labeled) {
 		if r.Write != nil {
 			r.Write.Value = t.label(r.Tag, r.Write.Value)

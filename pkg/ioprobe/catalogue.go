@@ -118,12 +118,14 @@ func (c *catalogue) share(items []driver.ChannelInfo) (_ []driver.ChannelInfo, r
 	hash.SetSeed(c.seed)
 	for _, item := range items {
 		if item.Range != nil {
+			// Hash the values of the range, and not its pointer. item is a copy.
 			maphash.WriteComparable(&hash, *item.Range)
 			item.Range = nil
 		}
 		maphash.WriteComparable(&hash, item)
 	}
 	shared, release := c.items.Acquire(hash.Sum64(), func() channelItems { return items })
+	// After a hash collision, keep the list unshared.
 	if !reflect.DeepEqual(shared, channelItems(items)) {
 		return items, release
 	}
@@ -185,9 +187,11 @@ func (c *catalogue) page(name string, query probeapi.ChannelQuery) (*probeapi.Ch
 			items = append(items, *item)
 			continue
 		}
-		if remaining++; remaining == 1 {
+		// The page is full. Count the other matches, and let the next page begin with the first of them.
+		if remaining == 0 {
 			next = i
 		}
+		remaining++
 	}
 	page := &probeapi.ChannelPage{
 		Module: name, UID: l.uid, Generation: l.generation, Revision: l.revision, DiscoveredAt: l.discoveredAt,
@@ -232,7 +236,7 @@ func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
 	kept := slices.Grow(list.Items[:0:0], len(list.Items))
 	for _, item := range list.Items {
 		if len(item.Address) > maxAddress || !utf8.ValidString(item.Address) {
-			// A shortened address would not work.
+			// Drop the channel, because a shortened or repaired address would not work.
 			list.Truncated = true
 			continue
 		}
@@ -249,7 +253,7 @@ func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
 			}
 		}
 		if r := ptr.Deref(item.Range, driver.Range{}); !driver.Finite(r.Low) || !driver.Finite(r.High) {
-			// JSON has no such numbers.
+			// Drop the range, because JSON cannot encode NaN or infinity.
 			item.Range = nil
 		}
 		item.Name = printable(item.Name)

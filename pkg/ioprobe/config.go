@@ -1,5 +1,5 @@
 // Package ioprobe checks whether the devices of the IOModules in its config file are connected, and serves the result over mutual TLS
-// (P-06, P-11). Data flows config → supervisor → state → API. It uses neither Controllers nor the API server.
+// (requirements P-06, P-11). Data flows config → supervisor → state → API. It uses neither Controllers nor the API server.
 package ioprobe
 
 import (

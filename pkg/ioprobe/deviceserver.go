@@ -35,7 +35,7 @@ func newSlots() slots {
 }
 
 // handleDevices adds the handlers that use devices. The Units' runtimes need them for devices that accept fewer connections than they have
-// clients (P-14).
+// clients.
 func (p *Probe) handleDevices(mux *http.ServeMux) {
 	reads := newSlots()
 	const module = "POST " + probeapi.ModulesPath + "/{uid}/"
@@ -115,7 +115,8 @@ const (
 // errors of the device into its response.
 func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Context, probeapi.Target, R) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		// A client sends the body of a write only when the probe asks for it. So a write is never older than this time.
+		// Execute a write only while its client still waits. Measuring from now is safe: the client sends the body only after the probe
+		// has answered "100 Continue", so the write cannot be older than this.
 		working := &progress{lastSign: time.Now()}
 		ctx := driver.WithWriteGuard(r.Context(), working.awaited)
 		slots := limit.ordinary
@@ -128,7 +129,8 @@ func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Cont
 			slots = limit.condition
 		}
 		if verb == "write" && !driver.OptionsOf(ctx).Hold {
-			// An unknown field could be a condition of the write.
+			// Reject unknown fields, because a newer client may use one to restrict the write. Writes for a hold are never rejected for
+			// that.
 			decode = device.Decode
 		}
 		response, err := func() (any, error) {
@@ -250,7 +252,8 @@ func asReader[A any](ctx context.Context, s *supervisor, do func(context.Context
 			return result, err
 		}
 		defer func() {
-			// The probe must lose the device no later than this reader. The hold of its Unit would delay the checks for other Units.
+			// Count the reader's timeout, so that the probe detects a lost device no later than the reader's Unit. That Unit then writes
+			// its hold values, which would delay the checks that other Units depend on.
 			s.RecordConcurrent(err)
 			s.precedence.endRead(ctx, err)
 		}()
@@ -283,7 +286,7 @@ func (p *Probe) readValues(ctx context.Context, page *probeapi.ChannelPage) []re
 	if s := p.shared[page.UID]; s != nil {
 		spec = s.module.Spec
 		if protocol.Of(&spec).Registers != nil && s.readByUnits() {
-			// Each register may need its own request, and the device may ignore a long one. Units must not wait for all of that.
+			// Read one channel at a time, so that Units can read in between. Each register may need its own request, or a whole timeout.
 			portion = 1
 		}
 	}
@@ -300,7 +303,8 @@ func (s *supervisor) readByUnits() bool {
 	return last != nil && s.clock.Since(*last) < usedFor
 }
 
-// readDevice reads channels over the connection that supervises the device. Others may use that while a subscription begins.
+// readDevice reads channels over the probe's connection. It polls for the first values of a new subscription instead of waiting in the
+// driver, so that other readers can use the connection meanwhile.
 func (p *Probe) readDevice(ctx context.Context, to probeapi.Target, channels []driver.Channel) ([]driver.Sample, error) {
 	return driver.ReadUntilSettled(ctx, channels, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 		return callAsReader(driver.WithRead(ctx, driver.ReadOptions{WithoutWaiting: true}), p, to, readOf(channels))

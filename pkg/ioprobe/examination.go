@@ -62,11 +62,12 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 		examiner.Blocks = blocks(spec)
 	}
 	if examiner.Lost {
-		// The device has no other readers, and precedence would let none start.
+		// Bypass the queue of readers, which rejects all reads of a lost device.
 		examiner.Turn = s.exclusively
 	}
 	findings = examiner.Examine(ctx, groups)
 	if observer, ok := s.device.(quirk.Observer); ok {
+		// Put the driver's observations first, in their order. Skip those whose remedy is already listed.
 		for _, observed := range slices.Backward(observer.Quirks()) {
 			if !slices.ContainsFunc(findings, func(f quirk.Finding) bool { return f.Remedy == observed.Remedy }) {
 				findings = slices.Insert(findings, 0, observed)
@@ -76,8 +77,8 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	return findings, nil
 }
 
-// exclusively makes checks take turns with the calls that examine a lost device. Over Modbus RTU, a series of ignored checks would
-// make each reply ambiguous.
+// exclusively calls use while it holds the lock s.turn. That makes the checks of a lost device alternate with the reads of an
+// examination. Modbus RTU replies have no request number, so after several unanswered checks, a reply could belong to any of them.
 func (s *supervisor) exclusively(ctx context.Context, use func(context.Context) error) error {
 	select {
 	case s.turn <- struct{}{}:
@@ -88,7 +89,8 @@ func (s *supervisor) exclusively(ctx context.Context, use func(context.Context) 
 	}
 }
 
-// takeTurn calls use as a reader. After a missed check it waits for an answered one: more failures would make the device Fault.
+// takeTurn calls use in the queue of the device's readers. After a failed check, it first waits for a successful one, because further
+// failures would put the IOModule into the state Fault.
 func (s *supervisor) takeTurn(ctx context.Context, use func(context.Context) error) error {
 	for {
 		if !s.State().Failing {

@@ -16,7 +16,7 @@ import (
 const (
 	// identifyPeriod is how often a device is asked for its identity. It may have been replaced between two checks.
 	identifyPeriod = 10 * time.Second
-	// checksPerIdentity makes that time longer on a line that has no time for all checks.
+	// checksPerIdentity applies to an overloaded connection: the identity is requested at most once in this number of checks.
 	checksPerIdentity = 20
 	// Each failure multiplies the time by identifyBackoff, up to maxIdentifyDelay. Many devices never report an identity.
 	identifyBackoff  = 4
@@ -51,7 +51,7 @@ func (s *supervisor) identifyIfDue(ctx context.Context, now time.Time) {
 		return
 	}
 	if !schedule.asked {
-		// The first report must not be stale because it has waited.
+		// The supervisor publishes its first state only after this request. Refresh the time, so that the state is not stale on arrival.
 		s.state.MeasuredAt = s.clock.Now()
 	}
 	schedule.asked = true
@@ -82,7 +82,9 @@ func (s *supervisor) recordNamespaces() {
 // recordIdentity records the result of a request, which is empty after a failure.
 func (s *supervisor) recordIdentity(identity driver.Identity) {
 	if previous := s.state.Identity; previous != nil && s.identification.current {
-		if fillIdentity(identity, *previous) == fillIdentity(*previous, identity) {
+		// Fill the empty fields of each identity from the other, to compare only the fields that both have.
+		commonFieldsAgree := fillIdentity(identity, *previous) == fillIdentity(*previous, identity)
+		if commonFieldsAgree {
 			// No field differs and the device was never lost, so fields that it did not report this time stay.
 			identity = fillIdentity(identity, *previous)
 		} else {

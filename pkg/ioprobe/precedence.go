@@ -14,7 +14,7 @@ import (
 )
 
 // precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
-// its connection for a whole timeout, and the device would become Fault too late (P-16). The rules are:
+// its connection for a whole timeout, and the device would become Fault too late. The rules are:
 //   - readers run one at a time, and none starts while a check waits or runs;
 //   - readers of conditions, such as interlocks, have their own queue. They also start while a check waits for an ordinary reader;
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
@@ -78,8 +78,8 @@ func (p *precedence) canAnswer(r *readers) bool {
 	return r.done == nil && !checkComesFirst
 }
 
-// beginCheck keeps new readers waiting and waits for the current ones, but not longer than maxWait. A reader may request much data from a
-// healthy device, and the driver lets checks in between.
+// beginCheck blocks new readers, and waits at most maxWait for the current ones. After that the check starts anyway: a large read from a
+// healthy device can take long, and the driver can run the check between its requests.
 func (p *precedence) beginCheck(ctx context.Context, c clock.Clock, maxWait time.Duration) {
 	select {
 	case <-p.checkNow:
@@ -118,6 +118,8 @@ func (p *precedence) endCheck(err error, lost bool) {
 			p.silence = err
 		}
 	})
+	// The update above has failed the waiting readers if the check got no response. Unless the device is lost, clear the error again, so
+	// that new readers wait for the next check.
 	if !lost {
 		p.update(func() { p.silence = nil })
 	}
@@ -133,14 +135,15 @@ func (p *precedence) beginRead(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 	}
-	waits := false
+	stillQueued := false
 	p.update(func() {
 		i := slices.Index(r.waiting, admitted)
-		if waits = i >= 0; waits {
+		stillQueued = i >= 0
+		if stillQueued {
 			r.waiting = slices.Delete(r.waiting, i, i+1)
 		}
 	})
-	if !waits && <-admitted == nil {
+	if !stillQueued && <-admitted == nil {
 		// It was admitted at the same moment: let the next one start.
 		p.endRead(ctx, nil)
 	}

@@ -225,7 +225,8 @@ func (p *Probe) startSupervisor(next replacement) {
 		if m.Err == nil || next.device == nil {
 			return
 		}
-		// The probe may have the device's only connection, which holds need. So it serves the last valid entry, but does not report on it.
+		// The new entry is invalid, but the probe may have the device's only connection, which a Unit needs to write its hold values. So
+		// keep serving the last valid entry. Send its results to throwaway stores, so that clients still see the error.
 		m = old.module
 		m.Baseline = old.baseline
 		states = newStates(p.options.Clock)
@@ -275,7 +276,7 @@ func (p *Probe) startSupervisor(next replacement) {
 	s.Start(s.run, s.followHeartbeat)
 }
 
-// reportBroken reports a device that cannot be supervised. Its state is Unknown (P-07).
+// reportBroken reports a device that cannot be supervised. Its state is Unknown.
 func (p *Probe) reportBroken(m device.Module, err error) {
 	p.broken[m.Name] = m
 	p.catalogue.remove(m.Name)

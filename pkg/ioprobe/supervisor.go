@@ -17,7 +17,7 @@ import (
 
 // supervisor measures one IOModule. Its device is used by the supervisor's goroutine, by its discovery, and by clients through sharing.
 //
-// Times with the defaults (period 1 s, timeout 1 s, fault time 5 s, success threshold 2), see P-16:
+// Times with the defaults (period 1 s, timeout 1 s, fault time 5 s, success threshold 2):
 //   - silent → Fault: 7 s, that is up to 1 s until the next check, the fault time, and 1 s for one more check;
 //   - back → Online: at most 9 s, that is up to 2 s until the next check, 1 s for the current one, 5 s of stable answers and 1 s for the
 //     last check;
@@ -60,7 +60,7 @@ func (s *supervisor) inherit(old *supervisor) {
 	s.identification = old.identification
 	s.moduleMetrics = old.moduleMetrics
 	if s.State().Connected {
-		// The new specification may declare other channels.
+		// Discover again, because the new specification may declare other channels.
 		s.discovery.request()
 	}
 }
@@ -87,7 +87,7 @@ func unmeasuredState(m device.Module, now time.Time) probeapi.ModuleState {
 func (s *supervisor) run(ctx, measuring context.Context) {
 	defer s.discovery.end()
 	for measuring.Err() == nil && s.wait(measuring, max(0, s.Due().Sub(s.clock.Now()))) {
-		// Its only error is the end of measuring.
+		// Ignore the error. It means that measuring has ended, which the loop checks.
 		_ = s.exclusively(measuring, func(context.Context) error {
 			started := s.clock.Now()
 			s.step(ctx, started)
@@ -182,7 +182,7 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 		s.state.Connected = true
 		s.state.Since = now
 		s.state.Episode = ""
-		// The device may have been replaced or reprogrammed.
+		// Read the identity and the channels again, because the device may have been replaced or reprogrammed.
 		s.identification = identification{asked: s.identification.asked}
 		s.discovery.request()
 		s.moduleMetrics.connected()
@@ -194,7 +194,7 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 		s.state.Since = now
 		s.discovery.abandon()
 	case change.Returned && s.state.Identity != nil:
-		// The device may have been replaced without a Fault.
+		// Read the identity again, because the device may have been replaced in an interruption too short for a Fault.
 		s.identification.due = now
 	}
 	// The first report of a connected device waits for its identity, so that an IOModule has its baseline when it becomes Online.

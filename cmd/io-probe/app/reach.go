@@ -52,7 +52,7 @@ func reach(ctx context.Context, dial dialFunc, address string) error {
 		conn, err := dial(dialCtx, "tcp", address)
 		cancel()
 		if err == nil {
-			// The connection is the proof, even if it ends with an error.
+			// Ignore an error of Close, because the connection has already shown that the device is reachable.
 			_ = conn.Close()
 			return nil
 		}

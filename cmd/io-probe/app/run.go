@@ -77,7 +77,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		Stalls:   pod.NewStallDetector(clock.RealClock{}),
 	})
 
-	// Streams still read from the supervisors, so they stop last.
+	// Stop the supervisors only after Serve has returned, because open streams still read from them.
 	defer p.Stop()
 	file := pod.ConfigFile[*ioprobe.Config]{
 		Path: o.Config, Clock: clock.RealClock{}, Log: log, Parse: ioprobe.ParseConfig, Apply: p.Apply, Refuse: p.Refuse,

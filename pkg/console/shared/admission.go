@@ -39,10 +39,10 @@ var errNoStation = errors.New("the cluster does not accept the token, or it is n
 // of the station's ServiceAccount in a cookie.
 type acceptedStation struct{ namespace, name, token string }
 
-// tokenForm is the form of the token of a ServiceAccount.
+// tokenForm matches a JWT, such as the token of a ServiceAccount: three base64url parts with dots between them.
 var tokenForm = regexp.MustCompile(`^[\w-]+\.[\w-]+\.[\w-]+$`)
 
-// stationOf returns the station that has a token of a request.
+// stationOf asks the cluster which station owns a token. It returns errNoStation if none does, and another error if the check fails.
 func (s *Server) stationOf(r *http.Request, token string) (*acceptedStation, error) {
 	if len(token) > maxToken || !tokenForm.MatchString(token) {
 		return nil, errNoStation
@@ -66,11 +66,12 @@ func (s *Server) admit(r *http.Request) (station *acceptedStation, person *login
 	if err != nil && !errors.Is(err, errNoStation) {
 		return nil, nil, clusterIsAway
 	}
-	switch person = s.loginOf(r); {
+	person = s.loginOf(r)
+	switch {
 	case station != nil || person != nil:
 		return station, person, ""
 	case token != "":
-		// The cookie stays, because a kube-apiserver without its etcd also refuses valid tokens.
+		// Do not delete the cookie, because a kube-apiserver that has lost its etcd also refuses valid tokens.
 		return nil, nil, notAccepted
 	case s.Provider != nil:
 		return nil, nil, needsLogin
@@ -94,7 +95,7 @@ func (s *Server) serveEnrolment(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Only the console itself may use this address.", http.StatusForbidden)
 		return
 	}
-	// After an error, the cluster refuses the incomplete token.
+	// Ignore a read error. It leaves an incomplete token, which stationOf rejects.
 	body, _ := io.ReadAll(io.LimitReader(r.Body, maxToken))
 	token := string(body)
 	enrolled, err := s.stationOf(r, token)
@@ -108,6 +109,7 @@ func (s *Server) serveEnrolment(w http.ResponseWriter, r *http.Request) {
 	}
 	switch previous, err := s.stationOf(r, cookie(r, stationCookie)); {
 	case errors.Is(err, errNoStation):
+	// The browser is not a station yet, so it may enrol.
 	case err != nil:
 		s.answer(w, enrolLater)
 		return
@@ -124,9 +126,9 @@ func (s *Server) serveEnrolment(w http.ResponseWriter, r *http.Request) {
 func (s *Server) answer(w http.ResponseWriter, refusal string) {
 	w.Header().Set("Content-Type", "application/json")
 	if refusal == clusterIsAway {
-		// The page keeps what it shows.
+		// With this status, the page keeps its content and does not treat the answer as a refusal.
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	// A page that has gone needs no answer.
+	// Ignore the error, which means that the page has disconnected.
 	_ = json.NewEncoder(w).Encode(console.Admission{Refusal: refusal, HasProvider: s.Provider != nil, Version: version.Version})
 }

@@ -26,8 +26,8 @@ const (
 	deadAfter = 10 * time.Second
 	// maxReviewsOfHost is the number of tokens that the cluster checks for one address at one time.
 	maxReviewsOfHost = 8
-	// maxReviewsOfIssuer is the part of them for tokens that name one issuer. The cluster waits for an issuer that hangs, and behind a
-	// proxy all browsers have one address.
+	// maxReviewsOfIssuer is the same limit for the tokens of one issuer from one address. Behind a proxy, all browsers have the same
+	// address. Without this limit, checks that wait for a hanging identity provider could use all slots, and block the stations.
 	maxReviewsOfIssuer = 2
 )
 
@@ -53,7 +53,7 @@ func (c Cluster) newLink() (*link, error) {
 	}
 	dialer := frontend.NewDialer()
 	transport.DialContext = dialer.DialContext
-	// A control plane that loses power closes no connection.
+	// Detect dead connections with pings, because a control plane that loses power does not close them.
 	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: deadAfter / 2, PingTimeout: deadAfter / 2}
 	return &link{url: c.URL, transport: transport, close: dialer.CloseAll}, nil
 }
@@ -100,7 +100,7 @@ func claimedIssuer(token string) string {
 	var claims struct {
 		Issuer string `json:"iss"`
 	}
-	// The cluster refuses a token that cannot be read.
+	// Ignore errors. The issuer only selects a concurrency limit, and the cluster refuses a malformed token.
 	_ = json.Unmarshal(payload, &claims)
 	return claims.Issuer
 }
@@ -118,6 +118,7 @@ func (r *reviewer) ask(ctx context.Context, token string) (string, error) {
 			return "", err
 		}
 		if !r.link.CompareAndSwap(nil, current) {
+			// Another request has stored its link first. Use this one only once.
 			defer current.close()
 		}
 	}
@@ -127,7 +128,7 @@ func (r *reviewer) ask(ctx context.Context, token string) (string, error) {
 	}
 	user, err := target.Live.UserName(ctx)
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		// The next link reads the CA again.
+		// The CA may have been rotated. Drop the link, so that the next request reads the CA file again.
 		r.link.CompareAndSwap(current, nil)
 	}
 	return user, err

@@ -16,6 +16,7 @@ const recheckEvery = 5 * time.Second
 
 // serveLive serves the WebSocket of a page.
 func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
+	// Serve takes the write lock at shutdown, to wait for all pages.
 	s.serving.RLock()
 	defer s.serving.RUnlock()
 	station, person, refusal := s.admit(r)
@@ -31,6 +32,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 		context.AfterFunc(ctx, s.stationPages.join(station.namespace, cancel))
 	} else {
 		context.AfterFunc(ctx, s.pages.join("person "+person.name, cancel))
+		// The browser has the token of a station, but the cluster has refused it. That can be temporary, so keep checking.
 		if token := cookie(r, stationCookie); token != "" {
 			go s.awaitStation(r.WithContext(ctx), token, cancel)
 		}

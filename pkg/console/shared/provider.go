@@ -91,7 +91,7 @@ func (p *Provider) loginURL(ctx context.Context, a attempt) (string, error) {
 	if err := p.discover(ctx); err != nil {
 		return "", err
 	}
-	// The provider still has the session of the previous shift.
+	// Make the provider ask for credentials. Otherwise it would reuse the session of the last person at this screen.
 	askAgain := oauth2.SetAuthURLParam("prompt", "login")
 	return p.config().AuthCodeURL(a.state(), oidc.Nonce(a.nonce()), oauth2.S256ChallengeOption(string(a)), askAgain), nil
 }
@@ -125,7 +125,7 @@ func (p *Provider) renew(ctx context.Context, previous tokens) (tokens, error) {
 
 // request sends a request for tokens, and verifies the ID token of the response.
 func (p *Provider) request(ctx context.Context, send func(context.Context, *oauth2.Config) (*oauth2.Token, error)) (tokens, error) {
-	// The attempt may have begun at another replica.
+	// loginURL normally discovers the provider, but it may have run in another replica of the console.
 	if p.discovered.Load() == nil {
 		if err := p.discover(ctx); err != nil {
 			return tokens{}, err

@@ -1,11 +1,7 @@
-// Package shared serves the console to a control room (U-06). It has no credentials: each page reaches the cluster with the token
-// of its station or its person.
-//
-//	GET  /account    may this browser connect?    POST /account   makes the browser a station
-//	GET  /login      to the identity provider     GET  /callback  back from it
-//	GET  /live       the WebSocket of a page
-//
-// A station's token is in its cookie, so every replica serves it. A person's tokens are in the memory of one replica.
+// Package shared serves the console to a control room (requirement U-06). It has no credentials: each page reaches the cluster with the
+// token of its station or its person.  GET  /account    may this browser connect?    POST /account   makes the browser a station GET
+// /login      to the identity provider     GET  /callback  back from it GET  /live       the WebSocket of a page  A station's token is in
+// its cookie, so every replica serves it. A person's tokens are in the memory of one replica.
 package shared
 
 import (
@@ -23,7 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// At each of these limits, the oldest one ends. So a flood cannot lock out a screen that connects again.
+// When one of these limits is exceeded, the server ends the oldest connection, page or login, and accepts the new one.
+// So a flood cannot lock out a screen that connects again.
 const (
 	// maxConnections is for all connections that are not pages.
 	maxConnections = 2000
@@ -94,13 +91,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Method == http.MethodGet && r.URL.Path != "/live" {
-		// A client may keep the origin of the provider's form while it follows the redirects. No other page can read the response.
+		// Exempt plain GET requests from the origin check of Guard. After a login, a client may still send the origin of the identity
+		// provider while it follows the redirects. This is safe, because pages of other origins cannot read the response.
 		r.Header.Del("Origin")
 	}
 	if !console.Guard(w, r, s.Origin) {
 		return
 	}
-	// A station must be able to close the window of a login that is not finished.
+	// Relax the policy that Guard has set. A station opens the login in a pop-up, and needs its handle to close an unfinished login.
 	w.Header().Set("Cross-Origin-Opener-Policy", "same-origin-allow-popups")
 	if r.URL.Path == "/login" || r.URL.Path == "/callback" {
 		w.Header().Del("Cross-Origin-Opener-Policy")
@@ -115,25 +113,26 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 		ReadTimeout: frontend.ReadTimeout, WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 32 << 10,
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	// Anyone who reaches the port could fill the log with failed handshakes.
+	// Discard the server's log, because anyone who reaches the port could fill it with failed handshakes.
 	server.ErrorLog = log.New(io.Discard, "", 0)
 	// This listener does not offer HTTP/2, so a connection has only one request at a time.
 	if err := server.Serve(tls.NewListener(listener, config)); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
-	// Pages first finish their stop commands.
+	// Wait until all pages have ended, so that the stop commands in progress still reach the cluster.
 	s.serving.Lock()
 	defer s.serving.Unlock()
 	return nil
 }
 
-// limitConnections returns the function that keeps connections within their limits. Only an admitted page is hijacked.
+// limitConnections returns the ConnState hook that enforces the connection limits. A hijacked connection no longer counts: it is the
+// WebSocket of an authenticated page, and pages have their own limits.
 func (s *Server) limitConnections() func(net.Conn, http.ConnState) {
 	var leaves sync.Map
 	return func(conn net.Conn, state http.ConnState) {
 		switch state {
 		case http.StateNew:
-			// Closing the TLS connection could wait for the client.
+			// Close the underlying TCP connection, because closing the TLS connection could wait for the client.
 			end := func() { _ = conn.(*tls.Conn).NetConn().Close() }
 			host := hostOf(conn.RemoteAddr().String())
 			leaves.Store(conn, []func(){s.connectionsOfHosts.join(host, end), s.connections.join("", end)})

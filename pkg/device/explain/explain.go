@@ -112,6 +112,7 @@ func Module(module *v1alpha1.IOModule) Explanation {
 
 // Connection explains why a runtime has lost the device of an IOModule.
 func Connection(module *v1alpha1.IOModule, reason string) Explanation {
+	// Use the general text for a reason that is unknown or has no advice.
 	if explanations[reason].Todo == "" {
 		reason = v1alpha1.ReasonNotConnected
 	}

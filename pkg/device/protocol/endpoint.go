@@ -60,7 +60,8 @@ func validateEndpoint(path *field.Path, endpoint, scheme string) field.ErrorList
 // hasQuery reports whether a URL has a query, even an empty one.
 func hasQuery(u *url.URL) bool { return u.RawQuery != "" || u.ForceQuery }
 
-// hostName also accepts underscores and capitals, which are common in the names of devices.
+// hostName matches labels of 1 to 63 characters, separated by dots, with an optional final dot. A label neither begins nor ends with a
+// hyphen. Underscores and capitals are allowed, because they are common in the names of devices.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?)*\.?$`)
 
 // checkHost returns the rule that a host breaks, or "".
@@ -77,8 +78,10 @@ func checkHost(host string) string {
 	if len(host) > 253 || !hostName.MatchString(host) {
 		return "the host must be an IP address or a host name"
 	}
-	// 10.0.0.256 and 10.1 look like host names, but no DNS server resolves them.
-	if last := host[strings.LastIndexByte(strings.TrimSuffix(host, "."), '.')+1:]; strings.Trim(last, "0123456789.") == "" {
+	// Reject a name whose last label is a number, such as 10.0.0.256 or 10.1. It matches hostName, but no DNS server resolves it.
+	lastDot := strings.LastIndexByte(strings.TrimSuffix(host, "."), '.')
+	lastLabel := host[lastDot+1:]
+	if strings.Trim(lastLabel, "0123456789.") == "" {
 		return "the host is neither an IP address nor a host name"
 	}
 	return ""

@@ -91,6 +91,7 @@ var ethernetipRow = Protocol{
 const firstSlot = "1,0"
 
 // logixProduct matches the controllers and Ethernet modules of ControlLogix and CompactLogix, which need a path.
+// Their product names begin with a catalog number, such as 1756-L83E (controller) or 1756-EN2T (Ethernet module).
 var logixProduct = regexp.MustCompile(`^(1756|1768|1769|5069)-(L|EN)`)
 
 // routeKey returns the same text for all notations of a path. Without a path, the controller is in slot 0 of its own backplane.
@@ -107,6 +108,7 @@ func adviseEtherNetIP(_ *v1alpha1.IOModuleSpec, reason driver.Reason) string {
 }
 
 func ethernetipPartAddress(_ *v1alpha1.IOModuleSpec, channel driver.Channel, part string) (text, rule string) {
+	// An address with a slash names a CIP attribute. Refuse an index, because there it would select a byte and not an element.
 	if strings.HasPrefix(part, "[") && strings.Contains(channel.Address, "/") {
 		return "", fmt.Sprintf("must not have an element: in attribute %s, [6] means byte 6. Use address instead of channel",
 			channel.Address)

@@ -118,7 +118,8 @@ func applyModbusProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DevicePro
 	merged := *spec.Modbus
 	shared := *profile.Modbus
 	if merged.ConnectDelay != nil {
-		shared.CloseAfterPoll = nil // Each check would wait for the delay.
+		// Do not inherit closeAfterPoll, because each check would then reconnect and wait for connectDelay.
+		shared.CloseAfterPoll = nil
 	}
 	inheritModbusSettings(&merged.ModbusSettings, &shared)
 	spec.Modbus = &merged
@@ -126,7 +127,7 @@ func applyModbusProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DevicePro
 
 func modbusAccess(spec *v1alpha1.IOModuleSpec, hostPort string) any {
 	connection := spec.Modbus
-	// The other settings change only single requests, and are compared per tag.
+	// Include only the settings that select the device and the connection. The others affect single requests, and are compared per tag.
 	return v1alpha1.ModbusConnection{
 		Endpoint:     cmp.Or(hostPort, connection.Endpoint),
 		UnitID:       ptr.To(modbusSettings(spec).UnitID),

@@ -18,7 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
 
-// maxRequestDelay limits how long one IOModule's pause can delay a hold on its line.
+// maxRequestDelay limits spec.modbus.requestDelay. All devices behind a gateway share one connection, so the pause of one device also
+// delays the writes that bring the others to their safe state.
 const maxRequestDelay = time.Second
 
 // validateModbusQuirks checks the settings that IOModules and profiles share.
@@ -34,6 +35,7 @@ func requestDelay(spec *v1alpha1.IOModuleSpec) time.Duration {
 	return ptr.Deref(spec.Modbus.RequestDelay, scalar.Duration{}).Duration
 }
 
+// modbusBlocks describes how the driver combines neighbouring addresses into one read, and which settings limit that.
 func modbusBlocks(spec *v1alpha1.IOModuleSpec) quirk.Blocks {
 	// The defaults are the limits of the Modbus specification for one read.
 	registers := quirk.Setting{Field: "spec.modbus.maxReadRegisters", Value: int(ptr.Deref(spec.Modbus.MaxReadRegisters, 125))}
@@ -122,11 +124,13 @@ func inheritModbusSettings(module, profile *v1alpha1.ModbusSettings) {
 	}
 	module.Addressing = cmp.Or(module.Addressing, profile.Addressing)
 	if profile.Addressing == v1alpha1.ModbusAddressingReference {
-		module.Addressing = profile.Addressing // It allows both notations, and the profile's channels need it.
+		// Here the profile wins, because its channels need Reference. The IOModule's addresses still work: Reference allows both notations.
+		module.Addressing = profile.Addressing
 	}
 }
 
-// modbusWritesKey returns Layout.Writes, or nil without settings for writes. The IOModules of a profile share the memory of its blocks.
+// modbusWritesKey returns a comparable value for the write settings (Layout.Writes), or nil if there are none. Slices are not comparable,
+// so the key has a pointer to the first write block. IOModules that inherit the blocks of one profile have the same pointer.
 func modbusWritesKey(connection *v1alpha1.ModbusConnection) any {
 	type key struct {
 		coil, register int32

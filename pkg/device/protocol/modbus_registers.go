@@ -58,14 +58,14 @@ func newModbusRegisters(spec *v1alpha1.IOModuleSpec) Registers {
 	r := modbusRegisters{spec: spec}
 	r.writesDigest = sync.OnceValue(func() string { return modbusWritesDigest(spec.Modbus) })
 	r.writes = sync.OnceValue(func() address.WriteSettings {
-		// An IOModule with invalid settings is neither stored nor opened.
+		// Ignore the errors, because validation and openModbus reject invalid settings.
 		settings, _ := modbusWriteSettings(spec, nil)
 		return settings
 	})
 	r.declared = sync.OnceValue(func() []address.Value {
 		values := make([]address.Value, len(spec.Channels))
 		for i := range spec.Channels {
-			// An invalid channel has no registers.
+			// Ignore the error: an invalid channel occupies no registers.
 			values[i], _ = address.Resolve(DriverChannel(&spec.Channels[i]), addressing(spec))
 		}
 		return values
@@ -82,7 +82,7 @@ func checkModbusEncoding(spec *v1alpha1.IOModuleSpec, channel driver.Channel, pa
 	untyped := channel.DataType == ""
 	wholeRegister := value.Mask == 0 && !value.Table.Bits()
 	wideNumber := value.Size > 1 && value.DataType != driver.String
-	// SunSpec defines the order. A profile that is not merged yet may have one.
+	// Require no word order for SunSpec, which defines it, or if a DeviceProfile that is not merged into spec yet may set it.
 	_, sunSpec := address.ModelOf(value.Table)
 	orderElsewhere := sunSpec || spec.ProfileRef != nil
 	hasOrder := cmp.Or(channel.WordOrder, string(spec.Modbus.WordOrder)) != "" || orderElsewhere
@@ -105,7 +105,7 @@ func modbusDataType(spec *v1alpha1.IOModuleSpec, channel driver.Channel) driver.
 }
 
 func (r modbusRegisters) FieldMax(channel driver.Channel) int {
-	// An invalid channel is no bit field.
+	// Ignore the error: for an invalid channel, FieldMax is 0.
 	value, _ := address.Resolve(channel, addressing(r.spec))
 	return value.FieldMax()
 }
@@ -159,7 +159,7 @@ func modbusSuspects(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel) map[
 		return extent{string(v.Table), int(v.Offset), v.Size, v.Count, v.DataType, v}, err == nil && v.Mask == 0
 	})
 	for i := range values {
-		// An invalid channel has no offset.
+		// Ignore the error: an invalid channel has no offset to warn about.
 		value, _ := address.Resolve(DriverChannel(&values[i]), addressing(spec))
 		if rule := checkOffset(spec, values[i].Address, value); rule != "" {
 			suspects[i] = cmp.Or(suspects[i], rule)

@@ -75,7 +75,7 @@ func (s *unitSearch) run(ctx context.Context, unitIDs string) (found []v1alpha1.
 	}()
 	for _, id := range units {
 		err := s.check(ctx, id)
-		if isSilence(err) && s.needsMoreTime(ctx) {
+		if isSilence(err) && s.adaptToSilence(ctx) {
 			err = s.check(ctx, id)
 		}
 		if err != nil {
@@ -139,8 +139,8 @@ func (s *unitSearch) identify(ctx context.Context) *v1alpha1.DeviceIdentity {
 		return identityOf(identity)
 	}
 	if isSilence(err) {
-		// The next unit must not wait for a gateway that still waits for this answer.
-		s.needsMoreTime(ctx)
+		// Wait until the gateway is free. Otherwise the next unit would seem to be missing.
+		s.adaptToSilence(ctx)
 	}
 	return nil
 }
@@ -149,13 +149,14 @@ func (s *unitSearch) identify(ctx context.Context) *v1alpha1.DeviceIdentity {
 func (s *unitSearch) listModels(ctx context.Context) []int32 {
 	var ids []int32
 	for len(ids) < MaxSunSpecModels {
+		// Read register 0, the ID, of the next model of any type.
 		next := address.Model{First: address.CommonModel, Last: address.EndOfModels - 1, Index: len(ids)}
 		limited, cancel := s.limit(ctx)
 		samples, err := s.current.Read(limited, []driver.Channel{{Address: fmt.Sprintf("sunspec:%s:0", next), DataType: driver.Uint16}})
 		cancel()
 		if err != nil {
 			if isSilence(err) {
-				s.needsMoreTime(ctx)
+				s.adaptToSilence(ctx)
 			}
 			break
 		}
@@ -168,8 +169,9 @@ func (s *unitSearch) listModels(ctx context.Context) []int32 {
 	return ids
 }
 
-// needsMoreTime reports whether a silent unit may answer if it gets more time. If so, the next ones get it too.
-func (s *unitSearch) needsMoreTime(ctx context.Context) bool {
+// adaptToSilence is called after a unit did not answer. It waits until the gateway is free again. If the timeout may have been too short,
+// it raises unitTimeout to gatewayWait and returns true, so that the caller can try again.
+func (s *unitSearch) adaptToSilence(ctx context.Context) bool {
 	if s.unitTimeout == gatewayWait || !s.connected.Load() {
 		return false
 	}
@@ -182,6 +184,7 @@ func (s *unitSearch) needsMoreTime(ctx context.Context) bool {
 			return false
 		}
 	} else {
+		// No unit has answered yet. The device may ignore requests for a while after a connect, so wait for that time.
 		s.connectDelay = connectDelay
 		select {
 		case <-time.After(connectDelay):

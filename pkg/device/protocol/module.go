@@ -39,12 +39,12 @@ func Connection(spec *v1alpha1.IOModuleSpec) (hostPort string, limit int) {
 	}
 	settings := network.Settings(spec)
 	hostPort, _ = network.ParseEndpoint(settings.Endpoint)
-	// A final dot does not change a host name.
+	// Remove a final dot, so that "plc." and "plc" count as the same host.
 	if host, port, err := net.SplitHostPort(hostPort); err == nil {
 		hostPort = net.JoinHostPort(strings.TrimSuffix(host, "."), port)
 	}
 	if settings.RequestDelay > 0 || settings.UnnumberedReplies {
-		// Two connections cannot keep a pause between their requests, and could get each other's replies.
+		// Allow only one connection, because two could not keep a pause between their requests, and could get each other's replies.
 		return hostPort, 1
 	}
 	return hostPort, int(ptr.Deref(settings.MaxConnections, 0))

@@ -69,7 +69,7 @@ var opcuaRow = Protocol{
 	},
 }
 
-// opcuaAccess includes the user of the session, because another user may not have write access.
+// opcuaAccess implements Network.Access. The result includes the user of the session, because another user may not have write access.
 func opcuaAccess(spec *v1alpha1.IOModuleSpec, _ string) any {
 	access := *spec.OPCUA
 	v1alpha1.SetDefaults_OPCUAConnection(&access)
@@ -206,7 +206,7 @@ func scanOPCUA(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice {
 	endpoint := "opc.tcp://" + target.HostPort
 	offer, err := client.Offer(ctx, endpoint, scanTimeout)
 	reason := driver.ReasonOf(err)
-	// A server that refuses our security is still a server.
+	// Report a server even if it refuses our security settings, because the refusal shows that it exists.
 	refusesSecurity := reason == driver.ReasonSecurityModeRejected || reason == driver.ReasonClientCertificateRejected
 	if err != nil && !refusesSecurity {
 		return nil

@@ -33,25 +33,25 @@ func overlaps(values, declared []v1alpha1.Channel, unit string, locate func(driv
 			all = append(all, located{e, i, channel.Name})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b located) int { return cmp.Or(cmp.Compare(a.area, b.area), a.first-b.first) })
+	slices.SortStableFunc(all, func(a, b located) int { return cmp.Or(cmp.Compare(a.area, b.area), cmp.Compare(a.first, b.first)) })
 	suspects := map[int]string{}
-	// wide is the value with several addresses that ends last.
-	var wide located
+	// Walk through the values by address. Of those so far whose elements span several addresses, enclosing is the one that ends last.
+	var enclosing located
 	for _, v := range all {
-		inside := v.area == wide.area && v.first < wide.end()
+		inside := v.area == enclosing.area && v.first < enclosing.end()
 		// Only values get warnings. If v is a declared channel, the warning goes to the value around it.
 		blamed := v.index
 		if blamed >= len(values) {
-			blamed = wide.index
+			blamed = enclosing.index
 		}
-		splitsElement := inside && (v.first-wide.first)%wide.size != 0
+		splitsElement := inside && (v.first-enclosing.first)%enclosing.size != 0
 		if splitsElement && blamed < len(values) {
 			suspects[blamed] = fmt.Sprintf("%s begins inside %s (%s, %d %s at %s): correct an address or a dataType",
-				v.name, wide.name, wide.dataType, wide.size, unit, wide.address)
+				v.name, enclosing.name, enclosing.dataType, enclosing.size, unit, enclosing.address)
 		}
-		endsLater := !inside || v.end() > wide.end()
+		endsLater := !inside || v.end() > enclosing.end()
 		if v.size > 1 && endsLater {
-			wide = v
+			enclosing = v
 		}
 	}
 	return suspects

@@ -64,11 +64,11 @@ func (m ProfileMatcher) Match(device *v1alpha1.FoundDevice) string {
 	}
 	for i, id := range device.SunSpecModels {
 		if id == address.CommonModel && i > 0 {
-			// Another device begins here, such as a meter behind an inverter.
+			// Stop at a second common model. It begins the models of another device, such as a meter that is attached to an inverter.
 			break
 		}
 		for _, profile := range m.sunSpec {
-			if profile.describes(id) && profile.fits(device.SunSpecModels) {
+			if profile.describes(id) && profile.supportedBy(device.SunSpecModels) {
 				return profile.name
 			}
 		}
@@ -89,7 +89,8 @@ func (p identityPattern) matches(identity v1alpha1.DeviceIdentity) bool {
 	return true
 }
 
-// modelsOf returns the SunSpec models of channels. It returns nil if a channel is outside the models: then only some vendors have it.
+// modelsOf returns the SunSpec models (standard blocks of registers) that the channels use. It returns nil if a channel has another kind
+// of address. Such a profile is specific to a vendor, and must not be matched by its models.
 func modelsOf(channels []v1alpha1.Channel) []address.Model {
 	var models []address.Model
 	for _, channel := range channels {
@@ -110,8 +111,8 @@ func (p sunSpecProfile) describes(id int32) bool {
 	return id != address.CommonModel && slices.ContainsFunc(p.models, func(model address.Model) bool { return model.Includes(uint16(id)) })
 }
 
-// fits reports whether a device with these models has all models of the profile.
-func (p sunSpecProfile) fits(ids []int32) bool {
+// supportedBy reports whether a device with these models has all models of the profile.
+func (p sunSpecProfile) supportedBy(ids []int32) bool {
 	for _, model := range p.models {
 		instances := 0
 		for _, id := range ids {
@@ -119,6 +120,7 @@ func (p sunSpecProfile) fits(ids []int32) bool {
 				instances++
 			}
 		}
+		// Index counts from 0, so a profile with Index 1 needs two instances of the model.
 		if instances <= model.Index {
 			return false
 		}

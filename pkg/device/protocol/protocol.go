@@ -1,5 +1,5 @@
-// Package protocol is the table of field protocols (P-13). It connects the API with the drivers, so that other packages need not name a
-// protocol. docs/howto/add-a-protocol.md explains how to add a row.
+// Package protocol is the table of field protocols (requirement P-13). It connects the API with the drivers, so that other packages need
+// not name a protocol. docs/howto/add-a-protocol.md explains how to add a row.
 package protocol
 
 import (

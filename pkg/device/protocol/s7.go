@@ -42,7 +42,7 @@ var s7Row = Protocol{
 	},
 	Memory: &Memory{
 		DataType: func(_ *v1alpha1.IOModuleSpec, channel driver.Channel) driver.DataType {
-			// An invalid channel has no size.
+			// Ignore the error: an invalid channel keeps its declared type.
 			value, _ := address.Resolve(channel)
 			return cmp.Or(value.DataType, channel.DataType)
 		},
@@ -53,7 +53,7 @@ var s7Row = Protocol{
 		},
 		Suspects: func(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel) map[int]string {
 			return overlaps(values, spec.Channels, "bytes", func(channel driver.Channel) (extent, bool) {
-				// Bits and bytes of a word are usual.
+				// Skip bits and single bytes, because it is normal to address them inside a word.
 				v, err := address.Resolve(channel)
 				return extent{fmt.Sprint(v.Area, v.Block), v.Offset, v.Size, v.Count, v.DataType, v}, err == nil && v.Size > 1
 			})
@@ -73,7 +73,7 @@ var s7Row = Protocol{
 		ParseEndpoint: s7.ParseEndpoint,
 		Validate:      validateS7,
 		Profile:       nil,
-		// Several slots and TSAPs lead to one CPU, and the settings do not show which.
+		// Treat a host as one device, because different slots and TSAPs can lead to the same CPU.
 		OutputDevice:   singleDevice,
 		IdentityDevice: s7Position,
 		Access: func(spec *v1alpha1.IOModuleSpec, hostPort string) any {
@@ -132,7 +132,7 @@ func s7Config(spec *v1alpha1.IOModuleSpec) s7.Config {
 
 // s7TSAPs returns the transport service access points: the addresses of both ends of a connection, within their devices.
 func s7TSAPs(spec *v1alpha1.IOModuleSpec) (local, remote s7.TSAP) {
-	// An IOModule with invalid settings is neither stored nor opened.
+	// Ignore the error, because validation and the driver reject invalid settings.
 	local, remote, _ = s7Config(spec).TSAPs()
 	return local, remote
 }
@@ -192,6 +192,7 @@ func scanS7(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice {
 		listens = err == nil
 		return conn, err
 	}, driver.NewConnectLimit(1))
+	// nil stands for a LOGO!, a small Siemens controller without slots.
 	for _, slot := range []*int32{new(int32(1)), new(int32(2)), new(int32(3)), new(int32(4)), nil} {
 		found := v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolS7, Endpoint: "tcp://" + target.HostPort, Slot: slot}
 		var spec v1alpha1.IOModuleSpec
@@ -203,7 +204,7 @@ func scanS7(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice {
 			return nil
 		}
 		if _, err = device.Check(ctx); err == nil {
-			// Some CPUs report no identity.
+			// Ignore the error, because some CPUs report no identity.
 			identity, _ := device.Identify(ctx)
 			found.Identity = identityOf(identity)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// Portion is the usual number of channels in one read. Between two portions, checks of the device and other clients get the line.
+	// Portion is the usual number of channels in one read. Between two reads, checks and other clients can use the connection.
 	Portion = 25
 	// readTime is the time after which no new portion starts.
 	readTime = 10 * time.Second
@@ -54,10 +54,12 @@ func Channels(
 	}
 	started := c.Now()
 	if protocol.Subscribes(module) && len(points) > portion {
-		// The subscriptions of all portions begin together. The next read reports an error again.
+		// Start the subscriptions of all channels at once, so that each portion need not wait for its own. Ignore an error, because the
+		// reads below report it again.
 		_, _ = read(driver.WithRead(ctx, driver.ReadOptions{WithoutWaiting: true}), NewBatch(points).Channels)
 	}
-	failed := (*Result)(nil)
+	// Once failed is set, it is the result of all remaining channels.
+	var failed *Result
 	for from := 0; from < len(points); from += portion {
 		to := min(from+portion, len(points))
 		if failed == nil && c.Since(started) >= readTime {

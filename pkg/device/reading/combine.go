@@ -29,7 +29,8 @@ func (b Batch) Read(ctx context.Context, read Read) ([]driver.Sample, error) {
 	if err != nil || len(b.Channels) == len(b.points) {
 		return samples, err
 	}
-	// Values of one response are checked together. With more requests, a factor would have time to change and to change back.
+	// Group the points that need a check by the response that had their value, so that one request can read a group again. During several
+	// requests, an exponent would have time to change and to change back.
 	var unchecked [][]int
 	groupOfRequest := map[uint32]int{}
 	for i := range b.points {
@@ -68,6 +69,7 @@ func (b Batch) readChecked(ctx context.Context, read Read, indices []int, result
 		}
 	}
 	samples := reads[1]
+	// Give the first and the last read the layout of samples, so that the same indices apply to all three.
 	before := slices.Concat(samples[:len(points)], reads[0])
 	after := slices.Concat(samples[:len(points)], reads[2])
 	for n, i := range indices {
@@ -90,7 +92,7 @@ func (b Batch) needsCheck(i int, samples []driver.Sample) bool {
 		return false
 	}
 	apart := func(at int32) bool {
-		hasRelated := at != 0 && samples[at].Value != nil
+		hasRelated := at != noRelated && samples[at].Value != nil
 		oneResponse := value.Request != 0 && value.Request == samples[at].Request
 		return hasRelated && !oneResponse
 	}
@@ -101,13 +103,13 @@ func (b Batch) needsCheck(i int, samples []driver.Sample) bool {
 func (b Batch) sameRelated(i int, first, second []driver.Sample) bool {
 	at := b.related[i]
 	hasWhole := func(samples []driver.Sample) bool {
-		if at.whole == 0 {
+		if at.whole == noRelated {
 			return true
 		}
 		whole := samples[at.whole].Value
 		return whole != nil && !driver.IsNoValue(whole, b.points[i].WholeNoValue)
 	}
-	sameExponent := at.exponent == 0 || reflect.DeepEqual(first[at.exponent].Value, second[at.exponent].Value)
+	sameExponent := at.exponent == noRelated || reflect.DeepEqual(first[at.exponent].Value, second[at.exponent].Value)
 	return sameExponent && hasWhole(first) == hasWhole(second)
 }
 
@@ -118,13 +120,13 @@ func (b Batch) combine(i int, samples []driver.Sample) driver.Sample {
 	value := samples[i]
 	switch {
 	case value.Value == nil:
-	case at.exponent != 0 && samples[at.exponent].Pending():
+	case at.exponent != noRelated && samples[at.exponent].Pending():
 		return samples[at.exponent]
-	case at.whole != 0 && samples[at.whole].Value == nil:
+	case at.whole != noRelated && samples[at.whole].Value == nil:
 		return samples[at.whole]
-	case at.whole != 0 && driver.IsNoValue(samples[at.whole].Value, p.WholeNoValue):
+	case at.whole != noRelated && driver.IsNoValue(samples[at.whole].Value, p.WholeNoValue):
 		value.Value = missingPart{}
-	case at.exponent != 0 && !driver.IsNoValue(value.Value, p.NoValue):
+	case at.exponent != noRelated && !driver.IsNoValue(value.Value, p.NoValue):
 		return p.applyExponent(value, samples[at.exponent])
 	}
 	return value

@@ -20,7 +20,8 @@ type Point struct {
 	// Exponent is the channel with the power of ten of the value. Its address is empty if there is none.
 	Exponent        driver.Channel
 	ExponentNoValue []string
-	// Whole is the channel that contains the bits of the value, if it can have "no value". Otherwise its address is empty.
+	// Whole is set if the value is some bits of a larger channel, and that channel has raw values that mean "no value", such as 0xFFFF.
+	// The bits are then meaningless too. Otherwise its address is empty.
 	Whole        driver.Channel
 	WholeNoValue []string
 }
@@ -91,8 +92,11 @@ type Batch struct {
 	related  []related
 }
 
-// related has the indices in Channels of a point's Exponent and Whole, or 0.
+// related has the indices in Channels of a point's Exponent and Whole, or noRelated.
 type related struct{ exponent, whole int32 }
+
+// noRelated means that a point has no such channel. Index 0 is free for this, because Channels begins with the points' own channels.
+const noRelated = 0
 
 // Batches is a cache. Lists of points that are read alike share one Batch, which saves memory and lets drivers reuse their preparation.
 type Batches struct {

@@ -1,5 +1,5 @@
-// Package reading converts the samples of drivers to values in engineering units with a status (P-15, F-03). The probe and the runtime of a
-// Unit share it, so that both show the same value.
+// Package reading converts the samples of drivers to values in engineering units with a status (requirements P-15, F-03). The probe and
+// the runtime of a Unit share it, so that both show the same value.
 package reading
 
 import (

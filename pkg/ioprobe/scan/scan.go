@@ -1,5 +1,6 @@
-// Package scan looks once for field devices at declared addresses and ports (F-08). It reads only identities and lists of SunSpec models.
-// From a Modbus unit it first reads one register, because many units do not know the request for the identity, and some never answer it.
+// Package scan looks once for field devices at declared addresses and ports (requirement F-08). It reads only identities and lists of
+// SunSpec models. From a Modbus unit it first reads one register, because many units do not know the request for the identity, and some
+// never answer it.
 package scan
 
 import (
@@ -129,7 +130,7 @@ func (s *Scan) State() probeapi.Scan {
 func (s *Scan) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+probeapi.ScanPath, func(w http.ResponseWriter, _ *http.Request) {
-		// If the client has gone, it asks again.
+		// Do not log a failed response, because the client asks again.
 		wire.Respond(w, logr.Discard(), s.State(), nil)
 	})
 	return mux

@@ -116,6 +116,7 @@ func (f *ConfigFile[C]) load(last version) version {
 }
 
 // refuse reports an error once, however often the file is checked.
+// info is nil if the file could not be read. Otherwise it is a new version, whose error is always reported.
 func (f *ConfigFile[C]) refuse(last version, info os.FileInfo, err error) version {
 	if info != nil || last.refused != err.Error() {
 		f.Refuse(err)

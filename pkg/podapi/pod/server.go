@@ -159,7 +159,7 @@ func limitCollector(namespace string, next http.Handler) http.Handler {
 				http.Error(w, "this certificate is only for "+MetricsPath, http.StatusForbidden)
 				return
 			case wire.CertificateExpired(r, time.Now()):
-				// The collector keeps its connection.
+				// Close the connection. The collector would otherwise reuse it, and never present its renewed certificate.
 				w.Header().Set("Connection", "close")
 				http.Error(w, "the client's certificate has expired since it connected", http.StatusUnauthorized)
 				return

@@ -38,6 +38,7 @@ type stall struct{ from, to time.Time }
 // NewStallDetector returns a detector that measures with a clock.
 func NewStallDetector(c clock.PassiveClock) *StallDetector {
 	p := &StallDetector{clock: c}
+	// Create the timer stopped. Watch starts it.
 	p.timer = time.AfterFunc(time.Hour, p.beat)
 	p.timer.Stop()
 	return p
@@ -96,7 +97,7 @@ func (p *StallDetector) LongestStall(since time.Time) time.Duration {
 	for _, s := range p.stalls {
 		count(s)
 	}
-	// The caller may run before the next beat.
+	// Also count a stall that beat has not recorded yet. After a pause, the caller may run before the timer.
 	if s, ok := p.lateness(p.clock.Now()); ok {
 		count(s)
 	}

@@ -27,7 +27,7 @@ const (
 	ReasonMeasuring = "Measuring"
 )
 
-// ModuleState is the state of one device (P-06). It is Unknown if not Found, Online if Found and Connected, and Fault if Found and not
+// ModuleState is the state of one device. It is Unknown if not Found, Online if Found and Connected, and Fault if Found and not
 // Connected.
 type ModuleState struct {
 	Name string `json:"name"`

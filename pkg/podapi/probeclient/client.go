@@ -1,4 +1,4 @@
-// Package probeclient is the client of a probe's API (P-11, P-12): it watches states and uses devices.
+// Package probeclient is the client of a probe's API (requirements P-11, P-12): it watches states and uses devices.
 package probeclient
 
 import (
@@ -23,8 +23,8 @@ const (
 	listTimeout = 10 * time.Second
 	// valuesTimeout is how long a page with values may take. The probe starts no read after 10 s, and one read may take some timeouts.
 	valuesTimeout = 30 * time.Second
-	// maxMessage limits one message and the size of all states together. 5000 devices with long texts need about 4 MiB. Users who can edit
-	// the namespace control the pod, and this process serves all namespaces.
+	// maxMessage limits one message and the size of all states together. 5000 devices with long texts need about 4 MiB. Users who can
+	// edit a namespace control its probes. Without a limit, they could exhaust the memory of the server, which all namespaces share.
 	maxMessage = 16 << 20
 	// maxPage limits a page of channels. A probe sends at most 4 MiB, and many pages may be read at once.
 	maxPage = 8 << 20

@@ -103,7 +103,8 @@ func post[R any](ctx context.Context, c *Client, path, device string, request fu
 	httpRequest.Header.Set(probeapi.ConditionHeader, strconv.FormatBool(driver.OptionsOf(ctx).Condition))
 	_, writes := message.(probeapi.WriteRequest)
 	if writes {
-		// Otherwise the write could wait in the buffers of a hanging probe, which would execute it much later.
+		// Send the body only when the probe asks for it. Otherwise the write could wait in the buffers of a hanging probe, which would
+		// execute it much later.
 		httpRequest.Header.Set("Expect", "100-continue")
 	}
 	response := new(R)
@@ -112,7 +113,7 @@ func post[R any](ctx context.Context, c *Client, path, device string, request fu
 	}
 	withdrawn := body.withdraw()
 	if ctx.Err() != nil {
-		// The call may also have had too little time to find out whether the probe hangs.
+		// Find out in the background whether the probe hangs. The deadline of this call may have been too short to show that.
 		c.liveness.startPings(c.ping)
 	}
 	if _, silent := errors.AsType[*SilentError](context.Cause(ctx)); silent {
@@ -130,7 +131,7 @@ func (c *Client) exchange(request *http.Request, response any) error {
 	defer func() { _ = body.Close() }()
 	// The response must be read to its end to keep the connection.
 	if err := wire.ReadResponse(io.TeeReader(body, &c.liveness), maxMessage, response); err != nil {
-		// The error of a timeout would otherwise depend on how much of the response had arrived.
+		// Prefer the error of the context, so that a timeout has the same text however much of the response has arrived.
 		return fmt.Errorf("the probe's response: %w", cmp.Or(request.Context().Err(), err))
 	}
 	return nil

@@ -58,7 +58,7 @@ func (l *liveness) recordSign() {
 // watch returns the context for a request. It ends with a *SilentError as its cause if nothing comes from the probe.
 func (l *liveness) watch(ctx context.Context) (watched context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	// A handshake is progress only for its own request.
+	// A completed handshake restarts the wait of this request only. It does not count as a sign of life for other requests.
 	var connected atomic.Bool
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -126,7 +126,7 @@ func (l *liveness) close() {
 func (c *Client) ping(ctx context.Context) error {
 	ctx, stop := c.liveness.watch(ctx)
 	defer stop()
-	// This also ends the handshakes that earlier requests have left behind.
+	// Ping over a new connection. This call also cancels the handshakes that earlier requests have left behind.
 	c.devices.HTTP.CloseIdleConnections()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.devices.URL+probeapi.PingPath, nil)
 	if err != nil {
@@ -140,6 +140,7 @@ func (c *Client) ping(ctx context.Context) error {
 }
 
 // withdrawable is the body of a request. The HTTP client may read it even after the request has failed.
+// The first call of Read or withdraw decides whether the body is sent.
 type withdrawable struct {
 	text    io.Reader
 	decided sync.Once

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
-// Remote lets a Unit's runtime use devices through the probe at one address (P-13, P-14). It is for devices that accept fewer connections
+// Remote lets a Unit's runtime use devices through the probe at one address. It is for devices that accept fewer connections
 // than they have clients. Its devices share their connections to the probe.
 type Remote struct {
 	address string
@@ -50,7 +50,8 @@ type remoteDevice struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	closing sync.Once
-	mu      sync.RWMutex
+	// Each call holds mu for reading, so that Close can wait for all calls.
+	mu sync.RWMutex
 }
 
 var _ driver.Device = &remoteDevice{}
@@ -98,7 +99,7 @@ func (d *remoteDevice) Read(ctx context.Context, channels []driver.Channel) ([]d
 	ctx, cancel := d.withTimeout(ctx)
 	defer cancel()
 	if schedule := driver.ReadOptionsOf(ctx).Schedule; schedule != (driver.Schedule{}) {
-		// Other runtimes have readers with the same name.
+		// Add the name of this client, because other runtimes use the same reader names at this probe.
 		schedule.Reader = d.probe.name + "/" + schedule.Reader
 		ctx = driver.WithRead(ctx, driver.ReadOptions{Schedule: schedule})
 	}
@@ -183,7 +184,7 @@ func (d *remoteDevice) withTimeout(ctx context.Context) (context.Context, contex
 // driverError converts an error of the connection to the probe. The text stays the same while the cause does.
 func (d *remoteDevice) driverError(err error) *driver.Error {
 	if d.probe.address == "" {
-		// The IOModule is new. Its device is not lost before its probe is known.
+		// A new IOModule has no probe yet. Return NotMeasured, so that its device does not count as lost.
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the IOModule's probe is not known yet")}
 	}
 	probe := "the probe at " + d.probe.address

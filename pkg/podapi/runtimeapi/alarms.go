@@ -12,8 +12,8 @@ import (
 const (
 	// MaxAlarms is the maximum number of alarms that a runtime sends in a ReportedState.
 	MaxAlarms = 32
-	// MaxListedAlarms and MaxAlarmListBytes limit an AlarmList. Users who can edit a namespace control its runtimes, and the server serves
-	// all namespaces.
+	// MaxListedAlarms and MaxAlarmListBytes limit an AlarmList. They protect the server, which all namespaces share, from a runtime that
+	// a user of one namespace has manipulated.
 	MaxListedAlarms   = 20_000
 	MaxAlarmListBytes = 8 << 20
 	// MaxStoredAlarmsBytes limits StoredAlarms, which can contain an AlarmList.
@@ -32,7 +32,8 @@ type Alarm struct {
 	Occurrence string `json:"occurrence"`
 	// Priority is High, Medium or Low.
 	Priority string `json:"priority"`
-	// Summary, Instruction and Details are those of the Alarm. They do not follow a measurement, because the controllers store each change.
+	// Summary, Instruction and Details are those of the Alarm. They do not change with the measured value, because each change would
+	// cause a write of the Alarm object.
 	Summary     string `json:"summary"`
 	Instruction string `json:"instruction"`
 	Details     string `json:"details,omitempty"`
@@ -40,7 +41,7 @@ type Alarm struct {
 	// Until is zero while the alarm is active.
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until,omitzero"`
-	// Cause is the zero value for an alarm that is a fact of its own.
+	// Cause is set if the alarm is only the consequence of another problem.
 	Cause AlarmCause `json:"cause,omitzero"`
 }
 
@@ -102,7 +103,8 @@ func (l AlarmList) Fitted() AlarmList {
 	for i, alarm := range l.Alarms {
 		// Encoding fails only for years above 9999, and then the whole message fails.
 		text, _ := json.Marshal(alarm)
-		if size += len(text) + len(","); size > MaxAlarmListBytes || i == MaxListedAlarms {
+		size += len(text) + len(",")
+		if size > MaxAlarmListBytes || i == MaxListedAlarms {
 			l.Alarms = l.Alarms[:i]
 			break
 		}

@@ -41,7 +41,8 @@ const (
 	DeviceUnreadable DeviceProblem = "Unreadable"
 	// DeviceExchanged means that the device reports an identity that its IOModule does not allow.
 	DeviceExchanged DeviceProblem = "Exchanged"
-	// DeviceHalted means that the device reports a failure or a stopped program, or its heartbeat stands still. It lasts 5 s longer.
+	// DeviceHalted means that the device reports a failure or a stopped program, or that its heartbeat value no longer changes. The
+	// problem ends 5 s after its cause.
 	DeviceHalted DeviceProblem = "Halted"
 	// DeviceUnproven means that the runtime has not yet seen the heartbeat of the device change.
 	DeviceUnproven DeviceProblem = "Unproven"

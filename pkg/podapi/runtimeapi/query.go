@@ -66,7 +66,7 @@ func CheckPatterns(tags []string) error {
 		if len(pattern) > maxPattern {
 			return fmt.Errorf("tags=%.20s…: must have at most %d characters", pattern, maxPattern)
 		}
-		// The runtime would look for hundreds of empty texts in the names of all its tags, for seconds.
+		// Refuse repeated stars. They match nothing more, and hundreds of them would keep the runtime busy for seconds.
 		if strings.Contains(pattern, "**") {
 			return fmt.Errorf("tags=%.20s: must not have two * in a row; one * matches any text", pattern)
 		}

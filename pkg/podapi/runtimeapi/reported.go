@@ -209,7 +209,8 @@ func (r ReportedState) CanReplace(other ReportedState) bool {
 	for _, m := range r.Modules {
 		connected[m.UID] = m.Connected
 	}
-	// A move that does not end holds an active Unit. A device that it only monitors must not cause that.
+	// For an active Unit, ignore the devices that it only monitors. Waiting for one could make the switchover time out, which holds the
+	// Unit.
 	active := other.Desired != nil && isa88.Active(other.Desired.State)
 	return !slices.ContainsFunc(other.Modules, func(m ModuleConnection) bool {
 		dispensable := active && m.MonitorOnly

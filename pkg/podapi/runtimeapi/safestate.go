@@ -9,11 +9,12 @@ import (
 // SafeState reports whether the equipment of a Unit that holds shows its safe state. The Unit's condition and MQTT both use it.
 func (r *ReportedState) SafeState() metav1.ConditionStatus {
 	equipment := r.equipmentState()
-	// An outstanding output does not show its hold value. With these reasons, that leaves the safe state open and does not disprove it.
-	harmless := []string{"", ReasonOutOfService, ReasonUnobserved}
-	missing := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return !slices.Contains(harmless, w.Reason) })
+	// An outstanding output does not show its hold value (its safe value). With one of these reasons, the result is Unknown instead of
+	// False. The reason is empty during the first attempts to write.
+	inconclusive := []string{"", ReasonOutOfService, ReasonUnobserved}
+	outputFailed := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return !slices.Contains(inconclusive, w.Reason) })
 	switch {
-	case missing, equipment == EquipmentNotSafe:
+	case outputFailed, equipment == EquipmentNotSafe:
 		return metav1.ConditionFalse
 	case len(r.Outstanding) > 0, equipment != EquipmentSafe, r.BeforeHoldValues:
 		return metav1.ConditionUnknown

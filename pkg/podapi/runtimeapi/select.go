@@ -21,13 +21,15 @@ func Select(count int, key func(index int) TagKey, patterns []string) []int {
 	}
 	selected := make([]bool, count)
 	for _, pattern := range patterns {
-		prefix, _, wild := strings.Cut(pattern, "*")
+		prefix, _, hasWildcard := strings.Cut(pattern, "*")
 		first := ParseTagKey(prefix)
 		wholeModule := strings.Contains(prefix, "/")
-		for i := sort.Search(count, func(i int) bool { return key(i).Compare(first) >= 0 }); i < count; i++ {
+		// Keys with this prefix are adjacent. Find the first one, and stop after the last.
+		start := sort.Search(count, func(i int) bool { return key(i).Compare(first) >= 0 })
+		for i := start; i < count; i++ {
 			k := key(i)
-			pastKey := !wild && k != first
-			if !k.begins(first, wholeModule) || pastKey {
+			pastExactMatch := !hasWildcard && k != first
+			if !k.begins(first, wholeModule) || pastExactMatch {
 				break
 			}
 			if !selected[i] && (wildcard.Patterns{pattern}).Match(k.Path()) {

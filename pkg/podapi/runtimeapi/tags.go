@@ -20,7 +20,7 @@ type TagList struct {
 	Continue string `json:"continue,omitempty"`
 }
 
-// TagValue is the value of a tag (P-15).
+// TagValue is the value of a tag.
 type TagValue struct {
 	ControlModule string `json:"controlModule"`
 	Name          string `json:"name"`

@@ -20,8 +20,8 @@ const (
 	putTimeout  = 2 * time.Second
 	// writeTimeout limits WriteTags. A device may need several of its own timeouts.
 	writeTimeout = 15 * time.Second
-	// maxReportedState and maxTags limit one document. Users who can edit the namespace control the pod, and this process serves all
-	// namespaces.
+	// maxReportedState and maxTags limit the bytes of one document. Users who can edit a namespace control its runtimes. Without a limit,
+	// they could exhaust the memory of the server, which all namespaces share.
 	maxReportedState = 4 << 20
 	maxTags          = 16 << 20
 )

@@ -39,7 +39,7 @@ func DialRuntimes(controllers *authority.ControllerClient, dial wire.Dial, c clo
 	}
 }
 
-// Runtimes reads and writes the tags of Units for the registry, through the runtimes of the Units (P-11, P-12, P-15).
+// Runtimes reads and writes the tags of Units for the registry, through the runtimes of the Units.
 type Runtimes struct {
 	pods corev1client.PodsGetter
 	dial Dial

@@ -1,5 +1,5 @@
-// Package wire connects the controllers with probes and runtimes (P-11, P-12): JSON over HTTP/1.1 with mutual TLS. Each response has a
-// maximum size, and each stream must send something regularly. The messages are in the packages probeapi and runtimeapi.
+// Package wire connects the controllers with probes and runtimes (requirements P-11, P-12): JSON over HTTP/1.1 with mutual TLS. Each
+// response has a maximum size, and each stream must send something regularly. The messages are in the packages probeapi and runtimeapi.
 package wire
 
 import (

@@ -37,7 +37,7 @@ func ReadRequestUpTo(w http.ResponseWriter, r *http.Request, limit int64) ([]byt
 	if err != nil {
 		return nil, Invalid("cannot read the request: " + err.Error())
 	}
-	// From here on, the server reads only to notice that the client disconnects.
+	// Remove the deadline for the body. net/http keeps reading to notice a disconnect, and would cancel the request at the deadline.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	return body, nil
 }

@@ -28,8 +28,8 @@ const (
 	maxAtOnce    = 4000
 )
 
-// UntilBeat returns the time until a regular message is due, which is at most its period. The messages of all peers fall on four times in
-// each second. So the server handles many in one wake-up, but not those of a whole plant at once.
+// UntilBeat returns the time until a regular message is due, which is at most its period. It aligns the message to a multiple of beatGrid
+// (250 ms). So the server handles the messages of many peers in one wake-up, but not those of a whole plant at once.
 func UntilBeat(now time.Time, period time.Duration) time.Duration {
 	return period - beatGrid + wakeup.UntilTick(now, beatGrid)
 }
@@ -71,7 +71,7 @@ func receive[T any](ctx context.Context, c Client, body io.ReadCloser, limit int
 		case <-timer.C():
 			return &StaleError{Peer: c.Peer, Silence: StaleAfter}
 		case err := <-ended:
-			// The deferred function also waits for this result.
+			// Put the result back, because the deferred function also receives from this channel.
 			ended <- err
 			if ctx.Err() != nil {
 				return ctx.Err()

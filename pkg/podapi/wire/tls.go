@@ -36,7 +36,7 @@ func ServerConfig(namespace string, credentials Credentials, also ...string) *tl
 				ClientAuth:   tls.RequireAndVerifyClientCert,
 				ClientCAs:    roots,
 				NextProtos:   []string{"http/1.1"},
-				// A resumed session would not be verified against the current authorities.
+				// Disable resumption, because a resumed session would not be verified against the current authorities.
 				SessionTicketsDisabled: true,
 				VerifyConnection: func(s tls.ConnectionState) error {
 					return acceptPeer(s.PeerCertificates, accepted...)

@@ -106,6 +106,7 @@ func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope
 	s := &scope{channels: plantconfig.ChannelsOf(spec), points: map[groupKey][]*reading.Point{}, resting: sets.New[types.NamespacedName]()}
 	specs, units := r.index.OnLineOf(module)
 	specs[module.Name] = spec
+	// obstacle is set if an active Unit depends on the line. Channels that no tag reads are then left out.
 	var obstacle *quirk.Finding
 	for _, key := range units {
 		unit, err := r.unitOf(ctx, key)
@@ -113,27 +114,28 @@ func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope
 			return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("cannot read Unit %s: %v", key.Name, err))
 		}
 		config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: r.index.ControlModulesOf(key)})
-		compared := map[runtimeapi.TagKey]bool{}
+		usedInCondition := map[runtimeapi.TagKey]bool{}
 		for _, reference := range config.Logic.References() {
-			compared[reference.Tag] = compared[reference.Tag] || reference.Condition != nil
+			usedInCondition[reference.Tag] = usedInCondition[reference.Tag] || reference.Condition != nil
 		}
 		for tag := range config.AllTags(specs) {
 			period := ptr.Deref(tag.Period, scalar.Duration{Duration: plantconfig.DefaultPeriod}).Duration
 			onLine := specs[tag.IOModule] != nil
-			holdsIfLate := compared[tag.TagKey] || tag.Role == physical.TagRoleWatchdog
+			holdsIfLate := usedInCondition[tag.TagKey] || tag.Role == physical.TagRoleWatchdog
 			urgent := onLine && holdsIfLate
 			switch {
 			case !urgent:
 			case !canBeHeld(unit):
 				s.resting.Insert(key)
 			case plantconfig.BlockingTime(spec) > period*3/2:
-				// A value is old after three periods. It may wait one for its read, and the read needs time too.
+				// Examine nothing, because one ignored request could make this tag stale. A value is stale after three periods. One
+				// passes before its next read is due, and half a period is left for that read.
 				return &scope{omitted: couldHold(key.Name)}, nil
 			default:
 				obstacle = couldHold(key.Name)
 			}
 			if tag.IOModule == module.Name && tag.Access != physical.AccessWrite {
-				s.add(groupKey{key.Name, period, compared[tag.TagKey]}, &tag)
+				s.add(groupKey{key.Name, period, usedInCondition[tag.TagKey]}, &tag)
 			}
 		}
 	}
@@ -174,7 +176,8 @@ func (s *scope) addOtherChannels(obstacle *quirk.Finding) {
 		if resolved, _ := s.channels.Resolve(&tag); used[resolved.Address] {
 			continue
 		}
-		if s.omitted = cmp.Or(s.omitted, obstacle); s.omitted != nil {
+		s.omitted = cmp.Or(s.omitted, obstacle)
+		if s.omitted != nil {
 			return
 		}
 		s.add(groupKey{}, &tag)
@@ -194,7 +197,7 @@ func (s *scope) add(key groupKey, tag *plantconfig.Tag) {
 	if s.points[key] == nil {
 		s.keys = append(s.keys, key)
 	}
-	// A channel has no ControlModule.
+	// Names have the form CONTROLMODULE/TAG. Remove the slash that remains for a channel without a ControlModule.
 	resolved.Name = strings.TrimPrefix(resolved.Name, "/")
 	s.points[key] = append(s.points[key], new(reading.PointOf(&resolved)))
 	s.count++

@@ -1,4 +1,4 @@
-// Package channels reads the channels of an IOModule's device from the probe that discovered them (P-06, P-12).
+// Package channels reads the channels of an IOModule's device from the probe that discovered them (requirements P-06, P-12).
 package channels
 
 import (
@@ -102,7 +102,8 @@ func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query prob
 		Truncated:    page.Truncated,
 		Items:        make([]physical.ModuleChannel, 0, min(len(page.Items), query.Limit)),
 	}
-	// The probe knows no descriptions. A missing profile is already the problem of the IOModule, and only leaves its descriptions out.
+	// Take the descriptions from the spec, because the probe has none. Ignore a missing profile: the IOModule already reports that, and
+	// here only its descriptions are lost.
 	spec, _ := r.specOf(ctx, module)
 	descriptions := make(map[string]string, len(spec.Channels))
 	for i := range spec.Channels {
@@ -230,7 +231,9 @@ func (r *Reader) simulated(
 			out.Items = append(out.Items, item)
 			listed = append(listed, info)
 		default:
-			if remaining++; remaining == 1 {
+			// The page is full. Count the other matches, and let the next page begin with the first of them.
+			remaining++
+			if remaining == 1 {
 				out.Continue = declaredToken + strconv.Itoa(from+i)
 			}
 		}

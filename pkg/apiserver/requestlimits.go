@@ -30,6 +30,8 @@ const (
 	maxDeleteBytes = 4096
 	// largeBody is the size in bytes from which requests run one at a time.
 	largeBody = 64 << 10
+	// maxLargeRequests limits the large requests that run or wait. Each occupies memory, and a seat of API Priority and Fairness.
+	maxLargeRequests = 32
 	// maxCopyBytes limits the bytes that the copy operations of one JSON patch add.
 	maxCopyBytes = 64 << 10
 )
@@ -63,7 +65,8 @@ func (t bodyTypes) of(r *http.Request) reflect.Type {
 func checkRequests(
 	handler http.Handler, scheme *runtime.Scheme, bodies bodyTypes, codecs runtime.NegotiatedSerializer, maxBytes int64,
 ) http.Handler {
-	largeRequests := semaphore.NewWeighted(1)
+	queued := semaphore.NewWeighted(maxLargeRequests)
+	running := semaphore.NewWeighted(1)
 	serve := func(w http.ResponseWriter, r *http.Request) error {
 		if err := checkSelectors(r); err != nil {
 			return err
@@ -73,10 +76,15 @@ func checkRequests(
 			return err
 		}
 		if len(body) >= largeBody {
-			if err := largeRequests.Acquire(r.Context(), 1); err != nil {
-				return apierrors.NewTooManyRequests("too many large objects are being written: try again", 1)
+			busy := apierrors.NewTooManyRequests("too many large objects are being written: try again", 1)
+			if !queued.TryAcquire(1) {
+				return busy
 			}
-			defer largeRequests.Release(1)
+			defer queued.Release(1)
+			if err := running.Acquire(r.Context(), 1); err != nil {
+				return busy
+			}
+			defer running.Release(1)
 		}
 		if err := checkBody(mediaType(r), body, scheme, bodies.of(r)); err != nil {
 			return err

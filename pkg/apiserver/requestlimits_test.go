@@ -71,13 +71,15 @@ func TestLargeBodiesRunOneAtATime(t *testing.T) {
 		}
 		began := time.Now()
 		var clients sync.WaitGroup
-		for range 5 {
+		for range maxLargeRequests {
 			clients.Go(func() { send("alice", largeBody) })
 		}
 		synctest.Wait()
+		assert.Zero(t, send("alice", largeBody), "a full queue refuses at once")
 		assert.Equal(t, time.Second, send("alice", largeBody-1))
 		assert.Equal(t, time.Second, send(LoopbackUser, largeBody))
 		clients.Wait()
-		assert.Equal(t, 5*time.Second, time.Since(began))
+		assert.Equal(t, maxLargeRequests*time.Second, time.Since(began))
+		assert.Equal(t, time.Second, send("alice", largeBody))
 	})
 }

@@ -26,6 +26,8 @@ const (
 	memoryPerStoredByte = 28
 	// minObjectBytes is the size at which smaller objects count, because each object also needs entries in caches and indexes.
 	minObjectBytes = 1 << 10
+	// largeObjectBytes is the size from which a few thousand versions of one object can fill the memory.
+	largeObjectBytes = 64 << 10
 
 	// A namespace may write writeBurstBytes at once, and then writeBytesPerSecond. etcd and the watch cache keep the replaced versions.
 	writeBurstBytes     = 32 << 20
@@ -37,6 +39,9 @@ type Memory struct {
 	Limit int64
 	InUse func() int64
 }
+
+// low reports whether the rest of the memory is reserved for small objects.
+func (m Memory) low() bool { return m.InUse() > m.Limit/8*5 }
 
 // exhausted reports whether the server needs the rest of its memory for requests and holds.
 func (m Memory) exhausted() bool { return m.InUse() > m.Limit/4*3 }
@@ -76,14 +81,16 @@ func (b *NamespaceBudget) Validate(_ context.Context, a admission.Attributes, _ 
 	if operatesPlant || b.server.Is(a.GetUserInfo()) {
 		return nil
 	}
-	// The budgets do not bound the sum of all namespaces. Nor do they bound the watch cache, which limits only the number of versions.
-	if b.memory.exhausted() {
-		return insufficientStorage("the memory of the server is full: give it more memory, or delete objects and restart it")
+	size := sizeOf(a.GetObject())
+	growth := size - sizeOf(a.GetOldObject())
+	if growth <= 0 && continuesDeletion(a) {
+		return nil
+	}
+	if err := b.checkMemory(size); err != nil {
+		return err
 	}
 
 	namespace := a.GetNamespace()
-	size := sizeOf(a.GetObject())
-	growth := size - sizeOf(a.GetOldObject())
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if growth > 0 && b.storedBytes[namespace]+growth > b.maxStoredBytes {
@@ -98,6 +105,33 @@ func (b *NamespaceBudget) Validate(_ context.Context, a admission.Attributes, _ 
 	return apierrors.NewTooManyRequests(fmt.Sprintf(
 		"the write budget of namespace %s is used up (%d KiB a second): write less often, or make the objects smaller",
 		namespace, writeBytesPerSecond>>10), retryAfterSeconds)
+}
+
+// continuesDeletion reports whether a write removes a finalizer from an object that is being deleted.
+func continuesDeletion(a admission.Attributes) bool {
+	stored, exists := a.GetOldObject().(metav1.Object)
+	if !exists || stored.GetDeletionTimestamp() == nil {
+		return false
+	}
+	sent, ok := a.GetObject().(metav1.Object)
+	return ok && len(sent.GetFinalizers()) < len(stored.GetFinalizers())
+}
+
+// checkMemory refuses the write of an object for which the server has no room. The budgets do not bound the sum of all namespaces.
+// Nor do they bound the watch cache, which limits only the number of versions.
+//
+// Large objects are refused first, because only further writes push old versions out of the watch cache. If one client's edits of a
+// large object stopped all writes, the memory would stay full.
+func (b *NamespaceBudget) checkMemory(size int64) error {
+	if b.memory.exhausted() {
+		return insufficientStorage("the memory of the server is full: give it more memory, or delete objects and restart it")
+	}
+	if size > largeObjectBytes && b.memory.low() {
+		return insufficientStorage(fmt.Sprintf(
+			"the server has too little memory for objects above %d KiB: give it more, or delete objects and restart it",
+			largeObjectBytes>>10))
+	}
+	return nil
 }
 
 // writeLimitOf returns the limiter of a namespace. The caller holds the lock.
@@ -155,14 +189,14 @@ func (b *NamespaceBudget) addStored(object any, bytes int64) {
 }
 
 // Problems returns an alarm for each budget that is more than 90 % used. An alarm at the limit itself would chatter.
-// While the memory of the server is exhausted, each namespace gets an alarm.
+// While the memory of the server is low, each namespace gets an alarm.
 func (b *NamespaceBudget) Problems() []isa18.Problem {
-	exhausted := b.memory.exhausted()
+	memoryIsLow := b.memory.low()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var problems []isa18.Problem
 	for namespace, stored := range b.storedBytes {
-		if exhausted || stored > b.maxStoredBytes/10*9 {
+		if memoryIsLow || stored > b.maxStoredBytes/10*9 {
 			problems = append(problems, isa18.Problem{
 				Namespace: namespace, Reason: isa18.ReasonMemoryFull, Priority: physical.AlarmMedium,
 				Summary:     "The namespace is running out of memory",

@@ -127,9 +127,33 @@ func TestExhaustedMemoryRefusesOnlyEditsOfUsers(t *testing.T) {
 	assert.NoError(t, s.admit(t, "alice", "site", "command", &physical.UnitCommand{}, nil))
 	assert.NoError(t, s.admit(t, "server", "site", "status", unit, unit))
 
-	s.inUse = 1300 << 20
+	finalized := unit.DeepCopy()
+	finalized.DeletionTimestamp = &metav1.Time{Time: s.clock}
+	terminating := finalized.DeepCopy()
+	terminating.Finalizers = []string{metav1.FinalizerDeleteDependents}
+	assert.NoError(t, s.admit(t, "garbage-collector", "site", "", finalized, terminating), "the end of a deletion")
+	assert.Error(t, s.admit(t, "alice", "site", "", terminating, terminating), "another edit during a deletion")
+
+	s.inUse = 1100 << 20
 	assert.NoError(t, s.admit(t, "alice", "site", "", unit, unit))
 	assert.Empty(t, s.alarms())
+}
+
+// Req: I-15. The watch cache keeps each version of a large object that a client edits within its budget.
+func TestHistoryOfLargeObjectLeavesRoomForOthers(t *testing.T) {
+	s := newBudgetedServer()
+	large := unitOfSize(500 << 10)
+	large.Namespace = "wild"
+	s.OnAdd(large, false)
+	var err error
+	for err == nil {
+		s.clock = s.clock.Add(2 * time.Second)
+		s.inUse += 10 * sizeOf(large)
+		err = s.admit(t, "alice", "wild", "", large, large)
+	}
+	assert.ErrorContains(t, err, "objects above 64 KiB")
+	assert.Equal(t, []string{"wild " + isa18.ReasonMemoryFull}, s.alarms())
+	assert.NoError(t, s.admit(t, "bob", "other", "", unitOfSize(30<<10), nil))
 }
 
 // Req: I-15

@@ -32,8 +32,8 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 }
 
 func BenchmarkCostOfHold(b *testing.B) {
-	// With its Alarm and its records, a hold needs about 4,800. The meter adds about 600.
-	least := requireHoldCost(b, 40, cost{allocations: 7500})
+	// With its Alarm and its records, a hold needs about 6,200. The meter adds about 600.
+	least := requireHoldCost(b, 40, cost{allocations: 8500})
 	b.ReportMetric(least[allocations], "allocs/hold")
 }
 

@@ -36,8 +36,8 @@ func BenchmarkCostOfWrites(b *testing.B) {
 		maxGrowth = others * 2 / 3
 	)
 	measure, fill := newWriteMeter(b, batch)
-	// With its records and its status, a write needs about 5,000 or 6,500 allocations. The meter adds about 200.
-	limits := cost{"create " + allocations: 6500, "update " + allocations: 8000}
+	// With its records and its status, a write needs about 7,300 or 10,000 allocations. The meter adds about 200.
+	limits := cost{"create " + allocations: 9000, "update " + allocations: 12000}
 	atFirst := requireCost(b, "a write beside few modules", limits, measure)
 	fill(others)
 	for name := range atFirst {

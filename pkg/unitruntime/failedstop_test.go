@@ -136,6 +136,9 @@ func TestStopByWatchdogIsNeverCalledSafe(t *testing.T) {
 			after(10 * time.Millisecond)
 			reported := s.ReportedState()
 			require.False(t, reported.AtGoal(), "the plugin would end with code 0")
+			if reported.FailedStop == nil {
+				require.False(t, reported.Stop.Safe, "the server would confirm the CLEAR")
+			}
 		}
 		motor.expect(t, 1, "CLEAR")
 	})

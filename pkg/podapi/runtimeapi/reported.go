@@ -159,7 +159,8 @@ type PreviousProgress struct {
 // Stop has the facts from which the server makes v1alpha1.UnitStop.
 type Stop struct {
 	State v1alpha1.StopState `json:"state,omitempty"`
-	// Safe is true if all supervised equipment shows its safe state now, even if a failed stop is latched.
+	// Safe is true if all supervised equipment shows its safe state now, even if a failed stop is latched. When a paused watchdog runs
+	// again, only later readings count.
 	Safe bool `json:"safe,omitempty"`
 	// Paused is true if the runtime pauses the watchdog of a device that answers.
 	Paused bool `json:"paused,omitempty"`

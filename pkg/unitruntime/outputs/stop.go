@@ -92,11 +92,13 @@ func (o *Outputs) assessStop(now time.Time) {
 func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	m := &o.current
 	s := &o.stop
+	// followPauses may begin the probation that watchdogMayRestart needs.
 	s.report = runtimeapi.Stop{State: s.state.stored(), Safe: s.inputs.safe(), Paused: o.followPauses(now)}
 	switch {
 	case s.failed != nil:
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
 	case s.inputs.safe() && o.watchdogMayRestart(check, now):
+		s.report.Safe = false
 		s.equipment = equipment(runtimeapi.EquipmentPending, []string{"the stop is not yet confirmed with a running watchdog"})
 	case !m.goal.EndsWithHoldValues(), m.hasOnlyHoldValues(check):
 		s.equipment = nil

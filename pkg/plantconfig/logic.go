@@ -384,13 +384,13 @@ func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList 
 	lists := func(value string) bool {
 		return slices.ContainsFunc(r.Condition.In, func(text string) bool { return SameValue(text, value) })
 	}
-	lacksRange := c.module != nil && !resolved.bounded()
+	needsRange := r.isLimit && c.module != nil
 	listsBothValues := lists("0") && lists("1")
 	alwaysTrue := resolved.DataType == v1alpha1.DataTypeBool && listsBothValues
 	switch {
 	case r.isLimit && !hasOrder:
 		return invalid("has dataType %s, but a limit must be a number: use another tag", resolved.DataType)
-	case r.isLimit && lacksRange:
+	case needsRange && !resolved.bounded():
 		return invalid("is a limit, so it needs a range with low and high. Otherwise a wrong value in the device would hide the condition")
 	case len(r.Condition.In) == 0 && !hasOrder:
 		return invalid("has dataType %s, but above and below need a number: use in", resolved.DataType)

@@ -407,7 +407,7 @@ func (c *channel) request(ctx context.Context, request any, timeout time.Duratio
 	return c.exchange(ctx, "MSG", request, c.authentication, driver.RequestTimeout(ctx, timeout))
 }
 
-// exchange is request for any kind of message, and with exactly this timeout. session is the authentication token, or nil.
+// exchange sends any kind of message, and waits at most timeout for its reply. session is the authentication token, or nil.
 func (c *channel) exchange(ctx context.Context, kind string, request any, session *ua.NodeID, timeout time.Duration) (*decoder, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -20,7 +20,7 @@ const compareTime = 15 * time.Second
 
 // entry is the last occurrence of an alarm. An occurrence is one period in which the alarm is active, and has its own ID.
 //
-// This file keeps the entries in step with the measurements, and records each begin and end for the journal. When this runtime replaces
+// This file keeps the entries in step with the measurements, and records when alarms begin and end. When this runtime replaces
 // another one, it continues the other's occurrences, so that operators do not get the same alarm twice. All methods need List.updateMu.
 type entry struct {
 	runtimeapi.Alarm
@@ -142,7 +142,7 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 	inherited := map[runtimeapi.AlarmID]*entry{}
 	for _, s := range l.stored {
 		if s.TagKey != (runtimeapi.TagKey{}) && s.Active() {
-			// The Alarm may belong to a deleted Unit with the same name. Without recorded, the journal would store its beginning again.
+			// The Alarm may belong to a deleted Unit with the same name. The journal must not store its beginning again.
 			inherited[s.ID()] = &entry{Alarm: s.Alarm, inherited: true, recorded: true}
 		}
 	}

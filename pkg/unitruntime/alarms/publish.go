@@ -24,7 +24,7 @@ func (e *entry) needsOwnAlarm(now time.Time) bool {
 }
 
 // presented returns the alarms that MQTT subscribers should see, by name. The server's Alarms are the base, because only they show
-// acknowledgements and shelving. The begins and ends that the server has not stored yet are added.
+// acknowledgements and shelving. The changes that the server has not stored yet are added.
 func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 	byName := map[string]runtimeapi.StoredAlarm{}
 	for _, s := range l.stored {

@@ -26,7 +26,7 @@ const pendingRetry = 100 * time.Millisecond
 // reader reads the tags of one device by their schedule. The goroutine of run owns its fields, and decides whether the device answers.
 //
 // A check is a short request that shows whether the device answers and its program runs. Urgent tags are those that can hold the Unit.
-// Neither must wait for a long read. So if a device has urgent tags or reports its state, readConcurrently reads its other tags.
+// Neither may wait for a long read. So if a device has urgent tags or reports its state, readConcurrently reads its other tags.
 type reader struct {
 	*Device
 	schedule schedule

@@ -57,7 +57,8 @@ func keptAnnotation(stored, sent metav1.Object, open []string) (string, bool) {
 	before := stored.GetAnnotations()[lastApplied]
 	after := sent.GetAnnotations()[lastApplied]
 	kept, changed := keptRecord(before, after, "", open)
-	// kubectl also needs the version and the kind in the annotation.
+	// If the sent annotation is missing or invalid, restore the whole stored one. The guarded parts would not be enough, because kubectl
+	// also needs the version and the kind in it.
 	if changed && decodeRecord(after) == nil {
 		return before, true
 	}
@@ -66,6 +67,7 @@ func keptAnnotation(stored, sent metav1.Object, open []string) (string, bool) {
 
 // keptEntries returns the sent managedFields with the guarded parts of the stored ones, and whether these differ.
 func keptEntries(stored, sent metav1.Object, open []string) ([]metav1.ManagedFieldsEntry, bool) {
+	// Add an empty entry for each stored manager that the user has removed, so that the next loop restores its guarded fields.
 	entries := slices.Clone(sent.GetManagedFields())
 	for _, entry := range stored.GetManagedFields() {
 		if indexOfEntry(entries, entry) < 0 {
@@ -144,7 +146,8 @@ func guardedPaths(prefix string, open []string, records ...map[string]any) [][]s
 	metadata := prefix + "metadata"
 	paths := [][]string{{metadata, prefix + "finalizers"}, {metadata, prefix + "ownerReferences"}}
 	if len(open) == 0 {
-		// The first server-side apply of kubectl takes over all fields from the managers of this annotation.
+		// If no field is open, also guard who manages the annotation itself: the first server-side apply of kubectl takes over all fields
+		// from those managers.
 		paths = append(paths, []string{metadata, prefix + "annotations", prefix + lastApplied})
 	}
 	for _, record := range records {
@@ -159,7 +162,8 @@ func guardedPaths(prefix string, open []string, records ...map[string]any) [][]s
 	return paths
 }
 
-// replaceInRecord sets or removes the value at a path. It also removes parents that become empty, because they would be records themselves.
+// replaceInRecord sets the value at a path, or removes it if exists is false. It also removes parents that become empty, because an empty
+// parent such as "f:spec": {} would still record that field.
 func replaceInRecord(record map[string]any, path []string, value any, exists bool) {
 	key := path[0]
 	if len(path) > 1 {

@@ -61,7 +61,7 @@ func (g *DeleteGuard) Validate(ctx context.Context, a admission.Attributes, _ ad
 		if g.IsTerminatingCached(cluster.Namespace) {
 			return nil
 		}
-		if refusal, err = g.approvedMachines(ctx, cluster); err != nil {
+		if refusal, err = g.clusterInUse(ctx, cluster); err != nil {
 			return apierrors.NewServiceUnavailable(
 				fmt.Sprintf("could not list the approved machines of TalosCluster %s/%s, try again: %v", cluster.Namespace, name, err))
 		}
@@ -74,7 +74,7 @@ func (g *DeleteGuard) Validate(ctx context.Context, a admission.Attributes, _ ad
 		if g.IsTerminatingCached(profile.Namespace) {
 			return nil
 		}
-		if refusal, err = g.modulesOf(ctx, profile); err != nil {
+		if refusal, err = g.profileInUse(ctx, profile); err != nil {
 			return apierrors.NewServiceUnavailable(
 				fmt.Sprintf("could not list the IOModules that use DeviceProfile %s/%s, try again: %v", profile.Namespace, name, err))
 		}
@@ -104,7 +104,7 @@ func (g *DeleteGuard) machineInUse(ctx context.Context, machine *talos.TalosMach
 	case !operation.Underway():
 		return nil
 	}
-	// Without the cluster, no controller can end the operation.
+	// An operation is underway. Allow the deletion anyway if the TalosCluster is gone, because then no controller can end the operation.
 	cluster := machine.Spec.ClusterRef.Name
 	_, err := g.client.TalosV1alpha1().TalosClusters(machine.Namespace).Get(ctx, cluster, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -114,8 +114,8 @@ func (g *DeleteGuard) machineInUse(ctx context.Context, machine *talos.TalosMach
 		"If the whole cluster is lost, delete TalosCluster %s first", operation.Type, operation.Step, cluster)
 }
 
-// modulesOf returns an error that names the IOModules that use a profile, or nil if there are none.
-func (g *DeleteGuard) modulesOf(ctx context.Context, profile *physical.DeviceProfile) (refusal, err error) {
+// profileInUse returns a refusal that names the IOModules that use a profile, or nil if there are none. err is a failure to read them.
+func (g *DeleteGuard) profileInUse(ctx context.Context, profile *physical.DeviceProfile) (refusal, err error) {
 	const maxNamed = 5
 	modules, err := g.client.PhysicalV1alpha1().IOModules(profile.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -134,8 +134,8 @@ func (g *DeleteGuard) modulesOf(ctx context.Context, profile *physical.DevicePro
 	return fmt.Errorf("a profile in use cannot be deleted; change spec.profileRef of these IOModules first: %s", names), nil
 }
 
-// approvedMachines returns an error that lists the cluster's approved machines, or nil if there are none.
-func (g *DeleteGuard) approvedMachines(ctx context.Context, cluster *talos.TalosCluster) (refusal, err error) {
+// clusterInUse returns a refusal that lists the cluster's approved machines, or nil if there are none. err is a failure to read them.
+func (g *DeleteGuard) clusterInUse(ctx context.Context, cluster *talos.TalosCluster) (refusal, err error) {
 	approved, err := approvedMachineNames(ctx, g.client, cluster.Namespace, cluster.Name)
 	if err != nil || len(approved) == 0 {
 		return nil, err

@@ -19,7 +19,7 @@ type Dependencies struct {
 	Client versioned.Interface
 	// Informers may be outdated: a plugin must read live before it refuses a request.
 	Informers informers.SharedInformerFactory
-	// Index follows Informers. The controllers use it too.
+	// Index finds the relations between the objects in Informers, such as the users of a device. The controllers use it too.
 	Index *sharedindex.Index
 	// Authorizer asks the host cluster for each request, so that a revocation takes effect immediately.
 	Authorizer authorizer.UnconditionalAuthorizer

@@ -58,7 +58,7 @@ func (p *exemptPlugin) exempts(a admission.Attributes) bool {
 	resource := a.GetResource().GroupResource()
 	switch {
 	case resource == physical.Resource("units") && a.GetSubresource() == "command", a.GetSubresource() == "override":
-		return protects(a)
+		return isProtective(a)
 	case resource == physical.Resource("units"), resource == physical.Resource("iomodules"):
 		updatesStatus := a.GetSubresource() == "status" && a.GetOperation() == admission.Update
 		return updatesStatus && p.server.Is(a.GetUserInfo())
@@ -69,9 +69,9 @@ func (p *exemptPlugin) exempts(a admission.Attributes) bool {
 	return false
 }
 
-// protects reports whether the request is HOLD, STOP or ABORT, or ends a timed override. It checks the decoded body, because callers
-// control all other parts of a request.
-func protects(a admission.Attributes) bool {
+// isProtective reports whether the request is HOLD, STOP or ABORT, or ends a timed override. It checks the decoded body, because that
+// decides what the server does. A caller could put anything into the other parts of a request.
+func isProtective(a admission.Attributes) bool {
 	switch body := a.GetObject().(type) {
 	case *physical.UnitCommand:
 		return body.Spec.Command.Stops()

@@ -20,8 +20,9 @@ import (
 
 const ioModuleRulesName = "IOModuleRules"
 
-// IOModuleRules refuses IOModules whose Controller, probe placement, profile or heartbeat does not fit, tags whose addresses or values do
-// not fit their IOModule, and Units and parameters that use tags in a way that does not fit them.
+// IOModuleRules checks objects against the objects that they refer to. It refuses an IOModule with an unsuitable Controller, probe
+// placement, profile or heartbeat. It refuses tags with an address or value that their IOModule does not support. It also refuses Units
+// and command parameters that misuse a tag, for example by writing 1.5 to an integer.
 type IOModuleRules struct {
 	*admission.Handler
 	client versioned.Interface
@@ -40,6 +41,7 @@ func (r *IOModuleRules) Validate(ctx context.Context, a admission.Attributes, _ 
 	case resource == physical.Resource(unitsResource) && a.GetSubresource() == commandSubresource:
 		return r.validateParameters(ctx, a)
 	case a.GetSubresource() != "":
+		return nil
 	case resource == physical.Resource(unitsResource):
 		return r.validateReferences(ctx, a)
 	case resource == physical.Resource("controlmodules"):
@@ -56,7 +58,7 @@ func (r *IOModuleRules) validateIOModule(ctx context.Context, a admission.Attrib
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected an IOModule, have %T", ioModuleRulesName, a.GetObject()))
 	}
 	stored, _ := a.GetOldObject().(*physical.IOModule)
-	// The profile may be created later.
+	// A missing profile is nil and no error, because the user may create it after the IOModule.
 	profile, err := r.profile(ctx, a.GetNamespace(), plantconfig.ProfileName(&module.Spec))
 	if err != nil {
 		return err

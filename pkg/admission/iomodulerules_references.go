@@ -19,8 +19,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// validateReferences refuses a Unit that names tags which do not fit their use, or that cannot stop what its Commands start. It admits tags
-// that may come later, and errors that the stored Unit has too. The Unit's condition ReferencesResolved reports those.
+// validateReferences refuses a Unit that misuses a tag, or that could start equipment with a Command tag and has no way to stop it. It
+// tolerates two kinds of errors: references to objects that do not exist yet, because manifests are applied in any order, and errors that
+// the stored Unit already has. The Unit's condition ReferencesResolved reports both.
 func (r *IOModuleRules) validateReferences(ctx context.Context, a admission.Attributes) error {
 	after, ok := a.GetObject().(*v1alpha1.Unit)
 	if !ok {
@@ -40,7 +41,7 @@ func (r *IOModuleRules) validateReferences(ctx context.Context, a admission.Attr
 		return err
 	}
 	modules := r.newModuleReader(a.GetNamespace())
-	errs := slices.DeleteFunc(checkReferences(after, controlModules, modules.lookup(ctx)), mayComeLater)
+	errs := slices.DeleteFunc(checkReferences(after, controlModules, modules.lookup(ctx)), isMissingObject)
 	if len(errs) > 0 {
 		errs = newErrors(checkReferences(before, controlModules, modules.lookup(ctx)), errs)
 	}
@@ -58,7 +59,8 @@ func checkReferences(unit *v1alpha1.Unit, controlModules []*v1alpha1.ControlModu
 	return config.CheckReferences(plantconfig.ReferencesOf(&unit.Spec), specOf)
 }
 
-// controlModulesOf reads the ControlModules of a Unit. It leaves out those that are being deleted, because new ones may follow.
+// controlModulesOf reads the ControlModules of a Unit. Those that are being deleted count as missing, because the user may be about to
+// replace them.
 func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit string) ([]*v1alpha1.ControlModule, error) {
 	options := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(v1alpha1.ControlModuleUnitRef, unit).String()}
 	list, err := r.client.PhysicalV1alpha1().ControlModules(namespace).List(ctx, options)
@@ -74,17 +76,18 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 	return found, nil
 }
 
-// validateStop refuses a new ControlModule if its Unit already refers to it, and could not stop with these tags. The Unit was admitted
-// without that check, because the ControlModule did not exist. An edit is never refused: the matching edit of the Unit may come next.
+// validateStop refuses a new ControlModule if its Unit already refers to it, and could not stop its equipment with the new tags. The Unit
+// was admitted without that check, because the ControlModule did not exist. Updates of a ControlModule are not checked, because the
+// user's next request may adapt the Unit.
 func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader, created *v1alpha1.ControlModule) error {
-	// If a read fails, the Unit's condition ReferencesResolved reports the errors.
+	// If a read fails, admit the ControlModule. The Unit's condition ReferencesResolved still reports any errors.
 	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, created.Spec.UnitRef.Name, metav1.GetOptions{})
-	namesIt := func(r plantconfig.Reference) bool { return r.Tag.ControlModule == created.Name }
-	if err != nil || !slices.ContainsFunc(plantconfig.LogicOf(&unit.Spec).References(), namesIt) {
+	refersToCreated := func(r plantconfig.Reference) bool { return r.Tag.ControlModule == created.Name }
+	if err != nil || !slices.ContainsFunc(plantconfig.LogicOf(&unit.Spec).References(), refersToCreated) {
 		return nil
 	}
 	var others []*v1alpha1.ControlModule
-	// Only the rules for sequences and safeWhen concern several ControlModules.
+	// Read the Unit's other ControlModules only if it has sequences or safeWhen. No other rule concerns several ControlModules.
 	if unit.Spec.Sequences != nil || len(unit.Spec.SafeWhen) > 0 {
 		if others, err = r.controlModulesOf(ctx, modules.namespace, unit.Name); err != nil {
 			return nil
@@ -101,8 +104,8 @@ func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader,
 	return nil
 }
 
-// validateParameters refuses a command with a fraction that a step would write to an integer. The admission of the Unit has checked the
-// ends of each range, so other values need no check.
+// validateParameters refuses a command with a parameter such as 1.5 if a step of a sequence would write it to an integer tag. Whole
+// numbers need no check here: the admission of the Unit has checked the minimum and the maximum of each parameter against the tags.
 func (r *IOModuleRules) validateParameters(ctx context.Context, a admission.Attributes) error {
 	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
 	if !ok || command.Spec.Command.Stops() {
@@ -129,11 +132,15 @@ func (r *IOModuleRules) validateParameters(ctx context.Context, a admission.Attr
 		return config.CheckReferences(config.Logic.With(values).References(), modules.lookup(ctx))
 	}
 	var errs field.ErrorList
-	// Validation refuses a command with more values than the Unit declares.
-	for i, parameter := range command.Spec.Parameters[:min(len(command.Spec.Parameters), len(unit.Spec.Parameters))] {
-		if unfit := newErrors(check(nil), check(command.Spec.Parameters[i:i+1])); len(unfit) > 0 {
+	// Check each value by itself, and report only the errors that it adds. Check at most as many values as the Unit declares: the
+	// validation of the command refuses a longer list anyway.
+	count := min(len(command.Spec.Parameters), len(unit.Spec.Parameters))
+	for i, parameter := range command.Spec.Parameters[:count] {
+		withoutValue := check(nil)
+		withValue := check([]v1alpha1.ParameterValue{parameter})
+		if added := newErrors(withoutValue, withValue); len(added) > 0 {
 			errs = append(errs, field.Invalid(field.NewPath("spec", "parameters").Index(i).Child("value"),
-				v1alpha1.FormatNumber(parameter.Value), fmt.Sprintf("does not fit %s of the Unit: %s", unfit[0].Field, unfit[0].Detail)))
+				v1alpha1.FormatNumber(parameter.Value), fmt.Sprintf("does not fit %s of the Unit: %s", added[0].Field, added[0].Detail)))
 		}
 	}
 	switch {
@@ -145,9 +152,10 @@ func (r *IOModuleRules) validateParameters(ctx context.Context, a admission.Attr
 	return nil
 }
 
-// mayComeLater reports whether an error is about an object that does not exist yet.
-func mayComeLater(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
+// isMissingObject reports whether an error is about an object that does not exist yet.
+func isMissingObject(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
 
+// listIndex matches an index in a field path, such as "[2]" in "spec.safeWhen[2]".
 var listIndex = regexp.MustCompile(`\[\d+\]`)
 
 // newErrors returns the errors of after that before does not have. An error stays the same if its entry moves in a list.
@@ -157,6 +165,7 @@ func newErrors(before, after field.ErrorList) field.ErrorList {
 	for _, err := range before {
 		known[keyOf(err)]++
 	}
+	// Each error of before cancels one equal error of after.
 	return slices.DeleteFunc(after, func(err *field.Error) bool {
 		known[keyOf(err)]--
 		return known[keyOf(err)] >= 0

@@ -84,6 +84,7 @@ func (r *IOModuleRules) validateControlModule(ctx context.Context, a admission.A
 	if stored != nil {
 		return nil
 	}
+	// The ControlModule is new: check that its Unit can stop its equipment with these tags.
 	return r.validateStop(ctx, modules, updated)
 }
 

@@ -111,7 +111,8 @@ func (p *MachineApproval) validateMachine(ctx context.Context, a admission.Attri
 	if action.kind == unapproving && !p.server.Is(a.GetUserInfo()) {
 		warnOfOperation(ctx, machine)
 	}
-	// Check this after the permission, because the error contains details of the machine.
+	// A machine with the serial number or MAC address of another one needs spec.acceptSharedHardware for its approval, and must keep it
+	// afterwards. Check this after the permission, because the error contains details of the machine.
 	altersAccepted := action.kind == altering && stored.Spec.AcceptSharedHardware
 	needsAcceptance := action.kind == approving || altersAccepted
 	lacksAcceptance := needsAcceptance && !machine.Spec.AcceptSharedHardware
@@ -141,12 +142,14 @@ func (p *MachineApproval) beginApproval(a admission.Attributes, machine *talos.T
 }
 
 // mayMove reports whether the user has the permission to set the endpoint of a machine.
+// For a request to the endpoint subresource, RBAC has already checked that permission.
 func (p *MachineApproval) mayMove(ctx context.Context, a admission.Attributes) bool {
 	needed := permission{Verb: endpointVerb, Subresource: endpointSubresource, Name: a.GetName()}
 	return a.GetSubresource() == needed.Subresource || requirePermission(ctx, p.authorizer, a, needed) == nil
 }
 
-// warnOfOperation warns if the end of an approval interrupts an operation. It is no error: users must be able to stop the server.
+// warnOfOperation warns if the withdrawal of an approval interrupts an operation. It does not refuse, because users must always be able
+// to stop the server's work on a machine.
 func warnOfOperation(ctx context.Context, machine *talos.TalosMachine) {
 	if operation := machine.Status.Operation; operation.Underway() {
 		warning.AddWarning(ctx, "", fmt.Sprintf("the operation %s is in step %s. The Node may be cordoned until status.operation is gone",
@@ -221,7 +224,8 @@ func classify(stored, machine *talos.TalosMachine, subresource string) specChang
 		return specChange{kind: approving}
 	case wasApproved && !isApproved:
 		return specChange{kind: unapproving}
-	// An impostor can report the identity of a machine. So until the configuration is sent, only approvers may change where it goes.
+	// The permission for endpoints is enough only after the machine is configured. Before that, only approvers may change the endpoint,
+	// because an impostor there could report the machine's identity and receive its configuration.
 	case talos.IsConfigured(stored) && changesOnlyEndpoint:
 		return specChange{kind: moving}
 	case len(fields) > 0 && wasApproved:

@@ -28,7 +28,7 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 				a.GetOldObject()))
 		}
 		fields := guardedChanges(stored, cluster, harmless)
-		// The server pauses upgrades after a restore of its store.
+		// Let the server set the pause without the verb, because it must pause upgrades after a restore of its store.
 		changesOnlyPause := slices.Equal(fields, []string{"spec.upgrade.pauseBeforeNextMachine"})
 		pausesUpgrades := changesOnlyPause && cluster.Spec.Upgrade.PauseBeforeNextMachine
 		serverPauses := pausesUpgrades && p.server.Is(a.GetUserInfo())
@@ -37,6 +37,7 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 		}
 		action = "change " + strings.Join(fields, ", ") + " of "
 	}
+	// Some fields, such as patches, need the verb even while the cluster has no approved machine.
 	if fields := guardedChanges(stored, cluster, openInEmptyCluster); len(fields) > 0 {
 		action = fmt.Sprintf("set or change %s of TalosCluster %q", strings.Join(fields, ", "), cluster.Name)
 		return p.requireForCluster(ctx, a, cluster, action)
@@ -56,9 +57,9 @@ func (p *MachineApproval) requireIfMachinesApproved(
 	if isUserEdit {
 		remove = p.edits.add(key)
 	}
-	keep := false
+	keepPendingEdit := false
 	defer func() {
-		if !keep {
+		if !keepPendingEdit {
 			remove()
 		}
 	}()
@@ -80,8 +81,9 @@ func (p *MachineApproval) requireIfMachinesApproved(
 		return nil
 	}
 	if len(approved) == 0 && !p.approvals.exist(key) {
-		// The cluster has no approved machines. Keep the edit on record until it is stored, so that no machine is approved before.
-		keep = true
+		// The user may not approve, but no machine is approved or being approved, so allow the edit. It stays in p.edits, which blocks
+		// approvals until the edit is stored.
+		keepPendingEdit = true
 		return nil
 	}
 	return refusal

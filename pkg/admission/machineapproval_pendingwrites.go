@@ -19,7 +19,8 @@ type pendingWrites struct {
 	clock clock.PassiveClock
 
 	mu     sync.Mutex
-	last   int
+	lastID int
+	// writes has the time of each admission, by cluster ("namespace/name") and by the ID of the write.
 	writes map[string]map[int]time.Time
 }
 
@@ -33,8 +34,8 @@ func (p *pendingWrites) add(cluster string) (remove func()) {
 	defer p.mu.Unlock()
 
 	p.dropStored()
-	p.last++
-	id := p.last
+	p.lastID++
+	id := p.lastID
 
 	if p.writes[cluster] == nil {
 		p.writes[cluster] = map[int]time.Time{}

@@ -13,7 +13,7 @@ import (
 // Admit implements admission.MutationInterface. If the user may not approve, it restores the apply records of the guarded fields:
 // their managedFields and their part of kubectl's last applied configuration. See applyrecord.go for the reason.
 func (p *MachineApproval) Admit(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
-	// A subresource changes only the records of its own fields.
+	// Skip the server's own writes. Also skip subresources, because they change only the records of their own fields.
 	if a.GetSubresource() != "" || p.server.Is(a.GetUserInfo()) {
 		return nil
 	}
@@ -35,6 +35,7 @@ func (p *MachineApproval) Admit(ctx context.Context, a admission.Attributes, _ a
 	if !changesApplyRecords(stored, sent) {
 		return nil
 	}
+	// Continue only if the permission is denied. For an approver, err is nil and the records stay as sent.
 	if err := requirePermission(ctx, p.authorizer, a, needed); !apierrors.IsForbidden(err) {
 		return err
 	}

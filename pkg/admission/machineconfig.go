@@ -75,6 +75,7 @@ func (p *MachineConfig) checkCluster(ctx context.Context, stored, cluster *talos
 	if stored != nil {
 		edit.Before = stored.Spec
 		edit.Status = stored.Status
+		// Leave out the parts of the status that change all the time, so that a repeated admission compares as equal.
 		edit.Status.Discovery = nil
 		edit.Status.Machines = talos.MachineCounts{}
 	}

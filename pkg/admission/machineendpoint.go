@@ -66,7 +66,8 @@ func (p *MachineEndpoint) Validate(ctx context.Context, a admission.Attributes, 
 	}
 	switch a.GetOperation() {
 	case admission.Create:
-		// Discovery uses only declared ranges, but they may have changed since its sweep began.
+		// Do not check machines that the server has discovered. It searches only declared ranges, and those may have changed since the
+		// search began.
 		if p.server.Is(a.GetUserInfo()) {
 			return nil
 		}
@@ -76,7 +77,7 @@ func (p *MachineEndpoint) Validate(ctx context.Context, a admission.Attributes, 
 			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosMachine, have %T", machineEndpointName,
 				a.GetOldObject()))
 		}
-		// A machine keeps its endpoint if the ranges change.
+		// Check only a changed endpoint, so that a machine can keep its endpoint if the ranges change.
 		if stored.Spec.Endpoint == machine.Spec.Endpoint {
 			return nil
 		}

@@ -66,8 +66,8 @@ func (p *PermissionRules) Validate(ctx context.Context, a admission.Attributes, 
 	return nil
 }
 
-// validateDeletion keeps the users of a namespace from removing an alarm without an acknowledgement. An administrator of the cluster
-// needs that to uninstall fieldplane.
+// validateDeletion keeps the users of a namespace from deleting an Alarm instead of acknowledging it. Users with the permission in all
+// namespaces may delete Alarms, because they must be able to uninstall fieldplane.
 func (p *PermissionRules) validateDeletion(ctx context.Context, a admission.Attributes) error {
 	if a.GetResource().GroupResource() != physical.Resource("alarms") {
 		return nil

@@ -21,6 +21,7 @@ type permissionRule struct {
 	onlyServer bool
 }
 
+// permissionRules returns all rules. Each function toX returns the additional permissions that a user needs to do X.
 func permissionRules() []permissionRule {
 	return []permissionRule{
 		{resource: physical.Resource("devicescans"), needs: forBody(toScan)},
@@ -29,8 +30,8 @@ func permissionRules() []permissionRule {
 		{resource: talos.Resource("talosclusters"), subresource: talos.SubresourceTalosconfig, needs: forBody(toGetTalosconfig)},
 		{resource: talos.Resource("talosmachines"), subresource: "consent", needs: forBody(toConsent)},
 
-		// Otherwise a user could hide a fault, end a hold, make the server bootstrap a second etcd or send a configuration again, or show
-		// false hardware to an approver.
+		// Only the server may write the following paths. Otherwise a user could hide a fault, end a hold, make the server bootstrap a
+		// second etcd or send a configuration again, or show false hardware to an approver.
 		{resource: physical.Resource("units"), subresource: "status", onlyServer: true},
 		{resource: physical.Resource("iomodules"), subresource: "status", onlyServer: true},
 		{resource: physical.Resource("controllers"), subresource: "status", onlyServer: true},
@@ -42,6 +43,7 @@ func permissionRules() []permissionRule {
 }
 
 // isHeartbeat reports whether a write of a Controller's status keeps its phase and its Node, which decide where probes run.
+// A simulator sends such writes to show that it is alive.
 func isHeartbeat(a admission.Attributes) bool {
 	sent, isController := a.GetObject().(*physical.Controller)
 	stored, exists := a.GetOldObject().(*physical.Controller)
@@ -77,8 +79,8 @@ func toGetKubeconfig(request *talos.AccessRequest, a admission.Attributes) []per
 	return toEscalate(request.Spec.Groups, a)
 }
 
-// toGetTalosconfig guards all roles. Even os:reader reads the logs of all pods, and the manifest with the token with which any client joins
-// as any Node.
+// toGetTalosconfig requires a cluster-wide permission for every Talos role. Even os:reader can read the logs of all pods, and the token
+// that lets a client join the cluster as any Node. Roles other than the default also need the verb escalate.
 func toGetTalosconfig(request *talos.AccessRequest, a admission.Attributes) []permission {
 	create := onCluster(a, "create", "get a talosconfig")
 	roles := slices.DeleteFunc(slices.Clone(request.Spec.Groups), func(role string) bool { return role == talos.DefaultTalosRole })
@@ -100,7 +102,8 @@ func onCluster(a admission.Attributes, verb, to string) permission {
 	return permission{Verb: verb, Subresource: a.GetSubresource(), Name: a.GetName(), AllNamespaces: true, To: to}
 }
 
-// toConsent guards each namespace that a consent names. The server then holds its Units, or lets them run while it cannot hold them.
+// toConsent requires the verb override in each namespace that a consent names. A consent allows an operation on a machine, such as a
+// reboot, to affect the Units there: the server holds them, or lets them run while it cannot hold them.
 func toConsent(request *talos.ConsentRequest, _ admission.Attributes) []permission {
 	var permissions []permission
 	for _, namespace := range request.Spec.Consent.Namespaces {

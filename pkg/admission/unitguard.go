@@ -122,8 +122,11 @@ func (g *UnitGuard) validateEdit(ctx context.Context, a admission.Attributes, e 
 		return err
 	}
 	plantconfig.AddConflicts(effects, conflicts)
-	pending, cancel := g.reservations.reserve(cmp.Or(e.after, e.before), effects, time.Now())
-	if err = g.validateTagCounts(a, e, effects, pending); err == nil {
+	// Reserve the tags that the edit adds, so that simultaneous edits count them. Cancel that if the edit will not be stored.
+	edited := cmp.Or(e.after, e.before) // after is nil for a deletion.
+	pending, cancel := g.reservations.reserve(edited, effects, time.Now())
+	err = g.validateTagCounts(a, e, effects, pending)
+	if err == nil {
 		err = g.validateEffects(ctx, a, e, effects)
 	}
 	if err != nil || a.IsDryRun() {
@@ -210,11 +213,13 @@ func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*plantco
 
 // validateEffects requires an unlock or the verb override for each Unit that the edit affects in its current state.
 func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*plantconfig.Effects) error {
+	// Skip the Units that the edit would not affect even while they are active.
 	maps.DeleteFunc(effects, func(_ string, unitEffects *plantconfig.Effects) bool { return len(unitEffects.Active) == 0 })
 	if len(effects) == 0 {
 		return nil
 	}
-	// Read the mark of a restore before the Units: the server removes it after it has ended their unlocks.
+	// Read the pending restore before the Units. After a restore, the server first ends all unlocks and then clears the pending restore.
+	// In the other order, an unlock from the snapshot could look valid.
 	restore, err := g.pendingRestore(ctx)
 	if err != nil {
 		return readError(e, err)
@@ -233,7 +238,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 			}
 			continue
 		}
-		// The first apply of a correct manifest with a watchdog must be quiet.
+		// Do not warn about an Idle Unit. Otherwise even the first apply of a correct manifest with a watchdog would print a warning.
 		if current.state != v1alpha1.UnitIdle {
 			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
 		}
@@ -255,6 +260,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	if refusal == nil || e.after != nil {
 		return refusal
 	}
+	// The refused edit is a deletion. Allow it if the namespace is terminating, which otherwise would never end.
 	terminating, err := g.IsTerminating(ctx, a.GetNamespace())
 	switch {
 	case terminating:
@@ -291,7 +297,7 @@ func (g *UnitGuard) require(ctx context.Context, a admission.Attributes, e *edit
 	required := permission{Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Object: e.key.Name}
 	if len(units) > 1 {
 		required.To = e.action(units)
-		if err := requirePermission(ctx, g.authorizer, a, required); err == nil || !apierrors.IsForbidden(err) {
+		if err := requirePermission(ctx, g.authorizer, a, required); !apierrors.IsForbidden(err) {
 			return err
 		}
 	}

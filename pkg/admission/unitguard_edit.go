@@ -105,6 +105,7 @@ func (e *edit) conflicts(index *plantconfig.Index) []plantconfig.Conflict {
 	if len(conflicts) == 0 || e.before == nil {
 		return conflicts
 	}
+	// Return only new conflicts: drop those that the stored object already has.
 	type identity struct {
 		newer, older plantconfig.Writer
 		watchdog     bool
@@ -145,7 +146,7 @@ func (e *edit) action(units []affectedUnit) string {
 	return fmt.Sprintf("%s while %s: %s", e, shortlist.JoinWith(states, 3, ", "), shortlist.JoinWith(units[0].effects, 3, "; "))
 }
 
-// forbidden returns a 403. After a 409 or 422, GitOps tools may delete the object and create it again.
+// forbidden returns a 403. It avoids 409 and 422, because GitOps tools may react to those by deleting the object and creating it again.
 func (e *edit) forbidden(a admission.Attributes, err error) *apierrors.StatusError {
 	return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name, err)
 }
@@ -155,11 +156,12 @@ func (e *edit) refuseLocked(a admission.Attributes, units []affectedUnit) error 
 	if len(units) == 0 {
 		return nil
 	}
+	shellEscapedUser := strings.ReplaceAll(e.user, "'", `'\''`)
 	problem := fmt.Errorf("the user needs an unlock to %s\n"+
 		"Bring the Unit to Idle, or run: kubectl fieldplane unlock %s -n %s --editor '%s' --for 15m --reason TEXT",
-		e.action(units), units[0].name, e.key.Namespace, strings.ReplaceAll(e.user, "'", `'\''`))
+		e.action(units), units[0].name, e.key.Namespace, shellEscapedUser)
 	refusal := e.forbidden(a, problem)
-	// The usual beginning would name the object a second time.
+	// Drop the library's prefix "<resource> <name> is forbidden", because the problem already names the object.
 	refusal.ErrStatus.Message = problem.Error()
 	for _, u := range units {
 		cause := metav1.StatusCause{Type: plantconfig.CauseUnitLocked, Message: u.name}

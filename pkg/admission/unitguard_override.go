@@ -26,6 +26,7 @@ func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes
 		}
 		return requirePermission(ctx, g.authorizer, a, required)
 	}
+	// The request is for an IOModule, and takes it out of service.
 	if err := g.requireForDevice(ctx, a, required); err != nil {
 		return err
 	}
@@ -35,6 +36,7 @@ func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes
 // requireForDevice requires the verb on each Unit that uses a device. If none does, it requires it on all Units: any may use it later.
 func (g *UnitGuard) requireForDevice(ctx context.Context, a admission.Attributes, required permission) error {
 	required.To = fmt.Sprintf("take IOModule %q out of service", a.GetName())
+	// First ask for all Units of the namespace: required.Name is still empty. This refusal stays the result if no Unit uses the device.
 	refusal := requirePermission(ctx, g.authorizer, a, required)
 	if !apierrors.IsForbidden(refusal) {
 		return refusal

@@ -10,7 +10,8 @@ import (
 // maxDecisionAge is how long other plugins may delay an edit before UnitGuard checks it again.
 const maxDecisionAge = 100 * time.Millisecond
 
-// RecheckAfter wraps the plugins that follow the guard. A webhook can take 30 s. Meanwhile, a Unit may start or lose its unlock.
+// RecheckAfter wraps the plugins that follow the guard, and runs the guard again if they were slow. A webhook can take 30 s. Meanwhile, a
+// Unit may start or lose its unlock, so the guard's first decision may be outdated.
 func (g *UnitGuard) RecheckAfter(plugins admission.Interface) admission.Interface {
 	chain := admission.NewChainHandler(plugins)
 	return recheck{MutationInterface: chain, plugins: chain, guard: g}

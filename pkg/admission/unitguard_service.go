@@ -16,7 +16,7 @@ import (
 )
 
 // validateLeavingService refuses to take a device out of service while a run uses its equipment, unless the device has failed.
-// If a write overtakes this check, the runtime holds the Unit.
+// A run can still switch equipment on just after this check. In that case, the runtime holds the Unit.
 func (g *UnitGuard) validateLeavingService(ctx context.Context, a admission.Attributes) error {
 	if !g.WaitForReady() {
 		return notReady()
@@ -75,10 +75,14 @@ func useOfTag(u *v1alpha1.Unit, path string, tag *v1alpha1.Tag) string {
 	for _, write := range u.Status.Writes {
 		switch {
 		case write.Tag != path:
+			continue
 		case tag.Role == v1alpha1.TagRoleCommand:
 			return "has sent the Command " + path
 		case tag.HoldValue == nil:
-		case write.Outcome != v1alpha1.WriteDone, !plantconfig.SameValue(write.Value, *tag.HoldValue):
+			// Without a hold value (the safe value of an output), the tag has no "off" to compare with.
+			continue
+		case write.Outcome != v1alpha1.WriteDone || !plantconfig.SameValue(write.Value, *tag.HoldValue):
+			// The output counts as on unless a write of its hold value has succeeded.
 			return "has switched " + path + " on"
 		}
 	}

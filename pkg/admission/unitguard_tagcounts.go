@@ -59,7 +59,8 @@ func idOf(object metav1.Object) objectID {
 	return objectID{reflect.TypeOf(object), object.GetNamespace(), object.GetName()}
 }
 
-// reserve records the growth by an edit, and returns the growth of each Unit by edits of other objects.
+// reserve records how many tags an edit adds to each Unit. It returns how many tags pending edits of other objects add, by Unit, and a
+// function that cancels the reservation.
 func (r *reservations) reserve(object metav1.Object, effects map[string]*plantconfig.Effects, now time.Time) (map[string]int, func()) {
 	added := &reservation{object: idOf(object), growth: map[string]int{}, until: now.Add(reservationTime)}
 	for name, unitEffects := range effects {
@@ -85,7 +86,7 @@ func (r *reservations) reserve(object metav1.Object, effects map[string]*plantco
 	return pending, func() { r.remove(func(other *reservation) bool { return other == added }) }
 }
 
-// stored ends the reservations of an object whose edit the index has.
+// stored ends the reservations of an object. Call it when the index has received the edit, and so counts its tags itself.
 func (r *reservations) stored(object metav1.Object) {
 	r.remove(func(other *reservation) bool { return other.object == idOf(object) })
 }

@@ -42,9 +42,9 @@ func (u affectedUnit) String() string {
 // fewUnits is the maximum number of Units to read one by one. For more, the plugin lists all Units of the namespace.
 const fewUnits = 16
 
-// readUnits returns the Units with the given names, in the same order. One that does not exist is Idle, as it will be after its creation.
-// It reads them live, because an informer may lack a recent START or unlock.
-// An edit that is admitted at rest and stored during a START counts as an edit before it, so no lock orders the two.
+// readUnits returns the Units with the given sorted names, in the same order. A Unit that does not exist is returned as Idle, as it will
+// be after its creation. It reads the Units live, because an informer may lack a recent START or unlock. A START can still arrive between
+// this read and the storing of the edit. That needs no lock: the edit counts as made before the START.
 func (g *UnitGuard) readUnits(ctx context.Context, namespace string, names []string) ([]*v1alpha1.Unit, error) {
 	client := g.client.PhysicalV1alpha1().Units(namespace)
 	units := make([]*v1alpha1.Unit, len(names))
@@ -90,8 +90,9 @@ func mayStillRun(u *v1alpha1.Unit) bool {
 	return u.DeletionTimestamp == nil && plantconfig.AwaitsSafeWhen(u)
 }
 
-// needsUnlock reports whether the verb override is not enough for a guarded edit. A GitOps tool has the verb, and retries a refused edit.
-// So the edit could switch an output on, or hide a failed stop, as soon as the operator sends STOP.
+// needsUnlock reports whether a guarded edit needs an unlock, and not only the verb override. That applies while equipment may still run,
+// and if the edit makes the runtime write to an output. The verb is not enough then, because a GitOps tool has it and retries a refused
+// edit. As soon as the operator sent STOP, the edit would pass, and could switch an output on or hide a failed stop.
 func needsUnlock(u *v1alpha1.Unit, effects *plantconfig.Effects) bool {
 	return mayStillRun(u) || len(effects.Rewrites(u)) > 0
 }
@@ -120,6 +121,8 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []s
 	if len(effects.Owners) > 0 {
 		return append([]string{"the deletion of an owner aborts the Unit in every state"}, effects.Owners...)
 	}
+	// The remaining effects concern how a Unit at rest keeps its equipment stopped. Skip them if its runtime sends no stop in this state,
+	// or if the object is deleted together with the Unit.
 	removedAfterAbort := u.DeletionTimestamp != nil && e.after == nil
 	if plantconfig.SendsNoStop(u) || removedAfterAbort {
 		return nil

@@ -41,7 +41,7 @@ type Warnings struct {
 	authorizer authorizer.UnconditionalAuthorizer
 
 	mu sync.Mutex
-	// plant.Recent is replaced, never changed.
+	// plant is copied by each request and then read without the lock. So replace the slice plant.Recent, and never change its elements.
 	plant lint.Plant
 }
 
@@ -88,11 +88,14 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 	// A finding shows a part of its object, so users get only those that they may read.
 	hidden := map[string]bool{}
 	findings = slices.DeleteFunc(findings, func(f lint.Finding) bool {
+		if f.Object == after {
+			return false // The user has sent this object.
+		}
 		resource := strings.ToLower(f.Kind()) + "s"
-		if _, asked := hidden[resource]; !asked && f.Object != after {
+		if _, asked := hidden[resource]; !asked {
 			hidden[resource] = requirePermission(ctx, w.authorizer, a, permission{Verb: "list", Resource: resource}) != nil
 		}
-		return f.Object != after && hidden[resource]
+		return hidden[resource]
 	})
 	// Errors come first.
 	slices.SortStableFunc(findings, func(a, b lint.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
@@ -103,16 +106,18 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 		warning.AddWarning(ctx, "", fmt.Sprintf("and %d more. List all with: kubectl fieldplane validate -f DIRECTORY", more))
 	}
 	if !a.IsDryRun() {
-		// The store still changes the object of the request.
+		// Remember a copy, because the store will modify the object of the request.
 		w.remember(a.GetObject().DeepCopyObject().(metav1.Object))
 	}
 	return nil
 }
 
+// remember adds an object to plant.Recent for the time informerLag. If the list is full, it drops the oldest object.
 func (w *Warnings) remember(object metav1.Object) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.plant.Recent = slices.Concat(w.plant.Recent[max(0, len(w.plant.Recent)-maxRecent+1):], []metav1.Object{object})
+	excess := max(0, len(w.plant.Recent)+1-maxRecent)
+	w.plant.Recent = slices.Concat(w.plant.Recent[excess:], []metav1.Object{object})
 	time.AfterFunc(informerLag, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()

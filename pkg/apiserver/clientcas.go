@@ -86,7 +86,7 @@ func (s *Server) LoadAuthorities(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	// The server accepts connections until it has drained, which is after ctx has ended.
+	// Keep the source running after ctx has ended, because the server accepts connections until it has drained.
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.Generic.RegisterDestroyFunc(stop)
 	source.Run(running, 1)
@@ -115,7 +115,7 @@ func (s *Server) missingAuthority(ctx context.Context) error {
 	}
 	known := s.authorities.CurrentCABundleContent()
 	for _, key := range s.authorities.keys {
-		// The value is empty if the host cluster has no CA for users.
+		// If the host cluster has no CA for users, the value is empty, and so counts as loaded.
 		if !bytes.Contains(known, bytes.TrimSpace([]byte(configMap.Data[key]))) {
 			return fmt.Errorf("%s of ConfigMap %s/%s is not loaded", key, configMap.Namespace, configMap.Name)
 		}

@@ -71,15 +71,16 @@ func DialProbe(ctx context.Context, network, address string) (net.Conn, error) {
 // begins to serve, and stop before it drains requests.
 func (s *Server) AddControllers(settings ControllerSettings) error {
 	broadcaster := record.NewBroadcaster(record.WithCorrelatorOptions(record.CorrelatorOptions{
-		// One sweep can find many machines with an incomplete identity, and each
-		// gets its own Event.
+		// Raise the limits for similar Events. One discovery sweep can find many machines with an incomplete identity, and each needs its
+		// own Event.
 		BurstSize: 100, MaxEvents: 100,
 	}))
 	recorder := broadcaster.NewRecorder(NewScheme(), corev1.EventSource{Component: EventSource})
 
 	deps := s.controllerDependencies(settings, recorder)
 	deps.RequestInformers()
-	// These ConfigMaps contain copies of profiles, so they can be much larger than the objects that users have stored.
+	// Count the ConfigMaps of probes and runtimes in the budget of their namespace. They contain copies of profiles, so they can be much
+	// larger than the objects that users have stored.
 	for _, factory := range []kubeinformers.SharedInformerFactory{deps.ProbeInformers, deps.RuntimeInformers} {
 		if _, err := factory.Core().V1().ConfigMaps().Informer().AddEventHandler(s.budget); err != nil {
 			return err
@@ -117,13 +118,14 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 		lead = func(ctx context.Context) { election.run(ctx, term) }
 	}
 
-	// The context of the hook ends too late, because the controllers must stop before requests drain.
+	// Stop the controllers with a channel of their own. They must stop before requests drain, and the context of the hook ends later.
 	running := controllerRun{stop: make(chan struct{})}
 	if err := s.Generic.AddPostStartHook("start-fieldplane-controllers", func(hook genericapiserver.PostStartHookContext) error {
 		broadcaster.StartRecordingToSink(&typedcorev1.EventSinkImpl{Interface: s.HostClient.CoreV1().Events("")})
 		running.start(hook.Context, func(ctx context.Context) {
 			settings.Installation.Run(ctx, func(ctx context.Context) {
-				// These informers see only objects with the installation's id. If a pod were missing, the leader would create it again.
+				// Label the pods of replaced installations before the informers start. The informers see only objects with this
+				// installation's id, and the leader would create any pod again that they do not show.
 				if !retryUntilDone(ctx, settings.Installation.Claim, settings.Clock) {
 					return
 				}
@@ -151,7 +153,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 	}
 	pull := pullSecrets{secrets: s.HostClient.CoreV1(), namespace: settings.Namespace, names: settings.PodTemplate.Spec.ImagePullSecrets}
 	ensureSecrets := func(ctx context.Context, namespace string) error {
-		// A pod can start without the pull secret, if its node has the image.
+		// Only log a failure, because a pod can start without the pull secret if its node has the image.
 		if err := pull.ensure(ctx, namespace); err != nil {
 			klog.FromContext(ctx).Error(err, "Nodes may not be able to pull the images of probes and runtimes", "namespace", namespace)
 		}

@@ -34,7 +34,7 @@ func (s ControllerSelection) Validate() error {
 func (s ControllerSelection) enables(name string) bool {
 	for _, entry := range s {
 		if strings.TrimPrefix(entry, "-") == name {
-			return entry == name
+			return !strings.HasPrefix(entry, "-")
 		}
 	}
 	return slices.Contains(s, "*")
@@ -54,7 +54,8 @@ func (s ControllerSelection) apply(tracker *failure.Tracker, all map[string]cont
 		selected[name] = runnerFunc(func(ctx context.Context) error {
 			if slices.Contains(s.disabled(), name) {
 				klog.InfoS("--controllers disables a controller", "controller", name)
-				// With an ended context, Run only releases the queues.
+				// Wait for the shutdown, and call Run only then. With an ended context, Run does no work but still releases the
+				// controller's queues.
 				<-ctx.Done()
 			}
 			return controller.Run(tracker.NewContext(ctx, name))

@@ -16,10 +16,9 @@ import (
 // LeaseName is the name of the Lease in the server's own namespace. Its holder runs the controllers.
 const LeaseName = "fieldplane-apiserver"
 
-// A new leader takes over within leaseDuration and retryPeriod after the old one dies.
-// Together with the HOLD this must take less than 20 s. A leader that cannot
-// renew the Lease notices it after at most renewDeadline and retryPeriod. Then it has
-// 3 s to stop, until the Lease expires.
+// If the leader dies, another replica takes over within leaseDuration + retryPeriod. The values are short, because this failover and a
+// HOLD by the new leader must together take less than 20 s. A leader that cannot renew the Lease notices that within renewDeadline +
+// retryPeriod, which leaves it 3 s to stop before the Lease expires.
 const (
 	leaseDuration = 10 * time.Second
 	renewDeadline = 5 * time.Second
@@ -44,16 +43,17 @@ func newElection(client kubernetes.Interface, namespace, identity string) (*elec
 // lead time to return.
 func (e *election) run(ctx context.Context, lead func(context.Context)) {
 	// The elector must outlive ctx, because it renews the Lease until lead has returned.
-	electing, release := context.WithCancel(context.WithoutCancel(ctx))
-	defer release()
-	// leading is a lock that is held during a term, and by run to wait for the end of a term.
+	electing, stopElector := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopElector()
+	// leading is used as a lock: a send locks it, and a receive unlocks it. It is locked during each term, the time in which lead runs.
 	leading := make(chan struct{}, 1)
-	stopped := context.AfterFunc(ctx, func() {
+	// When ctx ends, wait for the end of the current term, and then stop the elector.
+	unregister := context.AfterFunc(ctx, func() {
 		leading <- struct{}{}
 		defer func() { <-leading }()
-		release()
+		stopElector()
 	})
-	defer stopped()
+	defer unregister()
 
 	for electing.Err() == nil {
 		elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
@@ -66,7 +66,9 @@ func (e *election) run(ctx context.Context, lead func(context.Context)) {
 					defer func() { <-leading }()
 					term, end := context.WithCancel(term)
 					defer end()
-					defer context.AfterFunc(ctx, end)()
+					// The term also ends with ctx.
+					unregisterEnd := context.AfterFunc(ctx, end)
+					defer unregisterEnd()
 					if ctx.Err() == nil && term.Err() == nil {
 						klog.InfoS("Leading", "identity", e.lock.Identity())
 						lead(term)
@@ -92,7 +94,7 @@ func (e *election) run(ctx context.Context, lead func(context.Context)) {
 func (e *election) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, retryPeriod)
 	defer cancel()
-	// The last renewal may arrive between the read and the write.
+	// Retry after a conflict, because the elector's last renewal may arrive between the read and the write.
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		record, _, err := e.lock.Get(ctx)
 		if err != nil || record.HolderIdentity != e.lock.Identity() {

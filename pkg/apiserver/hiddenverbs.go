@@ -20,16 +20,17 @@ import (
 // by their verbs. Clients that name a resource, such as kubectl get, ignore the verbs.
 func hiddenVerbs() map[string]sets.Set[string] {
 	return map[string]sets.Set[string]{
-		// A cache of the whole cluster would read the whole journal, and would fail with its database.
+		// Hide the journal from tools that cache all resources. They would read all records, and would fail whenever its database fails.
 		"journalrecords": sets.New("list", "watch"),
-		// Only the server writes Alarms, so a backup tool cannot restore them. The namespace controller needs the other verbs.
+		// Hide Alarms from backup tools, which could not restore them: only the server writes Alarms. The other verbs stay visible,
+		// because the namespace controller needs them.
 		"alarms": sets.New("create", "update", "patch"),
 	}
 }
 
 // hideVerbs removes hiddenVerbs from the legacy and the aggregated discovery of an installed version.
 func hideVerbs(server *genericapiserver.GenericAPIServer, version schema.GroupVersion) error {
-	// Only a request returns the resources that the library has installed.
+	// Send an in-process discovery request, because the library has no function that returns the installed resources.
 	path := "/apis/" + version.String()
 	response := httptest.NewRecorder()
 	server.Handler.GoRestfulContainer.Dispatch(response, httptest.NewRequest(http.MethodGet, path, nil))
@@ -55,7 +56,8 @@ func hideVerbs(server *genericapiserver.GenericAPIServer, version schema.GroupVe
 		if service.RootPath() != path {
 			continue
 		}
-		// Only dynamic routes can be removed, but the router would copy them for each request.
+		// Replace the route of the legacy discovery. RemoveRoute needs dynamic routes. Switch them off again afterwards, because the
+		// router copies dynamic routes for each request.
 		service.SetDynamicRoutes(true)
 		err = service.RemoveRoute(path+"/", http.MethodGet)
 		service.SetDynamicRoutes(false)

@@ -88,7 +88,7 @@ func addMutatingPolicyInformers(factory kubeinformers.SharedInformerFactory, dis
 			return cache.NewSharedIndexInformerWithOptions(cache.ToListWatcherWithWatchListSemantics(listWatch, source),
 				&unstructured.Unstructured{}, cache.SharedIndexInformerOptions{ObjectDescription: resource})
 		})
-		// All versions have the same fields.
+		// Convert the objects of any version directly to the v1 type. That works because all versions have the same fields.
 		if err := informer.SetTransform(convertTo(empty)); err != nil {
 			return fmt.Errorf("informer for %s: %w", resource, err)
 		}
@@ -139,6 +139,7 @@ func (s *policySource) watch(ctx context.Context, options metav1.ListOptions) (w
 	if s.version != "" {
 		return s.objects().Watch(ctx, options)
 	}
+	// The resource is not served, so there is nothing to watch. Wait until it appears.
 	err := wait.PollUntilContextCancel(ctx, discoveryPeriod, false, func(ctx context.Context) (bool, error) {
 		version, err := servedVersion(ctx, s.discovery, s.resource)
 		if err != nil {

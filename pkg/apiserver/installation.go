@@ -205,7 +205,8 @@ func (i *Installation) compare(ctx context.Context, phase serverPhase) (err erro
 	ctx, cancel := context.WithTimeout(ctx, installationTimeout)
 	defer cancel()
 	defer func() {
-		// While the server runs, an unreachable host cluster is not a problem of the store.
+		// After the start, only a refusal of the store makes the server unready. Other errors, such as an unreachable host cluster, do
+		// not.
 		if start || errors.As(err, new(refusedError)) {
 			i.mu.Lock()
 			defer i.mu.Unlock()
@@ -254,7 +255,8 @@ func (i *Installation) compare(ctx context.Context, phase serverPhase) (err erro
 	var mark *etcd.Mark
 	needsRestoreMark := current.store.HasObjects && !current.store.Restored
 	if result.replaces && needsRestoreMark {
-		// The objects in the store are as old as those of a restored snapshot.
+		// Mark the store as restored, because its objects may be outdated like those of a snapshot. The server then first holds all
+		// active Units.
 		mark = &etcd.Mark{ID: i.NewID(), RestoredAt: i.Clock.Now().UTC()}
 	}
 	changed := identity.ID != current.store.Identity.ID || result.replaces
@@ -264,10 +266,12 @@ func (i *Installation) compare(ctx context.Context, phase serverPhase) (err erro
 		klog.InfoS("The store has a new identity", "installation", identity.ID, "replaces", identity.Replaced, "new",
 			!current.store.HasObjects)
 	case err == nil:
+		// The store keeps its identity.
 	case changed || lostRace(err):
 		return err
 	default:
-		// A full store refuses writes, but it is the right one.
+		// Only the revision could not be written, for example because the store is full. It is still the right store, so continue with
+		// its previous revision.
 		klog.ErrorS(err, "Cannot update the revision in the record of the installation")
 		revision = current.store.Revision
 	}
@@ -280,10 +284,12 @@ func (i *Installation) compare(ctx context.Context, phase serverPhase) (err erro
 	return nil
 }
 
-// advance writes the identity, and returns its revision. After the start, it writes only if objects have changed. The revision reveals a
-// store from an old snapshot, and a snapshot with the same objects does no harm.
+// advance writes the identity to the store, and returns the revision of that write. The record keeps this revision, so that a later
+// comparison detects an old copy of the store. After the start, advance skips the write if no object has changed, because a copy with the
+// same objects does no harm.
 func (i *Installation) advance(ctx context.Context, seen etcd.Summary, identity etcd.Identity, mark *etcd.Mark, start bool) (int64, error) {
-	if !i.objectsChanged.Swap(false) && !start {
+	objectsChanged := i.objectsChanged.Swap(false)
+	if !objectsChanged && !start {
 		return seen.Revision, nil
 	}
 	revision, err := i.Store.SetIdentity(ctx, seen, identity, mark)
@@ -384,6 +390,7 @@ func (i *Installation) Claim(ctx context.Context) error {
 	if err := i.deleteBudgets(ctx, store.Identity.Replaced); err != nil {
 		return err
 	}
+	// Everything is claimed, so clear the list of replaced installations.
 	_, err = i.Store.SetIdentity(ctx, store, etcd.Identity{ID: store.Identity.ID}, nil)
 	return err
 }
@@ -407,7 +414,8 @@ func (i *Installation) deleteBudgets(ctx context.Context, replaced []string) err
 }
 
 func (i *Installation) claim(ctx context.Context, object metav1.Object) error {
-	// A runtime refuses desired states that are older than its last one, so the pod must be replaced. Removing the hash causes that.
+	// Set the label, and remove the hash of the spec so that the controllers replace the pod. A running runtime would refuse the desired
+	// states from this store as older than its last one.
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%q},"annotations":{%q:null}}}`,
 		object.GetUID(), podspec.InstallationLabel, i.cachedID(), podspec.SpecHashAnnotation)
 	var err error

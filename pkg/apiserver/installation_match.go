@@ -54,6 +54,7 @@ func matchStore(e evidence) storeMatch {
 				"Start the newer release again, or restore a snapshot from before the upgrade",
 		}
 	}
+	// others are the installations that the host cluster knows, and that this store neither belongs to nor has replaced.
 	others := slices.DeleteFunc(e.installations(), func(id string) bool {
 		return id == identity.ID || slices.Contains(identity.Replaced, id)
 	})
@@ -61,6 +62,7 @@ func matchStore(e evidence) storeMatch {
 	behindRecord := sameInstallation && e.store.Revision < e.record.revision
 	old := behindRecord && !e.store.Restored
 	if old {
+		// Treat an old copy like a foreign store: the operator must allow it to replace its own installation.
 		others = append(others, identity.ID)
 	}
 	if len(others) == 0 {
@@ -70,6 +72,7 @@ func matchStore(e evidence) storeMatch {
 		return storeMatch{refusal: e.refuse(others, old)}
 	}
 	if slices.Contains(others, identity.ID) {
+		// An old copy replaces its own installation, so it needs a new id.
 		identity.ID = ""
 	}
 	identity.Replaced = slices.Concat(identity.Replaced, others)

@@ -37,21 +37,22 @@ func (s *Server) sites() []string {
 // sites are the namespaces with Units. They get the alarm of a loss too, because their operators may not see the server's namespace.
 // busy are the namespaces near their budget of records. An alarm without a namespace belongs to the server's own.
 func journalProblems(health journal.Health, sites, busy []string, now time.Time) (problems []isa18.Problem) {
+	const serverNamespace = ""
 	raise := func(namespace, reason, summary, instruction string) {
 		problems = append(problems, isa18.Problem{
 			Namespace: namespace, Reason: reason, Priority: v1alpha1.AlarmMedium, Summary: summary, Instruction: instruction,
 		})
 	}
 	if health.Err != nil && now.Sub(health.FailingSince) >= journalAlarmDelay {
-		raise("", isa18.ReasonJournalFailed, "The journal cannot store records", "Check its database and the server's log.")
+		raise(serverNamespace, isa18.ReasonJournalFailed, "The journal cannot store records", "Check its database and the server's log.")
 	} else if health.Unreadable {
-		raise("", isa18.ReasonJournalFailed, "The journal is damaged or unreadable", "Check its disk and the server's log.")
+		raise(serverNamespace, isa18.ReasonJournalFailed, "The journal is damaged or unreadable", "Check its disk and the server's log.")
 	}
-	// A clock that has stepped back must not keep an alarm for years.
+	// Use the absolute difference. If the clock was set back, the time is in the future, and the alarm could otherwise stay for years.
 	recent := func(at time.Time) bool { return now.Sub(at).Abs() < lossAlarmTime }
 	if recent(health.LostAt) {
 		const summary = "The journal may have lost records"
-		raise("", isa18.ReasonJournalLost, summary,
+		raise(serverNamespace, isa18.ReasonJournalLost, summary,
 			"Check its disk. Add its last good backup with fieldplane-apiserver snapshot restore-journal.")
 		for _, site := range sites {
 			raise(site, isa18.ReasonRecordsLost, summary, "Ask the administrator to restore the journal before you rely on its reports.")

@@ -130,7 +130,7 @@ func (m *plantMetrics) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	gauge(m.controllersRunning, 1)
-	// Incomplete caches would look like lost objects.
+	// Report no objects until all caches have synced, because partial counts would look like lost objects.
 	for _, synced := range m.synced {
 		if !synced() {
 			return
@@ -152,6 +152,7 @@ func (m *plantMetrics) collectMachines(gauge func(desc *prometheus.Desc, value i
 	awaiting := map[string]int{}
 	for _, machine := range machines {
 		phases[series{namespace: machine.Namespace, state: string(cmp.Or(machine.Status.Phase, talosv1alpha1.MachinePending))}]++
+		// Also add 0, so that each namespace with machines has a sample.
 		waits := 0
 		if machine.AwaitsApproval() {
 			waits = 1
@@ -181,8 +182,8 @@ func (m *plantMetrics) collectMachines(gauge func(desc *prometheus.Desc, value i
 	}
 }
 
-// collectHealth reports the problems of a machine that has run. The series have no reason, because a new reason would restart the
-// waiting time of an alert.
+// collectHealth reports the problems of an approved machine in phase Running. The series have no label for the reason, because a new
+// reason would begin a new series, and so restart the waiting time of an alert.
 func (m *plantMetrics) collectHealth(machine *talosv1alpha1.TalosMachine, gauge func(desc *prometheus.Desc, value int, labels ...string)) {
 	if !ptr.Deref(machine.Spec.Approved, false) || machine.Status.Phase != talosv1alpha1.MachineRunning {
 		return
@@ -229,15 +230,16 @@ func (m *plantMetrics) collectUnits(gauge func(desc *prometheus.Desc, value int,
 	units, _ := m.units.List(labels.Everything())
 	for _, unit := range units {
 		gauge(m.unitState, 1, unit.Namespace, unit.Name, string(cmp.Or(unit.Status.State, physicalv1alpha1.UnitIdle)))
-		written := meta.FindStatusCondition(unit.Status.Conditions, physicalv1alpha1.ConditionSafeState)
-		if written != nil && written.Status != metav1.ConditionTrue {
-			gauge(m.unconfirmed, 1, unit.Namespace, unit.Name, written.Reason)
+		safeState := meta.FindStatusCondition(unit.Status.Conditions, physicalv1alpha1.ConditionSafeState)
+		if safeState != nil && safeState.Status != metav1.ConditionTrue {
+			gauge(m.unconfirmed, 1, unit.Namespace, unit.Name, safeState.Reason)
 		}
 	}
 }
 
 func (m *plantMetrics) collectAlarms(gauge func(desc *prometheus.Desc, value int, labels ...string)) {
 	alarms, _ := m.alarms.List(labels.Everything())
+	// The keys of both maps are the label values of the metric, in their order.
 	byState := map[[3]string]int{}
 	active := map[[5]string]int{}
 	for _, alarm := range alarms {

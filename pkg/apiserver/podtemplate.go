@@ -27,7 +27,8 @@ func CheckPodTemplate(ctx context.Context, pods typedcorev1.PodsGetter, namespac
 		case apierrors.IsInvalid(err):
 			return err
 		case err != nil:
-			// It may be a quota or a policy of this namespace, which does not matter to other namespaces.
+			// Only log other errors. They may come from a quota or a policy of this namespace, which does not apply to the namespaces of
+			// the real pods.
 			klog.ErrorS(err, "Cannot check the settings of the pods of probes and runtimes")
 		}
 	}
@@ -60,7 +61,7 @@ func (p pullSecrets) ensure(ctx context.Context, namespace string) error {
 		}
 		var config dockerConfig
 		if err := json.Unmarshal(secret.Data[corev1.DockerConfigJsonKey], &config); err != nil {
-			// The error could contain a part of the Secret.
+			// Do not wrap err, because it could contain a part of the Secret.
 			return fmt.Errorf("pull secret %s/%s needs the type %s and valid JSON in key %s",
 				p.namespace, name.Name, corev1.SecretTypeDockerConfigJson, corev1.DockerConfigJsonKey)
 		}

@@ -125,33 +125,35 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 		return err
 	}
 	if missing && state.unreachable {
-		// Another replica has withdrawn it.
+		// The APIService was unreachable and is gone now, so another replica has withdrawn it. Wait as that replica does.
 		state.pause(now)
 	}
 	if missing && now.Before(state.registerAt) {
 		return nil
 	}
 
-	marked := !missing && metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
-	stillUnconfirmed := marked && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
+	annotatedUnconfirmed := !missing && metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
+	stillUnconfirmed := annotatedUnconfirmed && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
 	unconfirmed := missing || stillUnconfirmed
 	if unconfirmed && r.hasActiveUnits(ctx) {
-		// Users must be able to send HOLD as soon as the network allows it.
+		// Treat the APIService as confirmed, so that it is never withdrawn while Units are active. Users must be able to send HOLD as
+		// soon as the network allows it.
 		unconfirmed = false
 	}
 	state.unreachable = unconfirmed && !missing
 	switch {
 	case !unconfirmed:
-		// The APIService stays if it becomes unavailable later. Without it, the host cluster would delete namespaces and leave their
-		// objects in our store.
+		// Stop the timeout: a confirmed APIService is never withdrawn, even if it becomes unavailable. Without it, the host cluster would
+		// delete namespaces and leave their objects in our store.
 		state.unconfirmedSince = time.Time{}
 	case missing || state.unconfirmedSince.IsZero():
+		// Start the timeout for the confirmation.
 		state.unconfirmedSince = now
 	case now.Sub(state.unconfirmedSince) >= confirmTimeout:
 		return r.withdraw(ctx, state, current)
 	}
 	specUpToDate := !missing && r.upToDate(current, port, owner)
-	annotationsUpToDate := state.announced && marked == unconfirmed
+	annotationsUpToDate := state.announced && annotatedUnconfirmed == unconfirmed
 	if specUpToDate && annotationsUpToDate {
 		return nil
 	}
@@ -162,7 +164,7 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	if unconfirmed {
 		desired.WithAnnotations(map[string]string{unconfirmedAnnotation: "true"})
 	}
-	// RBAC can restrict the names that server-side apply creates. It cannot do that for POST.
+	// Use server-side apply also for the creation, because RBAC can then restrict the server to these names. It cannot do that for POST.
 	if _, err := r.APIServices.Apply(ctx, desired, metav1.ApplyOptions{FieldManager: ComponentName, Force: true}); err != nil {
 		return err
 	}
@@ -171,6 +173,7 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 }
 
 // hasActiveUnits reports whether a Unit may be active.
+// If it cannot read the list of active Units, it assumes so.
 func (r Registration) hasActiveUnits(ctx context.Context) bool {
 	list, err := r.Host.CoreV1().ConfigMaps(r.Namespace).Get(ctx, activeunits.ConfigMapName, metav1.GetOptions{})
 	if err != nil {

@@ -33,7 +33,7 @@ func (m restoreMarks) Read(ctx context.Context) (*restored.Mark, error) {
 	return (*restored.Mark)(mark), nil
 }
 
-// pending returns the ID of the mark, or "".
+// pending returns the ID of a restore that the server has not processed yet, or "".
 func (m restoreMarks) pending(ctx context.Context) (string, error) {
 	mark, err := m.marks.Read(ctx)
 	if err != nil || mark == nil {

@@ -69,6 +69,7 @@ func waitForRevocation(ctx context.Context, authorize authorizer.AuthorizerFunc)
 		case err != nil:
 			failures++
 		default:
+			// The permission is denied, so end the loop without further checks.
 			failures = maxFailedReviews
 		}
 	}

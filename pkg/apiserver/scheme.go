@@ -13,7 +13,8 @@ import (
 // every API server needs.
 func NewScheme() *runtime.Scheme { return schemeWith(install.Install) }
 
-// newDefinitionNamer returns the kinds of the types for OpenAPI. It must not know the internal version, because it lists all versions.
+// newDefinitionNamer returns the namer that gives each OpenAPI type its group, version and kind. Its scheme omits the internal version,
+// because the namer publishes every version that it knows.
 func newDefinitionNamer() *openapi.DefinitionNamer {
 	return openapi.NewDefinitionNamer(schemeWith(install.Served))
 }

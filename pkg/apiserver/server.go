@@ -128,7 +128,7 @@ func New(settings Settings) (*Server, error) {
 		return nil, err
 	}
 	config.JSONPatchMaxCopyBytes = maxCopyBytes
-	// The libraries register their feature gates for their own component.
+	// Use the feature gates of the Kubernetes component, because the libraries register theirs there, not for fieldplane.
 	config.FeatureGate = settings.Components.FeatureGateFor(compatibility.DefaultKubeComponent)
 	for _, feature := range RequiredFeatures() {
 		if !config.FeatureGate.Enabled(feature) {
@@ -150,7 +150,7 @@ func New(settings Settings) (*Server, error) {
 	}
 
 	config.AddReadyzChecks(healthz.NamedCheck("installation", func(*http.Request) error { return settings.Installation.Problem() }))
-	// The stores are opened after the handlers are built, and before the first request.
+	// bodies is empty here. bodies.add fills it below, after the stores are opened and before the first request.
 	bodies := bodyTypes{}
 	config.BuildHandlerChainFunc = func(handler http.Handler, chain *genericapiserver.Config) http.Handler {
 		// A request passes the library's filters first, and then these from the last to the first.
@@ -261,7 +261,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	server.budget = fieldplaneadmission.NewNamespaceBudget(identity, settings.Memory, settings.Clock.Now)
 
 	reviewConfig := rest.CopyConfig(settings.Host)
-	reviewConfig.QPS = -1
+	reviewConfig.QPS = -1 // No rate limit.
 	reviewConfig.Timeout = settings.Recommended.Authorization.ClientTimeout
 	reviews, err := kubernetes.NewForConfig(reviewConfig)
 	if err != nil {
@@ -285,18 +285,18 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	plugins.Decorators = append(slices.Clone(plugins.Decorators), fieldplaneadmission.ExemptSafety(identity))
 	others.Admission = &plugins
 	others.SecureServing.ServerCert.GeneratedCert = settings.Serving
-	// Without authorization options, the library allows all requests. ApplyTo calls this
-	// function before anything uses the authorizer.
-	authorized := false
+	// Without authorization options, ApplyTo sets an authorizer that allows all requests. Replace it in this callback, which ApplyTo
+	// calls before anything uses the authorizer. Refuse to start if the callback was not called.
+	authorizerInstalled := false
 	others.ExtraAdmissionInitializers = func(config *genericapiserver.RecommendedConfig) ([]admission.PluginInitializer, error) {
 		config.Authorization.Authorizer = authorizer
-		authorized = true
+		authorizerInstalled = true
 		return []admission.PluginInitializer{objectCountQuotas{}}, nil
 	}
 	if err := others.ApplyTo(config); err != nil {
 		return err
 	}
-	if !authorized {
+	if !authorizerInstalled {
 		return errors.New("the server would run without its authorizer")
 	}
 	if err := server.connectLoopback(config.LoopbackClientConfig); err != nil {

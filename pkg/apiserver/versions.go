@@ -28,10 +28,10 @@ func NewComponentGlobals() (compatibility.ComponentGlobalsRegistry, error) {
 	fieldplaneMinor := version.MajorMinor(own.Major(), own.Minor())
 	kube := version.MustParse(baseversion.DefaultKubeBinaryVersion)
 
-	// The aggregator sends the requests of all users over one HTTP/2 connection. This
-	// gate would close it after one anonymous request, and with it all watches.
+	// Turn the gate UnauthenticatedHTTP2DOSMitigation off. It closes an HTTP/2 connection after one anonymous request. The aggregator
+	// sends the requests of all users over one connection, so that would end all watches.
 	gates := utilfeature.DefaultMutableFeatureGate
-	// The gates are global. Their defaults cannot change after they were added as flags.
+	// Change the default only if the gate is still on. The gates are global, and OverrideDefault fails after they were added as flags.
 	if gates.Enabled(genericfeatures.UnauthenticatedHTTP2DOSMitigation) {
 		if err := gates.OverrideDefault(genericfeatures.UnauthenticatedHTTP2DOSMitigation, false); err != nil {
 			return nil, fmt.Errorf("feature gates: %w", err)

@@ -81,22 +81,24 @@ func (o *BackupOptions) settings(
 	store *connectedStore, database *sqlstore.Store, records *journal.Journal,
 ) (controllers.BackupSettings, error) {
 	snapshot := func(ctx context.Context, w io.Writer) (origin backup.Origin, err error) {
-		// A member that is cut off from the others has old data.
+		// Require an etcd leader, because a member that is cut off from the others would return old data.
 		if err = etcd.StreamFrom(store.client)(clientv3.WithRequireLeader(ctx), w); err == nil {
+			// The origin is the ID of the store's last restore.
 			origin.ID, err = store.marks.LastID(ctx)
 		}
 		return origin, err
 	}
 	dump := func(ctx context.Context, w io.Writer) (backup.Origin, error) {
-		// Head has a time limit. So a database that hangs does not delay the next backup of the store.
+		// First check that the database responds. Head has a time limit, so a database that hangs does not delay the next backup of the
+		// store.
 		if _, err := records.Head(ctx); err != nil {
 			return backup.Origin{}, err
 		}
 		if err := backup.WithChecksum(database.Dump)(ctx, w); err != nil {
 			return backup.Origin{}, err
 		}
-		// Damage that is not known yet could have left records out of the dump. Verify finds it, and then begins a new era of the
-		// journal. Backups of one era never replace those of another.
+		// Verify the journal, because undetected damage could have left records out of the dump. If Verify finds damage, it returns a new
+		// era number. Backups of one era never replace those of another, so the complete backups from before the damage are kept.
 		era, err := records.Verify(ctx)
 		return backup.Origin{ID: strconv.FormatInt(era, 10)}, err
 	}

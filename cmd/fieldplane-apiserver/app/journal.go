@@ -123,7 +123,7 @@ func (o *JournalOptions) open(dataDir string) (*sqlstore.Store, error) {
 // spareBytes returns the free space that the embedded etcd does not need. To defragment, it copies its database.
 func spareBytes(dataDir string) int64 {
 	var disk syscall.Statfs_t
-	// After an error there is no free space.
+	// Ignore the error: disk then stays zero, which counts as no free space.
 	_ = syscall.Statfs(dataDir, &disk)
 	return int64(disk.Bavail*uint64(disk.Bsize)) - etcd.DatabaseBytes(dataDir) - storeReserveBytes
 }

@@ -82,6 +82,7 @@ func readJournalFile(ctx context.Context, path string, use func(dump io.Reader) 
 		return err
 	}
 	defer file.Close()
+	// Read the file once only to verify it: backup.Copy checks the SHA-256 at its end. The dump is the part before that checksum.
 	var size int64
 	err = backup.Copy(ctx, io.Discard, func(_ context.Context, w io.Writer) (err error) {
 		size, err = io.Copy(w, file)
@@ -93,7 +94,8 @@ func readJournalFile(ctx context.Context, path string, use func(dump io.Reader) 
 	return use(io.NewSectionReader(file, 0, size-sha256.Size))
 }
 
-// hasRecords reports whether a journal has records other than gaps. A server that has waited for a lost store writes only gaps.
+// hasRecords reports whether a journal has records other than gaps, which only note that records may be missing. Gaps do not count,
+// because a server writes them even while it waits for the restore of a lost store.
 func hasRecords(ctx context.Context, settings sqlstore.Options) (found bool, err error) {
 	if settings.File != "" && !exists(settings.File) {
 		return false, nil
@@ -202,6 +204,7 @@ func (f *storeFlags) migrateJournal(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	// Empty options select the default database, the SQLite file in the data directory.
 	source, err := new(JournalOptions).database(f.dataDir)
 	if err != nil || !exists(source.File) {
 		return err

@@ -32,7 +32,7 @@ func newMigrateCommand(clock clock.PassiveClock) *cobra.Command {
 			migrated, err := flags.migrate(ctx, clock.Now())
 			if err == nil {
 				fmt.Fprintf(command.OutOrStdout(),
-					"Copied %d objects (%d KiB). Now start the server with --etcd-servers\n", migrated.Keys, (migrated.Bytes+1023)>>10)
+					"Copied %d objects (%d KiB). Now start the server with --etcd-servers\n", migrated.Keys, (migrated.Bytes+1023)/1024)
 			}
 			return err
 		},
@@ -51,7 +51,8 @@ func (f *storeFlags) migrate(ctx context.Context, now time.Time) (migrated etcd.
 		return migrated, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	// The journal is first, because a completed copy of the store cannot be repeated.
+	// Copy the journal first, so that the user can run the command again if this step fails. A completed copy of the store cannot be
+	// repeated.
 	if err := f.migrateJournal(ctx, now); err != nil {
 		return migrated, fmt.Errorf("copy the journal: %w", err)
 	}

@@ -98,14 +98,14 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 	o.Recommended.SecureServing.ServerCert.PairName = ""
 	o.Recommended.Etcd.DefaultStorageMediaType = apiserver.StorageMediaType
 	o.Recommended.Etcd.StorageConfig.Type = storagebackend.StorageTypeETCD3
-	// The store keeps the replaced versions of two intervals. With the library's 5 minutes, a flood of writes would enlarge it much more.
+	// Compact every minute. etcd keeps old versions of objects for up to two intervals, so with the library's 5 minutes a flood of writes
+	// would enlarge the store much more.
 	o.Recommended.Etcd.StorageConfig.CompactionInterval = time.Minute
 	// Each delete waits for the disk three times: admission reads the Unit, then the store reads and deletes the object. Parallel workers
 	// share the waits.
 	o.Recommended.Etcd.DeleteCollectionWorkers = 64
 	o.Recommended.Admission = apiserver.NewAdmissionOptions()
-	// Only /debug/pprof redirects, which a handler of an aggregated server must not do.
-	// Enable it with --profiling if necessary.
+	// Disable profiling by default, because /debug/pprof sends redirects, which an aggregated server must not do. --profiling enables it.
 	o.Recommended.Features.EnableProfiling = false
 	// Without this limit, a stop would wait a minute for the informers of the host
 	// cluster, which never end their watches.
@@ -235,6 +235,7 @@ func (o *Options) Validate() error {
 			o.Recommended.Etcd.DefaultStorageMediaType, apiserver.StorageMediaType))
 	}
 	errs = append(errs, o.Backups.validate(dataDir)...)
+	// Skip the journal's flags if the embedded etcd has no --data-dir. That error is already reported above.
 	if dataDir != "" || !o.EmbeddedEtcd() {
 		errs = append(errs, o.Journal.validate(dataDir)...)
 	}

@@ -157,7 +157,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		return err
 	}
 	defer database.Close()
-	// The journal asks for namespaces only after the server has begun to run.
+	// The journal and the server need each other, so server is assigned below. The journal calls NamespaceUID only after that.
 	var server *apiserver.Server
 	records := journal.New(journal.Options{
 		Store: database, Marks: store.writers, NamespaceUID: func(name string) types.UID { return server.NamespaceUID(name) },
@@ -293,6 +293,7 @@ func connectHost(ctx context.Context, options *Options, clock clock.PassiveClock
 
 // exitError returns the error of a run. It returns nil if a signal stopped the server during its start. If the store failed, it
 // returns the store's error.
+// A signal ends parent. ctx also ends with a cause when a part of the server fails.
 func exitError(parent, ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
 	wasCanceled := errors.Is(err, context.Canceled) && cause != nil

@@ -161,11 +161,11 @@ func save(ctx context.Context, stream etcd.Stream, file string, out io.Writer) e
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "Saved %s\n", described(file, info))
+	fmt.Fprintf(out, "Saved %s\n", describeSnapshot(file, info))
 	return nil
 }
 
-func described(file string, info etcd.SnapshotInfo) string {
+func describeSnapshot(file string, info etcd.SnapshotInfo) string {
 	return fmt.Sprintf("%s: %d keys as of revision %d, %d bytes, SHA-256 %s", file, info.Keys, info.Revision, info.Size, info.SHA256)
 }
 
@@ -180,7 +180,7 @@ func newCheckCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(command.OutOrStdout(), "Complete: %s\n", described(args[0], info))
+			fmt.Fprintf(command.OutOrStdout(), "Complete: %s\n", describeSnapshot(args[0], info))
 			if !exists(args[0] + journalSuffix) {
 				return nil
 			}
@@ -234,7 +234,7 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "Restored %s\n", described(args[0], restored.Snapshot))
+			fmt.Fprintf(out, "Restored %s\n", describeSnapshot(args[0], restored.Snapshot))
 			fmt.Fprintf(out, "The store in %s continues at revision %d and is marked as restored.\n", flags.dataDir, restored.Revision)
 			if restored.SetAside != "" {
 				fmt.Fprintf(out, "The old store is in %s. Delete it when you no longer need it.\n", restored.SetAside)

@@ -20,13 +20,14 @@ func endpointsOf(transport storagebackend.TransportConfig) etcd.Endpoints {
 
 // connectedStore gives access to data in the store that are not API objects.
 type connectedStore struct {
-	// marks show that the store was restored, and identities to which installation it belongs.
-	marks      *etcd.Marks
+	// marks records that the store was restored from a snapshot.
+	marks *etcd.Marks
+	// identities records to which installation of fieldplane the store belongs.
 	identities *etcd.Identities
 	// writers show which server processes write to the journal.
 	writers journalMarks
 	client  *clientv3.Client
-	// order lets holds and faults go before other writes of the same object.
+	// order lets urgent writes, such as the HOLD of a Unit or the fault of a device, go before other writes of the same object.
 	order *precedence.Order
 	// close closes the connection. Call it after the controllers and the journal have stopped.
 	close func()
@@ -39,6 +40,7 @@ func connectStore(options *Options, shared bool) (*connectedStore, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A single server orders its writes in memory. Replicas also need keys in etcd to see each other's urgent writes.
 	order := precedence.New(nil, "")
 	if shared {
 		order = precedence.New(client, path.Join("/", config.Prefix)+".reserved")

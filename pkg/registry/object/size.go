@@ -19,7 +19,8 @@ const (
 
 // checkLimits checks the result of a write to the main resource. old is nil for a new object.
 func checkLimits(ctx context.Context, obj, old Object) field.ErrorList {
-	// A user who fills a list must not keep the server from adding its finalizer.
+	// For the server's own writes, check only the size. Otherwise a user could fill the list of finalizers to its limit, and keep the
+	// server from adding its own.
 	if isServer(ctx) {
 		return manifest.CheckSize(obj, old)
 	}
@@ -32,6 +33,7 @@ func (s Main[T, Spec, Status]) CheckSentStatus(obj, old runtime.Object) field.Er
 	if conditions := len(*s.Parts.Conditions(sent)); conditions > maxConditions {
 		return field.ErrorList{field.TooMany(field.NewPath("status", "conditions"), conditions, maxConditions)}
 	}
+	// Limit the longest list in the status. If the stored status already has a longer list than the limit, allow that length.
 	stored := manifest.Longest(reflect.Slice, reflect.ValueOf(s.Parts.Status(old.(T))))
 	if items := manifest.Longest(reflect.Slice, reflect.ValueOf(sent)); items > max(maxStatusItems, stored) {
 		return field.ErrorList{field.TooMany(field.NewPath("status"), items, maxStatusItems)}
@@ -44,6 +46,7 @@ func (s Main[T, Spec, Status]) CheckSubresourceLimits(ctx context.Context, obj, 
 	updated := obj.(T)
 	stored := old.(T)
 	errs := checkLimits(ctx, updated, stored)
+	// Refuse an oversized status only if the write makes it larger.
 	room := manifest.MaxStatusBytes(updated)
 	if size := s.statusSize(updated); size > room && size > s.statusSize(stored) {
 		errs = append(errs, field.TooLong(field.NewPath("status"), "", room))

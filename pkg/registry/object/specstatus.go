@@ -55,7 +55,7 @@ func (s Main[T, Spec, Status]) PrepareForCreate(ctx context.Context, obj runtime
 		status = s.Parts.InitialStatus(created)
 	}
 	if s.Parts.Conditions != nil {
-		// Without the condition, kubectl wait and GitOps tools would consider the new object ready.
+		// Begin with Ready=Unknown. Without that condition, kubectl wait and GitOps tools would consider the new object ready.
 		*s.Parts.Conditions(&status) = []metav1.Condition{{
 			Type:               v1alpha1.ConditionReady,
 			Status:             metav1.ConditionUnknown,
@@ -119,6 +119,7 @@ func (s Main[T, Spec, Status]) ValidateUpdate(ctx context.Context, obj, old runt
 	}
 	errs := s.Parts.ValidateUpdate(updated, stored)
 	if len(errs) > 0 {
+		// Validate the stored object against itself to find the errors that it already has.
 		known := map[string]bool{}
 		for _, err := range s.Parts.ValidateUpdate(stored, stored) {
 			known[err.Error()] = true

@@ -45,7 +45,9 @@ func (s Strategy) ValidateDeclaratively(
 	all := s.DeclarativeValidation.ValidateDeclaratively(ctx, obj, old, shown, op, config)
 	explainImmutable(all)
 	all = manifest.WithoutRepeats(all)
-	omitted := len(errs) - len(shown) + max(0, len(all)-maxErrors)
+	omittedFromInput := len(errs) - len(shown)
+	omittedFromResult := max(0, len(all)-maxErrors)
+	omitted := omittedFromInput + omittedFromResult
 	if omitted == 0 {
 		return all
 	}

@@ -16,7 +16,8 @@ type Alarms struct{ *object.REST }
 
 var _ rest.CategoriesProvider = &Alarms{}
 
-// Categories returns none: users export, apply and delete the category fieldplane, but only the server writes Alarms.
+// Categories keeps Alarms out of the category fieldplane. Users export, apply and delete that category as a whole, which would fail for
+// Alarms: only the server writes them.
 func (*Alarms) Categories() []string { return nil }
 
 // InstallAlarms adds the resource alarms and its subresources to a group.
@@ -30,7 +31,8 @@ func InstallAlarms(group object.Group) error {
 		Table:      newAlarmTable(group.Clock),
 	}, object.SpecStatus[*physical.Alarm, physical.AlarmSpec, struct{}]{
 		Spec: func(alarm *physical.Alarm) *physical.AlarmSpec { return &alarm.Spec },
-		// Only the server writes Alarms. It writes the status with the rest, so that no Alarm exists without a state.
+		// Declare no status, so that the main resource writes the status together with the spec, and no Alarm exists without a state.
+		// That is safe, because only the server writes Alarms.
 		Status:         func(*physical.Alarm) *struct{} { return &struct{}{} },
 		Validate:       validateAlarm,
 		ValidateUpdate: func(alarm, _ *physical.Alarm) field.ErrorList { return validateAlarm(alarm) },
@@ -53,7 +55,7 @@ func alarmFields(alarm *physical.Alarm) fields.Set {
 	}
 }
 
-// validateAlarm ensures that a source has only one Alarm.
+// validateAlarm requires the name that is derived from the spec. Names are unique, so each source of alarms has only one Alarm.
 func validateAlarm(alarm *physical.Alarm) field.ErrorList {
 	if name := isa18.Name(alarm.Spec); alarm.Name != name {
 		return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), alarm.Name, "must be "+name+" for this spec")}

@@ -28,8 +28,9 @@ func (alarmAction) Destroy() {}
 
 // change stores the result of a transition. It repeats the transition after a conflict with another writer.
 func (a alarmAction) change(ctx context.Context, name string, dryRun []string, transition func(*physical.Alarm) error) error {
-	// The generated validation knows only the main resource.
-	_, err := object.Change(ctx, a.alarms, name, "", dryRun, func(obj runtime.Object) error {
+	// Present the write as an update of the main resource, because the generated validation does not know these subresources.
+	const mainResource = ""
+	_, err := object.Change(ctx, a.alarms, name, mainResource, dryRun, func(obj runtime.Object) error {
 		return transition(obj.(*physical.Alarm))
 	})
 	return err

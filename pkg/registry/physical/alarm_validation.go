@@ -29,7 +29,8 @@ func validateAcknowledgement(spec physical.AlarmAcknowledgeRequestSpec) field.Er
 	return append(errs, validateText(field.NewPath("spec", "reason"), spec.Reason, maxReason)...)
 }
 
-// validatePeriod checks the duration and the reason of a shelf or an override. ends is the value of the field endField.
+// validatePeriod checks the duration and the reason of a request that shelves an alarm or begins a timed override. If ends is true, the
+// request ends such a period instead, and must have no duration. endField names that flag in messages: "unshelve" or "end".
 func validatePeriod(duration *metav1.Duration, reason, endField string, ends bool) field.ErrorList {
 	durationPath := field.NewPath("spec", "duration")
 	reasonPath := field.NewPath("spec", "reason")

@@ -47,8 +47,8 @@ func InstallDeviceScans(group object.Group) error {
 		InitialStatus: func(*physical.DeviceScan) physical.DeviceScanStatus {
 			return physical.DeviceScanStatus{Phase: physical.ScanPending}
 		},
-		// The label keeps Velero from restoring the scan, which would connect to all its addresses again. Hiding verbs in API discovery,
-		// as for Alarms, would break quotas and Argo CD.
+		// Exclude scans from Velero backups, because a restored scan would connect to all its addresses again. Alarms stay out of backups
+		// by hiding their write verbs in API discovery. For scans, that would break quotas and Argo CD.
 		Record: func(_ context.Context, scan, _ *physical.DeviceScan) {
 			metav1.SetMetaDataLabel(&scan.ObjectMeta, "velero.io/exclude-from-backup", "true")
 		},

@@ -23,7 +23,8 @@ import (
 
 const (
 	journalResource = "journalrecords"
-	// failingTimeout limits a read while writes fail. The read is still tried, because a full disk can be read.
+	// failingTimeout limits a read while writes to the journal fail. The read is still tried, because it may work, for example if the
+	// disk is only full.
 	failingTimeout = 2 * time.Second
 )
 
@@ -133,6 +134,7 @@ func (r *JournalRecords) List(ctx context.Context, options *internalversion.List
 	}
 	r.exports.record(ctx)
 
+	// On the first page, from.head is still 0. Later pages keep the value from their token.
 	from.head = cmp.Or(from.head, page.Head)
 	list := &physical.JournalRecordList{Items: make([]physical.JournalRecord, 0, len(page.Entries))}
 	list.ResourceVersion = strconv.FormatInt(from.head, 10)
@@ -149,7 +151,8 @@ func (r *JournalRecords) List(ctx context.Context, options *internalversion.List
 // tooManyRecords returns the error for a list without a limit that does not fit into one response.
 func tooManyRecords(options *internalversion.ListOptions) error {
 	const message = "too many records for one response: set limit and follow continue, or select fewer with a field selector"
-	// An informer that lists again sends its last resourceVersion and no limit. Only after a 410 does it ask for pages.
+	// A request with a resourceVersion probably comes from an informer that lists again. Return a 410, because only that makes it retry
+	// with pages.
 	if options.ResourceVersion != "" && options.ResourceVersion != "0" {
 		return apierrors.NewResourceExpired(message)
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// exportPeriod is the time for which one record covers all readings of a user in a namespace. So consoles and followers do not fill
-	// the journal.
+	// exportPeriod is the time in which all reads of one user in one namespace share one record. Otherwise clients that poll or watch
+	// would fill the journal.
 	exportPeriod = time.Hour
 )
 
@@ -35,12 +35,13 @@ func newExports(source Journal, clock clock.PassiveClock) *exports {
 	return &exports{journal: source, clock: clock, covered: map[journalReader]time.Time{}}
 }
 
-// record records the reading of a request, unless a recent record covers it. Further pages count too, because users can make up tokens.
+// record writes a journal record that the user has read the journal, at most once in exportPeriod. Call it for later pages of a list too:
+// otherwise a user could read without a record by making up a continue token.
 func (e *exports) record(ctx context.Context) {
 	key := journalReader{namespace: request.NamespaceValue(ctx), user: object.UserName(ctx)}
-	// Users can make up names of namespaces. Such a list shows no records of a namespace, and must not fill the journal.
-	invented := key.namespace != "" && !e.journal.HasNamespace(key.namespace)
-	if invented || !e.beginPeriod(key) {
+	// Skip namespaces that do not exist. They have no records to read, and a user could fill the journal by making up names.
+	unknownNamespace := key.namespace != "" && !e.journal.HasNamespace(key.namespace)
+	if unknownNamespace || !e.beginPeriod(key) {
 		return
 	}
 	record := &physical.JournalRecord{Type: physical.RecordExport, Action: physical.ActionRead, Actor: key.user}
@@ -51,7 +52,7 @@ func (e *exports) record(ctx context.Context) {
 	e.journal.Record(record)
 }
 
-// beginPeriod reports whether a reader needs a new record.
+// beginPeriod begins a new exportPeriod for a reader and returns true. It returns false if the last period has not ended yet.
 func (e *exports) beginPeriod(key journalReader) bool {
 	now := e.clock.Now()
 	e.mu.Lock()

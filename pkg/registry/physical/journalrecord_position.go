@@ -25,6 +25,7 @@ func parsePosition(token string) (journalPosition, error) {
 	if token == "" {
 		return p, nil
 	}
+	// A token is "AFTER" or "AFTER-THROUGH-HEAD", for example "100-0-250".
 	numbers := []*int64{&p.after, &p.through, &p.head}
 	parts := strings.Split(token, "-")
 	ok := len(parts) == 1 || len(parts) == len(numbers)
@@ -39,6 +40,7 @@ func parsePosition(token string) (journalPosition, error) {
 }
 
 // parseNumber reads the number of a record. It accepts only the form that the journal writes.
+// For example, it refuses "007" and "+7".
 func parseNumber(text string) (int64, bool) {
 	number, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || number < 0 {

@@ -38,9 +38,11 @@ func (r *JournalRecords) Watch(ctx context.Context, options *internalversion.Lis
 	if !ok {
 		return nil, apierrors.NewBadRequest("resourceVersion is not valid: use that of a list, a record or a bookmark")
 	}
-	withInitial := ptr.Deref(options.SendInitialEvents, cursor == 0)
+	// cursor is the number of the last record that the client already has.
+	noResourceVersion := cursor == 0
+	withInitial := ptr.Deref(options.SendInitialEvents, noResourceVersion)
 	var initial []journal.Entry
-	if withInitial || cursor == 0 {
+	if withInitial || noResourceVersion {
 		if initial, cursor, err = r.begin(ctx, query, withInitial); err != nil {
 			return nil, err
 		}
@@ -69,6 +71,7 @@ func (r *JournalRecords) Watch(ctx context.Context, options *internalversion.Lis
 // begin returns the existing records if they are wanted, and the cursor after them.
 func (r *JournalRecords) begin(ctx context.Context, query journal.Query, wanted bool) ([]journal.Entry, int64, error) {
 	if !wanted {
+		// Read only to get page.Head, the current end of the journal.
 		page, err := r.read(ctx, journal.Query{NewestFirst: true, Limit: 1})
 		return nil, page.Head, err
 	}
@@ -106,13 +109,14 @@ func (w *journalWatcher) Stop() {
 
 func (w *journalWatcher) run(ctx context.Context, follow func() error) {
 	defer close(w.events)
-	// After an end without an error, a client watches again from its cursor.
+	// Send no error for ErrNewNamespace: just close the watch, so that the client watches again from its last resourceVersion.
 	if err := panics.Catch(follow); ctx.Err() == nil && !errors.Is(err, journal.ErrNewNamespace) {
 		w.send(ctx, watch.Event{Type: watch.Error, Object: &journalError(ctx, err).ErrStatus})
 	}
 }
 
-// deliver sends records. If the cursor is beyond them, it sends a bookmark from time to time, so that the client's cursor does not expire.
+// deliver sends records. cursor is how far the journal was read, which is beyond the sent records if the selector has skipped some. Then
+// deliver sends a bookmark from time to time, so that the client's resourceVersion does not expire.
 func (w *journalWatcher) deliver(ctx context.Context, entries []journal.Entry, cursor int64) {
 	w.sendRecords(ctx, entries)
 	bookmarkDue := w.bookmarks && !w.now().Before(w.nextBookmark)

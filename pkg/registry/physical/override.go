@@ -26,14 +26,14 @@ const (
 	maxUnlocks = 16
 )
 
-// errNothingToEnd prevents a write that would change nothing, but would reserve the object.
+// errNothingToEnd cancels a write that would change nothing. As an urgent write, it would still delay the writes of other users.
 var errNothingToEnd = errors.New("no override to end")
 
 // Override serves units/override and iomodules/override. A timed override sets a protection aside for a limited time: it bypasses an
 // interlock, unlocks a Unit for the edits of one user, or takes a device out of service.
 type Override struct {
 	status statusChanger
-	// types are those that the kind has.
+	// types are the types of overrides that the kind supports.
 	types []physical.OverrideType
 	clock clock.PassiveClock
 }
@@ -66,7 +66,7 @@ func (o *Override) Create(
 		return nil, err
 	}
 	if spec.End {
-		// An unlocked user who writes all the time must not delay the end.
+		// Let the end go before other writes. Otherwise a user with an unlock could delay it by writing all the time.
 		ctx = precedence.Urgent(ctx)
 	}
 	_, err = o.status.ChangeStatus(ctx, name, options.DryRun, func(stored runtime.Object) (err error) {
@@ -113,10 +113,11 @@ func beginOverride(
 		Type: spec.Type, Subject: spec.Subject, Actor: actor, Reason: spec.Reason,
 		StartedAt: metav1.NewTime(now.Truncate(time.Second)), Until: metav1.NewTime(now.Add(spec.Duration.Duration).Round(time.Second)),
 	}
-	*overrides = append(slices.DeleteFunc(*overrides, func(o physical.TimedOverride) bool {
+	kept := slices.DeleteFunc(*overrides, func(o physical.TimedOverride) bool {
 		replaced := o.Type == spec.Type && o.Subject == spec.Subject
 		return replaced || !o.ActiveAt(now)
-	}), began)
+	})
+	*overrides = append(kept, began)
 	if unit, ok := stored.(*physical.Unit); ok {
 		if err := checkSubject(unit, spec); err != nil {
 			return nil, apierrors.NewInvalid(physical.Kind("OverrideRequest"), unit.Name, field.ErrorList{err})
@@ -163,7 +164,8 @@ func endOverrides(stored runtime.Object, spec *physical.OverrideRequestSpec, now
 	return ended, nil
 }
 
-// endChangedBypasses ends each bypass whose conditions an edit changes or removes. It was meant for the previous ones.
+// endChangedBypasses ends each bypass whose interlock or safeWhen condition an edit changes or removes, because the user has bypassed
+// only the previous condition.
 func endChangedBypasses(_ context.Context, unit, stored *physical.Unit) {
 	unit.Status.TimedOverrides = slices.DeleteFunc(unit.Status.TimedOverrides, func(o physical.TimedOverride) bool {
 		same := equality.Semantic.DeepEqual(interlockOf(unit, o.Subject), interlockOf(stored, o.Subject))

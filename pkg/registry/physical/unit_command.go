@@ -124,7 +124,7 @@ func (c *Command) submit(
 	return changed.(*physical.Unit), nil
 }
 
-// checkUnchanged refuses a new command for another version of the Unit. A command that stops equipment has no such condition.
+// checkUnchanged refuses a new command whose resourceVersion is not that of the Unit. It never refuses HOLD, STOP and ABORT.
 func checkUnchanged(unit *physical.Unit, command *physical.UnitCommand) error {
 	if command.Spec.Command.Stops() {
 		return nil
@@ -173,12 +173,13 @@ func (c *Command) await(
 			return nil, nil, refuseCommand(unit, "%s was recorded, but then the Unit was deleted and created again", record.Command)
 		}
 		unit = current
-		// After many other commands, the record no longer exists. Then the outcome is unknown.
+		// The status keeps only the latest commands. If newer ones have displaced this one, return its last known record.
 		latest := findRecord(unit, record.ID)
 		if latest == nil {
 			return unit, record, nil
 		}
-		if record = latest; record.Outcome != physical.CommandAccepted {
+		record = latest
+		if record.Outcome != physical.CommandAccepted {
 			return unit, record, nil
 		}
 	}
@@ -247,7 +248,7 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 				"%s by %s is still in progress, and %s has no priority over it: wait for its outcome in status.lastCommand",
 				last.Command, userName(last.Actor), spec.Command)
 		}
-		// The controller may be executing the last command now, so its target state counts too.
+		// The controller may be executing the last command now. So also accept a command that is allowed in the state after it.
 		if next, ok := plantconfig.NextState(isa88.State(status.State), last); ok {
 			states = append(states, next)
 		}
@@ -270,7 +271,8 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 	return nil
 }
 
-// checkCommand returns why a Unit refuses a command in each of the states, or nil. The controller checks it again.
+// checkCommand returns why a Unit refuses a command, or nil. It is enough if one of the states allows the command, because the controller
+// checks it again.
 func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, states []isa88.State) error {
 	allowed := slices.ContainsFunc(states, func(state isa88.State) bool {
 		_, ok := plantconfig.NextState(state, command)
@@ -303,7 +305,8 @@ func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitComman
 	return command
 }
 
-// remembered returns the part of a command that a request with the same id needs. The journal has the rest.
+// remembered returns the short form of a command for status.recentCommands: the fields that are needed to answer a repeated request with
+// the same id. The journal has the rest.
 func remembered(command *physical.UnitCommandRecord) physical.UnitCommandRecord {
 	kept := physical.UnitCommandRecord{
 		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, BatchID: command.BatchID,
@@ -360,7 +363,7 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	if refused == physical.CommandHold && allowsStopInstead {
 		return "send STOP to stop the equipment; " + allowedCommands(unit)
 	}
-	// The check of a command can have newer facts than the status. Do not advise the command that was just refused.
+	// Use the advice in the status, unless it recommends the command that was just refused. The status can be older than the refusal.
 	next := unit.Status.Advice.Next()
 	outdated := next.Command == refused && !next.Manual
 	if next.Action != "" && !outdated {

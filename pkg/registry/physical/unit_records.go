@@ -26,7 +26,8 @@ func (c *Command) recordUnstored(ctx context.Context, name string, spec physical
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: genericapirequest.NamespaceValue(ctx), Name: physicalrules.Cut(name)}}
-	// The cache also answers while the store is away.
+	// Read the Unit from the watch cache (resourceVersion 0), which also works while etcd is down. If the read fails, the record has only
+	// the Unit's name. A Unit that does not exist gets no record.
 	switch cached, err := c.units.Get(ctx, name, &metav1.GetOptions{ResourceVersion: "0"}); {
 	case err == nil:
 		unit = cached.(*physical.Unit)

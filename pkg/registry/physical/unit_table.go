@@ -102,7 +102,8 @@ func conditionText(u *physical.Unit, kind string) string {
 	}
 }
 
-// safeText returns the condition SafeState. Only safeWhen can show that equipment is safe: without it, the text is the reason.
+// safeText returns the condition SafeState. It shows "True" only if spec.safeWhen has confirmed that the equipment has stopped. If the
+// condition is True for another reason, it shows that reason, so that users do not take it for a confirmation.
 func safeText(u *physical.Unit) string {
 	safe := meta.FindStatusCondition(u.Status.Conditions, physical.ConditionSafeState)
 	isTrue := safe != nil && safe.Status == metav1.ConditionTrue

@@ -133,7 +133,8 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it"))
 			continue
 		}
-		// OutputTaken means that another tag writes the same output. If the Unit runs nevertheless, a user has accepted that by override.
+		// Refuse the write if another tag writes the same output (condition OutputTaken). A Running Unit is exempt, because a user has
+		// accepted the conflict by an override.
 		taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken)
 		if taken != nil && unit.Status.State != physical.UnitRunning {
 			return nil, refuseCommand(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
@@ -161,7 +162,7 @@ type writtenDevice struct {
 	outOfService bool
 }
 
-// deviceOf reads an IOModule, unless it is known. If there is no IOModule, the runtime refuses the write.
+// deviceOf reads an IOModule, and caches the result in known. A missing IOModule is no error here, because the runtime refuses the write.
 func (t *Tags) deviceOf(ctx context.Context, name string, known map[string]writtenDevice) (writtenDevice, error) {
 	if device, ok := known[name]; ok {
 		return device, nil
@@ -246,7 +247,7 @@ func (t *Tags) write(
 	if failure := failureOf(unit, outcomes); failure != nil {
 		return outcomes, failure
 	}
-	// If the Unit no longer exists, the outcomes cannot be recorded.
+	// Ignore NotFound: the values were written, and a deleted Unit has no status in which to record that.
 	if err != nil && !apierrors.IsNotFound(err) {
 		return outcomes, apierrors.NewInternalError(fmt.Errorf("the values were written, but the server could not record it: %w", err))
 	}
@@ -261,14 +262,17 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Tim
 	pending := 0
 	for i := range earlier {
 		write := &earlier[i]
-		// The timestamp identifies the request, so it must be later than the others. Ignore those from before the clock was set back.
+		// The timestamp identifies the request, so move it past those of the other writes. Ignore timestamps far in the future: they are
+		// from before the clock was set back.
 		notEarlier := write.RequestedAt != nil && !write.RequestedAt.Time.Before(at)
 		if notEarlier && write.RequestedAt.Sub(at) < pendingTimeout {
 			at = write.RequestedAt.Add(time.Microsecond)
 		}
 		switch {
 		case write.Outcome != physical.WritePending:
+			continue
 		case write.RequestedAt == nil || now.Sub(write.RequestedAt.Time).Abs() > pendingTimeout:
+			// The server that sent this write has ended without recording the outcome.
 			write.Outcome = physical.WriteUncertain
 		default:
 			pending++
@@ -357,8 +361,9 @@ func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutc
 	unit.Status.Writes = plantconfig.KeptWrites(unit.Status.Writes)
 }
 
-// recordParameters gives the run the parameters that one request has set. before is the Unit when the request was accepted. Call it after
-// recordOutcomes, which drops the writes that were refused or replaced by later ones.
+// recordParameters updates the parameters of the current run after a write to Setpoints that carry them. at identifies the request, and
+// before is the Unit when the request was accepted. Call it after recordOutcomes, which drops the writes that were refused or replaced by
+// later ones.
 func recordParameters(unit, before *physical.Unit, at metav1.MicroTime) {
 	run := unit.Status.Run
 	if run == nil {
@@ -393,7 +398,7 @@ func failureOf(unit *physical.Unit, outcomes []tagOutcome) error {
 	}
 	text := fmt.Sprintf("%d of %d values were written: %s", len(outcomes)-len(failed), len(outcomes), strings.Join(failed, "; "))
 	if uncertain {
-		// The error must not cause an automatic retry, because the value could be written twice.
+		// Set no Retry-After (0 seconds), because an automatic retry could write the value twice.
 		return apierrors.NewTimeoutError(fmt.Sprintf("unit %s: %s", unit.Name, text), 0)
 	}
 	return refuseCommand(unit, "%s", text)

@@ -74,7 +74,8 @@ func toleranceRule(unit *physical.Unit, write declaredWrite, now time.Time) stri
 	return ""
 }
 
-// startsNothing reports whether the write sets a hold value, sends a stop Command, or ends a pulse.
+// startsNothing reports whether the write cannot switch equipment on. If the tag has a hold value (its safe value), only that value
+// counts. For other tags, 0 counts, because it ends a pulse. So does a value that a stopping sequence writes, such as a stop Command.
 func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {
 	switch {
 	case w.holdValue != nil:

@@ -1,4 +1,4 @@
-// Package precedence orders the updates of one object, so that holds and faults go first (I-15).
+// Package precedence orders the updates of one object, so that holds and faults go first (requirement I-15).
 //
 // An update fails or starts again if another one is stored first. Without an order, a client that writes all the time starves each slower
 // writer. So the server's writes and stop commands reserve the object, and the writes of users wait.
@@ -26,21 +26,23 @@ import (
 )
 
 const (
-	// A pause is the time for which an urgent attempt to write reserves its object. firstPause is short, because a controller may have
-	// nothing to write after a conflict. Each further attempt doubles the pause, up to lastPause.
+	// Each attempt of an urgent write reserves its object: the writes of users pause. The first pause is short, because after a conflict
+	// the controller may decide not to write, and then nothing releases the object. Each further attempt doubles the pause, up to
+	// lastPause.
 	firstPause = 50 * time.Millisecond
 	lastPause  = time.Second
-	// sharedPause is the pause from which other replicas reserve the object too.
+	// Once the pause has grown to sharedPause, the other replicas are asked to reserve the object too.
 	sharedPause = 4 * firstPause
 	// forgetAfter is the time without an attempt after which the next pause is firstPause again.
 	forgetAfter = 2 * lastPause
-	// maxWait keeps a controller with endless conflicts from locking users out.
+	// maxWait limits the wait of a user's write, so that a controller with endless conflicts cannot lock users out.
 	maxWait = 2 * lastPause
 )
 
 type urgentKey struct{}
 
-// Urgent returns a context for a user's write that goes first. It reserves the object for the controller that acts on it.
+// Urgent returns a context for a user's write that goes first, such as a HOLD. The object stays reserved after that write, so that the
+// controller that executes the command goes next.
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
 
 // Order has the reservations of one replica.
@@ -131,19 +133,20 @@ func (s store) GuaranteedUpdate(ctx context.Context, key string, destination run
 	}
 	try := func(stored runtime.Object, meta storage.ResponseMeta) (runtime.Object, *uint64, error) {
 		if !urgent {
-			// Wait before admission, so that its checks of other objects do not become old.
+			// Wait before tryUpdate, which runs admission. A wait after it would let its checks of other objects become outdated.
 			s.order.await(ctx, key)
 		}
 		updated, ttl, err := tryUpdate(stored, meta)
-		// A refused command reserves nothing.
+		// Each attempt of the server reserves the object. A user's urgent write reserves it only if the write was accepted.
 		acceptedCommand := urgent && err == nil
 		if isServer || acceptedCommand {
-			s.order.announce(ctx, key, s.order.reserve(key))
+			pause := s.order.reserve(key)
+			s.order.announce(ctx, key, pause)
 		}
 		return updated, ttl, err
 	}
 	err := s.Interface.GuaranteedUpdate(ctx, key, destination, ignoreNotFound, preconditions, try, cached)
-	// After a conflict, the controller reads the object and decides again.
+	// Release the object when the server is done. Keep it reserved after a conflict, because the controller will read it and try again.
 	if isServer && !apierrors.IsConflict(err) {
 		s.order.release(key)
 	}
@@ -171,7 +174,8 @@ func (o *Order) enqueue(ctx context.Context, key queueKey) (leave func(), err er
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		if q.length--; q.length == 0 {
+		q.length--
+		if q.length == 0 {
 			delete(o.queues, key)
 		}
 	}, err
@@ -189,7 +193,7 @@ func (o *Order) await(ctx context.Context, key string) {
 		select {
 		case <-r.released:
 		case <-time.After(left):
-		case <-ctx.Done(): // The store reports it.
+		case <-ctx.Done(): // The write then fails with the error of ctx.
 		}
 	}
 }
@@ -209,6 +213,7 @@ func (o *Order) reserve(key string) time.Duration {
 		r = reservation{released: make(chan struct{}), expiry: time.AfterFunc(forgetAfter, func() { o.release(key) })}
 	}
 	r.expiry.Reset(forgetAfter)
+	// Double the pause. A new reservation has 0, and so gets firstPause.
 	r.pause = min(max(2*r.pause, firstPause), lastPause)
 	r.until = time.Now().Add(r.pause)
 	o.reservations[key] = r

@@ -15,7 +15,8 @@ import (
 // A gap is a journal record which states that other records of a period may be missing. The server writes one if it does not know whether
 // the store has applied a write, for example after a timeout.
 
-// serverGap is the length of the gap after a failed write of the server. It covers the retries, and the other objects of the namespace.
+// serverGap is the length of the gap after an unconfirmed write of the server. It is long, so that one record also covers the server's
+// retries and its writes of other objects in the namespace.
 const serverGap = 30 * time.Second
 
 // gaps has the last gap for the server's writes in each namespace.
@@ -56,9 +57,11 @@ func (s *Stores) recordGap(change records.Change, missing []*physical.JournalRec
 	if len(names) > 0 {
 		message += " (" + shortlist.Join(names, 5) + ")"
 	}
-	// Every Unit must show the gap: it also stands for other objects, and a change can affect several Units.
+	// Clear the Unit and the run, so that the gap appears in the journal of every Unit. It also covers other objects, and one change can
+	// affect several Units.
 	common.Unit = ""
 	common.RunID = ""
+	// Each write of a user gets its own gap. The server's writes share one for the time serverGap.
 	if byServer := change.Actor == ""; byServer {
 		var opened bool
 		if gap, opened = s.gaps.open(common.Namespace, gap); !opened {

@@ -1,4 +1,4 @@
-// Package recording gives the journal the records of everything that the server stores.
+// Package recording gives the journal the records of everything that the server stores (requirements ).
 package recording
 
 import (
@@ -32,8 +32,8 @@ import (
 // answerTimeout is how long a write whose caller has gone still waits for the answer of the store.
 const answerTimeout = time.Second
 
-// Stores opens stores that record their changes. They are below dry runs, admission and validation, so they see each stored change once,
-// with the user of its request.
+// Stores opens stores that record their changes in the journal. A write reaches them only after admission and validation, and a dry run
+// never does. So they see each stored change once, with the user of its request.
 type Stores struct {
 	generic.RESTOptionsGetter
 	Journal journal.Recorder
@@ -91,10 +91,10 @@ func (s store) GuaranteedUpdate(ctx context.Context, key string, destination run
 	w := s.stores.begin(ctx)
 	defer w.cancel()
 	try := func(stored runtime.Object, meta storage.ResponseMeta) (runtime.Object, *uint64, error) {
-		w.sent = false
-		// A deletion changes the metadata of the stored object in place.
+		w.sent = false // If this is a retry, the previous attempt was not stored.
+		// Copy the stored object first, because for a deletion tryUpdate changes its metadata in place.
 		old := shallowCopy(stored)
-		// Server-side apply creates an object by an update of an empty one.
+		// Record an update of an empty object as a creation. That is how server-side apply creates objects.
 		if old.(metav1.Object).GetName() == "" {
 			old = nil
 		}
@@ -119,7 +119,7 @@ func (s store) Delete(ctx context.Context, key string, out runtime.Object, preco
 	w := s.stores.begin(ctx)
 	defer w.cancel()
 	check := func(_ context.Context, stored runtime.Object) error {
-		w.sent = false
+		w.sent = false // If this is a retry, the previous attempt was not stored.
 		if err := validate(ctx, stored); err != nil {
 			return err
 		}
@@ -208,8 +208,8 @@ func (s *Stores) record(change records.Change, confirmed bool) {
 	s.Journal.Record(change.InUnits(found, s.affectedUnits(change, found))...)
 }
 
-// refused reports whether the store has certainly not applied a write. That is not so if it is full: etcd applies the write that exceeds
-// its quota, and then returns the error.
+// refused reports whether the store has certainly not applied a write. The error of a full store does not count, because etcd applies the
+// write that exceeds its quota, and only then returns the error.
 func refused(err error) bool {
 	if storageError := new(storage.StorageError); errors.As(err, &storageError) {
 		failedConditions := []int{

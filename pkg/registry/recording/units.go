@@ -21,7 +21,7 @@ const lookupTimeout = time.Second
 // found has the records of the change. If one of them is an edit, it is the first.
 func (s *Stores) affectedUnits(change records.Change, found []*physical.JournalRecord) []string {
 	if found[0].Action == physical.ActionDeleted {
-		change.New = nil // A finalizer may keep the object.
+		change.New = nil // Treat the object as gone, even if a finalizer still keeps it.
 	}
 	var names []string
 	switch object := change.Object().(type) {
@@ -29,7 +29,7 @@ func (s *Stores) affectedUnits(change records.Change, found []*physical.JournalR
 		for _, version := range []metav1.Object{change.Old, change.New} {
 			if controlModule, ok := version.(*physical.ControlModule); ok {
 				names = append(names, controlModule.Spec.UnitRef.Name)
-				// A second writer can take an output from another Unit.
+				// Include the Units that write the same outputs, because this ControlModule can take an output from them.
 				for _, conflict := range s.Index.Conflicts(controlModule) {
 					names = append(names, conflict.Older.Unit, conflict.Newer.Unit)
 				}
@@ -39,7 +39,8 @@ func (s *Stores) affectedUnits(change records.Change, found []*physical.JournalR
 		if found[0].Type == physical.RecordEdit {
 			names = slices.Collect(maps.Keys(s.Index.EffectsOf(change.Old, change.New)))
 		}
-		// Only an IOModule has other records: its state, and its time out of service.
+		// A record that is no edit is about the state of an IOModule, or its time out of service. That affects all Units that use the
+		// device.
 		if found[len(found)-1].Type != physical.RecordEdit {
 			for _, unit := range s.Index.UnitsOf(types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}) {
 				names = append(names, unit.Name)
@@ -62,7 +63,8 @@ func (s *Stores) declarations(namespace, name string) ([]*physical.ControlModule
 	return s.Index.ControlModulesOf(unit), modules
 }
 
-// runOf returns the id of the open run of a Unit in the watch cache, or "". The request may have ended.
+// runOf returns the id of the current run of a Unit from the watch cache, or "". It ignores a cancellation of the request, because a
+// stored change needs its records even if the client has gone.
 func (s *Stores) runOf(request context.Context, namespace, name string) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(request), lookupTimeout)
 	defer cancel()

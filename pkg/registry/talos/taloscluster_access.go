@@ -127,7 +127,7 @@ func (a *Access) record(user string, request *v1alpha1.AccessRequest) {
 		r.Until = &metav1.MicroTime{Time: issued[0].NotAfter}
 		r.CorrelationID = issued[0].SerialNumber.Text(16)
 	}
-	// The journal sets the time.
+	// Pass a zero time, so that the journal sets the current one.
 	a.journal.Record(records.Complete(records.For(&v1alpha1.TalosCluster{ObjectMeta: request.ObjectMeta}), time.Time{}, r)...)
 }
 
@@ -144,7 +144,7 @@ func (a *Access) withDefaults(spec v1alpha1.AccessRequestSpec) v1alpha1.AccessRe
 // check validates a request and returns its key.
 func (a *Access) check(ctx context.Context, spec v1alpha1.AccessRequestSpec) (crypto.PublicKey, field.ErrorList) {
 	path := field.NewPath("spec")
-	// The library runs the generated validation only for objects that it stores.
+	// Call the generated validation here, because the library runs it only for objects that it stores.
 	errs := v1alpha1.Validate_AccessRequestSpec(ctx, operation.Operation{Type: operation.Create}, path, &spec, nil)
 	if len(errs) > 0 {
 		return nil, errs
@@ -167,13 +167,14 @@ func (a *Access) check(ctx context.Context, spec v1alpha1.AccessRequestSpec) (cr
 // checkUser returns an error if no certificate may have this name.
 func checkUser(name string) error {
 	lower := strings.ToLower(name)
-	// Talos gives these names to its own clients. Installations of add-ons bind roles to them.
+	// These names are reserved, because Talos gives them to its own clients, and add-ons bind roles to them.
 	components := []string{constants.KubernetesAPIServerKubeletClientCommonName, "kube-apiserver", "front-proxy-client"}
 	switch {
-	// HTTP removes spaces from the header that passes a name to aggregated servers.
+	// Refuse names such as "admin ". Aggregated servers get the name in an HTTP header, which drops the space, so they would see "admin".
 	case !isPlain(name):
 		return fmt.Errorf("your user name %s", nameRule)
-	// Users who edit a namespace can act as its service accounts, and the other cluster may trust the same names.
+	// Refuse reserved names, including those of service accounts. Users who may edit a namespace of the host cluster can act as its
+	// service accounts, and the Talos cluster may grant permissions to the same names.
 	case strings.HasPrefix(lower, "system:"), strings.HasPrefix(lower, "talos:"), slices.Contains(components, lower):
 		return fmt.Errorf("user %q gets no certificate: the name is reserved for Kubernetes or Talos. Use a personal account", name)
 	}

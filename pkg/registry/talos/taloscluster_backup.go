@@ -67,7 +67,8 @@ func requestBackup(cluster *talos.TalosCluster, now time.Time) error {
 		return refuse("the cluster has no etcd yet: wait for the condition Bootstrapped")
 	}
 	cluster.Status.Backup = cmp.Or(cluster.Status.Backup, &talos.BackupStatus{})
-	// Times are stored in seconds. With the next second, a backup that began before the request does not seem to answer it.
+	// Round up to the next second, because times are stored in whole seconds. Otherwise a backup that began just before the request would
+	// seem to fulfil it.
 	cluster.Status.Backup.RequestedAt = &metav1.Time{Time: now.Truncate(time.Second).Add(time.Second)}
 	return nil
 }

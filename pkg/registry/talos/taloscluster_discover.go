@@ -70,18 +70,18 @@ func requestSweep(cluster *talos.TalosCluster, now time.Time) error {
 	}
 	cluster.Status.Discovery = cmp.Or(cluster.Status.Discovery, &talos.DiscoveryStatus{})
 
-	// Times are stored in seconds. Rounding up ensures that a sweep that began before the request does not seem to answer it.
-	// The second request within a second gets the next second, so that the two requests differ.
+	// Round up, because times are stored in whole seconds. Otherwise a sweep that began just before the request would seem to fulfil it.
 	at := now.Truncate(time.Second)
 	if at.Before(now) {
 		at = at.Add(time.Second)
 	}
-	// If the last request is far in the future, the clock was set back. No sweep would ever answer that request, so replace it.
+	// Each request needs a later time than the last one, so a second request within one second gets the next second. The exception is a
+	// last request that is a minute or more ahead. Then the clock was set back, and the new time just replaces it.
 	last := cluster.Status.Discovery.RequestedAt
 	collides := last != nil && !at.After(last.Time)
 	if collides && last.Sub(at) < time.Minute {
 		if last.Time.After(at) {
-			// A third request within a second would move the time further into the future.
+			// Refuse a third request within one second, because each would move the time further into the future.
 			return apierrors.NewTooManyRequests("two sweeps were requested within this second; try again in a second", 1)
 		}
 		at = last.Add(time.Second)

@@ -14,7 +14,8 @@ func recordUpgrade(ctx context.Context, cluster, stored *talos.TalosCluster) {
 	resumeUpgrades(cluster, stored)
 }
 
-// resumeUpgrades continues a stopped change and each failed upgrade when a user ends a pause. The controller repeats the failed step.
+// resumeUpgrades treats the end of a pause as the user's request to try again. It clears status.unverifiedChange, which has stopped the
+// rollout of a change, and sets failed upgrades back to Waiting. The controller then repeats the failed step.
 func resumeUpgrades(cluster, stored *talos.TalosCluster) {
 	wasPaused := stored != nil && stored.Spec.Upgrade.PauseBeforeNextMachine
 	endsPause := wasPaused && !cluster.Spec.Upgrade.PauseBeforeNextMachine
@@ -33,8 +34,9 @@ func resumeUpgrades(cluster, stored *talos.TalosCluster) {
 	}
 }
 
-// holdComponents keeps the components of a running cluster at their versions when spec.kubernetesVersion changes. It is part of that
-// write. Otherwise machines would get all new components at once, before any check.
+// holdComponents pins the Kubernetes components of a running cluster to their current versions when spec.kubernetesVersion changes. The
+// upgrade then raises them step by step. The pins must be stored in the same write as the spec. Otherwise machines would get all new
+// components at once, before any check.
 func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
 	if stored == nil || stored.Spec.KubernetesVersion == cluster.Spec.KubernetesVersion {
 		return
@@ -52,7 +54,8 @@ func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
 			APIServer: previous, ControllerManager: previous, Scheduler: previous, Proxy: previous, Kubelet: previous,
 		}
 	case target == held.ControllerManager || render.MinorOf(target) < render.MinorOf(held.APIServer):
-		// The user goes back, so no further machine may get the new API server.
+		// The user reverts an unfinished upgrade. The API server is upgraded first, so set its pin back to the version of the controller
+		// manager. Then no further machine gets the new API server.
 		held.APIServer = held.ControllerManager
 	}
 }

@@ -32,19 +32,20 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 		machine.Status.Approval = approvalOf(ctx, clock, machine)
 	case isApproved && changesApproval(stored, machine):
 		machine.Status.Approval = approvalOf(ctx, clock, machine)
-		// Only a renewal approves another boot medium.
+		// Keep the approved boot medium. An edit must not approve another one as a side effect: that needs a renewal of the approval.
 		machine.Status.Approval.BootMedium = ptr.Deref(stored.Status.Approval, v1alpha1.MachineApproval{}).BootMedium.DeepCopy()
 	case !isApproved:
 		machine.Status.Approval = nil
 	}
 	if wasApproved && !isApproved {
 		removeWatchedConditions(&machine.Status)
-		// Otherwise a later approval could erase or reboot the machine. The controller ends an operation that has begun.
+		// Drop an operation that still waits. Otherwise a later approval would start it, and erase or reboot the machine. An operation
+		// that has begun stays, and the controller ends it.
 		if operation := machine.Status.Operation; operation != nil && operation.Step == v1alpha1.StepWaiting {
 			machine.Status.Operation = nil
 		}
 	}
-	// A new decision resolves the condition.
+	// ApprovalLapsed asks for a new decision, so remove it after an approval or a rejection.
 	newlyApproved := isApproved && !wasApproved
 	if newlyApproved || machine.Spec.Rejected != nil {
 		meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed)
@@ -53,7 +54,7 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 		resetConfiguration(&machine.Status)
 	}
 
-	// After the configuration was sent, the phase shows its progress.
+	// Set the phase only until the configuration is sent. From then on, the controller shows the machine's progress in it.
 	if !v1alpha1.IsConfigured(machine) {
 		setApprovalPhase(machine, stored)
 	}
@@ -127,8 +128,8 @@ func removeWatchedConditions(status *v1alpha1.TalosMachineStatus) {
 	}
 }
 
-// setDerived completes the status of a machine that is not approved, because no controller processes it. Without the condition Ready,
-// GitOps tools consider the machine applied, while kubectl wait waits for the approval.
+// setDerived completes the status of a machine that is not approved, because no controller processes it. It removes the condition Ready
+// on purpose: GitOps tools then consider the machine applied and do not hang, while kubectl wait for Ready still waits.
 func setDerived(machine *v1alpha1.TalosMachine) {
 	if v1alpha1.IsApproved(machine) {
 		return

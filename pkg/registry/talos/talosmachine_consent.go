@@ -18,8 +18,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/talosrules"
 )
 
-// Consent serves talosmachines/consent. POST accepts effects of the machine's operation. The admission plugin PermissionRules decides
-// who may name a namespace.
+// Consent serves talosmachines/consent. An operation, such as a reboot, waits if it would have risky effects, for example on running
+// Units or on the quorum of etcd. With a POST, a user accepts such effects. The admission plugin PermissionRules decides who may do so
+// for the Units of a namespace.
 type Consent struct{ operations }
 
 var _ rest.NamedCreater = &Consent{}
@@ -51,7 +52,7 @@ func (c *Consent) Create(
 }
 
 func validateConsent(ctx context.Context, request *talos.ConsentRequest) field.ErrorList {
-	// The library runs the generated validation only for objects that it stores.
+	// Call the generated validation here, because the library runs it only for objects that it stores.
 	path := field.NewPath("spec", "consent")
 	errs := talos.Validate_Consent(ctx, operation.Operation{Type: operation.Create}, path, &request.Spec.Consent, nil)
 	if len(errs) > 0 {
@@ -82,6 +83,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 		return conflict(machine, "the operation Reset takes only skipDrain: it never removes a machine that Units or etcd need")
 	}
 	current.Consent = consent
+	// A request that accepts nothing withdraws the consent.
 	if len(acceptedEffects(*consent)) == 0 {
 		current.Consent = nil
 	}

@@ -14,13 +14,15 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Get returns a machine, or explains how to find one by another name than its UUID. It does not look that name up: roles with
-// resourceNames, watches and apply need one name for each object, and the caller may have no permission to list.
+// Get returns a machine by its name, which is its UUID. If the user gives a hostname or a serial number instead, the error explains how
+// to find the machine. Get does not resolve such aliases itself: RBAC resourceNames, watches and apply need exactly one name for each
+// object, and the caller may have no permission to list machines.
 func (m *Machines) Get(ctx context.Context, name string, options *metav1.GetOptions) (runtime.Object, error) {
 	machine, err := m.REST.Get(ctx, name, options)
 	if !apierrors.IsNotFound(err) || strfmt.Default.Validates("uuid", name) {
 		return machine, err
 	}
+	// Guess what the user has typed: a valid DNS name is a hostname, and anything else a serial number.
 	selector := talos.MachineHostnameField
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		selector = talos.MachineSerialField

@@ -59,7 +59,8 @@ func (o operations) change(
 	return changed.(*talos.TalosMachine), nil
 }
 
-// record writes a request into the log and an Event, because status.operation is removed at the end. It ignores a dry run.
+// record writes a request into the log and an Event, so that a trace remains after the operation has ended and status.operation is
+// removed. It ignores a dry run.
 func (o operations) record(ctx context.Context, machine *talos.TalosMachine, options *metav1.CreateOptions, reason, message string) {
 	if dryrun.IsDryRun(options.DryRun) {
 		return
@@ -67,7 +68,7 @@ func (o operations) record(ctx context.Context, machine *talos.TalosMachine, opt
 	logger := klog.FromContext(ctx).WithValues("machine", klog.KObj(machine))
 	logger.Info("Request for an operation", "reason", reason, "message", message)
 
-	// A recorder would merge or drop similar Events.
+	// Create the Event directly, because an EventRecorder would merge or drop similar Events.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eventTimeout)
 	defer cancel()
 	now := metav1.NewTime(o.clock.Now())

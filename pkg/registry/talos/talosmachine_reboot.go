@@ -13,7 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// Reboot serves talosmachines/reboot. POST requests that the machine reboots, into its waiting configuration if it has one.
+// Reboot serves talosmachines/reboot. POST requests a reboot. If a new configuration waits for a reboot (status.pendingConfigHash), the
+// machine boots into that one.
 type Reboot struct{ operations }
 
 var _ rest.NamedCreater = &Reboot{}
@@ -67,7 +68,7 @@ func (r *Reboot) assess(ctx context.Context, machine *talos.TalosMachine) talos.
 	return assessment
 }
 
-// request gives a machine the operation, unless it has it already.
+// request sets status.operation to a new reboot, unless the same reboot is already requested.
 func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSpec, user string) error {
 	if err := checkManaged(machine); err != nil {
 		return err
@@ -97,7 +98,8 @@ func repeatsReboot(machine *talos.TalosMachine, requested, hash string) bool {
 	if !hasOperation(machine, talos.OperationReboot) {
 		return false
 	}
-	// The change no longer waits when the machine is back, but the operation lasts until the machine is healthy.
+	// Once the machine has booted into the new configuration, none is pending and hash is "". But the operation lasts until the machine
+	// is healthy. In that time, compare the requested hash with the configuration of the running reboot.
 	operation := machine.Status.Operation
 	if hash == "" && operation.In(talos.StepRebooting) {
 		return requested == "" || requested == cmp.Or(operation.ConfigHash(), machine.Status.ConfigHash)
@@ -121,8 +123,8 @@ func changeOfReboot(machine *talos.TalosMachine, requested string) (string, erro
 	return "", nil
 }
 
-// acceptQuorumLoss adds the loss of the quorum to the user's own consent. Another user may have accepted the effects on Units only
-// because the Kubernetes API stays up.
+// acceptQuorumLoss adds the loss of the etcd quorum to the consent of the operation. It refuses to extend the consent of another user,
+// who may have accepted the effects on Units only because the Kubernetes API stays up.
 func acceptQuorumLoss(machine *talos.TalosMachine, user string) error {
 	operation := machine.Status.Operation
 	consent := cmp.Or(operation.Consent, &talos.Consent{User: user})
@@ -139,6 +141,7 @@ func acceptQuorumLoss(machine *talos.TalosMachine, user string) error {
 func checkRebootable(machine *talos.TalosMachine) error {
 	switch operation := machine.Status.Operation; {
 	case operation.In(talos.StepFailed):
+		return nil // A reboot may replace any failed operation.
 	case operation.Removes():
 		return conflict(machine, "the machine has the operation %s, which removes it from its cluster", operation.Type)
 	case operation.Is(talos.OperationUpgrade) && operation.Underway():

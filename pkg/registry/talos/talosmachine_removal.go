@@ -57,7 +57,8 @@ func (r *Removal) Create(
 
 	response := &talos.RemovalRequest{ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: name}, Spec: request.Spec}
 	if hasOperation(machine, r.kind) && !dryRun {
-		// The checks may no longer pass, because the first request has changed the machine.
+		// This is a repeated request. Report success without new checks: they could fail, because the first request has already changed
+		// the machine.
 		return response, nil
 	}
 	if response.Status, err = r.effects(ctx, machine); err != nil || dryRun {
@@ -93,14 +94,15 @@ func checkRemovable(machine *talos.TalosMachine, kind talos.OperationType) error
 	switch {
 	case machine.Status.Configuration == nil || machine.Status.Configuration.AppliedAt == nil:
 		return conflict(machine, "the machine has no configuration, so it is not in the cluster: withdraw its approval instead")
-	// A removal supersedes any other operation, which may be stuck. A machine can also die during its reset.
+	// This is the only conflict between operations. Otherwise a removal supersedes the current operation, because that may be stuck.
+	// Replace even supersedes Reset, because a machine can die during its reset.
 	case kind == talos.OperationReset && beingReplaced:
 		return conflict(machine, "the operation %s is in step %s: wait until it ends", operation.Type, operation.Step)
 	}
 	return nil
 }
 
-// request gives a machine the operation, unless it has it already.
+// request sets status.operation to this removal, unless it is already requested.
 func (r *Removal) request(machine *talos.TalosMachine, user string) error {
 	if err := checkRemovable(machine, r.kind); err != nil {
 		return err

@@ -42,8 +42,9 @@ func (c *reviewCheck) wrap(request rest.UpdatedObjectInfo) rest.UpdatedObjectInf
 	})
 }
 
-// review returns the review of a machine, or a 409 if the write names another one. Call it after admission, which checks the verb approve,
-// and refuses editors' changes of the cluster from then on.
+// review renders the review of a machine. It returns a 409 if the write has the hash of a different review. Call it after admission, for
+// two reasons. Admission checks the verb approve. It also blocks changes of the cluster by users who may not approve, so they cannot
+// change the result before the approval is stored.
 func (c *reviewCheck) review(ctx context.Context, machine *v1alpha1.TalosMachine) (*v1alpha1.MachineReview, error) {
 	review, err := c.reviewer.Review(ctx, machine)
 	if err != nil {
@@ -56,8 +57,9 @@ func (c *reviewCheck) review(ctx context.Context, machine *v1alpha1.TalosMachine
 	return review, nil
 }
 
-// verify checks the hash of a write to the main resource. It skips writes that need no verb approve, so that editors cannot test guesses
-// about Secrets, and a manifest can be applied again.
+// verify checks the hash of a write to the main resource, but only if the write approves the machine or changes its approved spec. The
+// hash depends on Secrets, so checking other writes would let users without the verb approve test guesses about them. It would also
+// refuse an unchanged manifest whose hash has become outdated.
 func (c *reviewCheck) verify(ctx context.Context, machine, stored *v1alpha1.TalosMachine) error {
 	approves := v1alpha1.IsApproved(machine) && len(difference.Fields(stored.Spec, machine.Spec, "endpoint")) > 0
 	if c.sentHash == "" || !approves {

@@ -102,8 +102,8 @@ func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine]
 	}
 }
 
-// machineReason returns the operation of a machine, such as Upgrade:Draining, or its problem. An operation that has begun explains why the
-// machine is not ready. One that waits hides no problem.
+// machineReason returns the operation of a machine, such as Upgrade:Draining, or its problem. An operation that has begun comes first,
+// because it explains why the machine is not ready. While the operation only waits, any problem other than RebootRequired comes first.
 func machineReason(m *talos.TalosMachine) string {
 	problem := mainProblem(m)
 	operation := m.Status.Operation
@@ -142,10 +142,12 @@ func mainProblem(m *talos.TalosMachine) string {
 		condition := meta.FindStatusCondition(m.Status.Conditions, problem.condition)
 		switch {
 		case condition == nil || condition.Status != problem.status:
+			continue
 		case problem.showReason:
 			return condition.Reason
-		// If the approver accepted it, it is not a problem.
+		// Skip shared hardware that the approver has accepted.
 		case problem.condition == talos.ConditionSharesHardware && m.Spec.AcceptSharedHardware:
+			continue
 		default:
 			return problem.condition
 		}

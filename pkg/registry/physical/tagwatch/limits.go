@@ -65,6 +65,7 @@ func (l *limiter) reserve(userName string, unit *physical.Unit) (*reservation, e
 	defer l.mu.Unlock()
 	user := l.users[userName]
 	if user == nil {
+		// The burst allows the values of a quarter of a second.
 		valueRate := rate.NewLimiter(rate.Limit(l.limits.ValuesPerSecond), l.limits.ValuesPerSecond/4)
 		user = &userUsage{name: userName, watchesByUnit: map[types.UID]int{}, valueRate: valueRate}
 		l.users[userName] = user
@@ -99,6 +100,7 @@ func (r *reservation) setMemory(memory int) error {
 // countValues counts values against the rate of the user, and returns how long the watch must pause.
 func (r *reservation) countValues(values int, now time.Time) time.Duration {
 	valueRate := r.user.valueRate
+	// Count at most one burst, because ReserveN refuses more.
 	return valueRate.ReserveN(now, min(values, valueRate.Burst())).DelayFrom(now)
 }
 

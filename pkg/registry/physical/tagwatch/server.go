@@ -1,4 +1,4 @@
-// Package tagwatch serves the watches of tags.
+// Package tagwatch serves the watches of tags (requirement R-01).
 //
 // Each watch opens its own stream to the runtime of the Unit, and passes it on as Kubernetes watch events. The runtime selects the tags,
 // and limits the number of its streams. This package limits the watches of each user.
@@ -64,7 +64,7 @@ func (s *Server) Watch(ctx context.Context, unit *physical.Unit, patterns []stri
 		w.cleanUp()
 		return nil, err
 	}
-	// A watch occupies a seat of API Priority and Fairness until it reports that it has begun. Stores report it themselves.
+	// Report that the watch has begun, which frees its seat in API Priority and Fairness. For stored kinds, the library does that.
 	flowcontrol.WatchInitialized(ctx)
 	go w.sendEvents(ctx)
 	return w, nil

@@ -109,7 +109,7 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 		if !exists {
 			return errUnknownTag
 		}
-		// The name from the table saves an allocation for each change.
+		// Reuse the name from the table, which saves an allocation for each change.
 		tag := namedTag(t.tags[index].Tag, &event.Tags[i])
 		if !sameResult(t.tags[index], tag) {
 			t.markChanged(index)
@@ -124,7 +124,7 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 				return errUnknownTag
 			}
 			tag := &t.tags[index]
-			// A tag that no longer changes must not keep the text of the whole event in memory.
+			// Clone the value, because it is a substring of the event's text and would keep all of that in memory.
 			value := strings.Clone(cut(text, maxText))
 			t.size += len(value) - len(ptr.Deref(tag.Value, ""))
 			tag.Value = &value
@@ -138,7 +138,7 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 // takeUnsent returns the next event for the client, and marks its tags as sent. Only the last event of a pass has ObservedAt.
 func (t *table) takeUnsent() *physical.UnitTags {
 	if n := min(len(t.removed), tagsInEvent); n > 0 {
-		// Removals have their own event, because a tag of the same name may exist again.
+		// Send removals first, in an event of their own, because a tag of the same name may have been added again.
 		event := &physical.UnitTags{Removed: t.removed[:n:n], RemainingItemCount: int64(t.neverSentCount)}
 		t.removed = t.removed[n:]
 		return event

@@ -21,7 +21,8 @@ import (
 const (
 	// snapshotTimeout limits the wait for the first values of a runtime.
 	snapshotTimeout = 10 * time.Second
-	// bookmarkAfter is the time without an event after which a heartbeat of the runtime causes a bookmark. Heartbeats can be a bit early.
+	// bookmarkAfter is the time without an event after which a heartbeat of the runtime causes a bookmark. It is a bit shorter than the
+	// period of heartbeats, because they can arrive early.
 	bookmarkAfter = wire.Heartbeat * 9 / 10
 	// watchOverhead is the approximate memory of a watch without tags, in bytes: two connections with their goroutines and buffers.
 	watchOverhead = 192 << 10
@@ -76,7 +77,7 @@ func (w *watcher) receiveStream(ctx context.Context, runtimes Runtimes, patterns
 			w.snapshot = &table{}
 		}
 		if w.snapshot != nil {
-			// Snapshots are expensive for the server and the runtime, and a client causes one with each new watch.
+			// Count snapshots against the user's rate, because they are expensive, and a client causes one with each new watch.
 			w.limitRate(ctx, snapshotTagCost*len(event.Tags))
 		}
 		return w.apply(&event)
@@ -99,10 +100,11 @@ func (w *watcher) apply(event *runtimeapi.TagEvent) (err error) {
 	if err != nil {
 		return err
 	}
-	// A tag can be in memory twice: in the table, and in an event or the next snapshot.
+	// Reserve twice the size, because a tag can be in the table and also in an event or the next snapshot.
 	if err := w.reserved.setMemory(watchOverhead + 2*size); err != nil {
 		return err
 	}
+	// The runtime can split an update into several events. Only the last one has ObservedAt.
 	if moreFollows := event.ObservedAt.IsZero(); moreFollows {
 		return nil
 	}

@@ -27,7 +27,7 @@ func init() {
 	utilruntime.Must(equality.Semantic.AddFunc(func(a, b Duration) bool { return a.Duration == b.Duration }))
 }
 
-// ParseDuration parses a text in the format of time.ParseDuration. Its error continues the name of a field.
+// ParseDuration parses a text in the format of time.ParseDuration. Its error is written to follow a field name: "must be a duration ...".
 func ParseDuration(text string) (Duration, error) {
 	if len(text) > maxDurationLength {
 		return Duration{}, fmt.Errorf("must be a duration of at most %d characters, such as 5s, not %.64q", maxDurationLength, text)

@@ -1,4 +1,4 @@
-// Package backup keeps encrypted snapshots of an etcd or of the journal on a volume or in S3 (L-07).
+// Package backup keeps encrypted snapshots of an etcd or of the journal on a volume or in S3 (requirement L-07).
 //
 // A target has one folder for each etcd and each journal. A backup is two files in it: TIME.db.age is the snapshot, encrypted with age,
 // and TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist. While a
@@ -29,6 +29,7 @@ const (
 	bundleDigits = 8
 )
 
+// folderPattern matches the names of folders with backups, such as "store-ID", "journal-ID" and "cluster-plant.main-1a2b3c4d".
 var folderPattern = regexp.MustCompile(`^(` + storePrefix + `|` + journalPrefix + `|` + clusterPrefix + `)[0-9a-z.-]+$`)
 
 // StoreFolder returns the folder for the store of an installation. A new installation has another id, so its backups never replace those
@@ -38,7 +39,7 @@ func StoreFolder(installation string) string { return storePrefix + installation
 // JournalFolder returns the folder for the journal of an installation.
 func JournalFolder(installation string) string { return journalPrefix + installation }
 
-// ClusterFolder returns the folder for the etcd of a cluster. The hash of its bundle separates clusters that have the same name.
+// ClusterFolder returns the folder for the etcd of a cluster. The hash of its Talos secrets bundle separates clusters with the same name.
 func ClusterFolder(namespace, name, bundleHash string) string {
 	return fmt.Sprintf("%s%s.%s-%.*s", clusterPrefix, namespace, name, bundleDigits, bundleHash)
 }
@@ -152,7 +153,7 @@ func Prune(ctx context.Context, target Target, folder string, now time.Time, kee
 			keep--
 		}
 	}
-	// This also removes the halves of backups that were interrupted between their two files.
+	// Go through all files, not only complete backups, so that an old snapshot without its checksum file is removed too.
 	for name := range files {
 		snapshot := strings.TrimSuffix(name, checksumSuffix)
 		_, kept := files[snapshot+keepSuffix]

@@ -63,7 +63,7 @@ func newBucket(data map[string][]byte) (Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Each backup has a new client, which must leave no connections.
+	// Each backup creates a new client. Disable keep-alives, so that old clients leave no idle connections open.
 	transport.DisableKeepAlives = true
 	if ca := data[KeyCA]; len(ca) > 0 {
 		roots := x509.NewCertPool()
@@ -86,6 +86,7 @@ func newBucket(data map[string][]byte) (Target, error) {
 }
 
 func (b *bucket) put(ctx context.Context, name string, content io.Reader) error {
+	// -1 means that the size is unknown, and makes the client upload in parts. Small files, such as checksums, have a known size.
 	size := int64(-1)
 	if short, ok := content.(*strings.Reader); ok {
 		size = short.Size()
@@ -119,7 +120,7 @@ func (b *bucket) list(ctx context.Context, folder string) (map[string]int64, err
 			files[strings.TrimPrefix(object.Key, b.prefix)] = object.Size
 		}
 	}
-	// The iterator may end without an error if the context ends.
+	// Check the context, because the iterator may stop without an error when it ends, and the list would be incomplete.
 	return files, bucketError(ctx.Err())
 }
 
@@ -127,7 +128,8 @@ func (b *bucket) remove(ctx context.Context, name string) error {
 	return bucketError(b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
 }
 
-// errorCode matches the codes of S3, such as AccessDenied. Other texts of a server may quote the request.
+// errorCode matches the codes of S3, such as AccessDenied. Only such a code goes into a summary, because any other text of the server may
+// quote the request, and so reveal the settings.
 var errorCode = regexp.MustCompile(`^([A-Z][a-z]{1,20}){1,8}$`)
 
 func bucketError(err error) error {

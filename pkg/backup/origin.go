@@ -17,7 +17,8 @@ type Origin struct {
 	Position uint64
 }
 
-// Source writes a Snapshot, and then returns its origin. In this order, data from after a loss never has the origin from before it.
+// Source writes a Snapshot and returns its origin. It must read the origin after the snapshot. Otherwise a loss between the two steps
+// would label the damaged data with the origin of the good data.
 type Source = func(ctx context.Context, w io.Writer) (Origin, error)
 
 // noteOrigin stores the origin of a new backup. Unless it continues the previous origin, it first marks all backups as kept. The origin is
@@ -27,6 +28,7 @@ func noteOrigin(ctx context.Context, target Target, folder string, origin Origin
 	if err != nil {
 		return err
 	}
+	// The file is named origin-POSITION_ID.
 	format := folder + "/origin-%d_%s"
 	var previous []string
 	lost := false
@@ -38,6 +40,7 @@ func noteOrigin(ctx context.Context, target Target, folder string, origin Origin
 			lost = lost || otherHistory
 		}
 	}
+	// Without an origin file, the history of the existing backups is unknown, so protect them too.
 	if lost || len(previous) == 0 {
 		for _, backup := range backupsIn(files) {
 			if err := target.put(ctx, backup.Name+keepSuffix, strings.NewReader("from before a loss or a restore\n")); err != nil {

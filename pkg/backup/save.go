@@ -26,7 +26,7 @@ var errSnapshotFailed = errors.New("the snapshot failed")
 func Take(ctx context.Context, settings Settings, folder string, now time.Time, keep int, source Source) (*Backup, error) {
 	saved, err := Save(ctx, settings, folder, now, source)
 	if _, ofTarget := errors.AsType[*TargetError](err); ofTarget {
-		// The target may be full. Then a lower keep must free space.
+		// Prune even after this failure: the target may be full, and a user who lowers keep must be able to free space.
 		_ = Prune(ctx, settings.Target, folder, now, keep)
 	}
 	if err != nil {
@@ -85,13 +85,14 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 	}
 
 	checksum := hex.EncodeToString(hash.Sum(nil))
-	// The checksum file makes the backup count. So protect older backups first, if this one follows a loss of data.
+	// Writing the checksum file completes the backup, and Prune may then delete older ones. So call noteOrigin first, which protects them
+	// if data was lost since.
 	err := noteOrigin(ctx, settings.Target, folder, origin)
 	if err == nil {
 		err = settings.Target.put(ctx, name+checksumSuffix, strings.NewReader(checksum+"  "+path.Base(name)+"\n"))
 	}
 	if err != nil {
-		// Otherwise each retry would leave a file. If this fails too, a later Prune removes it.
+		// Remove the snapshot, so that retries do not pile up files. If this fails too, a later Prune removes it.
 		_ = settings.Target.remove(ctx, name)
 		return Backup{}, err
 	}

@@ -24,8 +24,9 @@ type Volume string
 
 func (v Volume) path(name string) string { return filepath.Join(string(v), filepath.FromSlash(name)) }
 
-// unlessHanging runs an operation, and stops waiting for it when ctx ends. A lost network file system blocks system calls forever, and
-// the server waits for all controllers before it restarts those that supervise Units.
+// unlessHanging runs an operation, and stops waiting for it when ctx ends. A lost network file system blocks system calls forever. That
+// must not block the backup controller, because the server waits for all controllers to end before it restarts any, including those that
+// supervise Units.
 func unlessHanging(ctx context.Context, operation func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- operation() }()
@@ -54,7 +55,7 @@ func writeFile(path string, content io.Reader) error {
 		return err
 	}
 	defer os.Remove(partial.Name())
-	// Some network file systems have no modes.
+	// Ignore the error, because some network file systems have no modes.
 	_ = partial.Chmod(fileMode)
 	_, err = io.Copy(partial, content)
 	if err := errors.Join(err, partial.Sync(), partial.Close()); err != nil {
@@ -77,7 +78,7 @@ func removePartialFiles(folder string) error {
 	return err
 }
 
-// syncDirectory makes new names survive a power failure. Some network file systems do not support that.
+// syncDirectory makes new names survive a power failure. It ignores EINVAL, which file systems return if they cannot sync a directory.
 func syncDirectory(path string) error {
 	directory, err := os.Open(path)
 	if err != nil {

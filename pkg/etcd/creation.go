@@ -24,6 +24,7 @@ func prepareStore(dir string) error {
 	if len(entries) > 0 && !creationInterrupted(dir) {
 		return checkStore(dir)
 	}
+	// Mark the creation as begun, and then remove what an interrupted one has left.
 	if err := os.MkdirAll(member, wantedMode); err != nil {
 		return err
 	}
@@ -38,7 +39,8 @@ func creationInterrupted(dir string) bool {
 	if _, err := os.Lstat(filepath.Join(dir, memberDir, creatingFile)); err != nil {
 		return false
 	}
-	// A user may have copied the files of another store here.
+	// Do not trust creatingFile by itself, because the caller deletes the files and a user may have copied a real store here. Require that
+	// the database has no data. If a system error prevents reading it, assume that it has some.
 	database, err := readDatabase(datadir.ToBackendFileName(dir))
 	var errno syscall.Errno
 	unreadable := errors.As(err, &errno) && errno != syscall.ENOENT

@@ -39,7 +39,7 @@ func (e *DamagedError) Error() string {
 // etcd has no such check. It replaces missing files with empty ones, and then panics or ignores all writes.
 func checkStore(dir string) error {
 	err := findDamage(dir)
-	// A restore does not help against missing permissions or resources.
+	// Do not report missing permissions or resources as damage, because the advice to restore would not help.
 	lacksResources := errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.EMFILE)
 	cannotCheck := lacksResources || errors.Is(err, fs.ErrPermission)
 	if err == nil || cannotCheck {
@@ -102,7 +102,8 @@ type databaseSummary struct {
 
 // readDatabase reads all records of a database. They have no checksums, so it finds only damage to their structure.
 func readDatabase(path string) (summary databaseSummary, err error) {
-	// bbolt maps the file into memory and follows the offsets in it. Its own check uses a goroutine, where a fault crashes the process.
+	// bbolt maps the file into memory, so a corrupt offset causes a memory fault. Turn faults into panics until this function returns.
+	// That works only in this goroutine, which rules out bbolt's own Check: it starts another one.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer recoverCorruption(&err)
 	info, err := os.Stat(path)
@@ -148,7 +149,7 @@ func (s *databaseSummary) addBucket(name []byte, bucket *bbolt.Bucket) error {
 	var previous []byte
 	search := bucket.Cursor()
 	return bucket.ForEach(func(key, value []byte) error {
-		// The search also reads the inner pages of the tree.
+		// Also look up each key from the root, to check the keys in the inner pages of the B+ tree.
 		found, _ := search.Seek(key)
 		inOrder := bytes.Equal(found, key) && bytes.Compare(previous, key) < 0
 		if !inOrder || !s.addRecord(name, key, value) {

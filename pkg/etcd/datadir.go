@@ -70,7 +70,7 @@ func prepareDataDir(dir string) (string, error) {
 	if err := os.Chmod(abs, wantedMode); err != nil {
 		return "", fmt.Errorf("--data-dir %q must have mode 0700, but has %#o: %w", dir, info.Mode().Perm(), err)
 	}
-	// Some file systems ignore a chmod without an error.
+	// Check the mode again, because some file systems ignore a chmod without an error.
 	if info, err = os.Stat(abs); err != nil {
 		return "", fmt.Errorf("--data-dir %q: %w", dir, err)
 	}

@@ -31,8 +31,8 @@ type Summary struct {
 	HasObjects bool
 	// Restored is true from a restore until the controllers have processed it.
 	Restored bool
-	// Revision is the revision of the last SetIdentity, or 0. The revision of the whole store is not suitable, because compaction
-	// increases it even if no server uses the store. An old copy would then reach the same revision.
+	// Revision is the revision of the last SetIdentity, or 0. It serves to recognize an old copy of the store. The revision of the whole
+	// store cannot do that: compaction raises it even while no server uses the store, so an old copy would catch up.
 	Revision int64
 }
 
@@ -41,7 +41,8 @@ var ErrIdentityChanged = errors.New("another server has written the identity of 
 
 // Identities reads and writes the identity of a store. Its key is outside the prefix of the objects.
 type Identities struct {
-	client               *clientv3.Client
+	client *clientv3.Client
+	// key is the key of the identity, marked that of the mark of a restore, and objects the prefix of all objects.
 	key, marked, objects string
 }
 

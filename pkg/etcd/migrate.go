@@ -17,7 +17,7 @@ const (
 	migratePage = 500
 	// migrateWriters is the number of keys that Migrate writes at the same time.
 	migrateWriters = 64
-	// maxMissing is the largest difference of the revisions that Migrate makes up for. An etcd writes some 10,000 revisions per second.
+	// maxMissing is the most revisions by which Migrate raises the target. Each takes one write, at some 10,000 writes per second.
 	maxMissing = 5_000_000
 	// raiseStep is the number of revisions between two compactions.
 	raiseStep = 100_000
@@ -47,11 +47,11 @@ func Migrate(ctx context.Context, from, to *clientv3.Client, prefix string) (Mig
 	}
 	identities := NewIdentities(to, prefix)
 	// This key has the id of the store while its migration is in progress.
-	begun := "/" + strings.Trim(prefix, "/") + ".migrating"
-	if err := prepareTarget(ctx, to, identities, begun, source.Identity.ID); err != nil {
+	progressKey := "/" + strings.Trim(prefix, "/") + ".migrating"
+	if err := prepareTarget(ctx, to, identities, progressKey, source.Identity.ID); err != nil {
 		return Migrated{}, err
 	}
-	if err := raiseRevision(ctx, from, to, begun, source.Identity.ID); err != nil {
+	if err := raiseRevision(ctx, from, to, progressKey, source.Identity.ID); err != nil {
 		return Migrated{}, err
 	}
 	migrated, err := copyKeys(ctx, from, to, identities.objects)
@@ -66,30 +66,30 @@ func Migrate(ctx context.Context, from, to *clientv3.Client, prefix string) (Mig
 	if err != nil {
 		return Migrated{}, err
 	}
-	if _, err := to.Txn(ctx).Then(clientv3.OpPut(identities.key, string(text)), clientv3.OpDelete(begun)).Commit(); err != nil {
+	if _, err := to.Txn(ctx).Then(clientv3.OpPut(identities.key, string(text)), clientv3.OpDelete(progressKey)).Commit(); err != nil {
 		return Migrated{}, fmt.Errorf("write the identity of the store: %w", err)
 	}
 	return migrated, nil
 }
 
 // prepareTarget makes sure that the target contains no other store. It deletes the keys of an interrupted migration of the same store.
-func prepareTarget(ctx context.Context, to *clientv3.Client, identities *Identities, begun, id string) error {
+func prepareTarget(ctx context.Context, to *clientv3.Client, identities *Identities, progressKey, id string) error {
 	target, err := identities.Summary(ctx)
 	if err != nil {
 		return err
 	}
-	earlier, err := to.Get(ctx, begun)
+	earlier, err := to.Get(ctx, progressKey)
 	if err != nil {
-		return fmt.Errorf("read %s: %w", begun, err)
+		return fmt.Errorf("read %s: %w", progressKey, err)
 	}
 	interrupted := len(earlier.Kvs) > 0 && string(earlier.Kvs[0].Value) == id
 	hasStore := target.HasObjects || target.Identity.ID != ""
 	occupied := hasStore || len(earlier.Kvs) > 0
 	if occupied && !interrupted {
 		return fmt.Errorf("the etcd already has a store under %s: use another etcd, or delete these keys and %s, %s",
-			identities.objects, identities.key, begun)
+			identities.objects, identities.key, progressKey)
 	}
-	_, err = to.Txn(ctx).Then(clientv3.OpPut(begun, id), clientv3.OpDelete(identities.objects, clientv3.WithPrefix())).Commit()
+	_, err = to.Txn(ctx).Then(clientv3.OpPut(progressKey, id), clientv3.OpDelete(identities.objects, clientv3.WithPrefix())).Commit()
 	if err != nil {
 		return fmt.Errorf("write to the new etcd: %w", err)
 	}
@@ -152,7 +152,7 @@ func copyKeys(ctx context.Context, from, to *clientv3.Client, prefix string) (Mi
 				}
 				return nil
 			})
-			next = string(kv.Key) + "\x00"
+			next = string(kv.Key) + "\x00" // The smallest key after this one.
 		}
 		more = page.More
 		revision = page.Header.Revision

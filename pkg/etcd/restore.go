@@ -129,7 +129,7 @@ func stage(ctx context.Context, staging string, opts RestoreOptions, info Snapsh
 	}); err != nil {
 		return 0, err
 	}
-	// The snapshot may be larger than the default quota, and the mark needs some space.
+	// Raise the quota for a large snapshot, so that the store has room for the mark.
 	store, err := Start(ctx, Options{DataDir: staging, QuotaBytes: max(DefaultQuotaBytes, 2*info.Size)})
 	if err != nil {
 		return 0, err

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// lastSuffix is added to the key of the mark for the ID of the last processed restore.
+// lastSuffix is appended to the key of the mark to form a second key, which keeps the ID of the last processed restore.
 const lastSuffix = "-last"
 
 // Mark means that a store was restored and the controllers have not processed the restore yet.
@@ -60,7 +60,7 @@ func (m *Marks) Read(ctx context.Context) (*Mark, error) {
 	}
 	var mark Mark
 	if err := json.Unmarshal(response.Kvs[0].Value, &mark); err != nil || mark.ID == "" {
-		// An unreadable mark also means that the store was restored.
+		// An unreadable mark still means that the store was restored, so make up an ID instead of failing.
 		mark = Mark{ID: fmt.Sprintf("revision-%d", response.Kvs[0].ModRevision)}
 	}
 	mark.Revision = response.Kvs[0].ModRevision

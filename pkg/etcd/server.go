@@ -142,7 +142,7 @@ func start(ctx context.Context, opts Options, alter func(*embed.Config)) (*Serve
 	case <-ctx.Done():
 		return nil, errors.Join(fmt.Errorf("start etcd in %s: %w", dir, context.Cause(ctx)), s.closeNow())
 	}
-	// The next start expects the member in the database.
+	// Write the etcd member to the database now. After a crash, the next start would report a database without a member as damaged.
 	s.etcd.Server.Backend().ForceCommit()
 	if err := finishCreation(dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("start etcd in %s: %w", dir, err), s.closeNow())
@@ -165,13 +165,14 @@ func (s *Server) config(dir string) *embed.Config {
 	cfg.ListenClientHttpUrls = []url.URL{{Scheme: "unix", Path: s.sockets.join(httpSocket)}}
 	cfg.EnableGRPCGateway = false
 	cfg.QuotaBackendBytes = s.quota
-	// A start reads all writes since the last snapshot into memory, and each may take 1.5 MiB. etcd's default is 10,000.
+	// Take snapshots often, to limit memory: a start loads all writes since the last one, each up to 1.5 MiB. The default is 10,000.
 	cfg.SnapshotCount = 200
-	// The file never shrinks while etcd runs, and a start maps all of it.
+	// Defragment at the start if that frees this much, because the file never shrinks while etcd runs, and is mapped into memory.
 	cfg.BootstrapDefragThresholdMegabytes = 256
 	// etcd keeps this number of recent writes in memory for members that lag behind. There are none, and each write may take a megabyte.
 	cfg.SnapshotCatchUpEntries = 1
-	// Each timer wakes an idle server, and the defaults are 100 ms. A write waits for neither: it is durable when it is in the log.
+	// Slow down both timers from 100 ms, so that an idle server wakes less often. That delays no write: a write is durable as soon as it
+	// is in the write-ahead log.
 	cfg.TickMs = 200
 	cfg.BackendBatchInterval = 250 * time.Millisecond
 	// The API server compacts the store (--etcd-compaction-interval). A second
@@ -257,6 +258,7 @@ func (s *Server) recoverSpace(ctx context.Context) error {
 	defer client.Close()
 	logger := klog.FromContext(ctx).WithName("etcd")
 
+	// The key does not matter: the header of each response has the current revision.
 	response, err := client.Get(ctx, "fieldplane-revision")
 	if err != nil {
 		return fmt.Errorf("recover space: %w", err)
@@ -293,6 +295,7 @@ func (s *Server) Close(ctx context.Context) error {
 		close(s.closing)
 		go func() {
 			defer close(s.closed)
+			// etcd.Close waits for open streams. Stop the gRPC server after streamGrace, which ends them.
 			grace, cancel := context.WithTimeout(ctx, streamGrace)
 			stopped := make(chan struct{})
 			go func() {

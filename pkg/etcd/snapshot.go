@@ -63,12 +63,12 @@ func SaveSnapshot(ctx context.Context, stream Stream, path string) (info Snapsho
 	if info, err = CheckSnapshot(partial.Name()); err != nil {
 		return SnapshotInfo{}, err
 	}
-	// A link, unlike a renaming, never replaces an existing file.
+	// Use a hard link, because a rename would replace an existing file.
 	switch err := os.Link(partial.Name(), path); {
 	case errors.Is(err, fs.ErrExist):
 		return SnapshotInfo{}, fmt.Errorf("%s already exists: choose another file", path)
 	case err != nil:
-		// Some file systems do not support links.
+		// Some file systems do not support links. Fall back to a rename, if the file does not exist.
 		if _, statErr := os.Lstat(path); !errors.Is(statErr, fs.ErrNotExist) {
 			return SnapshotInfo{}, errors.Join(err, statErr)
 		}

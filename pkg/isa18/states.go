@@ -1,4 +1,4 @@
-// Package isa18 has the states of an alarm by ISA-18.2, and the names of Alarms.
+// Package isa18 has the states of an alarm by ISA-18.2, and the names of Alarms (requirement R-05).
 //
 // Each function returns the status after an event, and does not change its argument. The zero status is Normal.
 package isa18
@@ -63,14 +63,14 @@ func Escalate(s v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 	return s
 }
 
-// Shelve returns the status with a new shelf.
+// Shelve returns the status after a user has shelved the alarm: set it aside until a time, so that it demands no attention.
 func Shelve(s v1alpha1.AlarmStatus, actor, reason string, until time.Time) v1alpha1.AlarmStatus {
 	s.State = v1alpha1.AlarmShelved
 	s.Shelf = &v1alpha1.AlarmShelf{Actor: actor, Reason: reason, Until: *stored(until)}
 	return s
 }
 
-// Unshelve returns the status after a user has ended the shelf. That user has seen the alarm.
+// Unshelve returns the status after a user has ended the shelving early. That also acknowledges the alarm, because the user has seen it.
 func Unshelve(s v1alpha1.AlarmStatus, actor string, at time.Time) v1alpha1.AlarmStatus {
 	if s.State != v1alpha1.AlarmShelved {
 		return s
@@ -83,7 +83,7 @@ func Unshelve(s v1alpha1.AlarmStatus, actor string, at time.Time) v1alpha1.Alarm
 	return s
 }
 
-// Expire returns the status without a shelf that has ended by now. An active alarm needs a new acknowledgement.
+// Expire ends the shelving of an alarm if its time is over. An alarm that is still active then needs a new acknowledgement.
 func Expire(s v1alpha1.AlarmStatus, now time.Time) v1alpha1.AlarmStatus {
 	if s.Shelf == nil || now.Before(s.Shelf.Until.Time) {
 		return s

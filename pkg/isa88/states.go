@@ -39,7 +39,8 @@ const (
 	Stop    Command = "STOP"
 	Abort   Command = "ABORT"
 	Reset   Command = "RESET"
-	// Clear ends the latch of a failed stop. Each state that holds allows it, and stays.
+	// Clear acknowledges a failed stop, which stays latched until then. It is allowed in each state for which Holds is true, and does not
+	// change the state.
 	Clear Command = "CLEAR"
 )
 

@@ -13,7 +13,7 @@ import (
 // bytes, kept as a point in time. Beyond its budget, a sender loses no events, but its repeats share one record: see repeats.go.
 
 const (
-	// A sender can fill the space of a namespace once in fillTime. It can use one of burstParts parts of that space at once.
+	// A sender needs at least fillTime to fill the space of its namespace. A single burst may use 1/burstParts of that space.
 	fillTime   = 7 * 24 * time.Hour
 	burstParts = 8
 	// minRate is the lowest rate of a budget, in bytes a second. So a small or full journal still allows the usual work.
@@ -23,7 +23,8 @@ const (
 // sender is a user in a namespace. Without a user, it is the equipment: the runtimes, and what the server records by itself.
 type sender struct{ namespace, user string }
 
-// account has what a sender has used. Each use moves a time ahead, and the account is balanced when that time has come.
+// account tracks what a sender has used of its budget. Each record moves spaceUntil ahead by the time in which the budget regains its
+// bytes: at 1 KiB a second, a record of 2 KiB adds 2 s. The account is balanced, like a new one, when that time has passed.
 type account struct {
 	// spaceUntil is when the budget is full again. The budget is used up while that is more than credit in the future.
 	spaceUntil  time.Time
@@ -41,7 +42,8 @@ func (j *Journal) BusyNamespaces() []string {
 	defer j.queue.mu.Unlock()
 	busy := sets.New[string]()
 	for from, a := range j.queue.accounts {
-		if a.overdrawn() > -a.credit/10 {
+		remaining := -a.overdrawn()
+		if remaining < a.credit/10 {
 			busy.Insert(from.namespace)
 		}
 	}

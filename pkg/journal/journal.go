@@ -43,6 +43,7 @@ type Options struct {
 }
 
 // Journal is the journal of one process. It queues and stores records, records gaps, applies the retention, and serves readers.
+// A gap is a record that marks missing records. A mark shows other processes how far the records of this one are stored: see marks.go.
 type Journal struct {
 	options Options
 	id      string
@@ -51,7 +52,7 @@ type Journal struct {
 	metrics *metrics
 	// recorded wakes the writer, appended wakes the reader of the tail, and lost begins a check of the database.
 	recorded, appended, lost chan struct{}
-	// storing has one element during a call of Store, so that many callers leave room for the queue.
+	// storing is a lock that admits one call of Store at a time, so that many callers cannot keep the queue from the database.
 	storing chan struct{}
 
 	cancel  context.CancelFunc
@@ -136,7 +137,7 @@ func (j *Journal) Record(records ...*v1alpha1.JournalRecord) {
 	var user string
 	for _, record := range records {
 		if record != nil {
-			// The user also pays for what the server records about the same change.
+			// Charge a record without an actor to the user of the preceding record, because that user's change has caused it.
 			user = cmp.Or(record.Actor, user)
 			j.metrics.dropped.Add(float64(j.queue.add(sanitize(record, j.options.Now()), user, usage)))
 		}
@@ -170,10 +171,13 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	defer j.mu.Unlock()
 	previous := j.health
 	health := Health{Err: err, Unreadable: previous.Unreadable, Usage: usage}
+	// The usage is empty if the database did not answer, so keep the last known one.
 	if usage.LimitBytes == 0 {
 		health.Usage = previous.Usage
 	}
-	if health.LostAt.UnixMicro() > max(previous.LostAt.UnixMicro(), 0) {
+	// Check the whole database after each new loss. Without a loss, LostAt is 1970 or the zero time.
+	lostAt := health.LostAt.UnixMicro()
+	if lostAt > 0 && lostAt > previous.LostAt.UnixMicro() {
 		wakeup.Send(j.lost)
 	}
 	switch {

@@ -73,7 +73,7 @@ type observation struct {
 
 func (j *Journal) keepMark(ctx context.Context) {
 	for wait(ctx, markInterval, nil) {
-		// A cancelled write could arrive after that of Stop.
+		// Let a renewal finish when ctx ends. A cancelled write could still arrive later, and overwrite the final mark that Stop writes.
 		renewCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markTimeout)
 		if err := j.renewMark(renewCtx); err != nil {
 			klog.FromContext(ctx).Error(err, "Cannot read the marks of the journal")
@@ -82,8 +82,9 @@ func (j *Journal) keepMark(ctx context.Context) {
 	}
 }
 
-// renewMark writes the mark of this process, and takes over those of ended processes. It returns an error only if it cannot read them:
-// a full store refuses the mark, and the deletions that make room in it need their records.
+// renewMark writes the mark of this process, and takes over those of ended processes. It returns an error only if it cannot read the
+// marks. A failed write is only logged, because the journal must also start if the store of the marks is full: users then delete objects
+// to make room, and these deletions must be recorded.
 func (j *Journal) renewMark(ctx context.Context) error {
 	marks, err := j.options.Marks.List(ctx)
 	if err != nil {
@@ -121,7 +122,8 @@ func (j *Journal) observe(marks []Mark) (ended []string) {
 	return ended
 }
 
-// replaceMarks writes the own mark, which covers the queued gaps. So the ended marks can go, even while the database is away.
+// replaceMarks writes the mark of this process, and then deletes those of ended processes. That is safe even before their gaps are in the
+// database: the new mark's CompleteUntil is no later than any queued gap, so a crash would record that time as a gap again.
 func (j *Journal) replaceMarks(ctx context.Context, ended []string) error {
 	if err := j.putMark(ctx, MarkRunning); err != nil {
 		return err
@@ -147,7 +149,8 @@ func (j *Journal) queueGap(mark Mark) {
 		message = fmt.Sprintf("The server %s stopped while the database did not take records.", mark.Server)
 	}
 	gap := NewGap(v1alpha1.ActionInterrupted, mark.CompleteUntil, j.options.Now(), message)
-	// Each process stores the gap once. A full store keeps the mark, and it then stands for the processes that could write none.
+	// Use a fixed UID, so that this process stores the gap only once. Include the ID of this process, so that a later one records its own
+	// gap: while the store of the marks is full, the old mark stays, and is the only trace of processes that could write none.
 	gap.UID = types.UID(fmt.Sprintf("%s-%s-%d", j.id, mark.ID, mark.Renewal))
 	j.queue.addGap(sanitize(gap, j.options.Now()))
 	wakeup.Send(j.recorded)
@@ -155,8 +158,10 @@ func (j *Journal) queueGap(mark Mark) {
 
 func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 	now := j.options.Now()
-	// Nothing is missing from before the start, unless the clock has stepped back.
-	complete := times.Earlier(now, times.Later(now.Add(-recordDelay), j.started))
+	// Events of the last recordDelay may not have reached Record yet, but this process has none from before its start.
+	complete := times.Later(now.Add(-recordDelay), j.started)
+	// The start can be in the future if the clock has stepped back.
+	complete = times.Earlier(now, complete)
 	mark := Mark{ID: j.id, Server: j.options.Server, State: state, CompleteUntil: j.queue.oldest(complete)}
 	j.mu.Lock()
 	mark.KnownHead = j.knownHead
@@ -170,7 +175,7 @@ func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 	}
 	j.renewal++
 	mark.Renewal = j.renewal
-	// After an error, the store may have either mark.
+	// Forget the last mark first. After an error the store may have either mark, so the next renewal must not be skipped.
 	j.written = Mark{}
 	if err := j.options.Marks.Put(ctx, mark); err != nil {
 		return fmt.Errorf("write the mark: %w", err)
@@ -182,7 +187,7 @@ func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 // canStay reports whether a stored mark is still good enough. After a crash, its gap would be at most restInterval longer than that of the
 // next mark, and would begin after the last records.
 func (m Mark) canStay(next Mark, lastRecords time.Time) bool {
-	// A gap has the times of the wall clock, which can step back.
+	// Round(0) removes the monotonic reading. Gaps use the wall clock, so a step back of that clock must cause a renewal.
 	lag := next.CompleteUntil.Round(0).Sub(m.CompleteUntil)
 	recent := lag >= 0 && lag < restInterval
 	nothingNew := m.State == next.State && m.CompleteUntil.After(lastRecords)

@@ -36,8 +36,8 @@ type Query struct {
 	NewestFirst   bool
 	// After and Through select the numbers with After < number <= Through. 0 is no limit. Next sets both for the following page.
 	//
-	// After has expired if retention has deleted a later record. If Through is set, only deletions count that happened after Through was
-	// the head. Both have expired if the database has lost their records.
+	// The query fails with ErrExpired if it would miss records: the database has lost the record at After or Through, or retention has
+	// deleted a record after After. If Through is set, only deletions since the first page count.
 	After, Through int64
 	// Limit is the most records in the page. A page of large records has fewer.
 	Limit int
@@ -47,6 +47,15 @@ type Query struct {
 type Condition struct {
 	Field, Value string
 	Not          bool
+}
+
+func (c Condition) matches(record *v1alpha1.JournalRecord) bool {
+	value, _ := FieldValue(record, c.Field)
+	if c.Not {
+		return value != c.Value
+	}
+
+	return value == c.Value
 }
 
 // Page is the result of a Query.
@@ -96,20 +105,20 @@ func ParseSelector(selector fields.Selector) (Query, error) {
 }
 
 func (q *Query) require(r fields.Requirement) error {
-	not := r.Operator == selection.NotEquals
+	negated := r.Operator == selection.NotEquals
 	if _, known := FieldValue(&v1alpha1.JournalRecord{}, r.Field); known {
-		q.Conditions = append(q.Conditions, Condition{Field: r.Field, Value: cleanText(r.Value, maxValueBytes), Not: not})
+		q.Conditions = append(q.Conditions, Condition{Field: r.Field, Value: cleanText(r.Value, maxValueBytes), Not: negated})
 		return nil
 	}
 	switch r.Field {
 	case v1alpha1.RecordOrderField:
-		if not || r.Value != v1alpha1.RecordOrderNewestFirst {
+		if negated || r.Value != v1alpha1.RecordOrderNewestFirst {
 			return fmt.Errorf("use %s=%s, or leave it out", r.Field, v1alpha1.RecordOrderNewestFirst)
 		}
 		q.NewestFirst = true
 	case v1alpha1.RecordSinceField, v1alpha1.RecordBeforeField:
 		limit, err := time.Parse(time.RFC3339Nano, r.Value)
-		if not || err != nil {
+		if negated || err != nil {
 			return fmt.Errorf("use = and a time in RFC 3339, such as %s=2026-01-31T22:00:00Z", r.Field)
 		}
 		if r.Field == v1alpha1.RecordSinceField && limit.After(q.Since) {
@@ -168,11 +177,12 @@ func (q Query) Matches(entry Entry) bool {
 		return false
 	}
 	for _, condition := range q.Conditions {
+		// A gap stands for missing records, which might have matched. So only a condition on the Unit can exclude it.
 		comparesUnits := entry.Unit != "" && condition.Field == v1alpha1.RecordUnitField
 		if entry.Type == v1alpha1.RecordGap && !comparesUnits {
 			continue
 		}
-		if value, _ := FieldValue(entry.JournalRecord, condition.Field); (value == condition.Value) == condition.Not {
+		if !condition.matches(entry.JournalRecord) {
 			return false
 		}
 	}

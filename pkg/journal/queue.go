@@ -35,7 +35,8 @@ type queue struct {
 	bytes   int
 	// accounts includes each sender that has waiting records.
 	accounts map[sender]*account
-	// losses and gaps are small, and are never dropped.
+	// losses counts the dropped records, until next turns them into gaps: records that mark missing records. Both are small, and are never
+	// dropped.
 	losses map[owner]*loss
 	gaps   []Entry
 	// batch is repeated until the database confirms it.
@@ -80,7 +81,8 @@ func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (d
 	}
 	a := q.accountOf(entry.sender)
 	key := a.seriesOf(entry)
-	// A repeat is counted even if the budget has room again. Otherwise it would overtake the earlier ones.
+	// If a queued record already counts the repeats of this one, add to its count. Do so even if the sender's budget has room again,
+	// because a separate record would be stored before the earlier repeats.
 	if open := a.counting[key]; open != nil {
 		countInto(open.JournalRecord, record)
 		return 0
@@ -125,6 +127,7 @@ func (q *queue) release(entry *waitingEntry) {
 	delete(a.counting, entry.series)
 }
 
+// largestSender returns the sender with the most queued bytes in the namespace with the most queued bytes.
 func (q *queue) largestSender() sender {
 	namespaces := map[string]int{}
 	for s, a := range q.accounts {
@@ -167,7 +170,8 @@ func (q *queue) addGap(gap *v1alpha1.JournalRecord) {
 	}
 }
 
-// next returns the batch to store. It returns the same batch until confirm is called. With hurry, no record waits.
+// next returns the batch to store. It returns the same batch until confirm is called. With hurry, it also takes the records that still
+// wait for repeats or for the UID of their namespace.
 func (q *queue) next(hurry bool) []Entry {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -189,6 +193,7 @@ func (q *queue) next(hurry bool) []Entry {
 	bytes := 0
 	// Later records of a namespace wait with the first one, so that they keep their order.
 	unknown := map[string]bool{}
+	// Move records from waiting into the batch. The function returns true for each record that it has moved.
 	q.waiting = slices.DeleteFunc(q.waiting, func(entry *waitingEntry) bool {
 		batchFull := len(q.batch) == batchRecords || bytes >= batchBytes
 		if batchFull || unknown[entry.Namespace] {
@@ -222,7 +227,7 @@ func (q *queue) confirm() {
 func (q *queue) reject(index int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	// A gap for a rejected gap would be rejected too.
+	// Record the loss, unless the rejected record is itself a gap. The database would reject the new gap too, without end.
 	if entry := q.batch[index]; entry.Type != v1alpha1.RecordGap {
 		q.noteLoss(entry)
 	}

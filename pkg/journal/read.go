@@ -14,8 +14,8 @@ import (
 // readTimeout also limits how long a reader can keep SQLite from reusing its write-ahead log.
 const readTimeout = 20 * time.Second
 
-// ErrNewNamespace ends a follower whose namespace was deleted and created again. Its cursor must not pass records that it does not get,
-// and its user may have no permissions in the new namespace.
+// ErrNewNamespace ends Follow if the namespace was deleted and created again. Follow must not deliver the new namespace's records, because
+// its user may have no permissions there. It must not skip them silently either.
 var ErrNewNamespace = errors.New("the namespace was created again")
 
 // List returns one page, or ErrExpired. Other errors mean that the database is not available.
@@ -26,11 +26,13 @@ func (j *Journal) List(ctx context.Context, query Query) (page Page, err error) 
 		page, err = j.options.Store.List(ctx, j.resolve(query))
 		return err
 	})
-	// A cursor that a client gets must never be given to other records.
+	// Remember the head that the client sees. If the database loses records later, their numbers are then not used again, and the client's
+	// cursor cannot point to other records.
 	j.noteHead(page.Head)
 	return page, err
 }
 
+// resolve adds the UID of the namespace to a query that lacks it.
 func (j *Journal) resolve(query Query) Query {
 	if query.Namespace != "" && query.NamespaceUID == "" {
 		query.NamespaceUID = j.options.NamespaceUID(query.Namespace)
@@ -71,7 +73,8 @@ func (j *Journal) Head(ctx context.Context) (int64, error) {
 func (j *Journal) Follow(ctx context.Context, query Query, deliver func(entries []Entry, cursor int64) error) error {
 	query.NewestFirst = false
 	query.Through = 0
-	// The tail is the cache of the newest records. It never has this generation, so the first round reads the database.
+	// The tail is the cache of the newest records, and its generation changes when it is reset. Start with a generation that it never has,
+	// so that the first round reads the database.
 	generation := -1
 	for {
 		query = j.resolve(query)
@@ -81,7 +84,8 @@ func (j *Journal) Follow(ctx context.Context, query Query, deliver func(entries 
 		}
 		var err error
 		entries := recent.matching(query)
-		// Only the database knows whether the gap of a Unit concerns a selected run.
+		// Read the database if the tail has a gap record of a Unit, because only the database knows whether a selected run is of that
+		// Unit.
 		gapOfUnit := slices.ContainsFunc(entries, func(e Entry) bool { return e.Type == v1alpha1.RecordGap && e.Unit != "" })
 		tailLacksRecords := recent.generation != generation || query.After < recent.after
 		switch {

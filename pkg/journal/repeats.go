@@ -37,7 +37,7 @@ type series struct {
 func (a *account) seriesOf(entry *waitingEntry) series {
 	r := entry.JournalRecord
 	if failed(r) {
-		// A user can vary all other fields.
+		// Group failed requests only by type. A user could vary every other field, and so escape the limit with ever new series.
 		return series{recordType: r.Type}
 	}
 	if entry.sender.user == "" {
@@ -63,7 +63,10 @@ func (a *account) seriesOf(entry *waitingEntry) series {
 func (a *account) limitRate(entry *waitingEntry, key series) {
 	// The interval grows with the number of series. So the total rate has a limit, even with many Units.
 	interval := countTime + time.Duration(max(len(a.singlesUntil)-1, 0))*time.Second
-	if time.Until(a.singlesUntil[key]) > (singleRecords-1)*countTime {
+
+	// Each record moves singlesUntil ahead by one interval, so its distance from now shows how many records were stored recently.
+	singlesUsedUp := time.Until(a.singlesUntil[key]) > (singleRecords-1)*countTime
+	if singlesUsedUp {
 		a.counting[key] = entry
 		entry.series = key
 		entry.due = entry.added.Add(interval)
@@ -71,8 +74,8 @@ func (a *account) limitRate(entry *waitingEntry, key series) {
 	a.singlesUntil[key] = times.Later(a.singlesUntil[key], entry.added).Add(interval)
 }
 
-// failed reports whether a record is about a user's request that has no known effect. If an uncertain command has one, it gets a second
-// record.
+// failed reports whether a record is about a user's request that has no known effect. That includes a command with an uncertain outcome:
+// if it takes effect after all, it gets a second record.
 func failed(r *v1alpha1.JournalRecord) bool {
 	notDone := r.Type == v1alpha1.RecordCommand && r.Outcome != records.OutcomeDone
 	if r.Actor == "" {
@@ -84,8 +87,13 @@ func failed(r *v1alpha1.JournalRecord) bool {
 
 // countInto makes a record stand for another one too. It keeps what both have in common, and the last value of a tag.
 func countInto(sum, r *v1alpha1.JournalRecord) {
-	sum.Count = int32(min(int64(max(sum.Count, 1))+int64(max(r.Count, 1)), math.MaxInt32))
-	sum.Until = new(microTime(times.Later(cmp.Or(sum.Until, &sum.OccurredAt).Time, cmp.Or(r.Until, &r.OccurredAt).Time)))
+	// A single record has no Count and no Until. It counts as 1, and ends when it occurred.
+	count := int64(max(sum.Count, 1)) + int64(max(r.Count, 1))
+	sumEnd := cmp.Or(sum.Until, &sum.OccurredAt).Time
+	recordEnd := cmp.Or(r.Until, &r.OccurredAt).Time
+
+	sum.Count = int32(min(count, math.MaxInt32))
+	sum.Until = new(microTime(times.Later(sumEnd, recordEnd)))
 	sum.OccurredAt = microTime(times.Earlier(sum.OccurredAt.Time, r.OccurredAt.Time))
 	// The first message stays as an example, unless it would misreport a user's change.
 	if r.Actor != "" && !failed(r) {
@@ -116,6 +124,7 @@ func writesOneTag(r *v1alpha1.JournalRecord) bool {
 	return namesTag && len(r.Changes) == 1
 }
 
+// keepCommon clears a field unless it equals other.
 func keepCommon[T any](field *T, other T) {
 	if !reflect.DeepEqual(*field, other) {
 		*field = *new(T)

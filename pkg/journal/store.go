@@ -14,6 +14,8 @@ import (
 )
 
 // Store is the database of the journal. Several Journals may share one database. The package sqlstore implements it.
+// Each record gets a rising number, and the head is the highest number so far. A gap is a record that marks a time in which records are
+// missing.
 type Store interface {
 	// Append numbers and stores a batch in one transaction, and returns the head. It skips records whose UID is already stored in their
 	// namespace. So the caller may repeat a batch after any error.
@@ -22,8 +24,8 @@ type Store interface {
 	List(ctx context.Context, query Query) (Page, error)
 	// Trim deletes one small batch of the records that exceed the size limit or, with byAge, the age limit.
 	Trim(ctx context.Context, now time.Time, byAge bool) (Usage, error)
-	// Verify reads the whole database. It records a loss as Append does, and saves what is readable. The era changes with each loss and
-	// each restore.
+	// Verify reads the whole database. If records are lost, it records a gap as Append does, and keeps the readable ones. It returns the
+	// era: a number that changes with each loss and each restore.
 	Verify(ctx context.Context, known Batch) (era int64, err error)
 }
 

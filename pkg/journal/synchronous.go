@@ -33,6 +33,7 @@ func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	// Charging 0 bytes only asks whether the budget is used up.
 	if overdrawn := j.chargeEquipment(namespace, 0); overdrawn {
 		j.Record(records...)
 		return nil

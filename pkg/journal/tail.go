@@ -15,7 +15,8 @@ const (
 	tailBytes    = 1 << 20
 )
 
-// tail has the newest records of all namespaces. All followers share it, so their number does not matter to the database.
+// tail caches the newest records of all namespaces. All callers of Follow (followers) read it, so that more followers do not cause more
+// queries of the database.
 type tail struct{ current atomic.Pointer[recentRecords] }
 
 // recentRecords has all records with after < number <= head. It never changes.
@@ -69,9 +70,11 @@ func (r recentRecords) matching(query Query) []Entry {
 	return selected
 }
 
+// keepTail updates the tail after each append of this process, and polls for the records of other processes.
 func (j *Journal) keepTail(ctx context.Context) {
 	interval := pollInterval
 	if j.options.Exclusive {
+		// No other process writes records, so polling can be slow.
 		interval = checkInterval
 	}
 	for wait(ctx, interval, j.appended) {
@@ -79,7 +82,7 @@ func (j *Journal) keepTail(ctx context.Context) {
 	}
 }
 
-// readTail ignores failures of the database. The writer reports them, and followers wait.
+// readTail adds the new records of the database to the tail. It ignores failures, because the writer already reports them.
 func (j *Journal) readTail(ctx context.Context) {
 	recent := j.tail.snapshot()
 	if recent.generation > 0 {
@@ -93,6 +96,7 @@ func (j *Journal) readTail(ctx context.Context) {
 			return
 		}
 	}
+	// This is the first read, or the tail's position has expired. Start an empty tail at the newest record number.
 	if head, err := j.Head(ctx); err == nil {
 		j.tail.replace(recentRecords{generation: recent.generation + 1, after: head, head: head})
 	}

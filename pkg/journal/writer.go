@@ -15,7 +15,8 @@ import (
 const (
 	writeTimeout = 10 * time.Second
 	flushTimeout = 5 * time.Second
-	// gatherTime is how long new records wait for others. The hold that follows a fault then has the disk to itself.
+	// gatherTime is how long new records wait for others. It also keeps the record of a fault from competing for the disk with the more
+	// urgent write that holds the Unit.
 	gatherTime = 50 * time.Millisecond
 	// writePause leaves the disk and the lock of the database to others.
 	writePause    = 20 * time.Millisecond
@@ -117,10 +118,11 @@ func (j *Journal) keepVerifying(ctx context.Context) {
 		}
 		failures++
 		j.mu.Lock()
+		// Count only the failures while writes succeed. Health.Err already reports a complete outage.
 		if err == nil || j.health.Err != nil {
 			failures = 0
 		}
-		// One failure may be a brief outage that no write has met.
+		// Wait for a second failure, because a single one may be a brief outage between two writes.
 		j.health.Unreadable = failures > 1
 		j.mu.Unlock()
 	}
@@ -156,7 +158,7 @@ func (j *Journal) flush() error {
 		if err == nil {
 			continue
 		}
-		// The database may be full.
+		// Delete old records before the next try, because the database may be full.
 		usage, _ := j.trim(ctx, false)
 		if !usage.Unfinished && !wait(ctx, retryDelay, nil) {
 			return err

@@ -11,6 +11,7 @@ import (
 )
 
 var (
+	// plainWord matches a name that needs no quotes in a shell and cannot be taken for a flag, such as "edge-1.plant".
 	plainWord = regexp.MustCompile(`^[[:alnum:]][\w.-]*$`)
 	uuid      = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
 )
@@ -18,10 +19,11 @@ var (
 // Of returns the host name of a machine, else the name of its Node, else its serial number, else its UUID. Every command takes this name.
 func Of(machine *v1alpha1.TalosMachine) string {
 	var names []string
-	// The host name of a removed machine may belong to its replacement.
+	// Use the host name only while the machine is approved or configured. After a removal, its replacement may have the same one.
 	if v1alpha1.IsApproved(machine) || machine.Status.Configuration != nil {
 		names = append(names, ptr.Deref(machine.Spec.Network, v1alpha1.MachineNetwork{}).Hostname, machine.Status.NodeName)
 	}
+	// Skip the serial number if another machine reports the same hardware, because the name could be ambiguous.
 	if !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionSharesHardware) {
 		names = append(names, machine.Spec.Identity.Serial)
 	}

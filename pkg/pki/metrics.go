@@ -31,7 +31,7 @@ func (e *expirations) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(e.desc, prometheus.GaugeValue, float64(at.Unix()), certificate)
 	}
 	expires("ca", e.authority.NotAfter())
-	// Replace has checked the pair.
+	// Parsing cannot fail, because ServingCertificate.Replace accepts only valid pairs.
 	if pair, err := tls.X509KeyPair(e.serving.CurrentCertKeyContent()); err == nil {
 		expires("serving", pair.Leaf.NotAfter)
 	}

@@ -55,6 +55,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
+// keep renews the certificates in the Secret if necessary, and makes this server use what the Secret then contains.
 func (k *Keeper) keep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, keepPeriod)
 	defer cancel()
@@ -69,7 +70,8 @@ func (k *Keeper) keep(ctx context.Context) error {
 		if deleted {
 			secret.Data = maps.Clone(k.last.Data)
 		}
-		if credentials, reason, err = updateServing(secret, k.Clock, k.Names, k.known); deleted && reason == "" {
+		credentials, reason, err = updateServing(secret, k.Clock, k.Names, k.known)
+		if deleted && reason == "" {
 			reason = "it was gone"
 		}
 		seen = secret

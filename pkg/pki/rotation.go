@@ -89,7 +89,7 @@ func rotateCA(
 	}
 	if previous := data[previousCertKey]; len(previous) > 0 {
 		if err := ca.Trust(previous); err != nil {
-			// No client can use an unreadable certificate.
+			// Drop the previous CA instead of failing, because no client could use an unreadable certificate anyway.
 			delete(data, previousCertKey)
 			delete(data, previousUntilKey)
 			reason = "the previous CA is not readable"

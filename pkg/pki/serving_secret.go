@@ -63,7 +63,9 @@ func EnsureServing(
 ) (*Credentials, error) {
 	var credentials *Credentials
 	err := ensureSecret(ctx, secrets, ServingSecretName, func(secret *corev1.Secret) (reason string, err error) {
-		credentials, reason, err = updateServing(secret, clock, names, func([]byte) bool { return false })
+		// A starting server cannot know whether clients trust the next CA, so it leaves the switch to the Keeper.
+		notKnown := func([]byte) bool { return false }
+		credentials, reason, err = updateServing(secret, clock, names, notKnown)
 		return reason, err
 	})
 	if err != nil {
@@ -83,7 +85,9 @@ func updateServing(
 	caPair := authority.KeyPair{CertPEM: data[caCertKey], KeyPEM: data[caKeyKey]}
 	var ca *authority.Authority
 	var err error
-	if len(caPair.CertPEM)+len(caPair.KeyPEM)+len(data[certKey])+len(data[keyKey]) > 0 {
+	// Load the CA if any of the four keys has data, so that a partly emptied Secret is an error and gets no new CA.
+	storedBytes := len(caPair.CertPEM) + len(caPair.KeyPEM) + len(data[certKey]) + len(data[keyKey])
+	if storedBytes > 0 {
 		if ca, err = authority.Load(caPair); err != nil {
 			return nil, "", fmt.Errorf("%w (keys %s and %s): restore the Secret, or delete it to create a new CA", err, caCertKey, caKeyKey)
 		}
@@ -103,7 +107,7 @@ func updateServing(
 		}
 		data[caCertKey] = caPair.CertPEM
 		data[caKeyKey] = caPair.KeyPEM
-		// All certificates of the old CA have expired too.
+		// Switch without an overlap, because no certificate of the old CA is still valid.
 		forgetRotation(secret)
 	} else if ca, reason, err = rotateCA(secret, ca, now, known); err != nil {
 		return nil, "", err
@@ -135,10 +139,10 @@ func repair(
 	return pair, reason, nil
 }
 
-// ensureSecret reads a Secret, updates it with repair, and writes it if repair returns a
+// ensureSecret reads a Secret, updates it with update, and writes it if update returns a
 // reason. After a conflict, it starts again.
 func ensureSecret(
-	ctx context.Context, secrets typedcorev1.SecretInterface, name string, repair func(*corev1.Secret) (reason string, err error),
+	ctx context.Context, secrets typedcorev1.SecretInterface, name string, update func(*corev1.Secret) (reason string, err error),
 ) error {
 	logger := klog.FromContext(ctx)
 	for range writeAttempts {
@@ -157,7 +161,7 @@ func ensureSecret(
 		if secret.Data == nil {
 			secret.Data = map[string][]byte{}
 		}
-		reason, err := repair(secret)
+		reason, err := update(secret)
 		if err != nil {
 			return fmt.Errorf("secret %s: %w", name, err)
 		}
@@ -173,8 +177,8 @@ func ensureSecret(
 		case err == nil:
 			logger.Info("Wrote certificates", "secret", name, "reason", reason)
 			return nil
-		// In a terminating namespace, the host cluster returns Forbidden, which is not a conflict.
 		case apierrors.IsAlreadyExists(err), apierrors.IsConflict(err), !absent && apierrors.IsNotFound(err):
+			// Another writer has created, changed or deleted the Secret since the read. Try again.
 		default:
 			return fmt.Errorf("write Secret %s: %w", name, err)
 		}

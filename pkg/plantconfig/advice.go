@@ -12,7 +12,7 @@ const AdvicePrefix = "next: "
 // MakeSafeLocally is the first advice while the equipment does not show its safe state.
 const MakeSafeLocally = "Make the equipment safe locally."
 
-// AdvisedSteps returns the advice of a Unit without its fallback, or "".
+// AdvisedSteps returns status.advice as text: what an operator should do next. It omits the advice's fallback, and is "" without advice.
 func AdvisedSteps(unit *v1alpha1.Unit) string {
 	advice := ptr.Deref(unit.Status.Advice, v1alpha1.UnitAdvice{})
 	advice.Fallback = nil

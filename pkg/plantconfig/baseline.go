@@ -25,7 +25,9 @@ func NextBaseline(
 	next := ptr.Deref(baseline, v1alpha1.DeviceBaseline{})
 	first := ptr.Deref(next.Identity, v1alpha1.DeviceIdentity{})
 	identity = NormalIdentity(identity)
-	if identity != (v1alpha1.DeviceIdentity{}) && (Identities{first}).Allow(identity) {
+	// Fill the empty fields of the identity, unless the report is from another device.
+	reportsIdentity := identity != (v1alpha1.DeviceIdentity{})
+	if reportsIdentity && (Identities{first}).Allow(identity) {
 		next.Identity = &v1alpha1.DeviceIdentity{
 			Vendor:  cmp.Or(first.Vendor, identity.Vendor),
 			Product: cmp.Or(first.Product, identity.Product),
@@ -33,8 +35,10 @@ func NextBaseline(
 		}
 	}
 	if spec.Protocol == v1alpha1.ProtocolOPCUA && IdentitiesOf(spec, &next).Allow(identity) {
-		if bound := address.Bind(next.Namespaces, StorableNamespaces(namespaces)); len(StorableNamespaces(bound)) == len(bound) {
-			next.Namespaces = bound
+		extended := address.Bind(next.Namespaces, StorableNamespaces(namespaces))
+		withinSizeLimit := len(StorableNamespaces(extended)) == len(extended)
+		if withinSizeLimit {
+			next.Namespaces = extended
 		}
 	}
 	if next.Identity == nil && len(next.Namespaces) == 0 {
@@ -43,13 +47,14 @@ func NextBaseline(
 	return &next
 }
 
-// StorableNamespaces returns the first namespaces that fit into a baseline. A URI that is not printable becomes "": a changed URI would
-// name another namespace.
+// StorableNamespaces returns the first namespaces, up to maxNamespaceBytes. It replaces a URI with unprintable characters by "", because
+// removing only these characters could give the URI of another namespace.
 func StorableNamespaces(namespaces []string) []string {
 	var storable []string
 	size := 0
 	for _, uri := range namespaces {
-		if size += len(uri) + len(`"",`); size > maxNamespaceBytes {
+		size += len(uri) + len(`"",`) // JSON adds quotes and a comma.
+		if size > maxNamespaceBytes {
 			break
 		}
 		if strings.ContainsFunc(uri, unprintable) {

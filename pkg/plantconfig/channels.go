@@ -53,8 +53,8 @@ func unindexedChannels(module *v1alpha1.IOModuleSpec) Channels {
 	return c
 }
 
-// ChannelsKey identifies the channels of an IOModule. IOModules with equal keys have the same Channels: they have one profile, and no
-// channels of their own.
+// ChannelsKey is a cache key for Channels. IOModules that use the same profile and add no channels share one slice of channels, so the
+// address of its first element and its length identify the channels without comparing them.
 type ChannelsKey struct {
 	protocol v1alpha1.Protocol
 	first    *v1alpha1.Channel
@@ -79,8 +79,9 @@ func (c Channels) at(address string) *v1alpha1.Channel {
 	return c.byLocation[locationOf(address, c.module)]
 }
 
-// arrayAt returns the array that contains the element at a tag's address, and the part of the address after the array's address. The
-// data type of the array decides where its elements are, so a tag with another type has no array.
+// arrayAt splits a tag's address of the form ADDRESS[3] into the array declared at ADDRESS and the part "[3]". It returns nil if there is
+// no such array. It also returns nil if the tag reads a whole element with another data type, because the array's data type decides where
+// the elements are.
 func (c Channels) arrayAt(tag *Tag) (channel *v1alpha1.Channel, part string) {
 	start := strings.LastIndexByte(tag.Address, '[')
 	if c.memory == nil || start < 0 {

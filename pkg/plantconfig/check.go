@@ -110,8 +110,9 @@ func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
 	return timeout + connection.LostReplyWait(timeout) + connection.ConnectDelay + requests*connection.RequestDelay
 }
 
-// CheckAddress returns why a tag can never be read or written. It leaves out channels that are not declared yet. Of registers, it checks
-// only type and size, because their addresses depend on settings of the IOModule: the same apply may change both.
+// CheckAddress returns why a tag can never be read or written. It tolerates a channel that is not declared yet. For Modbus it checks only
+// the data type and the count, because the validity of an address depends on settings of the IOModule, and the same `kubectl apply` may
+// still change those.
 func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	if c.module == nil || protocol.Of(c.module).Network == nil {
 		return nil
@@ -137,6 +138,7 @@ func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 		return arrayError(&t, *r.Count, path)
 	}
 	errs := physicalrules.ValidateChannel(&r.Channel, c.module, path)
+	// Report an error of the resolved address at the field that the user wrote: address or channel.
 	for _, err := range errs {
 		if err.Field == path.Child("address").String() {
 			err.Field = path.Child(member).String()
@@ -231,6 +233,7 @@ func (c Channels) isSizedText(dataType v1alpha1.DataType) bool {
 	return c.memory != nil && dataType == v1alpha1.DataTypeString
 }
 
+// checkValue checks a value, in engineering units, against the data type, the ranges and the text length of a tag.
 func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.ErrorList {
 	scaling := ScalingOf(r.Scaling)
 	dataType := driver.DataType(r.DataType)
@@ -240,6 +243,7 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 	if err != nil {
 		rule = err.Error()
 	}
+	// If the user wrote the display text of a number, such as "On" for 1, name the number in the message.
 	untypedText := dataType == "" && parseErr != nil
 	if err != nil || untypedText {
 		for _, number := range slices.Sorted(maps.Keys(r.Texts)) {

@@ -1,5 +1,5 @@
-// Package plantconfig computes the effective configuration of a Unit from its objects (S-08): where its runtime runs, its tags, what HOLD
-// writes, and what supervises its devices. The server, the runtime and admission share this code, so that they agree.
+// Package plantconfig computes the effective configuration of a Unit from its objects (requirement S-08): where its runtime runs,
+// its tags, what HOLD writes, and what supervises its devices. The server, the runtime and admission share this code, so that they agree.
 package plantconfig
 
 import (
@@ -32,7 +32,7 @@ type Config struct {
 	Modules []Module
 	Logic   Logic
 
-	// monitorOnly has the names of the ControlModules that declare it.
+	// monitorOnly has the names of the ControlModules that set spec.monitorOnly.
 	monitorOnly []string
 }
 

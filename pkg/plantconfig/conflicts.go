@@ -34,7 +34,7 @@ type Conflict struct {
 	Address, IOModule string
 	// Neighbours is true if one tag writes the output as a part of a block or register.
 	Neighbours bool
-	// Watchdog is true if one of the tags is a watchdog. That would switch the output in every state.
+	// Watchdog is true if one of the tags is a watchdog. A watchdog is written in every state, so it would keep switching the output.
 	Watchdog bool
 }
 
@@ -66,7 +66,8 @@ type output struct {
 	controlModule *v1alpha1.ControlModule
 	// tag is the index of the tag in the ControlModule.
 	tag int
-	// rewrittenBy is the tag's IOModule if this is a part of the block or register around the tag's value. Otherwise it is empty.
+	// rewrittenBy is empty for the tag's own value. With writeBlocks or bitWrite, a write also rewrites the block or register around the
+	// value. For the outputs of that block or register, rewrittenBy is the name of the tag's IOModule.
 	rewrittenBy string
 	watchdog    bool
 }
@@ -171,7 +172,8 @@ func (t outputTable) set(key types.NamespacedName, outputs []*output) {
 	for _, written := range outputs {
 		untagged := *written
 		untagged.tag = 0
-		if tags[untagged]++; tags[untagged] > maxConflicts {
+		tags[untagged]++
+		if tags[untagged] > maxConflicts {
 			continue
 		}
 		at := t.writers[written.location]
@@ -184,28 +186,28 @@ func (t outputTable) set(key types.NamespacedName, outputs []*output) {
 
 // conflicts returns the conflicts of ControlModules with each other and with all others.
 func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
-	// Other conflicts must not hide those of watchdogs.
+	// maxConflicts applies to each group. Watchdogs have their own group, so that other conflicts cannot use up their limit.
 	type group struct {
 		controlModule *v1alpha1.ControlModule
 		watchdog      bool
 	}
 	var conflicts []Conflict
-	seen := map[[2]Writer]bool{}
+	reported := map[[2]Writer]bool{}
 	for _, key := range keys {
 		counts := map[group]int{}
 		// Two tags count once, also if they share many outputs.
 		counted := map[[2]Writer]bool{}
 		for _, output := range t.written[key] {
-			others := 0
+			foreignWriters := 0
 			for _, other := range t.writers[output.location] {
 				if output.sameTag(other) || !output.conflictsWith(other) {
 					continue
 				}
-				// Do not count own tags, so that they cannot hide those of others.
+				// Only tags of other ControlModules count towards maxWriters, so that own tags cannot use up that limit.
 				if other.controlModule != output.controlModule {
-					others++
+					foreignWriters++
 				}
-				if others > maxWriters {
+				if foreignWriters > maxWriters {
 					break
 				}
 				pairGroup := group{other.controlModule, output.watchdog || other.watchdog}
@@ -223,10 +225,10 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 					counted[pair] = true
 					counts[pairGroup]++
 				}
-				if seen[pair] {
+				if reported[pair] {
 					continue
 				}
-				seen[pair] = true
+				reported[pair] = true
 				tag := &newer.controlModule.Spec.Tags[newer.tag]
 				conflicts = append(conflicts, Conflict{
 					Newer: pair[0], Older: pair[1], Address: cmp.Or(tag.Address, tag.Channel), IOModule: tag.IOModuleRef.Name,

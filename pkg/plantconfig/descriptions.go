@@ -17,7 +17,7 @@ func Descriptions(controlModule *v1alpha1.ControlModule, specOf SpecLookup) func
 	sources := SourcesOf(controlModule)
 	channelsOf := specOf.Channels()
 	ofChannel := func(tag Tag) string {
-		// A tag with an invalid setting still has its channel.
+		// Ignore the error, because Resolve finds the channel even if another setting of the tag is invalid.
 		if r, _ := channelsOf(tag.IOModule).Resolve(&tag); r.Declared != nil {
 			return r.Declared.Description
 		}
@@ -46,7 +46,7 @@ func (c Config) DescribeAlarms(controlModules []*v1alpha1.ControlModule, specOf 
 	for _, controlModule := range controlModules {
 		describe := Descriptions(controlModule, specOf)
 		for i := range controlModule.Spec.Tags {
-			// The description of a status word does not fit one of its bits.
+			// A tag for a part of a channel, such as "status.5", does not inherit the description, which is about the whole channel.
 			tag := &controlModule.Spec.Tags[i]
 			descriptionFits := tag.Description != "" || !strings.Contains(tag.Channel, ".")
 			if tag.Alarm != nil && descriptionFits {

@@ -53,6 +53,7 @@ type destinations struct {
 	unresolved []string
 }
 
+// outputsOf returns the keys of all writes of a ControlModule.
 func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations {
 	d := destinations{
 		holdValues: map[string]string{}, watchdogs: map[string]string{}, atRest: map[string]string{}, inSteps: map[string]string{},
@@ -68,6 +69,8 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 			continue
 		}
 		channels := r.channelsOf(tag.IOModule)
+		// Without the IOModule, no address can be resolved. Identify a watchdog by its declared address, so that a new one is still
+		// noticed.
 		if channels.module == nil {
 			if tag.Role == v1alpha1.TagRoleWatchdog {
 				d.watchdogs[fmt.Sprintf("%s %q %q", tag.IOModule, tag.Address, tag.Channel)] = nameOf(&tag)

@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
-// SameDevice reports whether two specifications of an IOModule name the same device, so that its state stays valid. It ignores all other
-// settings. Otherwise an edit could hide a fault.
+// SameDevice reports whether two specifications of an IOModule name the same device, so that its state stays valid. It compares only the
+// protocol and the access settings. If any edit reset the state, an edit could hide a fault.
 func SameDevice(a, b *v1alpha1.IOModuleSpec) bool {
 	return a.Protocol == b.Protocol && equality.Semantic.DeepEqual(accessOf(a), accessOf(b))
 }
@@ -28,6 +28,7 @@ func accessOf(spec *v1alpha1.IOModuleSpec) any {
 	return network.Access(spec, hostPort)
 }
 
+// probeOf returns spec.probe with its defaults.
 func probeOf(spec *v1alpha1.IOModuleSpec) v1alpha1.ProbeSettings {
 	settings := ptr.Deref(spec.Probe, v1alpha1.ProbeSettings{})
 	v1alpha1.SetDefaults_ProbeSettings(&settings)
@@ -45,6 +46,8 @@ func canonicalHostPort(spec *v1alpha1.IOModuleSpec) string {
 	return canonical(hostPort)
 }
 
+// canonical normalizes the host of host:port. It removes a trailing dot and a needless IPv6 zone, and writes localhost, 0.0.0.0, :: and
+// ::1 as 127.0.0.1.
 func canonical(hostPort string) string {
 	host, port, err := net.SplitHostPort(hostPort)
 	if err != nil {

@@ -43,7 +43,7 @@ const CauseUnitLocked metav1.CauseType = "UnitLocked"
 
 // Effects are the effects of an edit on one Unit.
 type Effects struct {
-	// Active describes all changes that are not known to be harmless.
+	// Active describes the changes that matter while the Unit is not at rest: all that are not known to be harmless.
 	Active []string
 	// AtRest describes those that concern outputs which the runtime still writes in Stopped, Aborted and Complete.
 	AtRest []string
@@ -193,7 +193,7 @@ func lifetimeChanges(before, after metav1.Object) []string {
 
 func newOwners(before, after metav1.Object) []string {
 	var changes []string
-	// The garbage collector itself changes the flags of a reference.
+	// Compare owners without flags such as blockOwnerDeletion, because the garbage collector itself changes those.
 	type owner struct{ apiVersion, kind, name, uid string }
 	ownerOf := func(r metav1.OwnerReference) owner { return owner{r.APIVersion, r.Kind, r.Name, string(r.UID)} }
 	owners := sets.New[owner]()
@@ -208,9 +208,10 @@ func newOwners(before, after metav1.Object) []string {
 	return changes
 }
 
+// unitEffects returns the effects of the creation, edit or deletion of a Unit on that Unit.
 func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	if before == nil {
-		// A new Unit is Idle.
+		// A new Unit is Idle, so its spec disturbs nothing. Only its owners matter, because they can cause its deletion later.
 		owners := newOwners(&v1alpha1.Unit{}, after)
 		return map[string]*Effects{after.GetName(): {Active: owners, Owners: owners}}
 	}
@@ -260,7 +261,8 @@ func sequencesOf(spec *v1alpha1.UnitSpec) v1alpha1.Sequences {
 	return ptr.Deref(spec.Sequences, v1alpha1.Sequences{})
 }
 
-// writtenAtRest reports whether the runtime can write a tag in Stopped without a command. A new runtime ends each pulse.
+// writtenAtRest reports whether the runtime can write a tag in Stopped without a command. That includes a tag with a pulse, because a new
+// runtime writes its rest value to end a pulse that may have been interrupted.
 func writtenAtRest(tag v1alpha1.Tag) bool {
 	periodic := tag.Role == v1alpha1.TagRoleWatchdog || tag.RefreshPeriod != nil
 	hasRestValue := tag.HoldValue != nil || tag.Pulse != nil
@@ -275,6 +277,7 @@ func inUnitOf(c *v1alpha1.ControlModule, version metav1.Object) *v1alpha1.Contro
 	return &v1alpha1.ControlModule{ObjectMeta: c.ObjectMeta, Spec: v1alpha1.ControlModuleSpec{UnitRef: c.Spec.UnitRef}}
 }
 
+// controlModuleEffects compares two versions of a ControlModule in one Unit. A version that does not exist is empty, not nil.
 func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Effects {
 	subject := "ControlModule " + after.Name
 	modules := x.modulesIn(after.Namespace)
@@ -284,6 +287,7 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		AtRest: describe(subject, objectChanges(before, after, "tags", "tagsFrom", "monitorOnly"), "the tags of the Unit"),
 		Growth: count - countTags(before, modules),
 	}
+	// onSourced are the changes that concern every tag of tagsFrom. onListed has the changes of each tag of spec.tags.
 	onSourced := slices.Clone(e.Active)
 	if count >= MaxTags && len(after.Spec.Tags) > len(before.Spec.Tags) {
 		onSourced = append(onSourced, subject+" is full, so a new tag displaces one of tagsFrom")
@@ -297,6 +301,8 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 	for i, tag := range before.Spec.Tags {
 		remaining[tag.Name] = i
 	}
+	// Hold values are written in the order of the tags, so another order is a change. lastOutput is the previous position of the last tag
+	// with a hold value that the loop has seen, or -1 before the first.
 	lastOutput := -1
 	for _, tag := range after.Spec.Tags {
 		var changes, atRest []string
@@ -353,17 +359,18 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 	subject := reflect.TypeOf(object).Elem().Name() + " " + object.GetName()
 	oldModules := x.editedModules(object, before)
 	newModules := x.editedModules(object, after)
+	// onLines has the edited IOModules and, unless the edit is harmless for them, the others with the same host and port.
 	onLines := x.onLinesOf(slices.AppendSeq(slices.Collect(maps.Values(oldModules)), maps.Values(newModules)))
 	if len(objectChanges(before, after, harmlessForLine...)) == 0 {
 		maps.DeleteFunc(onLines, func(name string, _ bool) bool { return newModules[name] == nil })
 	}
 	users := map[string]*v1alpha1.ControlModule{}
-	direct := map[string]bool{}
+	usesEditedModule := map[string]bool{}
 	for name := range onLines {
 		_, edited := newModules[name]
 		for _, user := range x.Users(types.NamespacedName{Namespace: object.GetNamespace(), Name: name}) {
 			users[user.Name] = user
-			direct[user.Name] = direct[user.Name] || edited
+			usesEditedModule[user.Name] = usesEditedModule[user.Name] || edited
 		}
 	}
 	stored := x.modulesIn(object.GetNamespace())
@@ -377,7 +384,7 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e = &Effects{Active: describe(subject, changes, "a line that the Unit uses: same host and port")}
 			effects[unitOf(user).Name] = e
 		}
-		if direct[name] {
+		if usesEditedModule[name] {
 			e.Active = describe(subject, changes, "how the Unit reaches and supervises a device")
 			e.compareOutputs(previous.outputsOf(user), updated.outputsOf(user))
 		}
@@ -400,7 +407,7 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e.rewrittenInSteps = nil
 			continue
 		}
-		if direct[name] && len(user.Spec.TagsFrom) > 0 {
+		if usesEditedModule[name] && len(user.Spec.TagsFrom) > 0 {
 			e.Growth += countTags(user, stored.with(newModules)) - countTags(user, stored.with(oldModules))
 		}
 		for _, tag := range user.Spec.Tags {

@@ -37,11 +37,11 @@ type holdWrite struct {
 func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 	plan := HoldPlan{resolved: map[runtimeapi.TagKey]bool{}}
 	hash := sha256.New()
-	// Encoding fails only for numbers that the API refuses.
+	// The errors of the encoder are ignored: it fails only for NaN and infinity, which the API refuses.
 	encoder := json.NewEncoder(hash)
 	channelsOf := specOf.Channels()
-	// encode adds how a tag is read and written. It reports whether that is known.
-	encode := func(tag *Tag) bool {
+	// addToDigest adds how a tag is read and written. It reports whether that is known.
+	addToDigest := func(tag *Tag) bool {
 		channels := channelsOf(tag.IOModule)
 		if channels.module == nil {
 			return false
@@ -61,7 +61,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 			continue
 		}
 		write := holdWrite{tag: tag.TagKey}
-		if encode(tag) {
+		if addToDigest(tag) {
 			write.device = deviceOf(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *specOf(tag.IOModule)})
 			write.outputs = outputsAt(tag, channelsOf(tag.IOModule))
 		}
@@ -76,7 +76,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 			continue
 		}
 		tag := tags[r.Tag]
-		plan.resolved[r.Tag] = tag != nil && encode(tag)
+		plan.resolved[r.Tag] = tag != nil && addToDigest(tag)
 		if tag != nil {
 			_ = encoder.Encode([]any{tag.Period, tag.Role, tag.Pulse, strings.Join(tag.NoValue, " ")})
 		}
@@ -109,8 +109,11 @@ func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
 		}
 	}
 	for _, write := range p.writes {
+		dropped := func(o driver.Output) bool { return !written[deviceOutput{write.device, o}] }
+		if !slices.ContainsFunc(write.outputs, dropped) {
+			continue
+		}
 		switch {
-		case !slices.ContainsFunc(write.outputs, func(o driver.Output) bool { return !written[deviceOutput{write.device, o}] }):
 		case incomplete[write.tag]:
 			unresolved = append(unresolved, write.tag.Path())
 		default:

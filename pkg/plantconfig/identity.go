@@ -26,7 +26,7 @@ func IdentitiesOf(spec *v1alpha1.IOModuleSpec, baseline *v1alpha1.DeviceBaseline
 
 // Allow reports whether a device may answer. It ignores the revision, and fields that are empty on either side.
 func (all Identities) Allow(device v1alpha1.DeviceIdentity) bool {
-	// A runtime asks at each read, and usually the texts are equal as they are.
+	// Try without normalizing first, because a runtime calls this at each read and the texts are usually equal already.
 	if len(all) == 0 || identitiesMatch(all[0], device) {
 		return true
 	}

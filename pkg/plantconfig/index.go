@@ -111,6 +111,8 @@ func (x *Index) Update(before, after metav1.Object) *Change {
 	return change
 }
 
+// sameSpec reports whether an update changed only the status or the metadata. An informer's resync, which repeats the same resource
+// version, counts as a change.
 func sameSpec(before, after metav1.Object) bool {
 	if before == nil || after == nil {
 		return false
@@ -170,7 +172,7 @@ func (x *Index) updateModules(change *Change, modules map[string]*v1alpha1.IOMod
 	for _, user := range x.UsersOf(namespace, names...) {
 		units = append(units, user.Spec.UnitRef.Name)
 		users = append(users, user.Name)
-		// Most IOModules have only inputs, and a ControlModule may have thousands of tags.
+		// Resolve the outputs again only if the ControlModule writes to a changed IOModule, because it may have thousands of tags.
 		if slices.ContainsFunc(user.Spec.Tags, writesToModules) {
 			writers[keyOf(user)] = user
 		}
@@ -257,6 +259,7 @@ func (x *Index) setModule(key types.NamespacedName, module storedModule, onLine 
 	default:
 		inNamespace[key.Name] = module
 	}
+	// Reset the cached tag counts, because tagsFrom makes tags from the channels of this IOModule.
 	for _, user := range x.users[key] {
 		user.tagCount = x.tagCounter(user.ControlModule)
 	}
@@ -286,7 +289,8 @@ func (x *Index) tagCounter(controlModule *v1alpha1.ControlModule) func() int {
 	return sync.OnceValue(func() int { return countTags(controlModule, x.modulesIn(controlModule.Namespace)) })
 }
 
-// setList stores a list, or removes an empty one. Most lists have one entry, for which a map would take 400 bytes.
+// setList stores a list, or removes an empty one. The index uses slices instead of sets to save memory: most have one entry, for which a
+// map would take 400 bytes.
 func setList[K comparable, V any](lists map[K][]V, key K, list []V) {
 	if len(list) == 0 {
 		delete(lists, key)

@@ -15,8 +15,8 @@ import (
 // This file compares the limits of conditions and alarms with the values that their tag can have. An interlock whose limit the tag can
 // never pass protects nothing.
 
-// checkLimit refuses a limit that the tag can never pass, also if only one value of a parameter is such a limit. In safeWhen it also
-// refuses one that every value passes.
+// checkLimit refuses a comparison that is never true, such as "above: 300" for a uint8. For a parameter, it tries the lowest, the highest
+// and the default value. In safeWhen it also refuses a comparison that is always true.
 func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field.ErrorList {
 	low, high, known := c.ReadableRange(resolved)
 	if !known {
@@ -41,8 +41,8 @@ func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field
 	return nil
 }
 
-// CheckRanges returns an error for each condition whose limit is outside the declared range of its tag. That blocks a start, but no edit:
-// the limit and the range are in different objects, and either can come first.
+// CheckRanges returns an error for each condition whose limit is outside the declared range of its tag. These errors block a start. They
+// do not block an edit, because the limit and the range are in different objects, which users may apply in either order.
 func (c Config) CheckRanges(specOf SpecLookup) field.ErrorList {
 	references := c.Logic.References()
 	channelsOf := specOf.Channels()
@@ -89,6 +89,7 @@ func (l Logic) LimitsOf(comparison v1alpha1.TagComparison) (member string, limit
 
 // ConstantOutcome returns "never" or "always" if a comparison with a limit has one result for all values. Otherwise it returns "".
 func ConstantOutcome(comparison v1alpha1.TagComparison, limit float64, values driver.Range) string {
+	// Mirror a "below" comparison, so that the switch handles only "above": x < limit is the same as -x > -limit.
 	if !comparison.IsAbove() {
 		limit = -limit
 		values = driver.Range{Low: -values.High, High: -values.Low}
@@ -150,10 +151,11 @@ func (c Channels) ReadableRange(r *Resolved) (low, high float64, known bool) {
 		low, _ = scaling.ScaleInt(rawLow, 0)
 		high, _ = scaling.ScaleUint(rawHigh, 0)
 		if r.ScaleFrom != "" {
-			// The device chooses the power of ten, so only the sign is known.
+			// The device chooses the power of ten, so any magnitude is possible. Only an unsigned value has a known end: raw 0.
 			low, _ = scaling.ScaleInt(0, 0)
 			high = scaling.ScaleFloat(math.Inf(1), 64, 0)
-			return min(low, high), max(low, high), rawLow >= 0
+			unsigned := rawLow >= 0
+			return min(low, high), max(low, high), unsigned
 		}
 	default:
 		return 0, 0, false
@@ -176,6 +178,7 @@ func (c Channels) rawRange(r *Resolved) (low int64, high uint64) {
 		raw, _ := driver.FromBits(dataType, bits)
 		return driver.IsNoValue(raw, r.NoValue)
 	}
+	// Move each end inwards while it is a marker for "no value", such as 65535. Each marker moves an end by at most one.
 	for range r.NoValue {
 		if isNoValue(uint64(low)) {
 			low++

@@ -42,7 +42,7 @@ func LogicOf(spec *v1alpha1.UnitSpec) Logic {
 	for i := range logic.Parameters {
 		logic.Parameters[i].Description = ""
 	}
-	// Only the advice of the server uses these fields.
+	// Clear the fields that only the server's advice uses, so that an edit of them does not change the hold plan.
 	for i := range logic.Interlocks {
 		logic.Interlocks[i].Instruction = ""
 		logic.Interlocks[i].NeedsReset = false
@@ -64,6 +64,7 @@ type Reference struct {
 	// Parent is the field of Condition or Write.
 	Parent *field.Path
 
+	// These flags record where the tag is named: in safeWhen, in an interlock's allows, in keyValues, or in aboveTag or belowTag.
 	inSafeWhen, inAllows, inKeyValues, isLimit bool
 }
 
@@ -309,6 +310,7 @@ func (c Config) TextsOf(references []Reference, specOf SpecLookup) map[runtimeap
 	return texts
 }
 
+// unknownTag returns the error for a reference without a tag. Its type is NotFound if an object that is applied later can add the tag.
 func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels) *field.Error {
 	name := physicalrules.Cut(r.Tag.Path())
 	notYet := func(format string, args ...any) *field.Error {
@@ -339,6 +341,8 @@ func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels)
 		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), 8), fix))
 }
 
+// checkWriteStep checks that a step may write its tag, and that the tag accepts the value. For a parameter, it tries the lowest, the
+// highest and the default value.
 func (c Channels) checkWriteStep(r Reference, tag *Tag, logic Logic) field.ErrorList {
 	switch {
 	case !tag.writes():
@@ -402,7 +406,7 @@ func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList 
 
 // checkIn checks that the tag of a condition or an alarm can have each value of in.
 func (c Channels) checkIn(in []string, resolved Resolved, parent *field.Path) field.ErrorList {
-	// A device can report values outside the range for writes.
+	// Ignore the declared ranges, because they limit only writes. A device can report values outside them.
 	resolved.Limits = nil
 	var errs field.ErrorList
 	for i, value := range in {
@@ -417,7 +421,7 @@ func (c Channels) checkIn(in []string, resolved Resolved, parent *field.Path) fi
 	return errs
 }
 
-// checkReachable refuses a number between two values of a scaled integer. A write rounds it, but a reading never equals it.
+// checkReachable refuses a number that a scaled integer can never equal, such as 0.25 with a factor of 0.1.
 func checkReachable(r *Resolved, text string, path *field.Path) field.ErrorList {
 	scaling := ScalingOf(r.Scaling)
 	dataType := driver.DataType(r.DataType)

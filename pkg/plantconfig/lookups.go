@@ -52,6 +52,7 @@ func (x *Index) ModuleOfTag(unit types.NamespacedName, path string) string {
 		if candidates := modulesOfTag(m.ControlModule, key.Name); len(candidates) == 1 {
 			return candidates[0]
 		}
+		// Several entries of tagsFrom can provide the tag, so list their tags to find the right one.
 		for tag := range sourcedTags(m.ControlModule, x.modulesIn(unit.Namespace)) {
 			if tag.TagKey == key {
 				return tag.IOModule
@@ -148,8 +149,9 @@ func hasProfile(name string) func(*v1alpha1.IOModule) bool {
 	return func(module *v1alpha1.IOModule) bool { return ProfileName(&module.Spec) == name }
 }
 
-// editedModules returns the IOModules that an IOModule, DeviceProfile or Controller affects, by name and with their profiles. It uses a
-// version of that object in place of the stored one. A nil version does not exist.
+// editedModules returns the IOModules that an edit of an IOModule, DeviceProfile or Controller affects, by name and merged with their
+// profiles. edited gives the kind and name of the object. version is the content to assume instead of the stored one; nil means that the
+// object does not exist.
 func (x *Index) editedModules(edited, version metav1.Object) map[string]*v1alpha1.IOModule {
 	modules := map[string]*v1alpha1.IOModule{}
 	switch edited.(type) {

@@ -31,7 +31,7 @@ func (l Logic) With(values []v1alpha1.ParameterValue) Logic {
 	return l
 }
 
-// samplesOf returns the ends of a parameter's range, and its default. The result is empty for an unknown name.
+// samplesOf returns the values with which checks try a parameter: its lowest, highest and default value. It is empty for an unknown name.
 func (l Logic) samplesOf(name string) []float64 {
 	var samples []float64
 	for _, parameter := range l.Parameters {
@@ -70,6 +70,7 @@ func (n parameterNumbers) setCondition(c *v1alpha1.TagCondition) {
 	}
 }
 
+// setLimit replaces the name of a parameter by its value: it sets the field limit, and clears the field parameter.
 func (n parameterNumbers) setLimit(limit **float64, parameter *string) {
 	if number := n[*parameter]; number != nil {
 		*limit = number

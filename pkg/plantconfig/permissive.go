@@ -17,11 +17,13 @@ func RefusesStart(interlock *v1alpha1.Interlock, reading InterlockReading, manua
 	case reading.Blind:
 		return true
 	default:
+		// An interlock with "armed: Running" may be true before the start, so it does not refuse it.
 		return reading.True && interlock.Armed != v1alpha1.ArmedRunning
 	}
 }
 
-// ExcusedInManual reports whether a manual run can begin although an interlock is true or blind.
+// ExcusedInManual reports whether a manual run can begin although an interlock is true or blind. That is so if manual runs ignore the
+// interlock, or if it has good values and lists in "allows" the tags with which an operator can clear it.
 func ExcusedInManual(interlock *v1alpha1.Interlock, blind bool) bool {
 	tolerated := len(interlock.Allows) > 0 && !blind
 	return tolerated || interlock.Manual == v1alpha1.ManualIgnore

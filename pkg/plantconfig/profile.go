@@ -50,7 +50,7 @@ func ProfileName(module *v1alpha1.IOModuleSpec) string {
 	return module.ProfileRef.Name
 }
 
-// WithProfile returns an IOModule with its effective specification. A nil profile does not exist.
+// WithProfile returns an IOModule with its effective specification. If profile is nil, it returns the IOModule unchanged.
 func WithProfile(module *v1alpha1.IOModule, profile *v1alpha1.DeviceProfile) *v1alpha1.IOModule {
 	if module == nil || profile == nil {
 		return module

@@ -9,8 +9,8 @@ import (
 // A Unit uses the devices of all its tags. It requires a device unless only ControlModules with monitorOnly use it. Only a required device
 // holds the Unit or blocks its start.
 
-// IsMonitorOnly reports whether a Unit only monitors the tags of its ControlModule. A condition or step that names one of them is an
-// error, but an edit can add it during a run. The devices then stay required.
+// IsMonitorOnly reports whether a Unit only monitors the tags of its ControlModule. It ignores spec.monitorOnly if a condition or step
+// uses one of the tags. That use is an error, but an edit can add it during a run, and the devices must then stay required.
 func IsMonitorOnly(unit *v1alpha1.Unit, controlModule *v1alpha1.ControlModule) bool {
 	namesIt := func(r Reference) bool { return r.Tag.ControlModule == controlModule.Name }
 	return controlModule.Spec.MonitorOnly && !slices.ContainsFunc(LogicOf(&unit.Spec).References(), namesIt)

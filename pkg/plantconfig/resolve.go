@@ -21,7 +21,7 @@ type Resolved struct {
 	v1alpha1.Channel
 	// Declared is the channel of the IOModule, or nil.
 	Declared *v1alpha1.Channel
-	// Exponent is the channel of scaleFrom, or nil.
+	// Exponent is the channel that scaleFrom names, or nil. The device reports in it the power of ten that scales the value.
 	Exponent *v1alpha1.Channel
 	// Whole is the value that contains the tag's bits, or nil. If it equals one of its noValue, the tag has no value either.
 	Whole *v1alpha1.Channel
@@ -56,10 +56,11 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	}}
 	var (
 		problem *field.Error
-		part    string
+		// part selects a part of the declared channel, such as "[3]" or ".5". It is empty for the whole channel.
+		part string
 	)
 	switch {
-	case c.module == nil:
+	case c.module == nil: // The IOModule is unknown, so the tag has only its own settings.
 	case tag.Channel == "":
 		if r.Declared = c.at(tag.Address); r.Declared == nil {
 			r.Declared, part = c.arrayAt(tag)
@@ -83,6 +84,7 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 			r.Whole = c.wholeOf(&r, part)
 		}
 	}
+	// Raw memory (Modbus and S7) carries no type information, so the settings must define the encoding.
 	if c.memory != nil {
 		r.WordOrder = cmp.Or(r.WordOrder, protocol.SettingsOf(c.module).Layout.WordOrder)
 		problem = cmp.Or(problem, c.checkEncoding(&r, part))
@@ -136,9 +138,10 @@ func (t *Tag) reference() (member, text string) {
 	return "address", t.Address
 }
 
-// inherit adds the settings of the declared channel or of a part of it.
+// inherit fills the settings that the tag omits from the declared channel. part is "", or a selector such as "[3]" or ".5".
 func (r *Resolved) inherit(part string, tag *Tag) {
 	from := r.Declared
+	// A bit, byte or member is another kind of value, so it inherits nothing here. A bit number, such as ".5", implies bool.
 	if dot := strings.LastIndexByte(part, '.'); dot >= 0 {
 		if _, err := strconv.ParseUint(part[dot+1:], 10, 8); err == nil {
 			r.DataType = cmp.Or(r.DataType, v1alpha1.DataTypeBool)
@@ -191,7 +194,7 @@ func (c Channels) addressOf(channel *v1alpha1.Channel, order v1alpha1.WordOrder,
 	if part == "" {
 		return channel.Address, ""
 	}
-	// An element after the end of an array would be part of another channel.
+	// Refuse an index after the end of the array, because it would address another channel.
 	text, _, _ := strings.Cut(strings.TrimPrefix(part, "["), "]")
 	n, err := strconv.ParseUint(text, 10, 32)
 	isElement := strings.HasPrefix(part, "[") && err == nil

@@ -23,7 +23,8 @@ const (
 	maxKeptValueBytes = 32 << 10
 )
 
-// NextState returns the state that a command leads to, and false if the state does not allow it. A manual command has no sequence.
+// NextState returns the state that a command leads to, and false if the state does not allow it. A manual command runs no sequence, so it
+// skips the transient state and leads directly to Running or Idle.
 func NextState(state isa88.State, command *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
 	if command.ManualFor != nil {
 		return isa88.Running, isa88.AllowsManual(state, isa88.Command(command.Command))
@@ -47,7 +48,8 @@ func AllowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Comm
 	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
 }
 
-// RepeatedStop returns the mildest command that sends the hold values and stop commands in a state.
+// RepeatedStop returns the command with which a user sends the hold values and stop commands again: the first of HOLD, STOP and ABORT that
+// the state allows.
 func RepeatedStop(state v1alpha1.UnitState) v1alpha1.UnitCommandName {
 	for _, command := range []isa88.Command{isa88.Hold, isa88.Stop} {
 		if _, allowed := isa88.Next(isa88.State(state), command); allowed {
@@ -109,6 +111,7 @@ func ParameterSetBy(unit *v1alpha1.Unit, write v1alpha1.TagWrite) (parameter *v1
 	if run.ManualOnly || ManualRun(&unit.Status) != nil {
 		return nil, ""
 	}
+	// Find the parameter of the last step that writes the tag. A step of restart overrides one of start.
 	var name string
 	sequences := unit.Spec.Sequences
 	for _, step := range slices.Concat(sequences.Steps(v1alpha1.SequenceStart), sequences.Steps(v1alpha1.SequenceRestart)) {
@@ -193,7 +196,8 @@ func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
 			}
 			seen[write.Tag] = true
 			size += len(write.Value)
-			if room--; room < 0 || size > maxKeptValueBytes {
+			room--
+			if room < 0 || size > maxKeptValueBytes {
 				continue
 			}
 		}
@@ -202,8 +206,9 @@ func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
 	return kept
 }
 
-// WritesIncomplete reports whether status.writes may lack the certain value of a tag. A list that has dropped writes stays more than
-// half full, because few writes are in progress at a time.
+// WritesIncomplete reports whether status.writes may lack the last written value of a tag: a write is not Done, or KeptWrites may have
+// dropped writes. The status does not record a drop, so every list that is more than half full counts. A list that has dropped writes
+// never gets shorter than that, because few writes are in progress at a time.
 func WritesIncomplete(writes []v1alpha1.TagWriteRecord) bool {
 	size := 0
 	for _, write := range writes {

@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// TakenOutputs returns all tags of a Unit that can write a hold value or a command to an output of another tag. An output belongs to its
-// oldest tag, and to each other Unit for which inUse returns true.
+// TakenOutputs returns the tags of a Unit that would write a hold value or a command to an output that belongs to another tag. If two tags
+// write one output, the other tag owns it if it is older, or if it is in another Unit for which inUse returns true.
 func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) bool) []runtimeapi.TagKey {
 	x.outputsMu.Lock()
 	defer x.outputsMu.Unlock()
@@ -79,7 +79,8 @@ func (x *Index) tagsWith(unit types.NamespacedName, matches func(*output) bool) 
 	resolver := newResolver(x.modulesIn(unit.Namespace))
 	var tags []runtimeapi.TagKey
 	for _, controlModule := range x.ControlModulesOf(unit) {
-		// The table lacks the tags beyond maxConflicts.
+		// Resolve the tags again instead of reading x.outputs, because that table keeps at most maxConflicts tags of a ControlModule for
+		// each output.
 		for _, o := range resolver.writtenBy(controlModule) {
 			if matches(o) {
 				tags = append(tags, o.writer().TagKey)

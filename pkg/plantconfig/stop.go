@@ -18,8 +18,9 @@ import (
 // A Unit stops its equipment with hold values and with the sequences hold, stop and abort. The conditions in spec.safeWhen confirm the
 // stop. This file reads the result from the status of a Unit, and checks that the declared stop can work.
 
-// NotSafe reports whether the stop of a Unit has failed, or its runtime misses a hold value or safeWhen. Such a Unit is guarded like an
-// active one. An outdated plan and outputs that belong to another Unit do not count: they show nothing about the Unit's equipment.
+// NotSafe reports whether the stop of a Unit has failed, or its condition SafeState is False. Edits of such a Unit need an unlock, as if
+// it were running. Two reasons do not count, because they show nothing about the Unit's equipment: an outdated hold plan, and hold values
+// that were skipped because the outputs belong to another Unit.
 func NotSafe(unit *v1alpha1.Unit) bool {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
 	notAboutEquipment := []string{v1alpha1.ReasonHoldPlanOutdated, v1alpha1.ReasonHoldValuesSkipped}
@@ -60,7 +61,8 @@ func BypassedSensors(unit *v1alpha1.Unit, now time.Time) []string {
 	return slices.DeleteFunc(unit.SafeWhenTags(), func(tag string) bool { return unit.BypassAt(tag, now) == nil })
 }
 
-// SendsNoStop reports whether a Unit is Idle, and owes no device a stop. Only then does its runtime not use the hold plan.
+// SendsNoStop reports whether a Unit is Idle, and has no stop left to deliver to a device. In all other cases its runtime uses the hold
+// plan.
 func SendsNoStop(unit *v1alpha1.Unit) bool {
 	return unit.Status.State == v1alpha1.UnitIdle && len(unit.Status.OwedStops()) == 0
 }
@@ -87,6 +89,7 @@ func (c Config) checkStop(
 		}
 	}
 	errs = append(errs, checkReset(references, tags)...)
+	// safeWhen needs a tag that the Unit does not write itself, because reading back an output does not prove that the equipment stopped.
 	showsEquipment := func(r Reference) bool {
 		if !r.inSafeWhen {
 			return false
@@ -109,15 +112,16 @@ func (c Config) checkStopSequence(
 	name v1alpha1.SequenceName, references []Reference, tags map[runtimeapi.TagKey]*Tag, command *Tag,
 ) field.ErrorList {
 	var (
-		errs   field.ErrorList
-		pulses time.Duration
-		stops  bool
+		errs             field.ErrorList
+		pulseTime        time.Duration
+		sendsStopCommand bool
 	)
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
 		case r.Sequence != name || r.Write == nil:
 		case tag == nil:
-			stops = true
+			// The unknown tag has its own error. Assume that it stops the equipment, to avoid a second one.
+			sendsStopCommand = true
 		case tag.HoldValue != nil && !SameValue(r.Write.Value, *tag.HoldValue):
 			errs = append(errs, field.Invalid(r.Parent.Child("value"), physicalrules.Cut(r.Write.Value), fmt.Sprintf(
 				`must be %q: %s must not switch Output %s on. For a button, replace its holdValue by "role: Command, pulse: 300ms"`,
@@ -126,21 +130,21 @@ func (c Config) checkStopSequence(
 			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
 				`is a Setpoint, which %s must not write. If it stops the equipment, give it a holdValue or "role: Command"`, name)))
 		case tag.Pulse != nil:
-			pulses += tag.Pulse.Duration
+			pulseTime += tag.Pulse.Duration
 			// The release of a button stops nothing.
-			stops = stops || !SameValue(r.Write.Value, "0")
+			sendsStopCommand = sendsStopCommand || !SameValue(r.Write.Value, "0")
 		case tag.Role == v1alpha1.TagRoleCommand:
-			stops = true
+			sendsStopCommand = true
 		}
 	}
 	path := field.NewPath("spec", "sequences", string(name))
-	if command != nil && !stops {
+	if command != nil && !sendsStopCommand {
 		errs = append(errs, field.Required(path, fmt.Sprintf(
 			`tag %s is a Command, so %s must send the Command that stops the equipment, such as {write: {tag: pump/stop, value: "true"}}`,
 			command.Path(), name)))
 	}
-	if sequences := c.Logic.Sequences; pulses > 0 {
-		errs = append(errs, physicalrules.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulses, path)...)
+	if sequences := c.Logic.Sequences; pulseTime > 0 {
+		errs = append(errs, physicalrules.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulseTime, path)...)
 	}
 	return errs
 }

@@ -33,6 +33,7 @@ func (c Channels) ForHeartbeat() Channels {
 // CheckHeartbeat returns why the heartbeat of the IOModule cannot be read. It returns nothing while the profile is missing.
 func (c Channels) CheckHeartbeat(path *field.Path) field.ErrorList {
 	heartbeat := c.heartbeat()
+	// Merging a profile clears ProfileRef, so a remaining ProfileRef means that the profile is missing.
 	if heartbeat == nil || c.module.ProfileRef != nil {
 		return nil
 	}
@@ -54,8 +55,9 @@ func (c Channels) WritesHeartbeat(tag *v1alpha1.Tag) bool {
 	return overlap(outputsAt(new(tagOf("", heartbeat)), c), outputsAt(new(tagOf("", tag)), c))
 }
 
-// SupervisionWarnings returns the gaps in the supervision of the device of an IOModule, which has its profile. If edited is not nil, it
-// replaces the stored version of that ControlModule, and the result has only the gaps that concern its tags.
+// SupervisionWarnings returns two warnings about the device of an IOModule; each may be empty. sharedWatchdogs: several Units have a
+// watchdog at the device. noHeartbeat: the device gets Commands, but nothing shows whether its program runs. module must be merged with
+// its profile. If edited is not nil, it replaces the stored version of that ControlModule, and only its tags cause warnings.
 func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) (sharedWatchdogs, noHeartbeat string) {
 	concerned := []*v1alpha1.ControlModule{edited}
 	if edited == nil {
@@ -85,7 +87,7 @@ func (x *Index) unitsWithWatchdogs(module *v1alpha1.IOModule, edited *v1alpha1.C
 	sameDevice := sets.New(module.Name)
 	candidates := x.onLinesOf([]*v1alpha1.IOModule{module})
 	if edited != nil {
-		// It may be the first user of an IOModule.
+		// Add the IOModules of the edited ControlModule, because onLinesOf omits those that no stored ControlModule uses yet.
 		for _, tag := range edited.Spec.Tags {
 			candidates[tag.IOModuleRef.Name] = true
 		}

@@ -117,11 +117,12 @@ func (c Channels) elements(channel *v1alpha1.Channel) iter.Seq[string] {
 // their ControlModule has MaxTags, or the Unit has MaxUnitTags. channels returns the channels of an IOModule.
 func TagsOf(sources []Source, explicit []runtimeapi.TagKey, channels func(module string) Channels) iter.Seq[Tag] {
 	return func(yield func(Tag) bool) {
-		// names has the tags of each ControlModule until its last source. The names of all tags would take megabytes.
+		// names has the tag names of each ControlModule, to skip duplicates. To save megabytes, each set is deleted after the last source
+		// of its ControlModule.
 		names := map[string]sets.Set[string]{}
-		last := map[string]int{}
+		lastSource := map[string]int{}
 		for i, source := range sources {
-			last[source.ControlModule] = i
+			lastSource[source.ControlModule] = i
 		}
 		namesOf := func(controlModule string) sets.Set[string] {
 			if names[controlModule] == nil {
@@ -151,7 +152,7 @@ func TagsOf(sources []Source, explicit []runtimeapi.TagKey, channels func(module
 					return
 				}
 			}
-			if last[source.ControlModule] == i {
+			if lastSource[source.ControlModule] == i {
 				delete(names, source.ControlModule)
 			}
 		}
@@ -198,11 +199,12 @@ func countTags(controlModule *v1alpha1.ControlModule, modules moduleLookup) int 
 
 // CheckSources returns the number of tags that tagsFrom adds, and why some of its channels have no tag. It skips unknown IOModules.
 func CheckSources(controlModule *v1alpha1.ControlModule, channelsOf func(module string) Channels) (count int, errs field.ErrorList) {
+	// owners has the field that defines each tag name: "tags", or an entry such as "tagsFrom[0]".
 	owners := map[string]string{}
 	for i := range controlModule.Spec.Tags {
 		owners[controlModule.Spec.Tags[i].Name] = "tags"
 	}
-	most := MaxTags - len(controlModule.Spec.Tags)
+	maxSourced := MaxTags - len(controlModule.Spec.Tags)
 	for i, source := range SourcesOf(controlModule) {
 		declared := channelsOf(source.IOModule)
 		if declared.module == nil {
@@ -216,10 +218,10 @@ func CheckSources(controlModule *v1alpha1.ControlModule, channelsOf func(module 
 		for tag := range declared.TagsFrom(source) {
 			matches++
 			switch owner := owners[tag.Name]; {
-			case owner == "tags", owner == entry: // The entry of tags replaces it.
+			case owner == "tags", owner == entry: // No error: an explicit tag, or an earlier one of this entry, takes precedence.
 			case owner != "":
 				fail("tag %s already comes from %s: set another prefix", tag.Name, owner)
-			case count == most:
+			case count == maxSourced:
 				fail("the ControlModule has more than %d tags: distribute them over several ControlModules", MaxTags)
 				return count, errs
 			default:
@@ -227,7 +229,7 @@ func CheckSources(controlModule *v1alpha1.ControlModule, channelsOf func(module 
 				count++
 			}
 			if matches > MaxTags || len(errs) > MaxTags {
-				break // All others have the names of other tags.
+				break // Bound the work: duplicates do not raise count, and there may be millions.
 			}
 		}
 		if matches == 0 {

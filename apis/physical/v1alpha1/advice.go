@@ -15,7 +15,8 @@ func (a *UnitAdvice) Next() AdviceStep {
 	return AdviceStep{}
 }
 
-// Available returns a form of START, RESTART or RESET, or nil if it is blocked. The advice may be nil.
+// Available returns the entry for the manual or automatic START, RESTART or RESET, or nil if that command is blocked. The advice may be
+// nil.
 func (a *UnitAdvice) Available(command UnitCommandName, manual bool) *AvailableCommand {
 	if a == nil {
 		return nil

@@ -31,7 +31,7 @@ func (h *UnitHold) Modules() []string {
 // ByDevice reports whether the cause is a failed device, or a value that a device has not delivered.
 func (c UnitHoldCause) ByDevice() bool { return c.Cause == HoldCauseDevice || c.BlindTag != "" }
 
-// SameAs reports whether a hold lists two causes as one.
+// SameAs reports whether two causes are duplicates, so that a hold lists only one of them. It ignores their messages and times.
 func (c UnitHoldCause) SameAs(other UnitHoldCause) bool {
 	sameSource := c.Cause == other.Cause && c.Object == other.Object
 	return sameSource && c.ByDevice() == other.ByDevice()

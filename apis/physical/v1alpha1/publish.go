@@ -10,7 +10,7 @@ const maxPublishQueueMiB = 256
 
 // PublishQueueBytes returns a queueSize in bytes, or 0 if it is not a whole number of Mi from 1Mi to 256Mi.
 func PublishQueueBytes(size string) int64 {
-	// The field is not a resource.Quantity, whose decoder computes all digits of a value such as 1e-2000000000.
+	// Parse by hand instead of using resource.Quantity, whose parser would spend a very long time on a value such as 1e-2000000000.
 	number, hasUnit := strings.CutSuffix(size, "Mi")
 	mebibytes, err := strconv.ParseUint(number, 10, 16)
 	wellFormed := hasUnit && err == nil

@@ -26,6 +26,7 @@ func (m *TalosMachine) BlockerForApprover() *Blocker {
 func (m *TalosMachine) AwaitsApproval() bool {
 	switch approved := IsApproved(m); {
 	case meta.IsStatusConditionTrue(m.Status.Conditions, ConditionBackInMaintenance):
+		// The machine was wiped, so an earlier approval no longer counts. It needs a new one, unless it is rejected.
 		return approved || m.Spec.Rejected == nil
 	case approved:
 		return m.BlockerForApprover() != nil

@@ -49,9 +49,10 @@ func (w MaintenanceWindow) opening(now time.Time) time.Time {
 		return time.Time{}
 	}
 	year, month, today := now.In(zone).Date()
+	// Begin more than a week ago, because a window can last a week and may still be open. time.Date normalizes days outside the month.
 	for day := today - week - 1; day <= today+week; day++ {
 		opens := time.Date(year, month, day, start.Hour(), start.Minute(), 0, 0, zone)
-		// At noon no clock changes, so the weekday is that of the date.
+		// Take the weekday at noon, because a change of daylight saving time can move a time near midnight to another date.
 		weekday := Weekday(time.Date(year, month, day, 12, 0, 0, 0, zone).Weekday().String())
 		opensThatDay := len(w.Days) == 0 || slices.Contains(w.Days, weekday)
 		if opensThatDay && now.Before(opens.Add(w.Duration.Duration)) {

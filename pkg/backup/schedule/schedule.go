@@ -21,7 +21,7 @@ var (
 
 // Parse reads the five fields of the cron format. Its errors state the rule that the text breaks.
 func Parse(text string) (Schedule, error) {
-	// The parser panics if nothing follows a time zone.
+	// Refuse time zones before parsing, because the parser panics if no fields follow one.
 	if strings.Contains(text, "TZ=") {
 		return Schedule{}, errZone
 	}
@@ -30,7 +30,7 @@ func Parse(text string) (Schedule, error) {
 	if err != nil || !ok {
 		return Schedule{}, errFormat
 	}
-	// Each field is a set of bits. The parser accepts a field that selects nothing.
+	// Refuse a field that selects no time, which the parser accepts. Each field is a set of bits, so such a field is 0.
 	if slices.Contains([]uint64{times.Minute, times.Hour, times.Dom, times.Month, times.Dow}, 0) {
 		return Schedule{}, errFormat
 	}
@@ -44,7 +44,7 @@ func Parse(text string) (Schedule, error) {
 // Due returns when the next backup is or was due. Several missed times cause only one backup. last is the time of the newest backup, or
 // zero. Without one, a backup has been due since backups were enabled.
 func (s Schedule) Due(enabled, last, now time.Time) time.Time {
-	// Times in the future are from a wrong clock. They must neither stop backups nor hide that backups are late.
+	// Ignore last and enabled if they are in the future. They come from a wrong clock, and would postpone backups unnoticed.
 	switch {
 	case !last.IsZero() && !last.After(now):
 		return s.times.Next(last)

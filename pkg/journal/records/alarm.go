@@ -9,7 +9,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// alarm returns the records of an Alarm. The server deletes an active one only if it is suppressed by the Alarm of its cause.
+// alarm returns the records of a change of an Alarm: its beginning and end, and what operators did with it.
 func (c Change) alarm() []*record {
 	old, alarm := versions[physical.Alarm](c)
 	var found []*record
@@ -25,11 +25,13 @@ func (c Change) alarm() []*record {
 		if c.Actor != "" {
 			add(physical.ActionDeleted, old).Actor = c.Actor
 		} else if old.Active() {
+			// The server deletes an active Alarm only when the Alarm of its cause suppresses it.
 			add(physical.ActionSuppressed, old)
 		}
 		return found
 	}
 
+	// An Alarm object is reused. It gets a new occurrence ID each time that the alarm begins.
 	began := alarm.Status.OccurrenceID != old.Status.OccurrenceID
 	if began {
 		if c.Old != nil && old.Active() {
@@ -43,11 +45,12 @@ func (c Change) alarm() []*record {
 	}
 
 	if alarm.Spec.Tag != "" {
-		found = nil // The runtime records when the alarm of a tag begins and ends.
+		// Drop the records of the beginning and the end, because the runtime already writes them for the alarm of a tag.
+		found = nil
 	}
 
 	shelf := alarm.Status.Shelf
-	seen := alarm.Status.Acknowledgement
+	acknowledgement := alarm.Status.Acknowledgement
 	switch {
 	case shelf == nil && old.Status.Shelf != nil:
 		add(physical.ActionUnshelved, alarm).Actor = c.Actor
@@ -56,10 +59,10 @@ func (c Change) alarm() []*record {
 		r.Actor = shelf.Actor
 		r.Reason = shelf.Reason
 		r.Until = until(shelf.Until)
-	case seen != nil && old.Status.Acknowledgement == nil:
+	case acknowledgement != nil && old.Status.Acknowledgement == nil:
 		r := add(physical.ActionAcknowledged, alarm)
-		r.Actor = seen.Actor
-		r.Reason = seen.Reason
+		r.Actor = acknowledgement.Actor
+		r.Reason = acknowledgement.Reason
 	}
 	return found
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
-// reasonAnnotation is the reason for an edit that sets it.
+// reasonAnnotation is the annotation in which users give the reason for an edit.
 const reasonAnnotation = "kubernetes.io/change-cause"
 
 // edit returns the record of a creation, a deletion, or a change of the spec or the labels.
@@ -23,7 +23,8 @@ func (c Change) edit() []*record {
 	case c.Old.GetDeletionTimestamp() == nil && deleted:
 		return []*record{c.editRecord(physical.ActionDeleted, nil)}
 	case c.New == nil:
-		// A device or a ControlModule is in effect until its last finalizer has gone.
+		// The request to delete was recorded earlier. Record the removal too, because an IOModule or a ControlModule stays in effect until
+		// its last finalizer is gone.
 		return []*record{c.editRecord(physical.ActionRemoved, nil)}
 	}
 	var changes []physical.RecordChange
@@ -58,11 +59,11 @@ func (c Change) editRecord(action string, changes []physical.RecordChange) *reco
 	if c.New == nil {
 		return r
 	}
-	// An annotation that stays explains an earlier edit.
+	// Use the annotation only if this edit has set it. An unchanged annotation is the reason for an earlier edit.
 	if reason := c.New.GetAnnotations()[reasonAnnotation]; c.Old == nil || c.Old.GetAnnotations()[reasonAnnotation] != reason {
 		r.Reason = reason
 	}
-	// kubectl --record sets the annotation to its command line, which may contain the text of a patch.
+	// Hide what kubectl --record has written: its command line, which may contain a patch with secrets.
 	if strings.Contains(r.Reason, " --record=true") {
 		r.Reason = hidden
 	}

@@ -8,7 +8,8 @@ import (
 // hidden replaces a value that may contain a secret.
 const hidden = "(hidden)"
 
-// shown returns the text of a field, given as STRUCT.FIELD, as a record may show it. A field that is not listed here is hidden.
+// shown returns text if a record may show it, and otherwise "(hidden)". member names the field as STRUCT.FIELD, such as "Tag.address".
+// Fields that this file does not list are hidden.
 func shown(member, text string) string {
 	owner, field, _ := strings.Cut(member, ".")
 	switch {
@@ -20,7 +21,8 @@ func shown(member, text string) string {
 	return hidden
 }
 
-// isAddress reports whether a field is a URL or a host. Its user and its query may be secret.
+// isAddress reports whether a field is a URL or a host. shown hides it if it has credentials (@), a query (?) or a fragment (#), because
+// these may be secret.
 func isAddress(member string) bool {
 	switch member {
 	case "ModbusConnection.endpoint", "OPCUAConnection.endpoint", "EtherNetIPConnection.endpoint", "S7Connection.endpoint",

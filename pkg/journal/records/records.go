@@ -1,4 +1,5 @@
-// Package records turns the changes of stored objects into records of the journal. docs/reference/journal.md lists them.
+// Package records turns the changes of stored objects into records of the journal (requirements ).
+// docs/reference/journal.md lists them.
 package records
 
 import (
@@ -87,6 +88,7 @@ func (c Change) InUnits(records []*physical.JournalRecord, units []string) []*ph
 	}
 	var all []*record
 	for i, unit := range units {
+		// The first Unit gets the complete records. If the copies would be too many, all further Units get a short version.
 		if i == 1 && len(records)*len(units) > maxFullCopies {
 			records = shortened(records, units[0])
 		}
@@ -101,11 +103,13 @@ func (c Change) InUnits(records []*physical.JournalRecord, units []string) []*ph
 	return all
 }
 
-// shortened returns the records of a change with only the first changes of its edit. That edit comes first, and may be split.
+// shortened cuts the record of an edit to maxCopied changes, and refers to the Unit completeIn for the rest. records[0] must be that
+// record. If the edit was split into several records, the further parts are dropped.
 func shortened(records []*record, completeIn string) []*record {
 	edit := *records[0]
 	others := slices.DeleteFunc(slices.Clone(records[1:]), func(r *record) bool { return r.Type == physical.RecordEdit })
-	if len(edit.Changes) > maxCopied || len(others) < len(records)-1 {
+	wasSplit := len(others) < len(records)-1
+	if len(edit.Changes) > maxCopied || wasSplit {
 		edit.Changes = edit.Changes[:min(len(edit.Changes), maxCopied)]
 		edit.Message = "the journal of Unit " + completeIn + " has the other values"
 	}
@@ -142,7 +146,7 @@ func For(object metav1.Object) *physical.JournalRecord {
 		common.RunID = OpenRun(unit)
 	}
 	if machine, ok := object.(*talos.TalosMachine); ok {
-		// The object has the UUID. The subject begins with the name that the machine has now.
+		// The object's name is a UUID, so put the machine's current readable name into the subject.
 		common.Subject = machinename.Of(machine)
 	}
 	return common
@@ -185,7 +189,8 @@ func split(r *record) []*record {
 	size := 0
 	for _, change := range changes {
 		last := parts[len(parts)-1]
-		if size += change.Size(); len(last.Changes) == maxChanges || size > maxChangesBytes {
+		size += change.Size()
+		if len(last.Changes) == maxChanges || size > maxChangesBytes {
 			last = r.DeepCopy()
 			last.Changes = nil
 			parts = append(parts, last)
@@ -196,6 +201,7 @@ func split(r *record) []*record {
 	return parts
 }
 
+// bound cuts the texts of a record to their limits.
 func bound(r *record) {
 	r.Action = cut(r.Action, maxValue)
 	r.Subject = cut(r.Subject, maxText)
@@ -218,7 +224,8 @@ func bound(r *record) {
 func cut(text string, limit int) string {
 	count := 0
 	for i := range text {
-		if count++; count > limit {
+		count++
+		if count > limit {
 			text = text[:i] + "…"
 			break
 		}
@@ -238,7 +245,7 @@ func Actor(name string) string {
 	return fmt.Sprintf("%s… (SHA-256 %x)", strings.ToValidUTF8(name[:keptLength], ""), sha256.Sum256([]byte(name)))
 }
 
-// earlier reports whether a stored time is clearly before the change. Stored times have no fractions of a second.
+// earlier reports whether a stored time is more than 2 s before the change. The margin is needed because stored times are whole seconds.
 func (c Change) earlier(stored *metav1.Time) bool {
 	return !stored.IsZero() && c.Time.Sub(stored.Time) > 2*time.Second
 }

@@ -23,7 +23,8 @@ func OpenRun(unit *physical.Unit) string {
 	return unit.Status.Run.ID
 }
 
-// RunSuffix returns the end of the ids of a Unit's runs. It keeps the runtime of another Unit from adding records to them.
+// RunSuffix returns the suffix that all run IDs of a Unit have. It shows which Unit a run belongs to, so that the runtime of another Unit
+// cannot add records to the run.
 func RunSuffix(unit types.UID) string {
 	sum := sha256.Sum256([]byte(unit))
 	return hex.EncodeToString(sum[:3])
@@ -36,10 +37,10 @@ func (c Change) runBegins(unit *physical.Unit, command *physical.UnitCommandReco
 		Actor: command.Actor, Reason: command.Reason, CorrelationID: command.ID,
 	}
 	if began.Subject != "" {
-		// So the selectors of the object find the runs of a batch.
+		// Name the batch as the record's object, so that users can find its runs with the field selectors object.kind and object.name.
 		began.Object = &physical.RecordObject{Kind: "Batch", Name: began.Subject}
 	}
-	// The actor makes the rules count for the budget of the user.
+	// Set the actor, so that the journal charges this large record to the user's budget of space.
 	rules := &record{
 		Type: physical.RecordRun, Action: physical.ActionRules, Actor: command.Actor, CorrelationID: command.ID, Changes: c.rules(unit),
 	}
@@ -47,7 +48,8 @@ func (c Change) runBegins(unit *physical.Unit, command *physical.UnitCommandReco
 	return []*record{began, rules}
 }
 
-// rules returns the rules in force, each with a name and a sentence. A large Unit has most of its rules at the end.
+// rules lists the settings that govern a run, such as interlocks, steps and hold values, each with a name and a sentence. The many
+// settings of tags come last, because the caller cuts a long list.
 func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	var rules []physical.RecordChange
 	add := func(name, text string) { rules = append(rules, physical.RecordChange{Field: name, To: text}) }

@@ -74,6 +74,7 @@ func (c Change) operation(old, updated *talos.MachineOperation) []*record {
 	continues := func() bool { return updated != nil && updated.ID == old.ID }
 	if old != nil && !continues() {
 		add(physical.ActionEnded, old, changeOf(stepField, old.Step, ""))
+		// Compare a following operation with an empty one, so that its first step gets a record.
 		old = nil
 	}
 	if updated == nil {
@@ -94,7 +95,7 @@ func (c Change) operation(old, updated *talos.MachineOperation) []*record {
 	return found
 }
 
-// effectsOf returns a consent without its user and reason. It may be nil.
+// effectsOf returns what a consent permits: the consent without its user and reason. consent may be nil.
 func effectsOf(consent *talos.Consent) talos.Consent {
 	effects := ptr.Deref(consent, talos.Consent{})
 	effects.User = ""
@@ -106,6 +107,7 @@ func effectsOf(consent *talos.Consent) talos.Consent {
 func (c Change) cluster() []*record {
 	old, cluster := versions[talos.TalosCluster](c)
 	var found []*record
+	// The status has the time of the last event of each kind. A changed time means that the event has happened again.
 	addIfNew := func(previous, at *metav1.Time, r record) {
 		if at != nil && !at.Equal(previous) {
 			r.Actor = c.Actor

@@ -16,7 +16,7 @@ import (
 func (c Change) unit() []*record {
 	old, unit := versions[physical.Unit](c)
 	found := c.overrides(old.Status.TimedOverrides, unit.Status.TimedOverrides)
-	// command has caused the rest of the change.
+	// command is the command that this change has executed, or empty. The following records name it as their cause.
 	var command physical.UnitCommandRecord
 	if finished := finishedCommand(&old.Status, &unit.Status); finished != nil {
 		found = append(found, c.command(finished))
@@ -68,7 +68,7 @@ func runParameters(old *physical.UnitRun, status *physical.UnitStatus, command *
 			}
 		}
 	}
-	// Before a Unit runs, it has only writes of Setpoints.
+	// List the written values, oldest first. They need no filter by role: before a Unit runs, status.writes has only Setpoints.
 	for _, write := range slices.Backward(status.Writes) {
 		if write.Outcome == physical.WriteDone {
 			r.Changes = append(r.Changes, physical.RecordChange{Field: write.Tag, To: write.Value})
@@ -112,7 +112,8 @@ func finishedCommand(old, status *physical.UnitStatus) *physical.UnitCommandReco
 		}
 		return last
 	}
-	// recentCommands does not keep the reason.
+	// The command is no longer the last one. Take only its outcome from recentCommands, because that list omits the reason. If it is not
+	// there either, the status is empty because the Unit was deleted.
 	finished := *pending
 	finished.Outcome = physical.CommandSuperseded
 	finished.Message = "the Unit was deleted before it was executed"
@@ -129,12 +130,12 @@ func (c Change) command(command *physical.UnitCommandRecord) *record {
 	return r
 }
 
-// Command returns the record of a command that has its final outcome. It needs Complete.
+// Command returns the record of a command that has its final outcome. The caller must pass it to Complete, which adds the common fields.
 func Command(command *physical.UnitCommandRecord) *physical.JournalRecord {
 	r := &record{
 		Type: physical.RecordCommand, Action: string(command.Command), Actor: command.Actor, Reason: command.Reason,
 		Override: command.Override, Outcome: string(command.Outcome), Message: command.Message, CorrelationID: command.ID,
-		// An invalid request can have any number.
+		// Limit the parameters, because a refused, invalid request can have any number of them.
 		Changes: parameterChanges(command.Parameters[:min(len(command.Parameters), maxChanges)]),
 	}
 	if command.Manual {
@@ -152,7 +153,8 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 		return nil
 	}
 	var known []physical.UnitHoldCause
-	// After a restore, a hold continues with a new episode.
+	// Skip the causes that this hold already had. An unchanged state also counts as the same hold, because after a restore from a backup
+	// the hold continues under a new episode ID.
 	if old.Hold != nil {
 		sameHold := old.Hold.Episode == status.Hold.Episode || old.State == status.State
 		if sameHold {
@@ -176,10 +178,10 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 			r.Actor = cause.Object
 		}
 		if cause.DetectedAt != nil && !cause.DetectedAt.Before(status.Hold.StartedAt) {
-			// The stored time has lost its fraction. The end of its second is as exact, and is never before the cause.
+			// The stored time is cut to whole seconds. Round it up, so that the hold never appears before the event that caused it.
 			r.OccurredAt = metav1.NewMicroTime(times.Earlier(c.Time, cause.DetectedAt.Add(time.Second)))
 		} else if c.earlier(cause.DetectedAt) {
-			// The cause can be days older than the hold.
+			// The cause can be days older than the hold, so put its time into the message and do not backdate the record.
 			r.Message += "; since " + cause.DetectedAt.UTC().Format(time.RFC3339)
 		}
 		found = append(found, r)

@@ -17,14 +17,14 @@ func (s *Store) Adopt(ctx context.Context, restoredAt time.Time) error {
 			return nil
 		}
 		state.adopted = restoredAt.UnixMicro()
-		// Begin a new era, which keeps the existing backups: the journal may have been replaced by an old copy too.
+		// The journal may have been replaced by an old copy too. Begin a new era, because backups of an earlier era are not overwritten.
 		state.era = nextHead(state.era, restoredAt)
 		return offerScopes(ctx, tx, state.adopted, state.head)
 	})
 }
 
-// offerScopes offers the scopes that existed at a time. Of several namespaces with one name, only that with the last record up to a head
-// is restored.
+// offerScopes marks the scopes that existed at the time created as adoptable. A namespace that was deleted and created again has several
+// UIDs. Then only one is offered: the one with the newest record, not counting numbers above head.
 func offerScopes(ctx context.Context, tx *sql.Tx, created, head int64) error {
 	_, err := tx.ExecContext(ctx, `UPDATE journal_scopes SET adoptable = TRUE WHERE uid = (
 		SELECT uid FROM journal_scopes other WHERE other.name = journal_scopes.name AND created <= $1 AND uid <> ''

@@ -50,7 +50,8 @@ func nextHead(known int64, now time.Time) int64 {
 	if clock := now.UnixMicro(); clock > known {
 		return clock
 	}
-	// The clock is behind. It still makes two restores of one backup differ.
+	// The clock is behind the known numbers, so jump far ahead instead. Add a part of the clock, so that two restores of one backup
+	// continue at different numbers.
 	const distance = 1_000_000_000
 	return known + distance + max(0, now.UnixMicro())%distance
 }
@@ -192,6 +193,7 @@ func columnsOf(record *v1alpha1.JournalRecord) []any {
 	return columns
 }
 
+// idOf returns the value of the unique column "id", with which the database detects a repeated record.
 func idOf(record metav1.ObjectMeta) []byte {
 	sum := sha256.Sum256([]byte(record.Namespace + "/" + string(record.UID)))
 	return sum[:16]
@@ -208,7 +210,8 @@ func (in *inserter) insert(ctx context.Context, entry journal.Entry) (bool, erro
 		return false, err
 	}
 	if in.statement == nil {
-		// A number that is in use must not stop a restore, and must not silently drop a new record.
+		// For a new record, ignore only a duplicate ID: a duplicate number must fail, or the record would be lost silently. In a restore,
+		// ignore both, so that the restore continues.
 		conflict := "(id)"
 		if in.restoring {
 			conflict = ""

@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// encode returns the body of a record: protobuf, its length and a checksum. The body has the number and the namespace too, so it can be
-// saved even if its columns or its scope are damaged.
+// encode returns the column "body" of a record: protobuf, its length and a checksum. The body repeats the number and the namespace, so
+// that the record can be recovered from a damaged database without the other columns and tables.
 func encode(entry journal.Entry) ([]byte, error) {
 	record := *entry.JournalRecord
 	record.ObjectMeta = metav1.ObjectMeta{

@@ -39,7 +39,7 @@ type dumpLine struct {
 // Dump writes the records that exist at its start, in a form that Restore can load into either database. It needs no disk space, and a
 // slow writer blocks nothing. Records that retention deletes in the meantime may be left out.
 func (s *Store) Dump(ctx context.Context, w io.Writer) error {
-	// Only the first step may be repeated, because later ones write.
+	// Read only the header inside s.use, because s.use may repeat its function, and output to w cannot be taken back.
 	var db *sql.DB
 	header := dumpHeader{Format: format}
 	err := s.use(ctx, func(c *connections) error {
@@ -121,6 +121,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader, now time.Time) error {
 	for _, scope := range header.Scopes {
 		owners[scope.ID] = scope.UID
 	}
+	// After the records, line keeps the last line of the dump, which has the scopes.
 	var line dumpLine
 	err = s.restoreAll(ctx, now, func(yield func(journal.Entry, error) bool) {
 		for {
@@ -137,7 +138,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	// gzip checks its sum at the end of the stream.
+	// Read to the end, because gzip verifies its checksum only there.
 	if _, err := io.Copy(io.Discard, plain); err != nil {
 		return unreadable(err)
 	}
@@ -151,7 +152,7 @@ func unreadable(err error) error {
 // restoreStep is a transaction of a restore.
 func (s *Store) restoreStep(ctx context.Context, now time.Time, step func(*inserter) error) error {
 	return s.write(ctx, func(tx *sql.Tx, state *state) error {
-		// A dump may be larger than the limit. Retention then decides which records go.
+		// Lift the size limit, because a dump may be larger. Retention deletes the excess afterwards.
 		const unlimited = 1 << 42
 		if err := s.engine.boundSize(ctx, tx, unlimited); err != nil {
 			return err
@@ -182,7 +183,8 @@ func (s *Store) restoreAll(ctx context.Context, now time.Time, entries iter.Seq2
 			return err
 		}
 		batch = append(batch, entry)
-		if bytes += entry.Size() + rowOverhead; bytes < restoreBytes {
+		bytes += entry.Size() + rowOverhead
+		if bytes < restoreBytes {
 			continue
 		}
 		if err := s.restoreStep(ctx, now, insert); err != nil {
@@ -205,11 +207,12 @@ func (in *inserter) beginRestore(ctx context.Context, header dumpHeader) error {
 	}
 	const message = "The journal was restored from a backup."
 	gap := journal.NewGap(v1alpha1.ActionRestored, lastAppend(cmp.Or(header.Appended, until)), time.UnixMicro(until), message)
-	// A repeated restore adds no gap.
+	// Use a fixed UID, so that a repeated restore adds no second gap.
 	gap.UID = types.UID(fmt.Sprintf("restored-%d", header.Head))
 	return in.jump(ctx, header.Head, gap)
 }
 
+// completeRestore restores how far each scope (the records of one namespace) was trimmed, and lets namespaces adopt their scopes.
 func (in *inserter) completeRestore(ctx context.Context, header dumpHeader, scopes []scope) error {
 	for _, scope := range scopes {
 		_, err := in.tx.ExecContext(ctx,

@@ -85,6 +85,8 @@ func (r row) decode(namespace string) *v1alpha1.JournalRecord {
 	return record
 }
 
+// visibleScopes returns the scopes that a query may read: those of its namespace, and the one for records without a namespace. After a
+// restore, it first assigns the restored scopes with that name to the namespace: see adopt.go.
 func (s *Store) visibleScopes(ctx context.Context, db querier, query journal.Query) ([]scope, error) {
 	switch {
 	case query.Namespace == "":
@@ -112,7 +114,8 @@ func checkLost(ctx context.Context, db querier, query journal.Query, head int64)
 		if cursor == 0 {
 			continue
 		}
-		// A restore brings skipped numbers back. The cursor of a page is the number of a record, or one less.
+		// journal_jumps has the ranges of numbers that were skipped after a loss. A cursor in such a range is valid only if a restore has
+		// brought its record back. Look at two numbers, because a cursor is the number of a record, or one less.
 		var skipped bool
 		err := db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM journal_jumps WHERE former_head < $1 AND $1 < next_head)
 			AND NOT EXISTS (SELECT 1 FROM journal_records WHERE number IN ($1, $1 + 1))`, cursor).Scan(&skipped)
@@ -249,7 +252,7 @@ func (s *search) statement(f filter, numbers numberRange) (string, []any) {
 		order = "number DESC"
 	}
 	f = f.and("number >= ? AND number <= ?", numbers.first, numbers.last)
-	// The further row shows whether there are more.
+	// Select one row more than the limit, to learn whether another page follows.
 	return fmt.Sprintf(`SELECT number, scope, occurred, body FROM journal_records WHERE %s ORDER BY %s LIMIT %d`,
 		strings.Join(f.terms, " AND "), order, s.limit+1), f.args
 }
@@ -291,7 +294,8 @@ func (f filter) and(term string, args ...any) filter {
 	return filter{terms: append(slices.Clip(f.terms), term), args: append(slices.Clip(f.args), args...)}
 }
 
-// andOfGap returns the filter with a condition as it applies to gaps: it can leave out only those of a Unit.
+// andOfGap adds a condition to the filter for gaps. The missing records might have matched any condition, so a gap is excluded only if it
+// belongs to a Unit, and the condition selects another Unit or a run of another Unit.
 func (f filter) andOfGap(c journal.Condition) filter {
 	requiresValue := !c.Not && c.Value != ""
 	switch {
@@ -308,6 +312,7 @@ func (f filter) andOfGap(c journal.Condition) filter {
 // filtersOf returns a filter for the records of each scope, and one for the gaps.
 func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 	since, before := timeLimits(query)
+	// Only gaps have a value in the column "ended".
 	records := filter{}.and("ended IS NULL")
 	if !query.Since.IsZero() || !query.Before.IsZero() {
 		records = records.and("occurred >= ? AND occurred < ?", since, before)
@@ -328,7 +333,7 @@ func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 		default:
 			records = records.and(column+" = ?", condition.Value)
 			if column == "unit" || column == "run" {
-				// This selects the index of the column.
+				// The indexes of unit and run are defined on "scope + 0", so this spelling makes the query planner use them.
 				inScope = "scope + 0 = ?"
 			}
 		}
@@ -339,7 +344,7 @@ func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 	filters := []filter{records}
 	if query.Namespace != "" {
 		filters = nil
-		ids := []string{"0"}
+		ids := []string{"0"} // No scope has this ID. It keeps the SQL list from being empty.
 		for _, scope := range scopes {
 			filters = append(filters, records.and(inScope, scope.ID))
 			ids = append(ids, strconv.FormatInt(scope.ID, 10))

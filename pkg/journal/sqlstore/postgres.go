@@ -22,10 +22,10 @@ type postgresEngine struct {
 func newPostgres(address string, maxBytes int64) (*postgresEngine, error) {
 	config, err := pgx.ParseConfig(address)
 	if err != nil {
-		// The error of pgx may contain the password.
+		// Do not wrap the error, because it may contain the password.
 		return nil, errors.New("the URL of the journal is invalid or names an unreadable file: use postgres://USER:PASSWORD@HOST/NAME")
 	}
-	// The best plan depends on the values, and a pooler may not support prepared statements.
+	// Avoid prepared statements: the best query plan depends on the values, and a connection pooler may not support them.
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec
 	return &postgresEngine{config: config, maxBytes: maxBytes}, nil
 }
@@ -35,11 +35,16 @@ func (e *postgresEngine) connect(context.Context) (*connections, error) {
 }
 
 func (e *postgresEngine) classify(err error) failure {
-	const undefinedTable, dataException, programLimit = "42P01", "22", "54"
+	// SQLSTATE codes. The first two characters of a code are its class.
+	const (
+		undefinedTable = "42P01"
+		dataException  = "22"
+		programLimit   = "54"
+	)
 	cause, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		// The tables were emptied.
+		// The only row of journal_state is missing, so the tables were emptied. Creating the tables inserts it again.
 		return noTables
 	case !ok:
 		return otherFailure
@@ -72,7 +77,7 @@ func (e *postgresEngine) space(ctx context.Context, db querier) (space, error) {
 	return measured, err
 }
 
-// PostgreSQL looks after its own files.
+// The remaining methods manage database files. They do nothing, because PostgreSQL manages its own.
 func (e *postgresEngine) replaced() bool                                  { return false }
 func (e *postgresEngine) verify(context.Context, *sql.DB) error           { return nil }
 func (e *postgresEngine) setAside() error                                 { return nil }

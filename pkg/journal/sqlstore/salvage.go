@@ -52,7 +52,7 @@ func (s *Store) salvage(ctx context.Context, e *sqliteEngine, now time.Time) err
 		if !unread || info.Size() > max(e.spareBytes(), MinBytes) {
 			continue
 		}
-		// SQLite never writes to an immutable file. With a writable schema, it also reads a file whose end is missing.
+		// immutable keeps SQLite from changing the damaged file. writable_schema makes it accept a file whose end is missing.
 		db, err := sql.Open("sqlite", address(name, "immutable=1&_pragma=writable_schema(on)"))
 		if err != nil {
 			return err
@@ -72,6 +72,7 @@ func (s *Store) salvage(ctx context.Context, e *sqliteEngine, now time.Time) err
 func readableRecords(ctx context.Context, db *sql.DB) iter.Seq2[journal.Entry, error] {
 	return func(yield func(journal.Entry, error) bool) {
 		scopes, _ := readScopes(ctx, db, `TRUE`)
+		// A scan ends at a damaged page, so scan from both ends. Errors are expected, and are ignored.
 		for _, order := range []string{"ASC", "DESC"} {
 			rows, err := db.QueryContext(ctx, `SELECT scope, body FROM journal_records ORDER BY number `+order)
 			if err != nil {
@@ -85,7 +86,8 @@ func readableRecords(ctx context.Context, db *sql.DB) iter.Seq2[journal.Entry, e
 				if !intact {
 					continue
 				}
-				// Only the scope shows that a restored namespace has adopted the record.
+				// Prefer the namespace UID in the table of scopes. If a namespace has adopted the record after a restore, the body still
+				// has the old UID.
 				if i := slices.IndexFunc(scopes, func(s scope) bool { return s.ID == r.scope && s.Name == entry.Namespace }); i >= 0 {
 					entry.NamespaceUID = scopes[i].UID
 				}

@@ -12,7 +12,7 @@ import (
 const (
 	// format is the version of the tables and of dumps. Raise it if a published release would misread them.
 	format = 1
-	// spanNumbers is the length of a span. Changing it changes the format.
+	// spanNumbers is how many consecutive record numbers share one row of journal_spans. Changing it changes the format.
 	spanNumbers = 1024
 	// rowOverhead is about what a record takes besides its body, in columns and indexes.
 	rowOverhead = 250
@@ -28,7 +28,7 @@ func schemaStatements() []string {
 			id BIGINT PRIMARY KEY, name TEXT NOT NULL, uid TEXT NOT NULL, created BIGINT NOT NULL, adoptable BOOLEAN NOT NULL,
 			bytes BIGINT NOT NULL, oldest BIGINT NOT NULL, trimmed BIGINT NOT NULL, trimmed_head BIGINT NOT NULL,
 			trimmed_early BIGINT NOT NULL)`,
-		// With the UID, a check of the index also finds damage to that.
+		// The index includes uid, so that SQLite's integrity check, which compares indexes with tables, also finds a damaged uid.
 		`CREATE INDEX IF NOT EXISTS journal_scopes_name ON journal_scopes (name, uid)`,
 		// The body is the result of encode. The other columns repeat the parts of it that queries need. An empty text is NULL.
 		`CREATE TABLE IF NOT EXISTS journal_records (
@@ -36,7 +36,7 @@ func schemaStatements() []string {
 			recorded BIGINT NOT NULL, occurred BIGINT NOT NULL, ended BIGINT,
 			type TEXT, unit TEXT, run TEXT, actor TEXT, kind TEXT, name TEXT, body {bytes} NOT NULL)`,
 		`CREATE INDEX IF NOT EXISTS journal_records_scope ON journal_records (scope{, number})`,
-		// SQLite prefers the index above whenever it fits. A query with "scope + 0" fits only the next two.
+		// SQLite would prefer the index above to the next two. So they use "scope + 0", which a query can write to rule that index out.
 		`CREATE INDEX IF NOT EXISTS journal_records_unit ON journal_records ((scope + 0), unit{, number}) WHERE unit IS NOT NULL`,
 		`CREATE INDEX IF NOT EXISTS journal_records_run ON journal_records ((scope + 0), run{, number}) WHERE run IS NOT NULL`,
 		// Only gaps have an end.

@@ -29,7 +29,8 @@ const (
 	// headroomBytes stay free in the file for the next batches.
 	headroomBytes = 1 << 20
 	shrinkPages   = 128
-	// logAge is how long records stay in the log. After a crash, SQLite silently discards all that follows a damaged byte in it.
+	// logAge is how long records stay in the write-ahead log before they move to the main file. It is short, because after a crash SQLite
+	// silently discards everything in the log after a damaged byte.
 	logAge = 5 * time.Second
 )
 
@@ -105,7 +106,7 @@ func (e *sqliteEngine) replaced() bool {
 }
 
 func (e *sqliteEngine) classify(err error) failure {
-	const mayWrite = 2
+	const mayWrite = 2 // W_OK of access(2).
 	cause, ok := errors.AsType[*sqlite.Error](err)
 	switch {
 	case errors.Is(err, errDamaged):
@@ -113,10 +114,10 @@ func (e *sqliteEngine) classify(err error) failure {
 	case !ok:
 		return otherFailure
 	case cause.Code() == codes.SQLITE_READONLY && syscall.Access(e.file, mayWrite) == nil:
-		// A byte of the header forbids writes.
+		// The file is writable, so SQLite refuses the write because of a damaged byte in the file's header.
 		return damaged
 	}
-	// The higher bits have details.
+	// The low byte is SQLite's primary result code.
 	switch cause.Code() & 0xff {
 	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
 		return damaged
@@ -131,7 +132,7 @@ func (e *sqliteEngine) classify(err error) failure {
 
 // SetAside adds a suffix to the name of a SQLite database, if it exists.
 func SetAside(file, suffix string) error {
-	// The database comes last, so that a new one never meets the log of this one.
+	// Rename the main file last. Otherwise a new database could be created beside the write-ahead log of the old one.
 	for _, part := range []string{"-wal", "-shm", ""} {
 		if err := os.Rename(file+part, file+suffix+part); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -141,14 +142,15 @@ func SetAside(file, suffix string) error {
 }
 
 func (e *sqliteEngine) schema(statement string) string {
-	// Each index of SQLite ends with the key of its table.
+	// Leave "number" out of the indexes, because SQLite appends the primary key to each index by itself.
 	return strings.NewReplacer("{key}", "INTEGER PRIMARY KEY", "{bytes}", "BLOB", "{, number}", "").Replace(statement)
 }
 
-// The writer's transactions lock the whole file.
+// lockSchema and lock do nothing, because each transaction of the writer already locks the whole file.
 func (e *sqliteEngine) lockSchema(context.Context, *sql.Tx) error { return nil }
 func (e *sqliteEngine) lock(context.Context, *sql.Tx) error       { return nil }
 
+// boundLog moves the write-ahead log into the main file if it is too large or older than logAge.
 func (e *sqliteEngine) boundLog(ctx context.Context, db *sql.DB) error {
 	log, err := os.Stat(e.file + "-wal")
 	if err != nil || log.Size() == 0 {
@@ -178,14 +180,15 @@ func (e *sqliteEngine) boundSize(ctx context.Context, tx *sql.Tx, extra int64) e
 	}
 	limit := capacity(size, e.maxBytes, e.spareBytes())
 	if size > limit+maintenanceBytes {
-		// The limit was lowered.
+		// The limit was lowered after the file had grown. Allow the current size until trimming shrinks the file.
 		limit = size
 	}
 	_, err = pragmaBytes(ctx, tx, fmt.Sprintf("max_page_count = %d", (limit+extra)/pageBytes))
 	return err
 }
 
-// capacity returns the size to which the database file may grow.
+// capacity returns the size to which the database file may grow: its current size plus the spare disk space, but between MinBytes and
+// maxBytes. Each of these limits leaves room for the write-ahead log.
 func capacity(size, maxBytes, spareBytes int64) int64 {
 	reachable := size + max(0, min(spareBytes, maxBytes)-logBytes)
 	return min(max(reachable, MinBytes-logBytes), maxBytes-logBytes)
@@ -204,7 +207,7 @@ func (e *sqliteEngine) space(ctx context.Context, db querier) (space, error) {
 }
 
 func (e *sqliteEngine) shrink(ctx context.Context, tx *sql.Tx) error {
-	// Each row frees one page.
+	// Read all result rows, because the pragma frees one page for each row that is read.
 	_, err := selectAll(ctx, tx, func(*struct{}) []any { return nil }, fmt.Sprintf(`PRAGMA incremental_vacuum(%d)`, shrinkPages))
 	return err
 }

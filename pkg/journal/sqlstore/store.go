@@ -1,4 +1,4 @@
-// Package sqlstore keeps the journal in SQLite or PostgreSQL.
+// Package sqlstore keeps the journal in SQLite or PostgreSQL (requirement R-04).
 //
 // Every write locks the only row of journal_state, so numbers commit in their order. Records never change, so a reader needs no
 // transaction: it reads the head first, and ignores higher numbers.
@@ -50,7 +50,8 @@ type Store struct {
 	connecting  chan struct{}
 	connections *connections
 	closed      bool
-	// verifying is the lock of Verify. While it is reading, SQLite cannot empty its log.
+	// verifying admits one Verify at a time. reading is true during its long read. Writes then skip boundLog, because SQLite cannot empty
+	// its write-ahead log during a read.
 	verifying sync.Mutex
 	reading   atomic.Bool
 }
@@ -158,7 +159,8 @@ func (s *Store) disconnect() error {
 	return errors.Join(previous.readers.Close(), previous.writer.Close())
 }
 
-// connect returns the connections, and replaces those that have found damage.
+// connect returns the connections, and opens them if necessary. broken is nil, or the connections on which the caller has found damage. If
+// those are still the current ones, connect sets the database aside and opens a new one.
 func (s *Store) connect(ctx context.Context, broken *connections) (*connections, error) {
 	select {
 	case s.connecting <- struct{}{}:
@@ -223,7 +225,7 @@ func (s *Store) write(ctx context.Context, change func(*sql.Tx, *state) error) e
 			if err != nil {
 				return err
 			}
-			// Only records need to stay below the limit. Deleting them must work in a full database.
+			// Allow some extra space, so that deletions work in a full database. Append lowers the limit again for new records.
 			if err := s.engine.boundSize(ctx, tx, maintenanceBytes); err != nil {
 				return err
 			}

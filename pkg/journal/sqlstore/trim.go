@@ -24,7 +24,8 @@ const (
 	trimBytes   = 512 << 10
 	// minScopeBytes is more than the gap that a deletion leaves. Trimming a smaller scope would free nothing.
 	minScopeBytes = 2 << 10
-	// clockJump is how far records must be beyond the age limit so that the clock may be wrong. Their deletion counts as an early one.
+	// clockJump detects a wrong clock. Records normally go as soon as they reach the age limit. If they exceed it by this much, their
+	// deletion is recorded as an early one.
 	clockJump = 30 * 24 * time.Hour
 )
 
@@ -46,7 +47,7 @@ func (s *Store) Trim(ctx context.Context, now time.Time, byAge bool) (journal.Us
 	}
 	var step trimStep
 	var current state
-	// Mostly there is nothing to do, and that needs no lock.
+	// Plan without the write lock first, because usually there is nothing to delete.
 	err := s.use(ctx, func(c *connections) (err error) {
 		if current, err = readState(ctx, c.writer); err != nil {
 			return err
@@ -57,7 +58,7 @@ func (s *Store) Trim(ctx context.Context, now time.Time, byAge bool) (journal.Us
 	needed := step.scope.ID != 0 || step.space.oversized
 	if err == nil && needed {
 		err = s.write(ctx, func(tx *sql.Tx, state *state) (err error) {
-			// Another process may have trimmed in the meantime.
+			// Plan again under the lock, because another process may have trimmed in the meantime.
 			if step, err = s.planTrim(ctx, tx, cutoff); err != nil {
 				return err
 			}
@@ -78,6 +79,8 @@ func (s *Store) Trim(ctx context.Context, now time.Time, byAge bool) (journal.Us
 	return usage, nil
 }
 
+// planTrim chooses the largest scope that has records from before cutoff. If there is none and the database is too large, it chooses the
+// largest scope of all.
 func (s *Store) planTrim(ctx context.Context, db querier, cutoff int64) (step trimStep, err error) {
 	if step.space, err = s.engine.space(ctx, db); err != nil {
 		return step, err
@@ -99,6 +102,7 @@ func (s *Store) planTrim(ctx context.Context, db querier, cutoff int64) (step tr
 	return step, err
 }
 
+// deleteOldest deletes one batch of the oldest records of the chosen scope. It records a gap if they are deleted early.
 func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int64) error {
 	type row struct{ number, recorded, occurred, ended, bytes int64 }
 	rows, err := selectAll(ctx, in.tx, func(r *row) []any { return []any{&r.number, &r.recorded, &r.occurred, &r.ended, &r.bytes} },
@@ -129,7 +133,7 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 	}
 
 	first, last := rows[0].number, rows[count-1].number
-	// A deletion uses up a number. So a list can tell deletions before its first page from later ones.
+	// Give the deletion a number of its own. A paged list compares it with the head at its first page, to detect deletions since then.
 	in.state.head++
 	_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET trimmed = $1, trimmed_head = $2 WHERE id = $3`,
 		last, in.state.head, step.scope.ID)
@@ -148,7 +152,7 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 	case step.bySize:
 		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted early, because the journal is full.")
 	case rows[0].recorded < cutoff-clockJump.Microseconds():
-		// The clock may be wrong. A new era keeps the existing backups, which still have these records.
+		// The clock may be wrong, so begin a new era. Backups of an earlier era are kept, and they still have these records.
 		in.state.era = in.state.head
 		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted after a jump of the clock, or a change of the age limit.")
 	}

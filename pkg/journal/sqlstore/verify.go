@@ -48,7 +48,8 @@ func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err
 	return era, err
 }
 
-// verify takes each failure to read the file for damage, unless SQLite names another cause.
+// verify reads the whole file. It reports each failure as errDamaged, except for the end of ctx, a newer format, and errors of SQLite that
+// have another cause, such as a busy database.
 func (e *sqliteEngine) verify(ctx context.Context, db *sql.DB) error {
 	err := readEverything(ctx, db)
 	_, ofSQLite := errors.AsType[*sqlite.Error](err)
@@ -76,7 +77,7 @@ func readEverything(ctx context.Context, db *sql.DB) error {
 	if err := db.QueryRowContext(ctx, `PRAGMA integrity_check(1)`).Scan(&result); err != nil || result != "ok" {
 		return cmp.Or(err, errors.New(result))
 	}
-	// The names of the columns can be damaged too.
+	// Select each column by name, without reading rows, to detect a damaged column name in the schema.
 	_, err = db.ExecContext(ctx, `SELECT head, appended, lost, adopted, era, id, name, uid, created, adoptable, bytes, oldest, trimmed,
 		trimmed_head, trimmed_early, span, earliest, latest, former_head, next_head
 		FROM journal_state, journal_scopes, journal_spans, journal_jumps LIMIT 0`)

@@ -50,12 +50,12 @@ type Module struct {
 	UID        string                 `json:"uid"`
 	Generation int64                  `json:"generation"`
 	Spec       *v1alpha1.IOModuleSpec `json:"spec"`
-	// Baseline is from the status of the IOModule.
+	// Baseline is what the device reported first, such as its identity. It comes from the status of the IOModule.
 	Baseline *v1alpha1.DeviceBaseline `json:"baseline,omitempty"`
 }
 
-// ModuleOf returns the entry of an IOModule, without a baseline. The entry has no descriptions and no spellings of durations,
-// so an edit of these reconnects no device.
+// ModuleOf returns the entry of an IOModule, without a baseline. It removes descriptions and gives equal durations one spelling (60s and
+// 1m), so that an edit of only these does not change the file and reconnects no device.
 func ModuleOf(module *v1alpha1.IOModule) Module {
 	spec := scalar.Canonical(module.Spec)
 	spec.Description = ""
@@ -87,8 +87,8 @@ type Unit struct {
 	Name       string `json:"name"`
 	UID        string `json:"uid"`
 	Generation int64  `json:"generation"`
-	// ActiveRuntime is the UID of the pod whose runtime may write users' values. This file also informs a previous runtime that only its
-	// kubelet can reach.
+	// ActiveRuntime is the UID of the pod whose runtime may write users' values. It is in this file so that a replaced runtime learns of
+	// its replacement through its kubelet, even if the server cannot reach the pod.
 	ActiveRuntime string `json:"activeRuntime,omitempty"`
 	// Metrics are the patterns in spec.metrics.tags.
 	Metrics []string `json:"metrics,omitempty"`

@@ -17,6 +17,7 @@ import (
 // This file warns about conditions and steps that are valid, but probably wrong: they do not fit the unit or range of their tag, or they
 // contradict each other.
 
+// fixOfTag ends the messages that say "correct it, or ...".
 const fixOfTag = "the tag's range or scaling"
 
 // valuesOf returns the values that the data type and the ranges of a tag allow. A device can report others, so they only justify warnings.
@@ -32,20 +33,21 @@ func valuesOf(channels plantconfig.Channels, r *plantconfig.Resolved) driver.Ran
 	return values
 }
 
-// use compares a condition or a step with its tag.
-func (c *check) use(
-	use plantconfig.Reference, config plantconfig.Config, tags map[runtimeapi.TagKey]*plantconfig.Tag,
+// reference warns if a condition or step disagrees with its tag: it has another engineering unit, a value that the tag does not list, or a
+// limit outside the tag's range.
+func (c *check) reference(
+	reference plantconfig.Reference, config plantconfig.Config, tags map[runtimeapi.TagKey]*plantconfig.Tag,
 	channelsOf func(string) plantconfig.Channels,
 ) {
-	tag := tags[use.Tag]
+	tag := tags[reference.Tag]
 	r, problem := channelsOf(tag.IOModule).Resolve(tag)
 	if problem != nil {
 		return
 	}
-	sameUnit := func(member, name, unit string) {
+	warnIfUnitDiffers := func(member, name, unit string) {
 		bothHaveUnits := unit != "" && r.EngineeringUnit != ""
 		if bothHaveUnits && !strings.EqualFold(unit, r.EngineeringUnit) {
-			c.warn(use.Parent.Child(member), name, "is in %q, but tag %s is in %q, and nothing converts it: use one engineeringUnit",
+			c.warn(reference.Parent.Child(member), name, "is in %q, but tag %s is in %q, and nothing converts it: use one engineeringUnit",
 				unit, tag.Path(), r.EngineeringUnit)
 		}
 	}
@@ -53,52 +55,53 @@ func (c *check) use(
 	for _, parameter := range config.Logic.Parameters {
 		unitOf[parameter.Name] = parameter.EngineeringUnit
 	}
-	if use.Write != nil {
-		sameUnit("valueParameter", use.Write.ValueParameter, unitOf[use.Write.ValueParameter])
+	if reference.Write != nil {
+		warnIfUnitDiffers("valueParameter", reference.Write.ValueParameter, unitOf[reference.Write.ValueParameter])
 		if tag.Role == v1alpha1.TagRoleCommand {
-			c.hasText(use.Parent.Child("value"), use.Write.Value, &r)
+			c.warnIfNoText(reference.Parent.Child("value"), reference.Write.Value, &r)
 		}
 	}
-	if use.Condition == nil {
+	if reference.Condition == nil {
 		return
 	}
-	comparison := use.Condition.Comparisons()[0]
+	comparison := reference.Condition.Comparisons()[0]
 	side := plantconfig.SideOf(comparison)
-	sameUnit(side+"Parameter", comparison.Parameter(), unitOf[comparison.Parameter()])
+	warnIfUnitDiffers(side+"Parameter", comparison.Parameter(), unitOf[comparison.Parameter()])
 	if limit := tags[runtimeapi.ParseTagKey(comparison.LimitTag())]; limit != nil {
 		resolved, _ := channelsOf(limit.IOModule).Resolve(limit)
-		sameUnit(side+"Tag", limit.Path(), resolved.EngineeringUnit)
+		warnIfUnitDiffers(side+"Tag", limit.Path(), resolved.EngineeringUnit)
 	}
 
 	values := valuesOf(channelsOf(tag.IOModule), &r)
-	c.listed(use.Parent.Child("in"), comparison.In, &r, values)
+	c.listed(reference.Parent.Child("in"), comparison.In, &r, values)
 	member, limits := config.Logic.LimitsOf(comparison)
-	if err := config.Logic.CheckRange(use, &r); err != nil {
-		c.warn(use.Parent.Child(member), err.BadValue, "%s", err.Detail)
+	if err := config.Logic.CheckRange(reference, &r); err != nil {
+		c.warn(reference.Parent.Child(member), err.BadValue, "%s", err.Detail)
 		return
 	}
 	for _, limit := range limits {
 		if outcome := plantconfig.ConstantOutcome(comparison, limit, values); outcome != "" {
-			c.warn(use.Parent.Child(member), limit, "is %s true while tag %s is in its range, %s: correct the limit, or %s",
+			c.warn(reference.Parent.Child(member), limit, "is %s true while tag %s is in its range, %s: correct the limit, or %s",
 				outcome, tag.Path(), values, fixOfTag)
 			break
 		}
 	}
 }
 
-// listed checks the values of a field named in.
+// listed warns about values in the list "in" of a condition or alarm that are outside the tag's range, or have no text.
 func (c *check) listed(path *field.Path, in []string, r *plantconfig.Resolved, values driver.Range) {
 	for i, text := range in {
 		if values.Excludes(text) {
 			c.warn(path.Index(i), text, "is outside the values of the tag, %s: correct it, or %s", values, fixOfTag)
 		} else {
-			c.hasText(path.Index(i), text, r)
+			c.warnIfNoText(path.Index(i), text, r)
 		}
 	}
 }
 
-// hasText warns about a number that is not among the texts of a tag. A single text only marks a special value.
-func (c *check) hasText(path *field.Path, value string, r *plantconfig.Resolved) {
+// warnIfNoText warns about a number that is missing from the texts of a tag, such as 3 for {0: Off, 1: On}. It skips a tag with a single
+// text, because that text marks one special value and does not list all values.
+func (c *check) warnIfNoText(path *field.Path, value string, r *plantconfig.Resolved) {
 	number, err := strconv.ParseInt(value, 10, 64)
 	enumerated := err == nil && len(r.Texts) > 1
 	if enumerated && r.Texts[strconv.FormatInt(number, 10)] == "" {
@@ -113,29 +116,30 @@ func (c *check) contradictions(logic plantconfig.Logic) {
 	for i := range logic.SafeWhen {
 		safe = append(safe, logic.SafeWhen[i].Comparisons()...)
 	}
-	c.satisfiable(spec.Child("safeWhen"), safe)
+	c.warnIfNeverTrue(spec.Child("safeWhen"), safe)
 	var complete []v1alpha1.TagComparison
 	if logic.CompleteWhen != nil {
 		complete = logic.CompleteWhen.Comparisons()
-		c.satisfiable(spec.Child("completeWhen"), complete)
+		c.warnIfNeverTrue(spec.Child("completeWhen"), complete)
 	}
-	var started []v1alpha1.TagComparison
+	// afterStart is what the last step of the start sequence waits for, so it is true when the run begins.
+	var afterStart []v1alpha1.TagComparison
 	if steps := logic.Sequences.Declared(v1alpha1.SequenceStart); len(steps) > 0 && steps[len(steps)-1].Until != nil {
-		started = steps[len(steps)-1].Until.Comparisons()
+		afterStart = steps[len(steps)-1].Until.Comparisons()
 	}
-	if len(safe) > 0 && implies(started, safe) {
+	if len(safe) > 0 && implies(afterStart, safe) {
 		c.warn(spec.Child("safeWhen"), field.OmitValueType{}, "is true at the end of start, so it shows no stop: correct one of them")
 	}
 	for i, interlock := range logic.Interlocks {
 		path := spec.Child("interlocks").Index(i)
 		trip := interlock.Comparisons()
-		c.satisfiable(path, trip)
+		c.warnIfNeverTrue(path, trip)
 		switch {
 		case interlock.Armed != v1alpha1.ArmedRunning && implies(safe, trip):
 			c.warn(path, interlock.Name, `is tripped whenever safeWhen is true, so it refuses START: set "armed: Running", or correct it`)
 		case implies(complete, trip):
 			c.warn(path, interlock.Name, "is tripped whenever completeWhen is true, so it holds each run: correct one of the limits")
-		case implies(started, trip):
+		case implies(afterStart, trip):
 			c.warn(path, interlock.Name, "is tripped at the end of start, so it holds each run: correct one of the limits")
 		}
 	}
@@ -144,7 +148,7 @@ func (c *check) contradictions(logic plantconfig.Logic) {
 		for i, step := range logic.Sequences.Declared(name) {
 			if step.Until != nil {
 				last = step.Until.Comparisons()
-				c.satisfiable(spec.Child("sequences", string(name)).Index(i).Child("until"), last)
+				c.warnIfNeverTrue(spec.Child("sequences", string(name)).Index(i).Child("until"), last)
 			}
 		}
 		// Compare only limits. A step may wait for a listed value, such as Stopping, that only precedes the safe state.
@@ -154,8 +158,8 @@ func (c *check) contradictions(logic plantconfig.Logic) {
 	}
 }
 
-// satisfiable warns if two comparisons cannot be true together.
-func (c *check) satisfiable(path *field.Path, all []v1alpha1.TagComparison) {
+// warnIfNeverTrue warns if two comparisons cannot be true together.
+func (c *check) warnIfNeverTrue(path *field.Path, all []v1alpha1.TagComparison) {
 	disjoint := func(a, b v1alpha1.TagComparison) bool {
 		bothListValues := len(a.In) > 0 && len(b.In) > 0
 		return bothListValues && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
@@ -204,6 +208,7 @@ func implies(facts, consequences []v1alpha1.TagComparison) bool {
 	return true
 }
 
+// lists reports whether a value is in the list "in" of a comparison.
 func lists(comparison v1alpha1.TagComparison, value string) bool {
 	return slices.ContainsFunc(comparison.In, func(text string) bool { return plantconfig.SameValue(text, value) })
 }

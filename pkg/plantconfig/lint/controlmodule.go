@@ -18,10 +18,12 @@ import (
 
 func tagPath(i int) *field.Path { return field.NewPath("spec", "tags").Index(i) }
 
+// controlModule checks the references, the tags and the outputs of a ControlModule.
 func (c *check) controlModule(m *v1alpha1.ControlModule) {
-	// ControlModules come before their Unit, and kustomize also puts them before IOModules. The creation of the Unit checks them again.
-	unit := resolve[*v1alpha1.Unit](c, field.NewPath("spec", "unitRef", "name"), m.Spec.UnitRef.Name, c.creating)
-	devicesComeLater := c.creating && unit == nil
+	// Tolerate a missing Unit at a creation, because ControlModules are applied before their Unit. Until the Unit exists, also tolerate
+	// missing IOModules, which kustomize applies later. The creation of the Unit checks its ControlModules again.
+	unit := resolve[*v1alpha1.Unit](c, field.NewPath("spec", "unitRef", "name"), m.Spec.UnitRef.Name, c.editIsCreate)
+	modulesMayFollow := c.editIsCreate && unit == nil
 
 	byModule := map[string][]int{}
 	for i := range m.Spec.Tags {
@@ -33,9 +35,11 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 			return
 		}
 		path := tagPath(byModule[name][0]).Child("ioModuleRef", "name")
-		if module := resolve[*v1alpha1.IOModule](c, path, name, devicesComeLater); c.canCheck(name) {
+		module := resolve[*v1alpha1.IOModule](c, path, name, modulesMayFollow)
+		if c.canCheck(name) {
 			c.tags(m, byModule[name], &v1alpha1.IOModule{ObjectMeta: module.ObjectMeta, Spec: *c.specOf(name), Status: module.Status})
 		} else if c.onlyModules == nil {
+			// The IOModule or its profile is missing, so run only the checks that work without them.
 			channels := c.specOf.Channels()(name)
 			for _, i := range byModule[name] {
 				c.fail(channels.CheckAdmitted(&m.Spec.Tags[i], tagPath(i))...)
@@ -44,7 +48,7 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 	}
 	for i, source := range m.Spec.TagsFrom {
 		path := field.NewPath("spec", "tagsFrom").Index(i)
-		resolve[*v1alpha1.IOModule](c, path.Child("ioModuleRef", "name"), source.IOModuleRef.Name, devicesComeLater)
+		resolve[*v1alpha1.IOModule](c, path.Child("ioModuleRef", "name"), source.IOModuleRef.Name, modulesMayFollow)
 		if c.canCheck(source.IOModuleRef.Name) {
 			c.channelPatterns(path.Child("channels"), source)
 		}
@@ -60,6 +64,7 @@ func (c *check) canCheck(module string) bool {
 		return false
 	}
 	spec := c.specOf(module)
+	// Merging a profile clears ProfileRef, so a remaining ProfileRef means that the profile is missing.
 	return spec != nil && spec.ProfileRef == nil
 }
 
@@ -72,6 +77,7 @@ func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.
 	)
 	// Only an edited ControlModule gets the warnings about supervision, and only once. Otherwise its IOModule gets them.
 	supervisionPending := c.edited == metav1.Object(m)
+	// readers has the first tag that reads each combination of address, data type, word order and scaling.
 	readers := map[[4]any]string{}
 	for _, i := range indexes {
 		tag := &m.Spec.Tags[i]
@@ -105,31 +111,32 @@ func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.
 
 // numbers compares the range of a tag with its data type, and its alarm with both.
 func (c *check) numbers(path *field.Path, tag *v1alpha1.Tag, channels plantconfig.Channels, r *plantconfig.Resolved) {
-	// A number may exceed the values by a fraction of itself.
-	inside := func(values driver.Range, fraction float64, fix string, number *float64, parent, member string) {
-		if number != nil && max(values.Low-*number, *number-values.High) > fraction*math.Abs(*number) {
+	// tolerance is relative to the number: with 0.01, the number may be 1% outside the values.
+	warnIfOutside := func(values driver.Range, tolerance float64, fix string, number *float64, parent, member string) {
+		if number != nil && max(values.Low-*number, *number-values.High) > tolerance*math.Abs(*number) {
 			c.warn(path.Child(parent, member), *number, "is outside the values of the tag, %s: correct it, or %s", values, fix)
 		}
 	}
 	if low, high, known := channels.ReadableRange(r); known && tag.Range != nil {
-		// The full scale of a converter is often one step short of a round number.
+		// Tolerate 1%, because an analog converter often ends just below a round number, such as 9.9997 V for a range of 10 V.
 		const rounding = 0.01
-		inside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.Low, "range", "low")
-		inside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.High, "range", "high")
+		warnIfOutside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.Low, "range", "low")
+		warnIfOutside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.High, "range", "high")
 	}
 	alarm := tag.Alarm
 	if alarm == nil {
 		return
 	}
 	values := valuesOf(channels, r)
-	inside(values, 0, fixOfTag, alarm.LowLow, "alarm", "lowLow")
-	inside(values, 0, fixOfTag, alarm.Low, "alarm", "low")
-	inside(values, 0, fixOfTag, alarm.High, "alarm", "high")
-	inside(values, 0, fixOfTag, alarm.HighHigh, "alarm", "highHigh")
+	warnIfOutside(values, 0, fixOfTag, alarm.LowLow, "alarm", "lowLow")
+	warnIfOutside(values, 0, fixOfTag, alarm.Low, "alarm", "low")
+	warnIfOutside(values, 0, fixOfTag, alarm.High, "alarm", "high")
+	warnIfOutside(values, 0, fixOfTag, alarm.HighHigh, "alarm", "highHigh")
 	c.listed(path.Child("alarm", "in"), alarm.In, r, values)
 }
 
-// channelPatterns warns about each pattern of a source that matches no channel. CheckSources reports a single one.
+// channelPatterns warns about each pattern of a tagsFrom entry that matches no channel. It skips an entry with only one pattern, because
+// CheckSources already reports that as an error.
 func (c *check) channelPatterns(path *field.Path, source v1alpha1.TagSource) {
 	declared := c.specOf(source.IOModuleRef.Name).Channels
 	if len(source.Channels) < 2 || c.timeIsUp() {
@@ -148,8 +155,11 @@ func (c *check) channelPatterns(path *field.Path, source v1alpha1.TagSource) {
 
 // outputs reports the tags of a ControlModule that write the same output as another tag.
 func (c *check) outputs(m *v1alpha1.ControlModule) {
-	if c.conflicts == nil || c.edited == nil {
-		c.conflicts = new(c.Index.Conflicts(cmp.Or(c.edited, metav1.Object(m))))
+	if c.edited == nil {
+		c.conflicts = new(c.Index.Conflicts(m))
+	} else if c.conflicts == nil {
+		// The conflicts of an edit cover all affected ControlModules, so compute them once.
+		c.conflicts = new(c.Index.Conflicts(c.edited))
 	}
 	for _, conflict := range *c.conflicts {
 		own := conflict.Newer

@@ -45,6 +45,7 @@ func CheckBinding(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfile) 
 	return errs
 }
 
+// ioModule checks the references, the heartbeat and the channels of an IOModule, and warns if another IOModule has the same device.
 func (c *check) ioModule(module *v1alpha1.IOModule) {
 	path := field.NewPath("spec")
 	if name := plantconfig.ControllerOf(module); name != "" {
@@ -61,12 +62,13 @@ func (c *check) ioModule(module *v1alpha1.IOModule) {
 		c.addresses(&merged.Spec, []v1alpha1.Channel{{Name: "heartbeat", Address: heartbeat.Address, DataType: heartbeat.DataType}},
 			func(int) *field.Path { return path.Child("heartbeat") })
 	}
-	// Validation does not know whether the profile has a word order.
+	// Check the encoding here, because the word order may come from the profile, which the validation of one object cannot see.
 	for i := range module.Spec.Channels {
 		if err := protocol.CheckEncoding(&merged.Spec, &module.Spec.Channels[i], path.Child("channels").Index(i)); err != nil {
 			c.fail(err)
 		}
 	}
+	// Remove the channels from the copy, so that addresses does not compare them with themselves.
 	device := merged.Spec
 	device.Channels = nil
 	c.addresses(&device, module.Spec.Channels, path.Child("channels").Index)
@@ -100,12 +102,13 @@ func (c *check) addresses(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel
 	}
 }
 
+// supervision warns about a missing heartbeat, and about watchdogs of several Units at one device. edited may be nil.
 func (c *check) supervision(path *field.Path, module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) {
 	sharedWatchdogs, noHeartbeat := c.Index.SupervisionWarnings(module, edited)
 	if noHeartbeat != "" {
 		c.warn(path, field.OmitValueType{}, "%s", noHeartbeat)
 	}
-	// Correct manifests also get this advice, so it must not fail the check of a complete set.
+	// Warn about shared watchdogs only at an edit. They can be correct, so they must not fail the check of a set of manifests.
 	if sharedWatchdogs != "" && c.edited != nil {
 		c.warn(path, field.OmitValueType{}, "%s", sharedWatchdogs)
 	}

@@ -1,4 +1,5 @@
-// Package lint finds what is wrong or probably wrong across objects (A-14). Admission and `kubectl fieldplane validate` share it.
+// Package lint finds what is wrong or probably wrong across objects (requirement A-14).
+// Admission and `kubectl fieldplane validate` share it.
 package lint
 
 import (
@@ -47,7 +48,8 @@ func (f Finding) String() string {
 // Kind returns the kind of the object.
 func (f Finding) Kind() string { return reflect.TypeOf(f.Object).Elem().Name() }
 
-// Problem returns the value and the fix of an error. It does not call the value invalid, because that may be a guess.
+// Problem returns the value and the fix of an error. It removes the prefixes "Invalid value" and "Not found", because a finding may be
+// only a suspicion.
 func Problem(err *field.Error) string {
 	body := strings.TrimPrefix(err.ErrorBody(), field.ErrorTypeInvalid.String()+": ")
 	return strings.TrimPrefix(body, field.ErrorTypeNotFound.String()+": ")
@@ -81,13 +83,14 @@ func All(ctx context.Context, objects []metav1.Object) []Finding {
 func (p Plant) Edit(ctx context.Context, before, after metav1.Object) []Finding {
 	current := p.newCheck(ctx, after.GetNamespace(), after)
 	previous := p.newCheck(ctx, after.GetNamespace(), before)
-	current.creating = before == nil
-	previous.creating = before == nil
+	current.editIsCreate = before == nil
+	previous.editIsCreate = before == nil
 	findings := current.run(after)
 
 	affected, modules := current.affected(before, after)
 	current.onlyModules = modules
 	previous.onlyModules = modules
+	// Check each affected object with and without the edit, and report only the findings that the edit adds.
 	for _, object := range affected {
 		if ctx.Err() != nil {
 			break
@@ -156,17 +159,21 @@ func (c *check) run(object metav1.Object) []Finding {
 	case *v1alpha1.IOModule:
 		c.ioModule(object)
 	case *v1alpha1.DeviceProfile:
+		// The address check needs an IOModule, so build one with the settings of the profile. Pass the channels separately, so that they
+		// are not compared with themselves.
 		spec := protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: object.Spec.Protocol})
 		protocol.ApplyProfile(&spec, &object.Spec)
 		spec.Channels = nil
 		c.addresses(&spec, object.Spec.Channels, field.NewPath("spec", "channels").Index)
 	case *talos.TalosMachine:
-		// The dry run of an adoption has not stored the cluster.
-		resolve[*talos.TalosCluster](c, field.NewPath("spec", "clusterRef", "name"), object.Spec.ClusterRef.Name, c.creating)
+		// Tolerate a missing TalosCluster for a new machine. An adoption submits both objects, and in a dry run the cluster is not stored
+		// before the machine is checked.
+		resolve[*talos.TalosCluster](c, field.NewPath("spec", "clusterRef", "name"), object.Spec.ClusterRef.Name, c.editIsCreate)
 	}
 	return c.findings
 }
 
+// fail adds errors to the findings of the current object.
 func (c *check) fail(errs ...*field.Error) {
 	for _, err := range errs {
 		c.invalid.Insert(err.Field)

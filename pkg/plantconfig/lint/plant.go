@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// Plant has the objects that exist.
+// Plant is the view of the existing objects that the checks compare an object with.
 type Plant struct {
 	Index *plantconfig.Index
 	// Stores have the objects of each type, with an index by namespace.
@@ -35,8 +35,9 @@ type check struct {
 	specOf    plantconfig.SpecLookup
 	// edited replaces the stored version of an object. It may be nil.
 	edited metav1.Object
-	// creating is true if the next objects of an apply may still be missing.
-	creating bool
+	// editIsCreate is true if the edit creates an object. `kubectl apply` creates objects one by one, so the objects that it refers to may
+	// not exist yet.
+	editIsCreate bool
 	// onlyModules are the IOModules whose tags are checked, or nil for all.
 	onlyModules sets.Set[string]
 	// conflicts are those of edited, or nil before their first use.
@@ -44,6 +45,7 @@ type check struct {
 	// timeIsUp reports whether long loops must end.
 	timeIsUp func() bool
 
+	// object is the object that run is checking, and findings are its results so far.
 	object   metav1.Object
 	findings []Finding
 	// invalid are the fields of the object that have an error.
@@ -111,28 +113,32 @@ func (c *check) usersOf(modules sets.Set[string]) []*v1alpha1.ControlModule {
 	return withRecent(c, c.Index.UsersOf(c.namespace, modules.UnsortedList()...), uses)
 }
 
-// resolve returns the object that a field names. If it is missing, that is an error. For an object that usually comes later in an apply,
-// it is an error only in the edited object, and only if a similar name exists.
+// resolve returns the object that a field names. If it does not exist, resolve reports an error and returns nil. mayBeAppliedLater means
+// that the same `kubectl apply` may still create the object. Then resolve reports only a probable typo: the field is in the edited object,
+// and an object with a similar name exists.
 func resolve[T interface {
 	comparable
 	metav1.Object
-}](c *check, path *field.Path, name string, comesLater bool) (missing T) {
-	if found := get[T](c, name); found != missing {
+}](c *check, path *field.Path, name string, mayBeAppliedLater bool) T {
+	var none T
+	if found := get[T](c, name); found != none {
 		return found
 	}
-	mayBeMissing := comesLater && c.object != c.edited
-	if c.timeIsUp() || mayBeMissing {
-		return missing
+	tolerated := mayBeAppliedLater && c.object != c.edited
+	if c.timeIsUp() || tolerated {
+		return none
 	}
 	var names []string
 	for _, object := range list[T](c) {
 		names = append(names, object.GetName())
 	}
-	if hint := typo.Hint(name, names); hint != "" || !comesLater {
+	hint := typo.Hint(name, names)
+	looksLikeTypo := hint != ""
+	if looksLikeTypo || !mayBeAppliedLater {
 		err := field.NotFound(path, physicalrules.Cut(name))
 		kind := reflect.TypeFor[T]().Elem().Name()
 		err.Detail = "no " + kind + " in this namespace has this name" + cmp.Or(hint, ": correct it, or add the "+kind)
 		c.fail(err)
 	}
-	return missing
+	return none
 }

@@ -19,11 +19,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
+// unit checks the tags that the spec of a Unit refers to, the number of its tags, and whether its conditions make sense together.
 func (c *check) unit(unit *v1alpha1.Unit) {
 	members := c.membersOf(unit.Name)
 	references := plantconfig.ReferencesOf(&unit.Spec)
 	named := sets.New[string]()
-	complete := true
+	allAreMembers := true
 	for _, r := range references {
 		name := r.Tag.ControlModule
 		if named.Has(name) {
@@ -32,16 +33,17 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 		named.Insert(name)
 		m := resolve[*v1alpha1.ControlModule](c, r.Path, name, false)
 		isMember := m != nil && m.Spec.UnitRef.Name == unit.Name
-		complete = complete && isMember
+		allAreMembers = allAreMembers && isMember
 		if m != nil && m.Spec.UnitRef.Name != unit.Name {
 			c.fail(field.Invalid(r.Path, name, "belongs to Unit "+m.Spec.UnitRef.Name+": correct the name, or its spec.unitRef"))
 		}
 	}
-	// A large Unit has mostly inputs that its logic does not use.
+	// To save time, skip the ControlModules that write nothing and that the spec does not name. In a large Unit, most are such.
 	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: slices.DeleteFunc(slices.Clone(members),
 		func(m *v1alpha1.ControlModule) bool { return !named.Has(m.Name) && !plantconfig.Writes(m) })})
-	missing := func(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
-	c.fail(slices.DeleteFunc(config.CheckReferences(references, c.specOf), missing)...)
+	// Drop the errors about missing objects, because resolve reports those.
+	isNotFound := func(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
+	c.fail(slices.DeleteFunc(config.CheckReferences(references, c.specOf), isNotFound)...)
 	if count := c.Index.TagCount(cache.MetaObjectToName(unit).AsNamespacedName()); count > plantconfig.MaxUnitTags {
 		c.fail(field.Forbidden(field.NewPath("spec"),
 			fmt.Sprintf("has %d tags, but a Unit has at most %d: move ControlModules to another Unit", count, plantconfig.MaxUnitTags)))
@@ -51,13 +53,13 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 	tags := config.FindTags(references, channelsOf)
 	for _, r := range references {
 		if tag := tags[r.Tag]; tag != nil {
-			c.use(r, config, tags, channelsOf)
+			c.reference(r, config, tags, channelsOf)
 		}
 	}
-	c.startsSomething(references, tags)
+	c.warnIfStartIsIneffective(references, tags)
 	c.faultTimes(unit, tags)
 	c.contradictions(config.Logic.With(nil))
-	if complete {
+	if allAreMembers {
 		c.tagPatterns(unit, members)
 	}
 }
@@ -86,19 +88,20 @@ func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plan
 	}
 }
 
-// startsSomething warns if start writes Outputs, but only their hold values. Then a hold value may switch the equipment on.
-func (c *check) startsSomething(references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
+// warnIfStartIsIneffective warns if the start sequence writes only hold values, apart from Setpoints. Either the step or the holdValue is
+// then probably inverted, and an inverted holdValue would switch the equipment on at a hold.
+func (c *check) warnIfStartIsIneffective(references []plantconfig.Reference, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
 	var ineffective *plantconfig.Reference
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
 		case r.Sequence != v1alpha1.SequenceStart || r.Write == nil:
 		case tag == nil:
-			return
+			return // The effect of this write is unknown.
 		case tag.Role == v1alpha1.TagRoleSetpoint:
 		case tag.HoldValue != nil && plantconfig.SameValue(r.Write.Value, *tag.HoldValue):
 			ineffective = &r
 		default:
-			return
+			return // This write starts something.
 		}
 	}
 	if ineffective != nil {
@@ -124,9 +127,11 @@ func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModu
 	for i, entry := range publish.Deadbands {
 		unmatched = append(unmatched, pattern{field.NewPath("spec", "publish", "deadbands").Index(i).Child("tags"), entry.Tags})
 	}
+	// names are the candidates for a hint about a typo.
 	var names []string
 	for _, m := range members {
 		names = append(names, m.Name+"/*")
+		// Listing all tags is expensive, so skip a ControlModule whose name rules out every remaining pattern.
 		canMatch := func(p pattern) bool {
 			prefix, _, _ := strings.Cut(p.text, "*")
 			return strings.HasPrefix(m.Name, prefix) || strings.HasPrefix(prefix, m.Name+"/")

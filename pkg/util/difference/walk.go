@@ -53,7 +53,7 @@ func (w walker) compare(at position, a, b reflect.Value, key string) {
 	case hasFields(t):
 		for i := range t.NumField() {
 			if isZero(fieldOf(a, i)) && isZero(fieldOf(b, i)) {
-				continue // Most fields are not set, and their names take time.
+				continue // A shortcut for speed: most fields are not set, and building their paths is slow.
 			}
 			w.compare(at.child(t, jsonName(t.Field(i))), fieldOf(a, i), fieldOf(b, i), t.Field(i).Tag.Get("patchMergeKey"))
 		}
@@ -70,6 +70,7 @@ func (w walker) compare(at position, a, b reflect.Value, key string) {
 	}
 }
 
+// compareToLeaves compares two pointers, lists, maps or scalars, and reports each changed value inside them separately.
 func (w walker) compareToLeaves(at position, a, b reflect.Value, key string) {
 	t := present(a, b).Type()
 	switch kind := t.Kind(); {
@@ -78,7 +79,9 @@ func (w walker) compareToLeaves(at position, a, b reflect.Value, key string) {
 	case kind == reflect.Slice && hasFields(t.Elem()):
 		previous, previousKeys := itemsByKey(a, cmp.Or(key, "name"))
 		updated, updatedKeys := itemsByKey(b, cmp.Or(key, "name"))
-		if len(previous) == length(a) && len(updated) == length(b) {
+		// Match the items by key if each has a unique one. Otherwise match them by index.
+		allHaveKeys := len(previous) == length(a) && len(updated) == length(b)
+		if allHaveKeys {
 			w.compareItems(at, previous, updated)
 			// The order counts: for example, the runtime writes hold values in the order of their tags.
 			previousKeys = slices.DeleteFunc(previousKeys, func(key string) bool { return !updated[key].IsValid() })
@@ -114,7 +117,7 @@ func (w walker) compareOrder(at position, a, b []string) {
 	}
 }
 
-// compareItem walks two values whose presence counts, also if they are empty.
+// compareItem is like compare, but it also reports an empty value that was added or removed, such as {} or "".
 func (w walker) compareItem(at position, a, b reflect.Value) {
 	if a.IsValid() != b.IsValid() && equal(a, b) {
 		w.changed(at, pointerTo(a), pointerTo(b))

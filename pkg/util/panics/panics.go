@@ -1,4 +1,4 @@
-// Package panics turns panics into errors, so that a bug that one object triggers does not crash the process (I-09).
+// Package panics turns panics into errors, so that a bug that one object triggers does not crash the process (requirement I-09).
 package panics
 
 import (
@@ -64,7 +64,8 @@ func origin() string {
 	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers[:])])
 	for {
 		frame, more := frames.Next()
-		if !more || !strings.HasPrefix(strings.TrimPrefix(frame.Function, "internal/"), "runtime") {
+		inGoRuntime := strings.HasPrefix(strings.TrimPrefix(frame.Function, "internal/"), "runtime")
+		if !more || !inGoRuntime {
 			return path.Base(frame.Function)
 		}
 	}

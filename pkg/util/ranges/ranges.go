@@ -1,4 +1,4 @@
-// Package ranges parses the declared ranges in which the server looks for machines (T-01) and field devices (F-08).
+// Package ranges parses the declared ranges in which the server looks for machines and field devices (requirements T-01 and F-08).
 package ranges
 
 import (
@@ -191,6 +191,7 @@ func parseCIDR(text string) (netip.Prefix, string) {
 	return prefix, ""
 }
 
+// lastOf returns the last address of a range: the first one with all host bits set.
 func lastOf(prefix netip.Prefix) netip.Addr {
 	first := prefix.Addr().As4()
 	var last [4]byte

@@ -36,6 +36,7 @@ func Nearest(name string, candidates []string) string {
 		distance := max(len(name), len(candidate)) - common
 		winsTie := distance == bestDistance && candidate < best
 		closer := distance < bestDistance || winsTie
+		// Also skip a candidate with more different letters than common ones. Otherwise all very short names would be similar.
 		if !closer || common < distance {
 			continue
 		}

@@ -3,7 +3,7 @@ package wakeup
 
 import "time"
 
-// Send does not block: if the channel is full, a wake-up is already pending.
+// Send wakes the receiver of a channel. It does not block: if the channel is full, a wake-up is already pending.
 func Send(channel chan<- struct{}) {
 	select {
 	case channel <- struct{}{}:
@@ -11,8 +11,8 @@ func Send(channel chan<- struct{}) {
 	}
 }
 
-// UntilTick returns the time until the next multiple of a period. It is positive, and at most the period. Loops that sleep that long
-// share one wake-up of the process, which costs more than their work.
+// UntilTick returns the time until the next multiple of a period. It is positive, and at most the period. Loops that sleep that long all
+// wake at the same moment. That saves CPU, because waking the process costs more than their work.
 func UntilTick(now time.Time, period time.Duration) time.Duration {
 	return period - now.Sub(now.Truncate(period))
 }

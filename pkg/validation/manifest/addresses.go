@@ -17,6 +17,7 @@ func (a Addresses) CheckRanges(parent *field.Path, addresses, cidrs []string) fi
 	var errs field.ErrorList
 	for _, entry := range ranges.Validate(addresses, cidrs) {
 		path := parent.Child(entry.List)
+		// A negative index means that the error is about the whole list.
 		if entry.Index >= 0 {
 			path = path.Index(entry.Index)
 		}
@@ -28,15 +29,16 @@ func (a Addresses) CheckRanges(parent *field.Path, addresses, cidrs []string) fi
 	for i, address := range addresses {
 		errs = append(errs, a.CheckRemote(parent.Child(ranges.ListAddresses).Index(i), address)...)
 	}
-	// A range is never larger than the blocks that ranges.CheckRemote knows, so it is enough to check its first address.
+	// CheckRemote checks only the first address of a range. That is enough, because a valid range is no larger than a forbidden block such
+	// as 127.0.0.0/8, so it is either completely inside or completely outside.
 	for i, cidr := range cidrs {
 		errs = append(errs, a.CheckRemote(parent.Child(ranges.ListCIDRs).Index(i), cidr)...)
 	}
 	return errs
 }
 
-// CheckLinks checks the static addresses of a machine, because the server connects to them. It accepts link-local
-// addresses, to which the server never connects.
+// CheckLinks refuses a loopback address among the static addresses of a machine, because the server would connect to itself. Unlike
+// CheckRemote, it accepts link-local addresses, because the server never connects to those.
 func (a Addresses) CheckLinks(network *talos.MachineNetwork) field.ErrorList {
 	var errs field.ErrorList
 	if network == nil {

@@ -38,6 +38,7 @@ func Check(ctx context.Context, body []byte, obj Object, namespace string) field
 		return checker.errs
 	}
 	prepare(obj, namespace)
+	// The checker has removed the undecodable values. Drop the errors that their absence causes, such as "Required value".
 	errs := slices.DeleteFunc(validate(ctx, obj), func(err *field.Error) bool {
 		return slices.ContainsFunc(checker.errs, func(cause *field.Error) bool { return followsFrom(err, cause.Field) })
 	})
@@ -63,14 +64,14 @@ func validate(ctx context.Context, obj Object) field.ErrorList {
 	}
 	isPathSegment := func(name string, _ bool) []string { return content.IsPathSegmentPrefix(name) }
 	metadata := apivalidation.ValidateObjectMetaAccessor(obj, true, isPathSegment, field.NewPath("metadata"))
-	// The rules in alpha and beta are those of Kubernetes for the metadata again.
+	// Drop the generated errors that are marked alpha or beta. They come from Kubernetes' rules for metadata, which are checked above.
 	isRepeated := func(err *field.Error) bool { return err.IsAlpha() || err.IsBeta() }
 	generated := slices.DeleteFunc(scheme.Scheme.Validate(ctx, nil, obj), isRepeated)
 	return WithoutRepeats(slices.Concat(CheckRules(obj), metadata, generated, checkAddresses(obj)))
 }
 
 func checkAddresses(obj Object) field.ErrorList {
-	// A flag of the server decides about loopback addresses.
+	// Allow loopback addresses, because that depends on a flag of the server, which this offline check cannot know.
 	addresses := Addresses{AllowLoopback: true}
 	spec := field.NewPath("spec")
 	switch obj := obj.(type) {
@@ -84,7 +85,8 @@ func checkAddresses(obj Object) field.ErrorList {
 	return nil
 }
 
-// followsFrom reports whether an error may exist only because the field at a path could not be decoded.
+// followsFrom reports whether an error may exist only because the field at path could not be decoded. That applies to errors of that
+// field, its parents and its children, and to a neighbouring field that is reported as required or forbidden.
 func followsFrom(err *field.Error, path string) bool {
 	within := func(inner, outer string) bool {
 		return strings.HasPrefix(inner+".", outer+".") || strings.HasPrefix(inner, outer+"[")

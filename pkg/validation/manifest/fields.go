@@ -29,7 +29,8 @@ func FirstWrongScalar(content any, objectType reflect.Type) *field.Error {
 	return checker.errs[0]
 }
 
-// fieldChecker compares decoded JSON with a type. It removes the values that do not fit, so that the others can be decoded.
+// fieldChecker compares decoded JSON with a Go type. It reports each value of a wrong type and replaces it by null, so that the rest of
+// the object can still be decoded and validated.
 type fieldChecker struct {
 	// strict also finds unknown fields, and all other values that the decoder refuses.
 	strict    bool
@@ -43,7 +44,7 @@ func (c *fieldChecker) add(path *field.Path, problem string) {
 	c.errs = append(c.errs, field.TypeInvalid(path, field.OmitValueType{}, problem))
 }
 
-// check returns the value, or nil if it does not fit.
+// check returns the value, or nil if it has the wrong type. It changes lists and maps in place.
 func (c *fieldChecker) check(value any, fieldType reflect.Type, path *field.Path) any {
 	if value == nil || c.full() {
 		return nil
@@ -93,6 +94,7 @@ func (c *fieldChecker) checkMembers(members map[string]any, objectType reflect.T
 			continue
 		}
 		fix := ": check its spelling and indentation"
+		// A key without a value usually comes from an unquoted comma: YAML reads {text: a, b} as the two keys "text" and "b".
 		if members[name] == nil {
 			fix = ": inside { }, put quotes around a text that has a comma"
 		}

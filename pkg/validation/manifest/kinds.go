@@ -1,4 +1,4 @@
-// Package manifest has the checks of a single object that the server shares with `kubectl fieldplane validate` (A-14).
+// Package manifest has the checks of a single object that the server shares with `kubectl fieldplane validate` (requirement A-14).
 package manifest
 
 import (
@@ -43,6 +43,7 @@ var kinds = map[string]kind{
 	"TalosMachine": {check: typed(talosrules.ValidateTalosMachine), maxBytes: 640 << 10},
 }
 
+// typed adapts the check of one concrete type to the Object interface.
 func typed[T Object](check func(T) field.ErrorList) func(Object) field.ErrorList {
 	return func(obj Object) field.ErrorList { return check(obj.(T)) }
 }

@@ -41,6 +41,7 @@ func CheckLimits(obj, old Object) field.ErrorList {
 	if old != nil {
 		before = metadataLists(old)
 	}
+	// A stored list that is already above the limit may keep its length.
 	for i, list := range metadataLists(obj) {
 		if list.items > max(maxMetadataItems, before[i].items) {
 			errs = append(errs, field.TooMany(field.NewPath("metadata", list.name), list.items, maxMetadataItems))
@@ -69,7 +70,7 @@ func Longest(kind reflect.Kind, value reflect.Value) int {
 		}
 	case reflect.Struct:
 		for i := range value.NumField() {
-			// The location of a time has lists of its own.
+			// Skip unexported fields, so that the internal lists of a time.Time do not count.
 			if value.Field(i).CanInterface() {
 				length = max(length, Longest(kind, value.Field(i)))
 			}
@@ -108,7 +109,8 @@ func CheckSize(obj, old Object) field.ErrorList {
 	noRoom := size > maxStoredBytes-room
 	overLimit := tooLarge || noRoom
 	if old != nil && overLimit {
-		// Each edit may add managedFields, even the removal of a finalizer. Therefore tooLarge does not count them.
+		// Refuse only an edit that makes the object larger. tooLarge leaves out managedFields, because each edit may add to them, even the
+		// removal of a finalizer.
 		before, managedBefore := sizeWithoutStatus(old)
 		tooLarge = tooLarge && size-managed > before-managedBefore
 		noRoom = noRoom && size > before
@@ -119,13 +121,13 @@ func CheckSize(obj, old Object) field.ErrorList {
 			"the object has %d KiB without its status, and the limit is %d KiB: "+
 				"remove labels, annotations or parts of the spec, or split the object",
 			(size-managed+1023)>>10, maxBytes>>10))}
-	case !noRoom:
-		return nil
+	case noRoom:
+		return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
+			"the object has %d bytes without its status, and the limit is %d, because the status needs space: "+
+				"remove labels, annotations or parts of the spec",
+			size, maxStoredBytes-room))}
 	}
-	return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
-		"the object has %d bytes without its status, and the limit is %d, because the status needs space: "+
-			"remove labels, annotations or parts of the spec",
-		size, maxStoredBytes-room))}
+	return nil
 }
 
 // sizeWithoutStatus returns the stored size of an object without its status, and the part of it that is managedFields.
@@ -135,7 +137,7 @@ func sizeWithoutStatus(obj Object) (size, managed int) {
 	shallow.Elem().Set(reflect.ValueOf(obj).Elem())
 	bare := shallow.Interface().(Object)
 	clearStatus(bare)
-	// Users do not write the generation, and its size grows.
+	// Leave out the generation, because its encoding grows over time without any change by the user.
 	bare.SetGeneration(0)
 	stored, ok := bare.(interface {
 		metav1.Object

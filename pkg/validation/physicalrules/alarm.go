@@ -49,6 +49,7 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 }
 
 func hasLimit(alarm *physical.TagAlarm) bool {
+	// cmp.Or returns the first pointer that is not nil.
 	return cmp.Or(alarm.LowLow, alarm.Low, alarm.High, alarm.HighHigh) != nil
 }
 
@@ -85,7 +86,7 @@ func refuseBlank(path *field.Path, text, content string) field.ErrorList {
 	return nil
 }
 
-// validateSecondLimits checks that lowLow and highHigh are beyond the first limit of their side.
+// validateSecondLimits checks that lowLow is less than low, and that highHigh is greater than high.
 func validateSecondLimits(tag *physical.Tag, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, side := range []struct {

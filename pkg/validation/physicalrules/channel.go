@@ -45,7 +45,8 @@ func validateDeclaredChannel(channel *physical.Channel, spec *physical.IOModuleS
 	return errs
 }
 
-// validateScaling checks that scaling can be applied and reversed. Protobuf can contain NaN and infinities, which JSON cannot.
+// validateScaling checks that scaling can be applied and reversed. It checks for NaN and infinity, because a request in protobuf can
+// contain them.
 func validateScaling(scaling *physical.Scaling, dataType physical.DataType, path *field.Path) field.ErrorList {
 	if scaling == nil {
 		return nil
@@ -64,8 +65,8 @@ func validateScaling(scaling *physical.Scaling, dataType physical.DataType, path
 	return errs
 }
 
-// validateChannelNames checks that each name is unique, and that each scaleFrom names a channel that can contain a power of ten. If the
-// IOModule has a profile, the channel may be there.
+// validateChannelNames checks that each name is unique, and that each scaleFrom names a channel that can contain a power of ten. With
+// hasProfile it accepts an unknown name in scaleFrom, because the profile may declare that channel.
 func validateChannelNames(channels []physical.Channel, hasProfile bool, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	byName := make(map[string]*physical.Channel, len(channels))
@@ -84,8 +85,8 @@ func validateChannelNames(channels []physical.Channel, hasProfile bool, path *fi
 		}
 		from := byName[name]
 		unknown := from == nil && !hasProfile
-		unfit := from != nil && !canBeExponent(from)
-		if unknown || unfit {
+		notAnExponent := from != nil && !canBeExponent(from)
+		if unknown || notAnExponent {
 			errs = append(errs, field.Invalid(at.Child("scaleFrom"), name,
 				"must be the name of another channel, with an integer dataType and without scaleFrom"))
 		}

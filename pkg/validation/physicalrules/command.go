@@ -92,6 +92,7 @@ func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field
 func isBatchID(id string) bool {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
 	validLength := id != "" && len(id) <= maxBatchID
+	// Trim leaves nothing only if all characters are allowed.
 	return validLength && strings.Trim(id, allowed) == ""
 }
 
@@ -118,7 +119,8 @@ func Cut(text string) string {
 	const maximum = 64
 	count := 0
 	for i := range text {
-		if count++; count > maximum {
+		count++
+		if count > maximum {
 			return text[:i] + "…"
 		}
 	}

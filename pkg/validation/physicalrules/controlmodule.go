@@ -81,8 +81,8 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 			errs = append(errs, field.Forbidden(path.Child("address"), "must be absent: the tag names channel "+Cut(tag.Channel)))
 		}
 		errs = append(errs, validateDuration(path.Child("period"), tag.Period, minTagPeriod, maxTagPeriod)...)
-		scaling := validateScaling(tag.Scaling, tag.DataType, path.Child("scaling"))
-		errs = append(errs, scaling...)
+		scalingErrs := validateScaling(tag.Scaling, tag.DataType, path.Child("scaling"))
+		errs = append(errs, scalingErrs...)
 		errs = append(errs, validateNoValue(tag.NoValue, tag.DataType, path.Child("noValue"))...)
 		errs = append(errs, validateTexts(tag.Texts, tag.DataType, path.Child("texts"))...)
 		errs = append(errs, validateDescription(tag.Description, path)...)
@@ -102,7 +102,7 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 			continue
 		}
 		errs = append(errs, validateRange(tag.Range, tag.DataType, path.Child("range"))...)
-		if tag.HoldValue != nil && len(scaling) == 0 {
+		if tag.HoldValue != nil && len(scalingErrs) == 0 {
 			errs = append(errs, ValidateTagValue(path.Child("holdValue"), *tag.HoldValue, tag)...)
 		}
 	}

@@ -21,6 +21,7 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 		rule := "must be " + strings.Join(names[:last], ", ") + " or " + names[last] + ": a simulation declares its own channels"
 		errs = append(errs, field.Invalid(path.Child("protocol"), spec.Protocol, rule))
 	}
+	// Refuse the settings of other protocols than spec.protocol.
 	for _, candidate := range protocol.All() {
 		if candidate.Network == nil || candidate.Network.Profile == nil {
 			continue
@@ -30,6 +31,7 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 				field.Forbidden(path.Child(string(candidate.Name)), `must be absent: spec.protocol is "`+string(spec.Protocol)+`"`))
 		}
 	}
+	// The rules for settings and channels need an IOModule, so build one that has only the settings of the profile.
 	module := protocol.SpecFor(&physical.FoundDevice{Protocol: spec.Protocol})
 	protocol.ApplyProfile(&module, spec)
 	if network := protocol.NetworkOf(&module); network != nil && network.Profile != nil {

@@ -44,7 +44,8 @@ func ValidateDeviceScan(scan *physical.DeviceScan) field.ErrorList {
 	return errs
 }
 
-// validateScanProtocol returns the number of tries for each address.
+// validateScanProtocol checks an entry of spec.protocols, and returns how many tries it needs for each address. seen collects the protocol
+// and port of the entries, to find duplicates.
 func validateScanProtocol(entry *physical.ScanProtocol, seen map[string]bool, path *field.Path) (tries int, problem *field.Error) {
 	key := fmt.Sprintf("%s:%d", entry.Protocol, ptr.Deref(entry.Port, 0))
 	switch {

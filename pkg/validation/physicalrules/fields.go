@@ -1,5 +1,5 @@
 // Package physicalrules checks the rules of the physical group that markers in v1alpha1 cannot express: those that
-// concern several fields, and the syntax of addresses. Each error names the field, the value and the rule.
+// concern several fields, and the syntax of addresses. Each error names the field, the value and the rule (requirement A-04).
 // Markers check required fields, lengths, enums, limits of integers and unique list items.
 package physicalrules
 

@@ -19,7 +19,7 @@ func validatePublish(publish *physical.UnitPublish, path *field.Path) field.Erro
 	}
 	var errs field.ErrorList
 	if _, err := protocol.ParseBroker(publish.Broker); err != nil && publish.Broker != "" {
-		// The URL may contain a password.
+		// Omit the value from the error, because the URL may contain a password.
 		errs = append(errs, field.Invalid(path.Child("broker"), field.OmitValueType{}, err.Error()))
 	}
 	for i, pattern := range publish.Tags {
@@ -51,7 +51,8 @@ func validatePublish(publish *physical.UnitPublish, path *field.Path) field.Erro
 	return append(errs, validateBrokerNames(publish, path)...)
 }
 
-// validateBrokerNames checks the topic and the client ID. They must not be those of another Unit's defaults.
+// validateBrokerNames checks the MQTT topic and client ID. It refuses the prefixes of the default names, so that a Unit cannot take the
+// default topic or client ID of another Unit.
 func validateBrokerNames(publish *physical.UnitPublish, path *field.Path) field.ErrorList {
 	const defaultPrefix = "fieldplane/"
 	reservedPrefixes := []string{"$", defaultPrefix, "spBv1.0/"}

@@ -28,11 +28,12 @@ const (
 const (
 	// MaxStopTime applies to abort, and to a stop sequence that also serves for HOLD or ABORT.
 	MaxStopTime = 10 * time.Second
-	// maxRunOnTime leaves time for a ramp or a run-on.
+	// maxRunOnTime applies to the other stop sequences. It leaves time to ramp a drive down, or to let a fan run on.
 	maxRunOnTime = time.Minute
 )
 
-// validateLogic checks parameters, conditions and sequences. Admission checks whether their tags exist and fit.
+// validateLogic checks parameters, conditions and sequences. It cannot see the tags, so admission checks that they exist and have a
+// suitable type and access.
 func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	errs := validateParameters(spec.Parameters, path.Child("parameters"))
 	inRun := scope{parameters: spec.Parameters}
@@ -68,6 +69,7 @@ func (s scope) validateInterlock(interlock *physical.Interlock, sequences *physi
 
 func (s scope) validateCompleteWhen(when *physical.CompleteWhen, path *field.Path) field.ErrorList {
 	errs := s.validateCondition(&when.TagCondition, path)
+	// The first comparison is the condition itself. The others are the entries of its field "and".
 	for i, c := range when.Comparisons() {
 		at := path
 		if i > 0 {
@@ -132,6 +134,7 @@ func ValidateStopTime(sequences *physical.Sequences, name physical.SequenceName,
 	tooLong := func(limit time.Duration, fix string) field.ErrorList {
 		return field.ErrorList{field.Invalid(path, total.String(), "waits, timeouts and pulses must total at most "+short(limit)+": "+fix)}
 	}
+	// The stop sequence also runs in place of a missing hold or abort sequence.
 	replacesOthers := len(sequences.Hold) == 0 || len(sequences.Abort) == 0
 	switch {
 	case name == physical.SequenceAbort:

@@ -28,8 +28,8 @@ func ValidateUnit(unit *physical.Unit) field.ErrorList {
 	return append(validateName(&unit.ObjectMeta), ValidateUnitUpdate(unit, &physical.Unit{})...)
 }
 
-// ValidateUnitUpdate checks a changed Unit. It accepts a missing restart sequence if the stored Unit has none either, so that users can
-// still delete the Unit.
+// ValidateUnitUpdate checks a changed Unit. It accepts a missing restart sequence if the stored Unit lacks it too. Otherwise every update
+// of that Unit would fail, including those that its deletion needs.
 func ValidateUnitUpdate(unit, stored *physical.Unit) field.ErrorList {
 	errs := validateUnitSpec(&unit.Spec, field.NewPath("spec"))
 	if lacksRestart(unit.Spec.Sequences) && !lacksRestart(stored.Spec.Sequences) {

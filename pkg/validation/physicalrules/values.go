@@ -20,7 +20,8 @@ const (
 	maxText  = 64
 )
 
-// validateDescription checks the description in a spec, tag or channel. The generated validation checks its length.
+// validateDescription checks that a description is printable. It passes the text's own length as the limit, because the generated
+// validation already checks the length.
 func validateDescription(text string, parent *field.Path) field.ErrorList {
 	return validateText(parent.Child("description"), text, len(text))
 }
@@ -39,7 +40,7 @@ func validateNoValue(texts []string, dataType physical.DataType, path *field.Pat
 	return errs
 }
 
-// validateTexts checks the texts for numbers.
+// validateTexts checks the display texts of a tag's values, such as {"0": "Off", "1": "On"}.
 func validateTexts(texts map[string]string, dataType physical.DataType, path *field.Path) field.ErrorList {
 	switch {
 	case len(texts) > 0 && dataType == physical.DataTypeString:
@@ -54,7 +55,7 @@ func validateTexts(texts map[string]string, dataType physical.DataType, path *fi
 		n, err := strconv.ParseInt(key, 10, 64)
 		isBit := n == 0 || n == 1
 		switch {
-		case err != nil || strconv.FormatInt(n, 10) != key:
+		case err != nil || strconv.FormatInt(n, 10) != key: // This also refuses other spellings, such as "03" and "+3".
 			errs = append(errs, field.Invalid(at, Cut(key), `must be a whole number, such as "3"`))
 		case dataType == physical.DataTypeBool && !isBit:
 			errs = append(errs, field.Invalid(at, key, `must be "0" or "1" for dataType bool`))

@@ -66,7 +66,8 @@ func (r *jsonReader) list(name string, depth int) (any, error) {
 			return nil, err
 		}
 		items = append(items, item)
-		// Server-side apply puts the key of an item into the paths of all its values. Any text of the item may be that key.
+		// Server-side apply puts the key of an item, such as its name, into the paths of all its values. The key field is unknown here, so
+		// assume that it is the item's longest text.
 		if err := errors.Join(checkItems(name, len(items)), r.addPath(longestText(item), r.values-before)); err != nil {
 			return nil, err
 		}
@@ -87,12 +88,14 @@ func longestText(item any) int {
 
 var errMovesMetadata = errors.New("moves or copies a value over metadata or one of its lists: use add or replace")
 
-// CheckJSONPatch checks a JSON patch, and what its operations can build.
+// CheckJSONPatch checks the size of a JSON patch. It also checks the result that its operations can build, because many small operations
+// can nest values deeply or make a list in metadata long.
 func CheckJSONPatch(body []byte) error {
 	content, err := ReadJSON(body)
 	if err != nil {
 		return err
 	}
+	// addedLevels is how much deeper the moves and copies so far can have nested a value.
 	addedLevels := 0
 	addedItems := map[string]int{}
 	operations, _ := content.([]any)
@@ -101,6 +104,7 @@ func CheckJSONPatch(body []byte) error {
 		path := segments(operation["path"])
 		list, inList := metadataListOf(path)
 		if operation["op"] == "move" || operation["op"] == "copy" {
+			// Refuse a move or copy that replaces a list in metadata, because the patch does not show the length of the new list.
 			isMetadata := len(path) == 1 && path[0] == "metadata"
 			isList := inList && len(path) == 2
 			containsLists := len(path) == 0 || isMetadata

@@ -34,6 +34,7 @@ func CheckProtobuf(body []byte, scheme runtime.ObjectCreater) error {
 	return reader.message(envelope.Raw, reflect.TypeOf(object).Elem(), map[string]int{}, "", 0)
 }
 
+// protobufReader walks the wire format of an object without decoding it, and counts its values. fields caches the fields of each Go type.
 type protobufReader struct {
 	budget
 	fields map[reflect.Type]map[protowire.Number]protobufField
@@ -47,10 +48,10 @@ type protobufField struct {
 	repeated, packed bool
 }
 
-// message counts the fields of a struct. items has the lengths of its lists by their path: the decoder joins the lists of a struct that
-// comes twice.
-func (r *protobufReader) message(data []byte, of reflect.Type, items map[string]int, path string, depth int) error {
-	fields := r.fieldsOf(of)
+// message counts the fields of an encoded struct. items has the length of each list so far, by path. The caller passes it in, because
+// protobuf allows a struct field to appear twice, and the decoder then concatenates the lists of both.
+func (r *protobufReader) message(data []byte, structType reflect.Type, items map[string]int, path string, depth int) error {
+	fields := r.fieldsOf(structType)
 	for len(data) > 0 {
 		number, kind, tagLength := protowire.ConsumeTag(data)
 		if tagLength < 0 || kind == protowire.StartGroupType {
@@ -65,7 +66,7 @@ func (r *protobufReader) message(data []byte, of reflect.Type, items map[string]
 			content, _ = protowire.ConsumeBytes(data[tagLength:])
 		}
 		data = data[tagLength+length:]
-		// The encoder also writes empty texts and zeros, which cost nothing.
+		// Do not count single numbers and empty texts: the encoder writes them even for unset fields, and decoding them costs nothing.
 		field := fields[number]
 		if !field.repeated && len(content) == 0 {
 			continue
@@ -85,7 +86,7 @@ func (r *protobufReader) field(field protobufField, content []byte, items map[st
 	if field.repeated {
 		items[path]++
 		if field.packed {
-			items[path] += len(content)
+			items[path] += len(content) // An upper bound: each packed item takes at least one byte.
 		}
 		if err := checkItems(field.name, items[path]); err != nil {
 			return err
@@ -97,6 +98,7 @@ func (r *protobufReader) field(field protobufField, content []byte, items map[st
 	case field.message == nil:
 		return nil
 	case field.repeated:
+		// Each list item is a separate struct, so the lengths of its lists start at zero.
 		return r.message(content, field.message, map[string]int{}, "", depth+1)
 	default:
 		return r.message(content, field.message, items, path, depth+1)
@@ -113,12 +115,13 @@ func (r *protobufReader) fieldsV1(content []byte) error {
 	return err
 }
 
-func (r *protobufReader) fieldsOf(of reflect.Type) map[protowire.Number]protobufField {
-	if r.fields[of] != nil {
-		return r.fields[of]
+func (r *protobufReader) fieldsOf(structType reflect.Type) map[protowire.Number]protobufField {
+	if r.fields[structType] != nil {
+		return r.fields[structType]
 	}
 	fields := map[protowire.Number]protobufField{}
-	for member := range of.Fields() {
+	for member := range structType.Fields() {
+		// The struct tag looks like "bytes,2,opt,name=spec". Its second part is the field number.
 		tag := strings.Split(member.Tag.Get("protobuf"), ",")
 		if len(tag) < 2 {
 			continue
@@ -126,7 +129,7 @@ func (r *protobufReader) fieldsOf(of reflect.Type) map[protowire.Number]protobuf
 		number, _ := strconv.ParseInt(tag[1], 10, 32)
 		fields[protowire.Number(number)] = describe(member)
 	}
-	r.fields[of] = fields
+	r.fields[structType] = fields
 	return fields
 }
 

@@ -1,7 +1,7 @@
-// Package shape limits the structure of the body of a request (I-12). The number of bytes does not limit the work of Kubernetes'
-// libraries: three bytes decode to a struct of hundreds, lists are merged pair by pair, and each error repeats its path.
-//
-// The checks take time in proportion to the size of the body. Their errors continue the words "the body".
+// Package shape limits the number, the depth and the path lengths of the values in a request body (requirement I-12). A limit on bytes
+// does not bound the work of Kubernetes' libraries: the three bytes "{}," decode to a struct of hundreds of bytes, a merge compares all
+// pairs of list items, and each error repeats the path of its field. The checks here take linear time. Their error texts are written to
+// follow the words "the body", as in "the body has more than 24 levels".
 package shape
 
 import (
@@ -42,9 +42,10 @@ func (b *budget) addValue(depth int) error {
 	return nil
 }
 
-// addPath counts a part of the path of some values.
-func (b *budget) addPath(part, values int) error {
-	if b.pathBytes += part * values; b.pathBytes > maxPathBytes {
+// addPath counts a key that appears in the paths of several values. A key of 10 bytes with 5 values below it adds 50 bytes.
+func (b *budget) addPath(keyBytes, values int) error {
+	b.pathBytes += keyBytes * values
+	if b.pathBytes > maxPathBytes {
 		return errLongPaths
 	}
 	return nil

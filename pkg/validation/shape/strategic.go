@@ -30,7 +30,7 @@ func (m *merger) object(value any, schema strategicpatch.LookupPatchMeta) error 
 		case []any:
 			err = m.list(key, member, schema)
 		case map[string]any:
-			if inner, _, unknown := schema.LookupPatchMetadataForStruct(key); unknown == nil {
+			if inner, _, lookupErr := schema.LookupPatchMetadataForStruct(key); lookupErr == nil {
 				err = m.object(member, inner)
 			}
 		}
@@ -49,14 +49,15 @@ func (m *merger) list(key string, items []any, schema strategicpatch.LookupPatch
 	if isDirective {
 		name = subject
 	}
-	inner, meta, unknown := schema.LookupPatchMetadataForSlice(name)
-	if unknown != nil || !slices.Contains(meta.GetPatchStrategies(), "merge") {
+	inner, meta, lookupErr := schema.LookupPatchMetadataForSlice(name)
+	if lookupErr != nil || !slices.Contains(meta.GetPatchStrategies(), "merge") {
 		if isDirective {
 			return fmt.Errorf("has %.64q, but a patch replaces this field: send its whole value", key)
 		}
 		return nil
 	}
-	if m.items += len(items); m.items > maxMergedItems {
+	m.items += len(items)
+	if m.items > maxMergedItems {
 		return errMergesTooMuch
 	}
 	for _, item := range items {
@@ -70,7 +71,8 @@ func (m *merger) list(key string, items []any, schema strategicpatch.LookupPatch
 	return nil
 }
 
-// isComparable reports whether the library can compare the identity of an item without a panic. A list of texts has no merge key.
+// isComparable reports whether the value that identifies a list item is a scalar. Package strategicpatch compares these values, and panics
+// on a list or a map. The value is the item's merge key, or the item itself in a list of texts.
 func isComparable(item any, mergeKey string) bool {
 	if item == nil {
 		return false

@@ -18,7 +18,7 @@ var errExpands = fmt.Errorf("has more than %d MiB when its aliases are replaced:
 
 // ReadYAML returns the content of YAML like ReadJSON.
 func ReadYAML(body []byte) (any, error) {
-	// The parser has no limit of its own, but each value needs one of these indicators.
+	// The parser cannot limit the number of values, so estimate it before parsing: each value needs one of these punctuation marks.
 	indicators := 0
 	for _, b := range body {
 		if strings.IndexByte(",[{-?:", b) >= 0 {
@@ -52,7 +52,8 @@ func (e *expansion) add(node *yaml.Node, depth int) error {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
 	}
-	if e.bytes += len(node.Value); e.bytes > maxExpandedBytes {
+	e.bytes += len(node.Value)
+	if e.bytes > maxExpandedBytes {
 		return errExpands
 	}
 	if err := e.addValue(depth); err != nil {

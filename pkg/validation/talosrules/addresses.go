@@ -1,5 +1,5 @@
 // Package talosrules checks the rules of the talos group that markers in v1alpha1 cannot express: those that concern several
-// fields, and the syntax of addresses, versions and sizes. Each error names the field, the value and the rule (A-04).
+// fields, and the syntax of addresses, versions and sizes. Each error names the field, the value and the rule (requirement A-04).
 // Markers check required fields, lengths, enums, immutable fields and unique list items.
 // Admission checks discovery ranges and configuration patches.
 package talosrules
@@ -26,7 +26,7 @@ func checkMAC(text string) string {
 		return `must be six bytes in lower-case hexadecimal, such as "b4:45:06:aa:00:02"`
 	case text == "00:00:00:00:00:00":
 		return "must not be all zeros: a network card without an address reports this"
-	case strings.ContainsRune("13579bdf", rune(text[1])):
+	case strings.ContainsRune("13579bdf", rune(text[1])): // An odd first byte marks a multicast address.
 		return "must not be a multicast address"
 	}
 	return ""
@@ -40,7 +40,7 @@ func checkHost(host string) string {
 	if len(kubevalidation.IsDNS1123Subdomain(host)) > 0 {
 		return "the host must be an IP address or a lower-case DNS name"
 	}
-	// 10.0.0.256 and 10.1 look like DNS names, but no DNS server resolves them.
+	// Refuse a name whose last label is a number. 10.0.0.256 and 10.1 have the syntax of DNS names, but no DNS server resolves them.
 	if last := host[strings.LastIndexByte(host, '.')+1:]; strings.Trim(last, "0123456789") == "" {
 		return "the host is neither an IP address nor a DNS name"
 	}

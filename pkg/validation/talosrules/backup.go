@@ -9,7 +9,7 @@ import (
 
 func validateBackup(backup *talos.ClusterBackup, path *field.Path) field.ErrorList {
 	if backup == nil || backup.Schedule == "" {
-		return nil // The required tag reports an empty schedule.
+		return nil // The generated validation reports an empty schedule.
 	}
 	if _, err := schedule.Parse(backup.Schedule); err != nil {
 		return field.ErrorList{field.Invalid(path.Child("schedule"), backup.Schedule, err.Error())}

@@ -11,9 +11,10 @@ import (
 )
 
 var (
-	// size is a number of bytes in the notation of Talos: 1 kB is 1000 bytes, 1 KiB is 1024 bytes.
+	// size matches a size in the notation of Talos, such as "100GB" or "1.5 TiB". Its groups are the number, the prefix (k, M, G, T or P)
+	// and the "i" of a binary unit: 1 kB is 1000 bytes, and 1 KiB is 1024 bytes.
 	size = regexp.MustCompile(`(?i)^(\d{1,15}(?:\.\d{1,6})?) ?(?:([kmgtp])(i?))?b?$`)
-	// condition is a size with an operator.
+	// condition splits a text such as ">= 100GB" into an optional operator and the size.
 	condition = regexp.MustCompile(`^(>=|<=|==|>|<)? ?(.+)$`)
 )
 
@@ -80,16 +81,18 @@ func parseSize(text string) (float64, bool) {
 	if parts == nil {
 		return 0, false
 	}
-	bytes, err := strconv.ParseFloat(parts[1], 64)
+	number, prefix, binaryMark := parts[1], parts[2], parts[3]
+	bytes, err := strconv.ParseFloat(number, 64)
 	if err != nil {
 		return 0, false
 	}
 	base := 1000.0
-	if parts[3] != "" {
+	if binaryMark != "" {
 		base = 1024
 	}
-	if parts[2] != "" {
-		for range strings.Index("kmgtp", strings.ToLower(parts[2])) + 1 {
+	if prefix != "" {
+		power := strings.Index("kmgtp", strings.ToLower(prefix)) + 1
+		for range power {
 			bytes *= base
 		}
 	}

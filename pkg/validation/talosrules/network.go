@@ -69,15 +69,16 @@ func validateLink(link *talos.MachineLinkConfig, path *field.Path) field.ErrorLi
 		return append(errs, field.Invalid(gateway, link.Gateway, "must be absent without addresses, because DHCP provides the gateway"))
 	}
 	addr := netip.MustParseAddr(link.Gateway)
-	// An invalid address already has an error, and may be of the family of the gateway.
-	sameFamily := len(prefixes) < len(link.Addresses)
+	sameFamily := false
 	for _, prefix := range prefixes {
 		if prefix.Addr() == addr {
 			return append(errs, field.Invalid(gateway, link.Gateway, "must not be an address of the link itself"))
 		}
 		sameFamily = sameFamily || prefix.Addr().Is4() == addr.Is4()
 	}
-	if !sameFamily {
+	// Skip this error if an address is invalid: it has its own error, and may be meant to have the gateway's family.
+	allValid := len(prefixes) == len(link.Addresses)
+	if allValid && !sameFamily {
 		errs = append(errs, field.Invalid(gateway, link.Gateway, "must be of the same family (IPv4 or IPv6) as one of the addresses"))
 	}
 	return errs

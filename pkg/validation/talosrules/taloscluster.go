@@ -17,7 +17,8 @@ import (
 )
 
 var (
-	// versionContract does not need a patch version: it depends only on the minor version.
+	// versionContract matches "v1.14", "v1.14.1" and "v1.14.0-beta.1". The patch version is optional, because the format of the
+	// configuration depends only on the minor version.
 	versionContract = regexp.MustCompile(`^v1\.\d{1,3}(\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?)?$`)
 	// release is a version of Talos or Kubernetes with its patch version, as in the tags of images.
 	release = regexp.MustCompile(`^v1\.\d{1,3}\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?$`)
@@ -58,7 +59,7 @@ func validateClusterName(cluster *talos.TalosCluster) field.ErrorList {
 	for _, rule := range apivalidation.NameIsDNSSubdomain(cluster.Name, false) {
 		errs = append(errs, field.Invalid(path, cluster.Name, rule))
 	}
-	// Otherwise the label that binds the Secret to this cluster would be too long.
+	// Limit the name, because NAMESPACE.NAME is the value of the label that binds a Secret to this cluster.
 	if most := kubevalidation.LabelValueMaxLength - len(cluster.Namespace) - len("."); len(cluster.Name) > most {
 		errs = append(errs, field.Invalid(path, cluster.Name, fmt.Sprintf(
 			"must have at most %d characters in namespace %q: NAMESPACE.NAME must fit into the label talos.fieldplane.dev/cluster",
@@ -91,7 +92,7 @@ func validateClusterSpec(spec *talos.TalosClusterSpec, path *field.Path) field.E
 
 func validateControlPlaneEndpoint(path *field.Path, endpoint string) field.ErrorList {
 	if endpoint == "" {
-		return nil // The required tag reports it.
+		return nil // The generated validation reports a missing endpoint.
 	}
 	refuse := func(rule string) field.ErrorList {
 		return field.ErrorList{field.Invalid(path, endpoint, "must be https://HOST[:PORT]: "+rule)}

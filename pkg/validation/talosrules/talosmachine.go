@@ -94,7 +94,7 @@ func validateMachineSpec(spec *talos.TalosMachineSpec, path *field.Path) field.E
 	return append(errs, validateTrust(spec.Trust, path.Child("trust"))...)
 }
 
-// validateTrust checks that exactly the mode Fingerprint has a fingerprint. Markers check the mode.
+// validateTrust requires a fingerprint in the mode Fingerprint, and forbids one in other modes. The generated validation checks the mode.
 func validateTrust(trust *talos.MachineTrust, path *field.Path) field.ErrorList {
 	if trust == nil {
 		return nil
@@ -130,7 +130,7 @@ func validateApproval(spec *talos.TalosMachineSpec, path *field.Path) field.Erro
 	if spec.Role == "" {
 		errs = append(errs, field.Required(path.Child("role"), "spec.approved is true: set the role, controlplane or worker"))
 	}
-	// An adopted machine is never installed.
+	// An adopted machine needs no install disk, because it already runs Talos and is never installed.
 	if spec.Install == nil && !spec.Trust.HasMode(talos.TrustAdopt) {
 		errs = append(errs,
 			field.Required(path.Child("install"), "spec.approved is true: choose the install disk with disk or diskSelector"))

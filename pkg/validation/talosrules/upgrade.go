@@ -78,6 +78,7 @@ func validateWindow(window *talos.MaintenanceWindow, path *field.Path) field.Err
 		}
 	}
 	start, err := time.Parse(talos.WindowStartLayout, window.Start)
+	// Format the time again, because Parse also accepts "2:30" without the leading zero.
 	malformed := err != nil || start.Format(talos.WindowStartLayout) != window.Start
 	if window.Start != "" && malformed {
 		errs = append(errs, field.Invalid(path.Child("start"), window.Start, `must be a time of day as HH:MM, such as "02:30"`))
@@ -85,7 +86,7 @@ func validateWindow(window *talos.MaintenanceWindow, path *field.Path) field.Err
 	if length := window.Duration.Duration; length < minWindow || length > maxWindow {
 		errs = append(errs, field.Invalid(path.Child("duration"), window.Duration.Text(), `must be between 10m and 168h, such as "4h"`))
 	}
-	// Local is the zone of the server's pod, which users do not know.
+	// Refuse "Local", because it means the time zone of the server's pod, which users do not know.
 	if _, err := time.LoadLocation(window.TimeZone); err != nil || window.TimeZone == "Local" {
 		errs = append(errs, field.Invalid(path.Child("timeZone"), window.TimeZone, `must be an IANA time zone, such as "Europe/Berlin"`))
 	}

@@ -1,4 +1,4 @@
-# The server. Prometheus needs the right to get /metrics, which the ClusterRole system:monitoring gives.
+# The server. Prometheus needs the permission to get /metrics, which the ClusterRole system:monitoring gives.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

@@ -15,7 +15,7 @@ import (
 )
 
 // Req: I-12
-func TestWatchEndsAfterItsRight(t *testing.T) {
+func TestWatchEndsAfterItsPermission(t *testing.T) {
 	const change = 100 * time.Second
 	for name, tc := range map[string]struct {
 		// silence is the time from the change in which the host cluster does not answer.

@@ -106,7 +106,7 @@ func TestAlarmsAreShownWithTheirUnits(t *testing.T) {
 }
 
 // Req: R-05, U-01
-func TestButtonsOfAlarmsFollowRights(t *testing.T) {
+func TestButtonsOfAlarmsFollowPermissions(t *testing.T) {
 	s := plantOf(raised("a", "Unit/a", high), raised("b", "Unit/b", high), raised("c", "Unit/c", high, acknowledged),
 		raised("unsafe", "Unit/d", low, because(physical.ReasonNotSafe)))
 	s.permissions = permissions{permissionAcknowledge: {names: []string{"a", "c"}}, permissionShelve: {names: []string{"b", "unsafe"}}}

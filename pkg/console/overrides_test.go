@@ -31,7 +31,7 @@ func TestPagesShowOverridesInEffect(t *testing.T) {
 }
 
 // Req: A-13, U-01
-func TestOverrideButtonsNeedTheirRights(t *testing.T) {
+func TestOverrideButtonsNeedTheirPermissions(t *testing.T) {
 	rule := func(verb, resource string, names ...string) authorizationv1.ResourceRule {
 		return authorizationv1.ResourceRule{
 			APIGroups: []string{physical.GroupName}, Verbs: []string{verb}, Resources: []string{resource}, ResourceNames: names,

@@ -287,7 +287,7 @@ func TestUnconfirmedUserGetsNothingNew(t *testing.T) {
 }
 
 // Req: U-06
-func TestNewPageGetsNothingBeforeItsRights(t *testing.T) {
+func TestNewPageGetsNothingBeforeItsPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		room := smallRoom()
 		room.openNow(t, allRules)

@@ -120,7 +120,7 @@ func tagReference(name string) physical.TagReference {
 	return physical.TagReference{Tag: name}
 }
 
-// keyRank returns how well a tag suits as a default key value, from 0 (best) to 4. Measurements with limits show the most about a Unit.
+// keyRank returns the rank of a tag as a default key value, from 0 (best) to 4. Measurements with limits show the most about a Unit.
 func keyRank(tag physical.TagValue, declared declaration) int {
 	hasRange := declared.Low != nil && declared.High != nil
 	switch {

@@ -40,7 +40,7 @@ type Update struct {
 	Beat *int64 `json:"beat,omitempty"`
 }
 
-// empty reports whether the update changes nothing that the page shows.
+// empty reports whether the update changes nothing that the page shows. It ignores Reply and Beat, which are sent separately.
 func (u *Update) empty() bool {
 	sameFrame := u.Place == nil && u.Frame == nil
 	sameRows := u.Rows == nil && u.Order == nil

@@ -14,8 +14,8 @@ import (
 )
 
 // Approver approves Talos machines in two steps. A dry run returns the review: what the server would do to the machine. The real request
-// has the hash of that review, so the server does only what the user has seen. A renewal approves a machine again that has lost its
-// configuration.
+// has the hash of that review, so the server does only what the user has seen. A renewal is a new approval for a machine that has
+// lost its configuration.
 type Approver struct {
 	Target
 	// Advice is added to the objections of the server. It may be nil.

@@ -56,7 +56,7 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 	for {
 		attempt := c.post
 		if c.Clock.Since(started) >= retryPeriod {
-			// It is too late to send the command again. Only look whether an earlier attempt has arrived.
+			// It is too late to send the command again. Only check whether an earlier attempt has arrived.
 			attempt = c.Stored
 		}
 		response, err := attempt(ctx)

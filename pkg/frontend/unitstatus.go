@@ -59,7 +59,7 @@ func Unsafe(unit *physical.Unit) *metav1.Condition {
 	if safe == nil || safe.Status == metav1.ConditionTrue {
 		return nil
 	}
-	// The equipment still has time to stop, or users have chosen not to supervise it.
+	// The equipment still has time to stop, or the runtime does not supervise all of it.
 	if safe.Reason == physical.ReasonPending || plantconfig.NotSupervised(safe) {
 		return nil
 	}

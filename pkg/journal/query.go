@@ -29,7 +29,7 @@ type Query struct {
 	Namespace string
 	// NamespaceUID is looked up by the Journal if it is empty.
 	NamespaceUID types.UID
-	// Conditions must all match. A record of the type Gap always matches, unless they select the name or a run of another Unit.
+	// Conditions must all match. A record of the type Gap always matches, unless the conditions select another Unit or its run.
 	Conditions []Condition
 	// Since and Before limit occurredAt, unless they are zero. A gap matches if it overlaps that time.
 	Since, Before time.Time

@@ -272,7 +272,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 						t.Errorf("%s of Secret %s", action.GetVerb(), named.GetName())
 					}
 				default:
-					t.Errorf("%s of secrets needs rights that resourceNames cannot restrict", action.GetVerb())
+					t.Errorf("%s of secrets needs permissions that resourceNames cannot restrict", action.GetVerb())
 				}
 				assert.Equal(t, "site-north", action.GetNamespace())
 			}

@@ -46,7 +46,7 @@ console:
 )
 
 // Req: U-06
-func TestOneValueAddsConsoleWithoutRights(t *testing.T) {
+func TestOneValueAddsConsoleWithoutPermissions(t *testing.T) {
 	without, _ := renderChart(t, "")
 	objects, _ := renderChart(t, "console: {url: 'https://console.example.com'}")
 	added := byName(t, objects)
@@ -273,7 +273,7 @@ func TestUninstallHookMayRemoveTheConsole(t *testing.T) {
 	assert.Equal(t, 6, checked)
 }
 
-// The table lists all rights of a station.
+// The table lists all permissions of a station.
 //
 // Req: U-06, A-10
 func TestStationOnlyReadsAndStops(t *testing.T) {

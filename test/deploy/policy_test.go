@@ -39,7 +39,7 @@ func TestPolicyAllowsTheRegistryOfTheChart(t *testing.T) {
 	assert.Equal(t, admissionregistrationv1.Variable{Name: "registry", Expression: "'registry.example/plant/'"}, policy.Spec.Variables[0])
 }
 
-// A new right of the server needs a rule in the policy, or a line in docs/security.md.
+// A new permission of the server needs a rule in the policy, or a line in docs/security.md.
 //
 // Req: A-10
 func TestPolicySeesEveryWriteOfTheServer(t *testing.T) {

@@ -14,24 +14,24 @@ const (
 	talosGroup    = "talos.fieldplane.dev"
 )
 
-// right is a set of verbs on a resource or subresource.
-type right struct {
+// permission is a set of verbs on a resource or subresource.
+type permission struct {
 	group, resource string
 	verbs           []string
 }
 
-// readSecrets returns the right that no ClusterRole may grant without resourceNames. A ClusterRoleBinding would apply
+// readSecrets returns the permission that no ClusterRole may grant without resourceNames. A ClusterRoleBinding would apply
 // it to every namespace.
-func readSecrets() right {
-	return right{group: "", resource: "secrets", verbs: []string{"get", "list", "watch"}}
+func readSecrets() permission {
+	return permission{group: "", resource: "secrets", verbs: []string{"get", "list", "watch"}}
 }
 
-// neverAggregated returns the rights that start machines or move equipment. The roles view, edit and admin must not
+// neverAggregated returns the permissions that start machines or move equipment. The roles view, edit and admin must not
 // include them, because users get these roles for other purposes.
-func neverAggregated() []right {
+func neverAggregated() []permission {
 	write := []string{"create", "update", "patch", "delete"}
 	all := append([]string{"get", "list", "watch", "approve", "override", "start", "manual", "escalate"}, write...)
-	return []right{
+	return []permission{
 		{group: talosGroup, resource: "talosmachines", verbs: []string{"approve"}},
 		{group: talosGroup, resource: "talosmachines/approval", verbs: append([]string{"approve"}, write...)},
 		{group: talosGroup, resource: "talosmachines/endpoint", verbs: all},
@@ -67,7 +67,7 @@ func foreignRoles() []string {
 	return []string{"ClusterRole/system:auth-delegator", "Role/extension-apiserver-authentication-reader"}
 }
 
-// Violations returns one line for each right that A-10 forbids, with the role and the verbs.
+// Violations returns one line for each permission that A-10 forbids, with the role and the verbs.
 func Violations(objects []runtime.Object) []string {
 	var violations []string
 	shippedRoles := map[string]bool{}
@@ -121,21 +121,21 @@ func clusterRoleViolations(role *rbacv1.ClusterRole) []string {
 		if len(aggregated) == 0 {
 			continue
 		}
-		for _, right := range neverAggregated() {
-			if verbs := granted(rule, right); len(verbs) > 0 {
+		for _, permission := range neverAggregated() {
+			if verbs := granted(rule, permission); len(verbs) > 0 {
 				violations = append(violations, fmt.Sprintf("ClusterRole %s grants %s on %s and is aggregated into %s",
-					role.Name, strings.Join(verbs, ", "), right.resource, strings.Join(aggregated, ", ")))
+					role.Name, strings.Join(verbs, ", "), permission.resource, strings.Join(aggregated, ", ")))
 			}
 		}
 	}
 	return violations
 }
 
-// granted returns the verbs of the right that the rule grants.
-func granted(rule rbacv1.PolicyRule, right right) []string {
+// granted returns the verbs of the permission that the rule grants.
+func granted(rule rbacv1.PolicyRule, permission permission) []string {
 	var verbs []string
-	for _, verb := range right.verbs {
-		if Grants(rule, right.group, right.resource, verb) {
+	for _, verb := range permission.verbs {
+		if Grants(rule, permission.group, permission.resource, verb) {
 			verbs = append(verbs, verb)
 		}
 	}

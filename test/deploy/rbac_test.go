@@ -62,10 +62,10 @@ func TestShippedRBACIsMinimal(t *testing.T) {
 	}
 }
 
-// The table lists all rights of the shipped roles for machines.
+// The table lists all permissions of the shipped roles for machines.
 //
 // Req: A-10, T-13
-func TestRightsOfMachineRoles(t *testing.T) {
+func TestPermissionsOfMachineRoles(t *testing.T) {
 	objects := render(t, "base")
 	type granted map[string]string
 	reads := "get list watch"
@@ -102,10 +102,10 @@ func TestRightsOfMachineRoles(t *testing.T) {
 	}
 }
 
-// The table lists all rights of the shipped roles for Units and devices.
+// The table lists all permissions of the shipped roles for Units and devices.
 //
 // Req: A-10, F-08, P-16a, P-16c
-func TestRightsOfPhysicalRoles(t *testing.T) {
+func TestPermissionsOfPhysicalRoles(t *testing.T) {
 	objects := render(t, "base")
 	type granted map[string]string
 	reads := "get list watch"
@@ -136,7 +136,7 @@ func TestRightsOfPhysicalRoles(t *testing.T) {
 	}
 }
 
-// The table lists all rights of the role. With units/override, a commit could unlock a running Unit.
+// The table lists all permissions of the role. With units/override, a commit could unlock a running Unit.
 //
 // Req
 func TestGitOpsRoleOnlyDeclares(t *testing.T) {
@@ -155,10 +155,10 @@ func TestGitOpsRoleOnlyDeclares(t *testing.T) {
 	assert.Equal(t, want, have)
 }
 
-// Each case adds one right to the shipped manifests.
+// Each case adds one permission to the shipped manifests.
 //
 // Req: A-10
-func TestExcessiveRightsAreReported(t *testing.T) {
+func TestExcessivePermissionsAreReported(t *testing.T) {
 	rule := func(groups, resources, verbs string, names ...string) rbacv1.PolicyRule {
 		return rbacv1.PolicyRule{
 			APIGroups:     strings.Split(groups, " "),

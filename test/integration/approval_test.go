@@ -490,7 +490,7 @@ func TestChangingApprovedFieldsRequiresApproveVerb(t *testing.T) {
 	assert.Equal(t, toJSON(refused.Spec), toJSON(now.Spec), "it has changed all the same")
 	m.checkForbidden(t, "labels of the Node", m.patch(t, refused.Name, `{"spec":{"nodeLabels":{"a":"b"}}}`), "spec.nodeLabels")
 	assert.NoError(t, m.patch(t, refused.Name, `{"metadata":{"labels":{"a":"b"},"annotations":{"a":"b"}}}`), "harmless changes")
-	// While a machine is pending, users with update rights can change all fields except those reserved for approvers.
+	// While a machine is pending, users with update permissions can change all fields except those reserved for approvers.
 	pending := m.pending(t)
 	for _, change := range append(slices.Clone(changes[2:5]), struct{ name, patch, message string }{
 		"role", `{"spec":{"role":"controlplane"}}`, "",
@@ -526,7 +526,7 @@ func TestReapplyingManifestWithoutApprovalKeepsApproval(t *testing.T) {
 			name := m.kind.name(50)
 			object := m.kind.object(m.namespace, name)
 			delete(object.Object["spec"].(fields), "role")
-			// The GitOps user has no right to approve.
+			// The GitOps user has no permission to approve.
 			m.grant(t, "get,create,patch", "talosmachines")
 			apply := func() string {
 				t.Helper()
@@ -628,7 +628,7 @@ func TestServerAccountCannotApprove(t *testing.T) {
 	m := newMachines(t)
 	machine := m.pending(t)
 	server := "system:serviceaccount:" + installation.Namespace + ":" + installation.ServiceAccount
-	// The server account cannot approve, even with these rights.
+	// The server account cannot approve, even with these permissions.
 	grant(t, m.namespace, server, rule("update,patch", "talosmachines,talosmachines/approval"))
 	grant(t, m.namespace, server, rule("approve", "talosmachines/approval"))
 	config, err := env.Cluster.ServiceAccountConfig(t.Context(), installation.Namespace, installation.ServiceAccount)

@@ -192,7 +192,7 @@ func TestNoHandlerRedirects(t *testing.T) {
 }
 
 // Req: A-03, T-13, T-14, A-10
-func TestAggregatedRolesGrantNoDangerousRights(t *testing.T) {
+func TestAggregatedRolesGrantNoDangerousPermissions(t *testing.T) {
 	t.Parallel()
 	dangerous := []string{
 		"approval", "endpoint", "config", "command", "discover", "kubeconfig", "talosconfig", "reboot", "consent", "reset", "replace",

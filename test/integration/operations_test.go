@@ -48,7 +48,7 @@ func TestUpgradeNeedsApproveOnEveryPath(t *testing.T) {
 }
 
 // Req: L-06, L-07, A-03
-func TestRemovalNeedsItsOwnRight(t *testing.T) {
+func TestRemovalNeedsItsOwnPermission(t *testing.T) {
 	t.Parallel()
 	m := newMachines(t)
 	name := m.approved(t).Name

@@ -264,7 +264,7 @@ func TestClusterKeepsItsSecretsAndFormat(t *testing.T) {
 }
 
 // Req: T-14, A-04
-func TestEndpointOutsideRangesRequiresEndpointRight(t *testing.T) {
+func TestEndpointOutsideRangesRequiresEndpointPermission(t *testing.T) {
 	t.Parallel()
 	m := newMachines(t)
 	cluster := kindOf("TalosCluster")
@@ -335,7 +335,7 @@ func TestEndpointOutsideRangesRequiresEndpointRight(t *testing.T) {
 	revoke := m.grant(t, "update", "talosmachines/endpoint")
 	for how, try := range paths {
 		for _, p := range foreign {
-			assert.NoError(t, try(p, nil), "%s of %v with the right", how, p)
+			assert.NoError(t, try(p, nil), "%s of %v with the permission", how, p)
 		}
 	}
 	kept := m.read(t, create(t, m.kind, object(foreign[0], "")).GetName())

@@ -47,10 +47,10 @@ func bindClusterRole(t testing.TB, namespace, user, clusterRole, verb, resource 
 }
 
 // Req: A-10, L-04, P-16a, P-16c, T-13, T-14, T-18a
-func TestShippedRolesGrantExpectedRights(t *testing.T) {
+func TestShippedRolesGrantExpectedPermissions(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
-	rights := []struct{ verb, resource string }{
+	permissions := []struct{ verb, resource string }{
 		{"list", "talosmachines"},
 		{"create", "talosmachines"},
 		{"approve", "talosmachines/approval"},
@@ -107,9 +107,9 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		bindClusterRole(t, namespace, user, role, first, resource)
 		harness.Within(20*time.Second).Until(t, func() string {
 			var have []string
-			for _, right := range rights {
-				if isAllowed(t, namespace, user, right.verb, right.resource, nil) {
-					have = append(have, right.verb+" "+right.resource)
+			for _, permission := range permissions {
+				if isAllowed(t, namespace, user, permission.verb, permission.resource, nil) {
+					have = append(have, permission.verb+" "+permission.resource)
 				}
 			}
 			if have := strings.Join(have, ", "); have != granted {
@@ -403,7 +403,7 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 		assert.NoError(t, patch(change, metav1.DryRunAll), "%s before anybody is approved", field)
 	}
 	machine := m.approved(t)
-	// Approving one machine does not include the right to change the configuration of all machines.
+	// Approving one machine does not include the permission to change the configuration of all machines.
 	m.grant(t, "approve", "talosmachines/approval", machine.Name)
 	for field, change := range changes {
 		for _, dryRun := range [][]string{{metav1.DryRunAll}, nil} {
@@ -411,7 +411,7 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 		}
 	}
 	assert.NoError(t, patch(`{"metadata":{"labels":{"a":"b"}}}`), "labels")
-	// Creating a cluster that approved machines refer to needs the same right.
+	// Creating a cluster that approved machines refer to needs the same permission.
 	m.made++
 	waiting := m.kind.object(m.namespace, m.kind.name(m.made), fields{
 		"clusterRef": fields{"name": "later"}, "approved": true, "install": fields{"disk": "/dev/sda"},
@@ -515,7 +515,7 @@ func TestApprovalRecordsDiskAndResetsOldStatus(t *testing.T) {
 	assert.NotNil(t, status.Hardware)
 }
 
-// Req: T-10, A-05. Whoever asks in the same moment, and whatever a controller writes meanwhile: no request is lost, none looks
+// Req: T-10, A-05. Users send requests at the same time, while a controller writes: no request is lost, none looks
 // like another, and what the controller wrote stands.
 func TestConcurrentDiscoveryRequestsAreAllRecorded(t *testing.T) {
 	t.Parallel()

@@ -68,7 +68,7 @@ spec:
 )
 
 // TestFromDeviceToHeldUnit is the journey of the physical group, with kubectl and the plugin. It reads the outputs at the devices.
-// The server has only the shipped rights. The test kills it, so it runs before any test that keeps a watch open.
+// The server has only the shipped permissions. The test kills it, so it runs before any test that keeps a watch open.
 //
 // Req, P-03, P-04, P-06, P-08, P-11, P-13, P-14, P-15, P-16, P-16b, P-16c, P-18
 func TestFromDeviceToHeldUnit(t *testing.T) {

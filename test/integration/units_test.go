@@ -174,7 +174,7 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	assert.True(t, apierrors.IsConflict(again), "START again: %v", again)
 	refusal, _, _ := strings.Cut(err.Error(), "; next: ")
 	assert.ErrorContains(t, again, refusal+"; next: ", "START again")
-	// The administrator has all rights, including override.
+	// The administrator has all permissions, including override.
 	e.run(t)
 	version := e.unit(t).ResourceVersion
 
@@ -304,7 +304,7 @@ func TestInvalidCommandChangesNothing(t *testing.T) {
 }
 
 // Req, P-16a, P-16c
-func TestRightsForCommandsAndOverride(t *testing.T) {
+func TestPermissionsForCommandsAndOverride(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
 	for user, tc := range map[string]struct {
@@ -560,7 +560,7 @@ func TestTagWatchEndsWithItsRuntime(t *testing.T) {
 }
 
 // Req, P-15
-func TestRightsForTags(t *testing.T) {
+func TestPermissionsForTags(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
 	for user, tc := range map[string]struct {

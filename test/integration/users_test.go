@@ -86,7 +86,7 @@ func grant(t testing.TB, namespace, user string, rules ...rbacv1.PolicyRule) (re
 	}
 }
 
-// isAllowed asks the kube-apiserver whether the user has the right.
+// isAllowed asks the kube-apiserver whether the user has the permission.
 func isAllowed(t testing.TB, namespace, user, verb, resource string, names []string) bool {
 	t.Helper()
 	resource, subresource, _ := strings.Cut(resource, "/")

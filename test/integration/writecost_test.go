@@ -21,7 +21,7 @@ import (
 func TestWriteCostsFewRequests(t *testing.T) {
 	measure, _ := newWriteMeter(t, 30)
 	// A write includes the status that a controller writes afterwards.
-	// The host reviews the right to update a device.
+	// The host reviews the permission to update a device.
 	requireCost(t, "a write", cost{"create store": 2 + few, "create host": few, "update store": 2 + few, "update host": 1 + few},
 		measure)
 }

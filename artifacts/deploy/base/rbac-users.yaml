@@ -1,5 +1,5 @@
-# Roles for users. The first two are part of the cluster's own roles view, edit and admin. Rights that start machines, move equipment or
-# reach undeclared devices or other clusters (approve, override, command, start, endpoint, discover, reboot, consent, reset, replace,
+# Roles for users. The first two are part of the cluster's own roles view, edit and admin. Permissions that start machines, move equipment
+# or reach undeclared devices or other clusters (approve, override, command, start, endpoint, discover, reboot, consent, reset, replace,
 # upgradeplan, backup, config, scan, kubeconfig, talosconfig, escalate) are not: bind them by name to the users who are responsible.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

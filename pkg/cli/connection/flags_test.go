@@ -38,7 +38,7 @@ func TestOtherContextKeepsOnlyImpersonation(t *testing.T) {
 	assert.Equal(t, "https://south.example:6443", rest.Host, "the connection is that of another context")
 	assert.Equal(t, "token-of-south", rest.BearerToken, "the connection is that of another context")
 	as := rest.Impersonate
-	assert.Equal(t, "viewer", as.UserName, "the user gets other rights")
-	assert.Len(t, as.Groups, 1, "the user gets other rights")
-	assert.Equal(t, "2", as.Extra["room"][0], "the user gets other rights")
+	assert.Equal(t, "viewer", as.UserName, "the user gets other permissions")
+	assert.Len(t, as.Groups, 1, "the user gets other permissions")
+	assert.Equal(t, "2", as.Extra["room"][0], "the user gets other permissions")
 }

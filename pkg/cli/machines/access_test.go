@@ -19,7 +19,7 @@ import (
 )
 
 // Req: L-04
-func TestKubeconfigShowsOwnerEndAndRights(t *testing.T) {
+func TestKubeconfigShowsOwnerEndAndPermissions(t *testing.T) {
 	s := newSession().RunUnrecorded("cluster", "kubeconfig", "plant").WantOK(t)
 	config, err := clientcmd.Load([]byte(s.Out))
 	require.NoError(t, err)

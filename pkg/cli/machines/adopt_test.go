@@ -146,7 +146,7 @@ func TestAdoptContinuesAfterFailureOfEachWrite(t *testing.T) {
 }
 
 // Req: L-05
-func TestAdoptChecksAllRightsBeforeItWrites(t *testing.T) {
+func TestAdoptChecksAllPermissionsBeforeItWrites(t *testing.T) {
 	for _, missing := range []string{
 		"get on secrets", "create on secrets", "get on talosclusters", "create on talosclusters", "get on talosmachines",
 		"create on talosmachines", "approve on talosmachines/approval", "update on talosmachines/endpoint",
@@ -182,10 +182,10 @@ func TestAdoptKeepsObjectsThatAgree(t *testing.T) {
 }
 
 // Req: L-05
-func TestAdoptNeedsNoRightsInOtherNamespaces(t *testing.T) {
+func TestAdoptNeedsNoPermissionsInOtherNamespaces(t *testing.T) {
 	t.Parallel()
 	s := adoptionSession(t, nil)
-	s.Fail("list", "talosmachines", apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no right")))
+	s.Fail("list", "talosmachines", apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no permission")))
 	expectAdopted(t, s.RunUnrecorded(adoptArgs("--yes")...).WantOK(t))
 }
 

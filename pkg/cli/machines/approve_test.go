@@ -415,7 +415,7 @@ func TestApproveWarnsOfDoubtfulIdentity(t *testing.T) {
 }
 
 // Req: T-13
-func TestApproveNeedsNoRightOnClusters(t *testing.T) {
+func TestApproveNeedsNoPermissionOnClusters(t *testing.T) {
 	s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster())
 	s.Fail("get", "talosclusters", apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "plant", errors.New("no")))
 	s.Run(t, plugintest.ApprovalArgs("--yes")...).WantOK(t)

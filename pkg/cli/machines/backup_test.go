@@ -57,7 +57,8 @@ func TestBackupWithoutResultFails(t *testing.T) {
 
 func TestRefusedBackupNamesTheRole(t *testing.T) {
 	s := newBackupSession()
-	s.Fail("create", "talosclusters", apierrors.NewForbidden(v1alpha1.Resource("talosclusters/backup"), "plant", errors.New("no right")))
+	s.Fail("create", "talosclusters",
+		apierrors.NewForbidden(v1alpha1.Resource("talosclusters/backup"), "plant", errors.New("no permission")))
 	s.Run(t, "create", "plant")
 }
 

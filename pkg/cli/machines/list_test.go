@@ -135,7 +135,7 @@ func TestEmptyPendingExplainsDiscovery(t *testing.T) {
 }
 
 // Req: T-13
-func TestPendingNeedsNoRightOnClusters(t *testing.T) {
+func TestPendingNeedsNoPermissionOnClusters(t *testing.T) {
 	s := newSession(plugintest.Site()...)
 	s.Fail("list", "talosclusters", apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "", errors.New("no")))
 	s.Run(t, "machine", "list", "--pending").WantOK(t)

@@ -71,7 +71,7 @@ func TestClaimedHostnameIsRefusedByEveryCommand(t *testing.T) {
 	newSession(member(), impostor).Run(t, "__complete", "machine", "approve", "")
 }
 
-func TestOtherNamesNeedTheRightToList(t *testing.T) {
+func TestOtherNamesNeedThePermissionToList(t *testing.T) {
 	s := newSession(member()).Deny("talosmachines", apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no")))
 	s.Run(t, "machine", "config", "mixer-1").WantRefused(t)
 }

@@ -113,9 +113,9 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 		"one machine twice":           {"machine replace 4c4c --with mixer-1", same, same, ""},
 		"wrong order":                 {"machine replace 5d5d --with 4c4c", same, same, ""},
 		"no disk":                     {"machine replace 4c4c --with 5d5d", same, same, ""},
-		"no right to approve":         {confirmed, same, same, "approve"},
-		"no right to replace":         {confirmed, same, same, "create"},
-		"no right to patch": {confirmed, func(m *v1alpha1.TalosMachine) {
+		"no permission to approve":    {confirmed, same, same, "approve"},
+		"no permission to replace":    {confirmed, same, same, "create"},
+		"no permission to patch": {confirmed, func(m *v1alpha1.TalosMachine) {
 			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {env: {A: b}}"}}
 		}, same, "patch"},
 		"new machine is a member": {confirmed, same, plugintest.Member, ""},

@@ -159,7 +159,7 @@ func TestStatusOfUnitShowsItsAlarms(t *testing.T) {
 }
 
 // Req: R-05
-func TestStatusOfUnitNeedsNoRightOnAlarms(t *testing.T) {
+func TestStatusOfUnitNeedsNoPermissionOnAlarms(t *testing.T) {
 	forbidden := apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no"))
 	newSession(ailing()...).Deny("alarms", forbidden).Run(t, "status", "g-overridden").WantOK(t)
 	newSession(ailing()...).Deny("units", forbidden).Run(t, "status", "g-overridden").WantRefused(t)

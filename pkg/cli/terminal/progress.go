@@ -23,10 +23,10 @@ type Progress struct {
 // NewProgress returns the progress of a wait that begins now. Call End before any other output.
 func (t Terminal) NewProgress() *Progress { return &Progress{Since: t.Clock.Now(), terminal: t} }
 
-// Show shows a text behind the elapsed time.
+// Show shows a text after the elapsed time.
 func (p *Progress) Show(text string) { p.ShowBar(0, 0, text) }
 
-// ShowBar shows a text behind a bar. If total is 0, the elapsed time replaces the bar.
+// ShowBar shows a text after a bar. If total is 0, the elapsed time replaces the bar.
 func (p *Progress) ShowBar(done, total int32, text string) {
 	t := p.terminal
 	if !t.Draws() {

@@ -43,7 +43,7 @@ func TestSafeCommandsAreSentAtOnce(t *testing.T) {
 	}
 }
 
-func TestStartNeedsNoRightToReadUnits(t *testing.T) {
+func TestStartNeedsNoPermissionToReadUnits(t *testing.T) {
 	s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
 	s.Fail("get", "units", apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no")))
 	s.Run(t, "start", "mixer").WantOK(t)

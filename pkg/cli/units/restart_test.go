@@ -185,7 +185,7 @@ func TestSeveralRestartsNeedConfirmation(t *testing.T) {
 	o.expect("a b --yes", terminal.ExitDone, "a", "b")
 }
 
-func TestSeveralRestartsNeedRightToRead(t *testing.T) {
+func TestSeveralRestartsNeedPermissionToRead(t *testing.T) {
 	forbidden := apierrors.NewForbidden(v1alpha1.Resource("units"), "", errors.New("no"))
 	o := newOutage(t)
 	o.Deny("units", forbidden)

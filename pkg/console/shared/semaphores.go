@@ -48,4 +48,6 @@ func (s *semaphores) count(group string, change int) chan struct{} {
 	return found.slots
 }
 
-func newSemaphores(limit int) *semaphores { return &semaphores{limit: limit, groups: map[string]*semaphore{}} }
+func newSemaphores(limit int) *semaphores {
+	return &semaphores{limit: limit, groups: map[string]*semaphore{}}
+}

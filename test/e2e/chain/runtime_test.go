@@ -128,7 +128,7 @@ func (s site) waitForTags(t *testing.T, unit string, want ...string) {
 	})
 }
 
-// Req: P-14, P-15, P-10, P-18 (the server has the shipped rights and no others)
+// Req: P-14, P-15, P-10, P-18 (the server has the shipped permissions and no others)
 func TestRuntimeFollowsItsUnit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

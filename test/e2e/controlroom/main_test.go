@@ -123,7 +123,7 @@ func (r room) employ(t *testing.T, person string) {
 		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: "oidc:" + person}},
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)
-	controlroom.AwaitRight(t, env, r.site, "oidc:"+person)
+	controlroom.AwaitPermission(t, env, r.site, "oidc:"+person)
 }
 
 // station returns the user name of a station.

@@ -1,6 +1,6 @@
 //go:build extended
 
-// Package rbac runs the server with the shipped rights of its ServiceAccount: first with all rules, then without each
+// Package rbac runs the server with the shipped permissions of its ServiceAccount: first with all rules, then without each
 // of them. The audit log of the kube-apiserver shows which requests were allowed.
 package rbac
 
@@ -38,9 +38,9 @@ import (
 
 const (
 	repo = "../../.."
-	// missingRightTimeout is the time in which the server must use a right.
-	missingRightTimeout = 40 * time.Second
-	// settleTime is how long a test watches a server that has all rights.
+	// missingPermissionTimeout is the time in which the server must use a permission.
+	missingPermissionTimeout = 40 * time.Second
+	// settleTime is how long a test watches a server that has all permissions.
 	settleTime = 8 * time.Second
 )
 
@@ -79,7 +79,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// work creates objects that make the server use its rights: an IOModule in a new namespace, and in every second namespace
+// work creates objects that make the server use its permissions: an IOModule in a new namespace, and in every second namespace
 // a foreign ConfigMap with the name of the probe's ConfigMap, which causes an Event.
 func (s *site) work(ctx context.Context) error {
 	s.namespaces++
@@ -201,17 +201,17 @@ func (s *site) startServer(t *testing.T, extraArgs ...string) {
 	})
 }
 
-// workUntil creates objects repeatedly until the condition is true. It returns false after missingRightTimeout.
+// workUntil creates objects repeatedly until the condition is true. It returns false after missingPermissionTimeout.
 func (s *site) workUntil(t *testing.T, condition func() bool) bool {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), missingRightTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), missingPermissionTimeout)
 	defer cancel()
 	lastWork := time.Time{}
 	for ctx.Err() == nil {
 		if condition() {
 			return true
 		}
-		// This may fail, because a server without all its rights can refuse the objects.
+		// This may fail, because a server without all its permissions can refuse the objects.
 		if time.Since(lastWork) > 3*time.Second {
 			lastWork = time.Now()
 			workCtx, done := context.WithTimeout(ctx, 2*time.Second)
@@ -224,7 +224,7 @@ func (s *site) workUntil(t *testing.T, condition func() bool) bool {
 }
 
 // Req, P-18
-func TestServerNeedsExactlyTheShippedRights(t *testing.T) {
+func TestServerNeedsExactlyTheShippedPermissions(t *testing.T) {
 	began := time.Now()
 	s := newSite(t)
 	t.Logf("cluster and server after %v", time.Since(began).Round(time.Millisecond))
@@ -319,7 +319,7 @@ func TestServerNeedsExactlyTheShippedRights(t *testing.T) {
 		})
 	}
 
-	t.Run("without the right to ask who a user is and what they may", func(t *testing.T) {
+	t.Run("without the permission to ask who a user is and what they may", func(t *testing.T) {
 		bindings := s.client.RbacV1().ClusterRoleBindings()
 		binding, err := bindings.Get(ctx, installation.ServiceAccount+":auth-delegator", metav1.GetOptions{})
 		require.NoError(t, err)
@@ -339,9 +339,9 @@ func TestServerNeedsExactlyTheShippedRights(t *testing.T) {
 		}), "the server did not miss it")
 	})
 
-	// The right to all ConfigMaps includes this one. Without it, the server needs the binding to start and to report the
+	// The permission for all ConfigMaps includes this one. Without it, the server needs the binding to start and to report the
 	// missing right.
-	t.Run("without the right to know the front proxy", func(t *testing.T) {
+	t.Run("without the permission to know the front proxy", func(t *testing.T) {
 		configMaps := slices.IndexFunc(cluster.Rules, func(rule rbacv1.PolicyRule) bool {
 			return slices.Contains(rule.Resources, "configmaps")
 		})
@@ -357,7 +357,7 @@ func TestServerNeedsExactlyTheShippedRights(t *testing.T) {
 			position := s.audit.end(t)
 			s.forgetInstallation(t)
 			s.startServer(t)
-			assert.True(t, s.workUntil(t, frontProxy(position, false)), "the binding does not give the right")
+			assert.True(t, s.workUntil(t, frontProxy(position, false)), "the binding does not give the permission")
 			assert.False(t, frontProxy(position, true)())
 		})
 		bindings := s.client.RbacV1().RoleBindings("kube-system")

@@ -66,11 +66,11 @@ func bindsAccount(subjects []rbacv1.Subject) bool {
 	})
 }
 
-// Req: A-10, A-11. Each right that a start needs is taken away alone.
+// Req: A-10, A-11. Each permission that a start needs is taken away alone.
 func TestMissingPermissionIsReportedAndPreventsReadiness(t *testing.T) {
 	ensureRunning(t)
 	ensureStopped(t)
-	for _, right := range []authorizationv1.ResourceAttributes{
+	for _, permission := range []authorizationv1.ResourceAttributes{
 		{Verb: "list", Resource: "namespaces"},
 		{Verb: "list", Group: "admissionregistration.k8s.io", Resource: "mutatingadmissionpolicies"},
 		{Verb: "list", Group: "admissionregistration.k8s.io", Resource: "mutatingadmissionpolicybindings"},
@@ -82,17 +82,17 @@ func TestMissingPermissionIsReportedAndPreventsReadiness(t *testing.T) {
 		{Verb: "list", Group: "flowcontrol.apiserver.k8s.io", Resource: "prioritylevelconfigurations"},
 		{Verb: "list", Resource: "nodes"},
 	} {
-		t.Run("without "+right.Verb+" on "+right.Resource, func(t *testing.T) {
-			revoke(t, right)
+		t.Run("without "+permission.Verb+" on "+permission.Resource, func(t *testing.T) {
+			revoke(t, permission)
 			server := startServer(t, freePort(t), "--data-dir="+emptyStore(t))
 			client := probeClient(t)
-			missing := fmt.Sprintf("cannot list resource %q in API group %q", right.Resource, right.Group)
+			missing := fmt.Sprintf("cannot list resource %q in API group %q", permission.Resource, permission.Group)
 			harness.Within(20*time.Second).NoError(t, func() error {
 				status, text, err := client.get(t.Context(), server.address, "/readyz?verbose")
 				if err != nil {
 					return err
 				}
-				require.NotEqual(t, http.StatusOK, status, "the server is ready without this right")
+				require.NotEqual(t, http.StatusOK, status, "the server is ready without this permission")
 				if !strings.Contains(text, "[-]informer-sync failed") {
 					return fmt.Errorf("readyz is %d: %s", status, text)
 				}
@@ -111,8 +111,8 @@ func TestMissingSecretOrReviewPermissionIsLogged(t *testing.T) {
 	ensureRunning(t)
 	ensureStopped(t)
 	for _, tc := range []struct {
-		name  string
-		right authorizationv1.ResourceAttributes
+		name       string
+		permission authorizationv1.ResourceAttributes
 		// breakSetup makes the server need the permission at its start.
 		breakSetup func(t *testing.T)
 		// use sends a request that needs the permission. It is nil if the start needs it.
@@ -121,13 +121,13 @@ func TestMissingSecretOrReviewPermissionIsLogged(t *testing.T) {
 	}{
 		{
 			name:       "to read its certificate",
-			right:      authorizationv1.ResourceAttributes{Verb: "get", Resource: "secrets", Namespace: installation.Namespace},
+			permission: authorizationv1.ResourceAttributes{Verb: "get", Resource: "secrets", Namespace: installation.Namespace},
 			breakSetup: func(*testing.T) {},
 			want:       `cannot get resource "secrets" in API group "" in the namespace "fieldplane-system"`,
 		},
 		{
-			name:  "to make its certificate",
-			right: authorizationv1.ResourceAttributes{Verb: "create", Resource: "secrets"},
+			name:       "to make its certificate",
+			permission: authorizationv1.ResourceAttributes{Verb: "create", Resource: "secrets"},
 			breakSetup: func(t *testing.T) {
 				require.NoError(t,
 					env.Host().CoreV1().Secrets(installation.Namespace).Delete(t.Context(), pki.ServingSecretName, metav1.DeleteOptions{}))
@@ -136,7 +136,7 @@ func TestMissingSecretOrReviewPermissionIsLogged(t *testing.T) {
 		},
 		{
 			name: "to know the front proxy",
-			right: authorizationv1.ResourceAttributes{
+			permission: authorizationv1.ResourceAttributes{
 				Verb: "get", Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: "extension-apiserver-authentication",
 			},
 			breakSetup: func(*testing.T) {},
@@ -144,7 +144,7 @@ func TestMissingSecretOrReviewPermissionIsLogged(t *testing.T) {
 		},
 		{
 			name:       "to ask what a user may do",
-			right:      authorizationv1.ResourceAttributes{Verb: "create", Group: "authorization.k8s.io", Resource: "subjectaccessreviews"},
+			permission: authorizationv1.ResourceAttributes{Verb: "create", Group: "authorization.k8s.io", Resource: "subjectaccessreviews"},
 			breakSetup: func(*testing.T) {},
 			use: func(t *testing.T, server *process) {
 				server.waitReady(t)
@@ -156,13 +156,13 @@ func TestMissingSecretOrReviewPermissionIsLogged(t *testing.T) {
 				client, err := versioned.NewForConfig(config)
 				require.NoError(t, err)
 				_, err = client.PhysicalV1alpha1().Units("default").List(t.Context(), metav1.ListOptions{})
-				assert.Error(t, err, "a user is served whose rights are not known")
+				assert.Error(t, err, "a user is served whose permissions are not known")
 			},
 			want: `cannot create resource "subjectaccessreviews" in API group "authorization.k8s.io"`,
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			revoke(t, tc.right)
+			revoke(t, tc.permission)
 			tc.breakSetup(t)
 			server := startServer(t, freePort(t), "--data-dir="+emptyStore(t))
 			if tc.use != nil {
@@ -183,15 +183,15 @@ func TestMissingSecretOrReviewPermissionIsLogged(t *testing.T) {
 
 // revoke removes a permission from the server's roles until the test ends. It also deletes bindings to roles of Kubernetes. It returns when
 // the host cluster denies the permission.
-func revoke(t *testing.T, right authorizationv1.ResourceAttributes) {
+func revoke(t *testing.T, permission authorizationv1.ResourceAttributes) {
 	t.Helper()
 	roles := env.Host().RbacV1()
 	without := func(rules []rbacv1.PolicyRule) []rbacv1.PolicyRule {
 		var rest []rbacv1.PolicyRule
 		for _, rule := range rules {
-			if slices.Contains(rule.APIGroups, right.Group) && len(rule.ResourceNames) == 0 {
+			if slices.Contains(rule.APIGroups, permission.Group) && len(rule.ResourceNames) == 0 {
 				rule.Resources = slices.DeleteFunc(slices.Clone(rule.Resources), func(resource string) bool {
-					return resource == right.Resource
+					return resource == permission.Resource
 				})
 			}
 			if len(rule.Resources) > 0 {
@@ -210,7 +210,7 @@ func revoke(t *testing.T, right authorizationv1.ResourceAttributes) {
 	require.NoError(t, err)
 	delegator, err := roles.ClusterRoleBindings().Get(t.Context(), installation.ServiceAccount+":auth-delegator", metav1.GetOptions{})
 	require.NoError(t, err)
-	asksHost := right.Group == "authorization.k8s.io"
+	asksHost := permission.Group == "authorization.k8s.io"
 	t.Cleanup(func() {
 		ctx := context.Background()
 		clusterRole.ResourceVersion = ""
@@ -221,7 +221,7 @@ func revoke(t *testing.T, right authorizationv1.ResourceAttributes) {
 		require.NoError(t, err)
 		_, err = roles.Roles(installation.Namespace).Update(ctx, role, metav1.UpdateOptions{})
 		require.NoError(t, err)
-		if right.Namespace == metav1.NamespaceSystem {
+		if permission.Namespace == metav1.NamespaceSystem {
 			_, err = roles.RoleBindings(metav1.NamespaceSystem).Create(ctx, reader, metav1.CreateOptions{})
 			require.NoError(t, err)
 		}
@@ -229,40 +229,40 @@ func revoke(t *testing.T, right authorizationv1.ResourceAttributes) {
 			_, err = roles.ClusterRoleBindings().Create(ctx, delegator, metav1.CreateOptions{})
 			require.NoError(t, err)
 		}
-		waitAllowed(t, right, true)
+		waitAllowed(t, permission, true)
 	})
 
-	waitAllowed(t, right, true)
+	waitAllowed(t, permission, true)
 	reduced := clusterRole.DeepCopy()
 	reduced.Rules = without(reduced.Rules)
 	_, err = roles.ClusterRoles().Update(t.Context(), reduced, metav1.UpdateOptions{})
 	require.NoError(t, err)
-	if right.Namespace == installation.Namespace {
+	if permission.Namespace == installation.Namespace {
 		reduced := role.DeepCopy()
 		reduced.Rules = without(reduced.Rules)
 		_, err = roles.Roles(installation.Namespace).Update(t.Context(), reduced, metav1.UpdateOptions{})
 		require.NoError(t, err)
 	}
-	if right.Namespace == metav1.NamespaceSystem {
+	if permission.Namespace == metav1.NamespaceSystem {
 		require.NoError(t, roles.RoleBindings(metav1.NamespaceSystem).Delete(t.Context(), reader.Name, metav1.DeleteOptions{}))
 	}
 	if asksHost {
 		require.NoError(t, roles.ClusterRoleBindings().Delete(t.Context(), delegator.Name, metav1.DeleteOptions{}))
 	}
-	waitAllowed(t, right, false)
+	waitAllowed(t, permission, false)
 }
 
 // waitAllowed waits until the kube-apiserver allows or denies the request for the server.
-func waitAllowed(t *testing.T, right authorizationv1.ResourceAttributes, allowed bool) {
+func waitAllowed(t *testing.T, permission authorizationv1.ResourceAttributes, allowed bool) {
 	t.Helper()
 	groups := []string{"system:serviceaccounts", "system:serviceaccounts:" + installation.Namespace, "system:authenticated"}
 	// Cleanups call this after the test's context has ended.
 	testkit.Within(10*time.Second).Every(20*time.Millisecond).Until(t, func() string {
 		review, err := env.Host().AuthorizationV1().SubjectAccessReviews().Create(context.Background(),
 			&authorizationv1.SubjectAccessReview{
-				Spec: authorizationv1.SubjectAccessReviewSpec{User: serverUser, Groups: groups, ResourceAttributes: &right},
+				Spec: authorizationv1.SubjectAccessReviewSpec{User: serverUser, Groups: groups, ResourceAttributes: &permission},
 			}, metav1.CreateOptions{})
 		require.NoError(t, err)
-		return testkit.Unless(review.Status.Allowed == allowed, "%s on %s: want allowed=%v", right.Verb, right.Resource, allowed)
+		return testkit.Unless(review.Status.Allowed == allowed, "%s on %s: want allowed=%v", permission.Verb, permission.Resource, allowed)
 	})
 }

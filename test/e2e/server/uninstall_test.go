@@ -51,7 +51,7 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 		assert.Len(t, podsOf(t, namespace), len(pods))
 	})
 
-	t.Run("leaves only the store, with the rights of the chart's hook", func(t *testing.T) {
+	t.Run("leaves only the store, with the permissions of the chart's hook", func(t *testing.T) {
 		_, err := units.Command(t.Context(), "mixing",
 			&physicalv1alpha1.UnitCommand{Spec: physicalv1alpha1.UnitCommandSpec{Command: physicalv1alpha1.CommandStop}},
 			metav1.CreateOptions{})
@@ -118,7 +118,7 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 	})
 }
 
-// hookKubeconfig returns a kubeconfig with the rights that the chart gives to its hook.
+// hookKubeconfig returns a kubeconfig with the permissions that the chart gives to its hook.
 func hookKubeconfig(t *testing.T) string {
 	t.Helper()
 	_, hooks, err := deploy.RenderChart(filepath.Join(repo, "artifacts/chart/fieldplane"), installation.Namespace, nil)

@@ -1,4 +1,4 @@
-// The Role of this user names one Unit and one of its rights. The page offers exactly that.
+// The Role of this user names one Unit and one of its permissions. The page offers exactly that.
 import assert from 'node:assert/strict'
 import { picture, run } from './page.mjs'
 

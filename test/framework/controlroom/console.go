@@ -137,12 +137,12 @@ func (c *Console) Enrol(t testing.TB, site, name string) string {
 	t.Helper()
 	link, err := c.env.Plugin(t.Context(), site, "station", "enrol", name, "--console", c.URL).Output()
 	require.NoError(t, err)
-	AwaitRight(t, c.env, site, fmt.Sprintf("system:serviceaccount:%s:station-%s", site, name))
+	AwaitPermission(t, c.env, site, fmt.Sprintf("system:serviceaccount:%s:station-%s", site, name))
 	return strings.TrimSpace(string(link))
 }
 
-// AwaitRight waits until a user may watch the Units of a site.
-func AwaitRight(t testing.TB, env *harness.Env, site, user string) {
+// AwaitPermission waits until a user may watch the Units of a site.
+func AwaitPermission(t testing.TB, env *harness.Env, site, user string) {
 	t.Helper()
 	review := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
 		User: user,

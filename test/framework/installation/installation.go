@@ -1,6 +1,6 @@
 // Package installation installs fieldplane into a local cluster as a user
 // would, by the shipped manifests, and runs the real server beside it with the
-// shipped ServiceAccount's rights and no more.
+// shipped ServiceAccount's permissions and no more.
 package installation
 
 import (

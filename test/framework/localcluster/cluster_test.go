@@ -382,7 +382,7 @@ func whoAmI(t *testing.T, cfg *rest.Config) authenticationv1.UserInfo {
 }
 
 func TestCredentialsAuthenticateAsRequestedUser(t *testing.T) {
-	t.Run("a user has its groups and no rights of its own", func(t *testing.T) {
+	t.Run("a user has its groups and no permissions of its own", func(t *testing.T) {
 		cfg, err := shared.UserConfig("alice", "operators")
 		require.NoError(t, err)
 		info := whoAmI(t, cfg)

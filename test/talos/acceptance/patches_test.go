@@ -33,7 +33,7 @@ const (
 	logPort      = "5170"
 	// silence is the time after which a packet counts as lost.
 	silence = 3 * time.Second
-	// storageNamespace gets the right to run privileged pods.
+	// storageNamespace gets the permission to run privileged pods.
 	storageNamespace = "rook-ceph"
 )
 

@@ -41,7 +41,7 @@ spec:
       labels:
         {{- include "fieldplane.consoleLabels" . | nindent 8 }}
     spec:
-      # The console has no rights of its own. It uses the tokens of people and stations.
+      # The console has no permissions of its own. It uses the tokens of people and stations.
       automountServiceAccountToken: false
       {{- include "fieldplane.podSettings" . | trim | nindent 6 }}
       {{- if not .Values.priorityClassName }}

@@ -54,7 +54,7 @@ subjects:
   name: fieldplane-uninstall
   namespace: {{ .Release.Namespace }}
 ---
-# All rights that the command needs without --delete-data.
+# All permissions that the command needs without --delete-data.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// entry is a line that becomes a channel. Each method read… fills some fields of the channel from the cells. If a cell is not clear, the
+// entry is a line that becomes a channel. Methods such as readType fill the channel from the cells. If a cell is not clear, the
 // method records a question for the user and marks the entry as incomplete.
 type entry struct {
 	*parser

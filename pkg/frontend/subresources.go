@@ -78,6 +78,7 @@ func newServerNamespaceReader(client rest.Interface) ServerNamespaceReader {
 		var service struct {
 			Spec struct{ Service struct{ Namespace string } }
 		}
-		return service.Spec.Service.Namespace, json.Unmarshal(data, &service)
+		err = json.Unmarshal(data, &service)
+		return service.Spec.Service.Namespace, err
 	}
 }

@@ -92,6 +92,8 @@ func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	continued := occurrence{since: previous.Since, cause: previous.Cause}
 	// Allow a second of tolerance, because the runtimes read at different times, and a stored time is in whole seconds.
 	begunBy := previous.Since.Add(time.Second)
+	// This runtime has measured the end of the occurrence if the value became normal after the occurrence began (endedSince). It also has
+	// if the value became normal earlier, and a later measurement shows that it still is (isStillNormal).
 	endedSince := a.normalAt.After(begunBy)
 	insideForDelay := a.position == inside && a.normalAt.Equal(a.movedAt)
 	isNormal := !a.active && insideForDelay
@@ -99,7 +101,9 @@ func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	switch {
 	case !previous.Active():
 		// The previous runtime has ended the occurrence. Drop this runtime's copy, which may still be waiting for the end of its delay.
-		a.active = a.active && !a.current.since.Before(previous.Until)
+		if a.current.since.Before(previous.Until) {
+			a.active = false
+		}
 	case endedSince || isStillNormal:
 		continued.until = a.normalAt
 		if restarted {
@@ -108,9 +112,11 @@ func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 		}
 		a.ended = append(a.ended, continued)
 	case a.active:
+		// Both runtimes see the same occurrence. Keep the beginning that operators already know.
 		a.current.since = previous.Since
 	default:
 		a.active = true
+		// This runtime has no result yet, so the occurrence goes on.
 		a.current = continued
 	}
 }

@@ -22,6 +22,12 @@ const compareTime = 15 * time.Second
 //
 // This file keeps the entries in step with the measurements, and records when alarms begin and end. When this runtime replaces
 // another one, it continues the other's occurrences, so that operators do not get the same alarm twice. All methods need List.updateMu.
+//
+//	standby ........ | active, waiting for the server's Alarms | active
+//	                 ^ List.standbyAt                          ^ List.resumedAt
+//
+// Each of the two times is zero until it has happened. An occurrence that begins before standbyAt, and ends between the two, is called
+// straddling. Only the server's Alarms show whether the previous runtime has recorded it.
 type entry struct {
 	runtimeapi.Alarm
 	// listedAt is when this runtime has found the occurrence. It is zero for an occurrence of the previous runtime.
@@ -102,7 +108,8 @@ func (l *List) nextOccurrence(replaced *entry) string {
 	return fmt.Sprintf("%s-%d.1", l.options.BootID, l.series)
 }
 
-// end ends an occurrence. If it began while another runtime was active and is not resumed, it belongs to that runtime.
+// end ends an occurrence, and records that. It does not record an occurrence from the time as a standby before the server has sent its
+// Alarms, because the previous runtime may have recorded the same occurrence under another ID.
 func (l *List) end(e *entry, at time.Time) {
 	e.Until = times.Later(at, e.Since)
 	l.options.Log.Info("Alarm ended", "tag", e.Path(), "summary", e.Summary, "priority", e.Priority)
@@ -128,7 +135,9 @@ func (l *List) record(e *entry) {
 		}
 		return l.options.Record(event)
 	}
-	e.recorded = e.recorded || add(v1alpha1.ActionBegan, e.Since)
+	if !e.recorded {
+		e.recorded = add(v1alpha1.ActionBegan, e.Since)
+	}
 	if !e.Active() {
 		add(v1alpha1.ActionEnded, e.Until)
 	}
@@ -139,6 +148,7 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 	// Occurrences that have ended by now must not be mistaken for later ones.
 	l.collect()
 	l.resumedAt = l.updatedAt
+	// Inherit the stored Alarms of tags first. The previous runtime's own list then replaces those that it has too.
 	inherited := map[runtimeapi.AlarmID]*entry{}
 	for _, s := range l.stored {
 		if s.TagKey != (runtimeapi.TagKey{}) && s.Active() {
@@ -158,7 +168,8 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 		l.entries[id] = e
 		l.record(e)
 		if t := l.byTag[e.TagKey]; t != nil && e.Reason != v1alpha1.ReasonValueLost {
-			t.resume(e.Alarm, l.standbyAt.IsZero())
+			neverStandby := l.standbyAt.IsZero()
+			t.resume(e.Alarm, neverStandby)
 		}
 	}
 	l.mu.Unlock()

@@ -14,12 +14,34 @@ import (
 // serverDecisionTime is the time in which a server that is in contact raises or suppresses an alarm, also after its start.
 const serverDecisionTime = 20 * time.Second
 
+// maxServerSilence is the time without a request from the server after which the server counts as unreachable.
+const maxServerSilence = runtimeapi.Lease
+
+// provisionalDelay is how long a problem must last until the runtime publishes its alarm. The delay lets the server raise the alarm
+// first, and hides short interruptions.
+const provisionalDelay = runtimeapi.Lease
+
 // provisional is an alarm of the Unit or of a device. Normally the server raises such alarms. While the server is unreachable, the
 // runtime publishes them by MQTT in its place, so that operators still learn of holds and failed devices.
+//
+// For example, the server falls silent at 0 s, and the runtime holds the Unit at 60 s. The runtime publishes the alarm Held a few seconds
+// later. The server is back at 300 s. The runtime keeps the alarm until 320 s, so that the server has time to raise its own.
 type provisional struct {
+	// since is when the runtime first saw the problem.
 	since time.Time
 	// missedAt is the last time at which the server was silent before it could decide about the alarm, or zero.
 	missedAt time.Time
+}
+
+// contactTime returns how long the server has been in contact to decide about the alarm. That time begins with the problem, and begins
+// again after each silence that has interrupted the decision. It is negative if the server was already silent then.
+func (p provisional) contactTime(now time.Time, silence time.Duration) time.Duration {
+	decisionBegan := p.since
+	if !p.missedAt.IsZero() {
+		decisionBegan = p.missedAt
+	}
+	lastContact := now.Add(-silence)
+	return lastContact.Sub(decisionBegan)
 }
 
 // provisionalAlarms returns the alarms of the Unit and its devices that the server may have missed, by name.
@@ -32,17 +54,16 @@ func (l *List) provisionalAlarms(unit string) map[string]runtimeapi.Alarm {
 		p := l.provisional[name]
 		p.since = cmp.Or(p.since, now)
 		a.Since = p.since
-		// inContactFor is how long the server was in contact while the problem existed. If the server fell silent before it had time to
-		// decide, it may have missed the alarm.
-		inContactFor := now.Sub(cmp.Or(p.missedAt, p.since)) - silence
-		if silence > runtimeapi.Lease && inContactFor < serverDecisionTime {
+		// If the server had enough time before it fell silent, it has raised the alarm or suppressed it on purpose.
+		serverHasDecided := p.contactTime(now, silence) >= serverDecisionTime
+		if silence > maxServerSilence && !serverHasDecided {
 			p.missedAt = now
 		}
 		next[name] = p
-		// The server never suppresses NotSafe, so it is missing whenever it is not stored.
+		// Keep a missed alarm until the returned server has had time to decide. Always include NotSafe, because the server never
+		// suppresses that alarm on purpose.
 		mayBeMissed := now.Sub(p.missedAt) < serverDecisionTime || a.Reason == v1alpha1.ReasonNotSafe
-		// The wait gives the server time to raise it first, and hides short interruptions.
-		if mayBeMissed && now.Sub(a.Since) >= runtimeapi.Lease {
+		if mayBeMissed && now.Sub(a.Since) >= provisionalDelay {
 			missed[name] = a
 		}
 	}

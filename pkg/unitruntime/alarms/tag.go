@@ -39,6 +39,7 @@ func (l limit) positionOf(value reading.Value, previous position) position {
 	case previous == outside:
 		edge = sum(edge, l.deadband)
 	}
+	// Compare tests a comparison without Above and without states as "below the edge".
 	comparison := v1alpha1.TagComparison{In: l.in}
 	if l.isUpper() {
 		comparison.Above = &edge
@@ -84,7 +85,9 @@ func (a *limitAlarm) set(l limit, delay time.Duration, current reading.Value, no
 	}
 }
 
-// resume continues the alarm of a previous runtime. Until now, this one has taken values within the deadband as inside.
+// resume continues the alarm of a previous runtime. With a high limit of 90 and a deadband of 5, a value of 88 keeps an alarm active. This
+// runtime may not have seen the value above 90, and has then taken 88 as normal. So resume discards that result, unless the value has
+// passed the deadband since the alarm began.
 func (a *limitAlarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	if previous.Active() && a.clearAt.Before(previous.Since) {
 		a.lastValue = outside
@@ -173,7 +176,8 @@ func (t *tagAlarms) compare(a *limitAlarm, value reading.Value, at time.Time) bo
 		return false
 	}
 	a.lastValue = position
-	if a.positionOf(value, outside) == inside {
+	pastDeadband := a.positionOf(value, outside) == inside
+	if pastDeadband {
 		a.clearAt = at
 	}
 	a.move(position, at)

@@ -26,6 +26,7 @@ func (m *Monitor) applyCounter() {
 		m.counter = nil
 		return
 	}
+	// A counted run ends when its amount is at least the limit. A plain comparison needs no counter.
 	m.completion.atLeast = when.Counter != "" && when.Above != nil
 	if !m.completion.atLeast {
 		m.counter = nil
@@ -58,6 +59,7 @@ func (m *Monitor) followCounter(previous isa88.State) {
 	if m.run.State == isa88.Running && c.separate {
 		c.pace.ranAt = m.clock.Now()
 	}
+	// Holdable states are those in which a run starts or runs. Only the steps of a start or restart can wait for a cleared counter.
 	switch state := m.run.State; {
 	case !isa88.Holdable(state):
 		c.clearsLeft = 0
@@ -95,6 +97,7 @@ func (m *Monitor) count(readings []values.Reading) []values.Reading {
 	r := &readings[n]
 	// Parse the text instead of converting the number, so that a float32 of 0.1 counts as 0.1 and not as 0.10000000149.
 	number, err := strconv.ParseFloat(r.Value.Text(), 64)
+	// A value outside the tag's range is a fault of the meter, unless the end of the batch has just carried it there.
 	possible := r.Tag.CheckRange(r.Value.Text(), r.Tag.Limits) == nil || c.overruns(number)
 	if err != nil || !possible {
 		r.Good = false
@@ -156,7 +159,8 @@ func (m *Monitor) counterReadSince(since time.Time) bool {
 	return m.counter != nil && !m.counter.last.at.Before(since)
 }
 
-// countAfter returns the count with which a command begins or continues a run, or nil.
+// countAfter returns the count that the run has if a START or RESTART is executed. START begins a new count, and RESTART continues the
+// open one. The result is nil until two readings of the meter agree, and for a manual run that counts nothing.
 func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 	c := m.counter
 	if !m.counterReadSince(start.Since) || !c.confirmed() {
@@ -179,6 +183,7 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 	}
 	switch {
 	case !start.Manual && c.clearsIn(m.logic.Sequences.Steps(sequence)) > 0:
+		// The sequence will clear the meter. Pause until then, so that the reset is not mistaken for a faulty meter.
 		count = inPhase(count, v1alpha1.CountPaused)
 	case count.Phase != v1alpha1.CountCounting:
 		count = c.resumed(count)
@@ -205,6 +210,7 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 	if c == nil || c.count.Phase == "" {
 		return nil
 	}
+	// The real amount may be higher than the count if the meter (the first input) has no value, or still rises after a late stop.
 	blind := m.completion.inputs[0].unusable || m.store.Current(runtimeapi.ParseTagKey(c.tag)).Status.Bad()
 	stillFlows := m.run.StopLate && !c.standsStill()
 	incomplete := blind || stillFlows
@@ -216,6 +222,7 @@ func (m *Monitor) FinishCount() *v1alpha1.RunCount {
 		c.set(inPhase(c.count, v1alpha1.CountFinal))
 	}
 	if counting {
+		// Keep following a meter that is not known to be at rest, so that a later overrun is still reported.
 		c.unsettled = blind || !c.standsStill()
 	}
 	return new(c.count.RunCount)

@@ -30,6 +30,10 @@ const (
 // fall pauses the count and holds the Unit. An implausible jump upwards counts as a fall. The phases of a count are:
 //
 //	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared counter ──▶ Counting ── the result ──▶ Final
+//
+// The amount is the meter's value minus count.Base. With a base of 1000, the readings 1010, 1020 and 1030 give the amounts 0, 10 and 20,
+// because each value counts only when the next reading confirms it. A count is Uncertain if the real amount may be higher, and Exceeded if
+// the batch has overrun its limit. A gap is a time without readings.
 type counter struct {
 	tag   string
 	kind  v1alpha1.CounterKind
@@ -88,6 +92,7 @@ func (c *counter) amount() float64 {
 	case c.hasOpenCount():
 		return c.count.Amount
 	case c.kind == v1alpha1.CounterBatch:
+		// A Batch counter begins near 0, so its value is the amount. Take the lower reading, which both readings confirm.
 		return min(c.last.value, c.previous.value)
 	default:
 		return 0
@@ -133,9 +138,11 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 		c.recordAfterResult(run.State)
 		return false
 	case !c.hasOpenCount():
+		// Nothing is counted, but the value of a Batch counter can still end the run. Ask for the reading that confirms it.
 		mayEnd := c.kind == v1alpha1.CounterBatch && c.last.value >= c.limit
 		return mayEnd && !c.reached()
 	case amount >= c.count.Amount-c.tolerance() && !jumps:
+		// This is the normal case: the meter has risen plausibly, or stands still.
 		c.recordPace(period, run.State)
 		c.resting = run.State == isa88.Held && c.standsStill()
 		c.recordRise(amount, run.StopLate)
@@ -147,6 +154,7 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 		c.recordFall(jumps)
 		return false
 	default:
+		// This is the first reading of a fall or a jump. Read again before acting, because it may be a single wrong value.
 		c.falling = true
 		return true
 	}
@@ -172,10 +180,13 @@ func (c *counter) recordRise(amount float64, stopLate bool) {
 	c.unconfirmed = amount
 	c.falling = false
 
+	// The batch is exceeded only if the runtime could not stop it in time, because some flow after a stop is normal. Either the limit was
+	// passed unobserved (missedEnd), or the amount still rises while the stop is late (missedStop).
 	ends := before < c.limit && after >= c.limit
-	// The batch counts as exceeded only if the runtime could not stop it in time. The usual flow after a stop does not count.
-	// A counter that jumps by a whole batch has hidden the rise, or is wrong.
-	unobserved := c.sinceGap <= 2 || after-before > c.limit
+	// A rise during a gap reaches the amount with the second reading after the gap.
+	roseInGap := c.sinceGap <= 2
+	roseByWholeBatch := after-before > c.limit
+	unobserved := roseInGap || roseByWholeBatch
 	missedEnd := ends && unobserved
 	missedStop := stopLate && after > before
 	uncontrolled := missedEnd || missedStop
@@ -183,11 +194,18 @@ func (c *counter) recordRise(amount float64, stopLate bool) {
 	if exceeds && !c.count.Exceeded {
 		c.storeExcess()
 	}
+	c.updateCheckpoint(ends)
+}
+
+// updateCheckpoint passes the count to the server if it has just reached the limit, or has risen enough. With a limit of 200 l, that is
+// every 20 l, and every 1 l while the meter rests in Held. Above the limit, the distance grows with the amount.
+func (c *counter) updateCheckpoint(reachedLimit bool) {
+	amount := c.count.Amount
 	step := checkpointStep
 	if c.resting {
 		step = restingStep
 	}
-	if ends || after-c.checkpoint.Amount >= step*max(c.limit, after) {
+	if reachedLimit || amount-c.checkpoint.Amount >= step*max(c.limit, amount) {
 		c.checkpoint = c.count
 	}
 }
@@ -207,6 +225,7 @@ func (c *counter) recordAfterResult(state isa88.State) {
 	amount := difference(min(c.last.value, c.previous.value), c.count.Base)
 	step := c.tolerance()
 	if c.count.Exceeded && c.unsettled {
+		// The excess is already reported and still grows. Update it in larger steps, because the server stores each update.
 		step = checkpointStep * amount
 	}
 	if amount > max(c.limit, c.count.Amount)+step {
@@ -234,8 +253,10 @@ func (c *counter) recordFall(jumps bool) {
 		c.count.Uncertain = true
 	}
 	if !c.reached() {
+		// Add the base to the amount, to get the highest confirmed value of the meter.
 		highest := difference(c.count.Amount, -c.count.Base)
 		c.fall = fmt.Sprintf("%s %s from %s to %s", c.tag, verb, v1alpha1.FormatNumber(highest), v1alpha1.FormatNumber(c.last.value))
+		// Flow during the fall is not counted. So the amount stays exact only if the meter was at rest before.
 		c.count.Uncertain = c.count.Uncertain || !c.resting
 	}
 	c.set(inPhase(c.count, v1alpha1.CountPaused))
@@ -286,6 +307,7 @@ func (c *counter) mayMissFlow(run Run) bool {
 		// After a power cut, a stored value near 0 is ambiguous: the counter may have risen and been reset, without a visible fall.
 		return run.Unwatched && c.nearZero(c.count.Base+c.count.Amount)
 	case v1alpha1.CountPaused:
+		// In a manual run, the operator can let material flow while the count is paused.
 		return run.Manual != nil && !c.reached()
 	default:
 		return false
@@ -324,6 +346,7 @@ func (c *counter) clearsIn(steps []v1alpha1.Step) (count int) {
 	return count
 }
 
+// awaitsClear reports whether the condition of a step waits for a reset of the meter: for 0, or for a threshold below the batch size.
 func (c *counter) awaitsClear(condition *v1alpha1.TagCondition) bool {
 	return slices.ContainsFunc(condition.Comparisons(), func(comparison v1alpha1.TagComparison) bool {
 		isLow := comparison.Below != nil && *comparison.Below < c.limit

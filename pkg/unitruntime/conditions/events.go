@@ -22,7 +22,11 @@ type recordedTrip struct {
 
 // markSimultaneous marks the new trips that may have come before the first cause of the hold. Tags are polled, so the order of trips
 // between two readings is unknown. ordered is sorted by the time at which the runtime noticed each trip.
+//
+// For example, A has tripped between its readings at 4 s and 5 s, and holds the Unit. B is read less often, and has tripped between 0 s
+// and 10 s. B is marked, because its earliest time (0 s) is before the latest time of A (5 s, kept in firstTripBy).
 func (m *Monitor) markSimultaneous(ordered []*interlock, now time.Time) {
+	// A Unit that is already Holding or Held has its first cause. Otherwise the first trip that holds the Unit becomes that cause.
 	hasFirstCause := isa88.HoldOf(m.run.State) == isa88.Held
 	for _, i := range ordered {
 		holdsUnit := i.trip != nil && !i.tolerated
@@ -48,6 +52,7 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 	last := m.recorded[i.name]
 	tripped := i.trip != nil
 	event := runtimeapi.Event{Type: v1alpha1.RecordInterlock, Action: v1alpha1.ActionCleared, Subject: i.name}
+	// Record a second trip if the first was for a missing value, and a real value now meets the condition.
 	valueReplacesBlindTrip := last.blind && i.trippedByValue()
 	seenFalse := i.isFalse() && !i.readAt.Before(last.inheritedAt)
 	switch {

@@ -62,16 +62,20 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 		return driver.CauseOf(d.Exchanged())
 	}
 	doubtful := w.unusable() || m.store.Current(w.inputs[0].key).Doubt != ""
+	// A failure of the usual path does not end a condition that is met, because the fallback path may still read the tag.
 	lostBeforeProof := !w.met() && d.State().Failing
 	if doubtful || lostBeforeProof {
 		_, problem := m.problem(w)
 		return problem
 	}
+	// A value expires after two periods and the time of one read. A slow line extends the period, but only while the device answers.
 	period := FeedbackPeriod
 	if !d.State().Failing {
 		period = max(period, d.Pace().Period)
 	}
-	if m.clock.Since(times.Later(w.readAt, w.began)) > 2*period+d.HoldCallTime(len(m.safeWhen)) {
+	age := m.clock.Since(times.Later(w.readAt, w.began))
+	maxAge := 2*period + d.HoldCallTime(len(m.safeWhen))
+	if age > maxAge {
 		return "it cannot be read"
 	}
 	return ""

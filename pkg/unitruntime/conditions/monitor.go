@@ -131,6 +131,7 @@ func (m *Monitor) Apply(set *values.Set) {
 	m.apply(set)
 }
 
+// apply builds the conditions from a config and the parameters of the run, and reuses those that are unchanged. The caller holds the lock.
 func (m *Monitor) apply(set *values.Set) {
 	now := m.clock.Now()
 	changed := func(key runtimeapi.TagKey) bool {
@@ -185,6 +186,7 @@ func (m *Monitor) apply(set *values.Set) {
 	m.logic = logic
 	m.set = set
 	m.applyCounter()
+	// Forget the events of removed interlocks. An empty hash means that there is no config, so it is unknown which interlocks exist.
 	maps.DeleteFunc(m.recorded, func(name string, _ recordedTrip) bool {
 		return set.Config.Hash != "" && !slices.ContainsFunc(m.holdConditions(), func(i *interlock) bool { return i.name == name })
 	})
@@ -241,7 +243,9 @@ func (m *Monitor) record(readings []values.Reading) {
 		canTrip := i.armed(m.run) && !i.trippedByValue()
 		if met && canTrip {
 			delay := i.condition.Delay()
-			i.setTripped(m.clock.Now(), onset{i.since, i.falseAt.Add(delay), i.since.Add(delay)}, m.describe(&i.watch), "")
+			// The condition became true between its last false and its first true reading. It tripped one delay later.
+			at := onset{since: i.since, earliest: i.falseAt.Add(delay), latest: i.since.Add(delay)}
+			i.setTripped(m.clock.Now(), at, m.describe(&i.watch), "")
 		}
 	}
 	if m.completion != nil {
@@ -288,6 +292,12 @@ func (m *Monitor) Judge(run Run) Verdict {
 		verdict.CounterProblem = m.counter.holdCause(run)
 		verdict.Count = m.counter.checkpoint
 	}
+	m.reportTrips(&verdict, now)
+	return verdict
+}
+
+// reportTrips adds the tripped and the tolerated conditions to a verdict, the earliest trip first, and records changes in the journal.
+func (m *Monitor) reportTrips(verdict *Verdict, now time.Time) {
 	ordered := slices.Clone(m.holdConditions())
 	slices.SortStableFunc(ordered, func(a, b *interlock) int { return a.tripAt.Compare(b.tripAt) })
 	m.markSimultaneous(ordered, now)
@@ -301,7 +311,6 @@ func (m *Monitor) Judge(run Run) Verdict {
 			verdict.Tolerated = append(verdict.Tolerated, i.name)
 		}
 	}
-	return verdict
 }
 
 // Enter begins the conditions that apply to new parameters, or in a new state. Judge does that too.
@@ -343,6 +352,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 		m.completion.restart(now)
 	}
 	if isa88.Holds(run.State) && !isa88.Holds(previous.State) {
+		// A hold begins. Discard the earlier readings of safeWhen, because they cannot prove that this stop has worked.
 		for _, w := range m.safeWhen {
 			w.restart(now)
 		}
@@ -361,7 +371,9 @@ func (m *Monitor) moveLimits() {
 	}
 }
 
-// followManual tolerates conditions when a manual run begins, and as soon as there is a config. Afterwards the list only gets shorter.
+// followManual marks the conditions that a manual run tolerates, such as "tank full" in a run that drains the tank. It takes them from the
+// server's list once, when the run begins or the first config arrives. A condition that has cleared is not tolerated again, even if the
+// server still lists it.
 func (m *Monitor) followManual(now time.Time) {
 	manual := ptr.Deref(m.run.Manual, v1alpha1.ManualRun{})
 	if m.set.Config.Hash == "" {
@@ -391,6 +403,7 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 	cleared := hasValues && !i.met()
 	switch {
 	case !armed, cleared && i.reported:
+		// An armed interlock clears only after a verdict has reported its trip, so that even a short trip holds the Unit.
 		i.trip = nil
 	case blindTooLong:
 		if i.tolerated {

@@ -1,7 +1,6 @@
 package conditions
 
 import (
-	"cmp"
 	"time"
 )
 
@@ -32,7 +31,9 @@ func (p *pace) record(before, after sample) {
 	}
 	if !p.roseAt.IsZero() {
 		apart := after.at.Sub(p.roseAt)
-		p.updateTime = min(cmp.Or(p.updateTime, apart), apart)
+		if p.updateTime == 0 || apart < p.updateTime {
+			p.updateTime = apart
+		}
 	}
 	p.previousStep = p.step
 	p.step = after.value - before.value
@@ -42,8 +43,9 @@ func (p *pace) record(before, after sample) {
 // restTime returns how long the counter must stand still to be at rest.
 func (p *pace) restTime() time.Duration { return max(minRestTime, p.updateTime*3/2) }
 
-// stoppedCounting reports whether a rising counter has hardly risen in a gap, although the run went on. A meter without power keeps
-// its total, but counts nothing.
+// stoppedCounting reports whether the meter has missed a flow between two readings that are far apart. A meter without power keeps its
+// total, but counts nothing. For example, a meter rises by 1 l each second, and is then silent while the Unit runs for another 10 s. If it
+// returns with at most 2 l more, its last two rises, it cannot have counted in that time.
 func (p *pace) stoppedCounting(before, after sample, period time.Duration) bool {
 	wasRising := before.at.Sub(p.roseAt) < p.restTime()
 	ranOn := isGap(p.ranAt.Sub(before.at), max(period, p.updateTime))

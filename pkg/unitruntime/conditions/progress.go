@@ -28,6 +28,9 @@ func (w *watch) digest() string {
 }
 
 // continuePrevious adds the delay of a previous runtime, unless this one has seen that the comparison was false.
+//
+// For example, the previous runtime saw a true comparison for 40 s, and the failover took 5 s. An interlock continues at 45 s, so that it
+// does not trip late. completeWhen continues at 40 s, because unobserved time must not shorten a soak time.
 func (w *watch) continuePrevious() {
 	previous := w.previous
 	if previous == nil {
@@ -42,7 +45,8 @@ func (w *watch) continuePrevious() {
 	if !w.countsGaps {
 		until = earliest(until, previous.until)
 	}
-	w.since = w.since.Add(-max(until.Sub(previous.from), 0))
+	alreadyElapsed := max(until.Sub(previous.from), 0)
+	w.since = w.since.Add(-alreadyElapsed)
 }
 
 // Continue passes the progress of a previous runtime to the next verdict. Its delays count only if the Unit is then Running.
@@ -57,6 +61,7 @@ func (m *Monitor) Continue(previous runtimeapi.PreviousProgress) {
 		m.previous[d.Name] = previousDelay{condition: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
 	}
 	for _, name := range previous.Tripped {
+		// Take over the trip only if this runtime has not recorded an event of its own for the interlock.
 		if m.recorded[name].by == nil {
 			m.recorded[name] = recordedTrip{tripped: true, inheritedAt: now}
 		}
@@ -93,6 +98,7 @@ func (m *Monitor) Progress() runtimeapi.Progress {
 	if m.counter != nil {
 		progress.Count = m.counter.count
 	} else if n := len(m.previousCounts); n > 0 {
+		// The inherited counts are not applied yet. Pass on the last one, so that another failover does not lose it.
 		progress.Count = m.previousCounts[n-1]
 	}
 	for _, i := range m.holdConditions() {

@@ -80,6 +80,7 @@ func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
 		for _, tag := range []string{c.Tag, c.LimitTag()} {
 			key := runtimeapi.ParseTagKey(tag)
 			isNewTag := tag != "" && w.input(key) == nil
+			// Always add the first tag, even if its name is empty, because callers rely on inputs[0].
 			if len(w.inputs) == 0 || isNewTag {
 				w.inputs = append(w.inputs, input{key: key})
 			}
@@ -173,6 +174,7 @@ func (w *watch) record(readings []values.Reading) (counts bool) {
 			continue
 		}
 		counts = true
+		// An unusable reading keeps the last usable value. A usable one replaces the whole input below, which clears these marks.
 		in.unusable = true
 		in.failedAt = r.At
 		if w.usable(r) {
@@ -205,7 +207,8 @@ func (w *watch) matches() bool {
 	return true
 }
 
-// evaluate compares the values of all inputs.
+// evaluate compares the values of all inputs, and begins or ends the delay. The tags may have been read at different times. So the delay
+// begins at the newest reading, and has elapsed only up to the oldest one.
 func (w *watch) evaluate() {
 	var oldest, newest time.Time
 	var period time.Duration
@@ -229,6 +232,7 @@ func (w *watch) evaluate() {
 		w.since = newest
 	case unobserved && !w.countsGaps:
 		// Move the start of the delay forward by the time without readings.
+		// For example, readings 10 s apart with a period of 1 s move it by 9 s.
 		w.since = earliest(w.since.Add(max(gap-period, 0)), newest)
 	}
 	if matches {
@@ -268,6 +272,7 @@ func (w *watch) decided(now time.Time) bool {
 		return false
 	}
 	hasResult := w.wasFalse || w.met()
+	// Do not wait for the end of a long delay. After settleLimit, the result is "not met yet".
 	return hasResult || now.Sub(w.began) >= settleLimit
 }
 
@@ -282,6 +287,7 @@ func (w *watch) due(retry time.Duration) time.Time {
 	case w.readAt.IsZero():
 		due = w.began
 	case w.previous != nil:
+		// The delay of a previous runtime is added only at a reading, so one is due from the moment when that delay arrived.
 		due = w.previous.receivedAt
 	case w.isTrue() && !w.met():
 		due = w.since.Add(w.condition.Delay())

@@ -80,6 +80,7 @@ func (l *Log) Observe(active, switchover bool, runID string) {
 	l.runID = runID
 	switch {
 	case active && !l.observing:
+		// The observation begins. The event covers the time since the last observation in this pod, if there was one.
 		began := runtimeapi.Event{Type: v1alpha1.RecordGap, Action: v1alpha1.ActionBegan, At: l.observedAt, Until: now}
 		if switchover {
 			began.Outcome = runtimeapi.OutcomeSwitchover
@@ -87,6 +88,7 @@ func (l *Log) Observe(active, switchover bool, runID string) {
 		l.append(began)
 		l.observedAt = now
 	case !active && l.observing:
+		// The observation ends. Flush all merged events, by passing a time at which every series has ended.
 		l.release(now.Add(repeatTime))
 		l.append(runtimeapi.Event{Type: v1alpha1.RecordGap, Action: v1alpha1.ActionEnded, At: now})
 	}
@@ -119,6 +121,7 @@ func (l *Log) Add(e runtimeapi.Event) bool {
 func (l *Log) seriesOf(e runtimeapi.Event, endsAt time.Time) *series {
 	key := seriesKey{kind: string(e.Type) + e.Action, runID: e.RunID, subject: e.Subject, outcome: e.Outcome}
 	if e.Action == v1alpha1.ActionCommand {
+		// Different values of one Command tag are different commands, so they must not be merged.
 		key.value = fmt.Sprint(e.Changes)
 	}
 	if l.series[key] == nil {
@@ -127,7 +130,7 @@ func (l *Log) seriesOf(e runtimeapi.Event, endsAt time.Time) *series {
 	return l.series[key]
 }
 
-// gather merges the changes of a series.
+// gather adds a written hold value to the merged event of its series. If that event is full, gather appends it and begins another.
 func (l *Log) gather(e runtimeapi.Event, s *series) {
 	switch {
 	case s.merged == nil:
@@ -230,7 +233,8 @@ func (l *Log) completeUntil() time.Time {
 	return until
 }
 
-// State returns whether events wait for the controllers.
+// State returns EventsWaiting if events wait for the controllers, and EventsStored if the journal is complete up to now. It returns "" if
+// this runtime does not observe the Unit, or still holds back a merged event or a gap.
 func (l *Log) State() runtimeapi.EventState {
 	l.mu.Lock()
 	defer l.mu.Unlock()

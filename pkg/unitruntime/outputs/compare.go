@@ -97,16 +97,19 @@ type comparison struct {
 // compare compares the hold value of an output with what was observed. It decides everything about an output while its Unit holds.
 // The hold value is the safe value of the output, such as "off". The result has its state, and the reads and writes that are due.
 func compare(h history, c holdInputs) comparison {
+	// A reading that is older than maxAge counts as no reading.
 	age := c.now.Sub(h.readAt)
 	readback := h.readback
 	if age > c.maxAge {
 		readback = nothing
 	}
 	result := comparison{write: h.writeDue(readback, c), read: h.readDue(c)}
+	// Give the read priority from half of maxAge on, so that a busy line does not let the confirmation expire.
 	expiresSoon := readback == nothing || age > c.maxAge/2
 	result.urgent = expiresSoon && h.readFailures < failureThreshold
 	if c.refreshPeriod > 0 && h.response != notSent {
-		result.refresh = c.refreshes && min(c.now.Sub(h.wroteAt), c.now.Sub(h.refreshedAt)) >= c.refreshPeriod
+		sinceLastSent := min(c.now.Sub(h.wroteAt), c.now.Sub(h.refreshedAt))
+		result.refresh = c.refreshes && sinceLastSent >= c.refreshPeriod
 		result.lapsed = c.now.Sub(h.renewedAt) > lapsePeriods*c.refreshPeriod
 	}
 	result.state, result.outputProblem = h.state(readback, result.lapsed, c)
@@ -114,8 +117,9 @@ func compare(h history, c holdInputs) comparison {
 		// Wait for a sign that the device's program has run since the write. A stopped PLC stores the value, but does not act on it.
 		result.state = pending
 	}
-	readBack := result.state != unreachable && readback == holdValue
-	result.safe = result.state == sent || readBack
+	// An output can be safe in the state differs, because a corrected difference is still reported for showTime.
+	showsHoldValue := result.state != unreachable && readback == holdValue
+	result.safe = result.state == sent || showsHoldValue
 	return result
 }
 
@@ -138,10 +142,12 @@ func (h history) state(readback observation, lapsed bool, c holdInputs) (state, 
 	case h.difference != "":
 		return differs, outputProblem{runtimeapi.ReasonNotKept, h.difference}
 	case wasReadBack && readingsEnded:
+		// The output was readable before. Now its reads fail, or its last reading (h.readback) has become too old.
 		return unreachable, outputProblem{string(runtimeapi.DeviceUnreadable), "the output can no longer be read"}
 	case h.interrupted:
 		return unreachable, outputProblem{"Interrupted", "the device may have restarted since the write"}
 	case h.response != accepted || !unreadable:
+		// The response or the first reading is still to come. The cases below are for an accepted write that cannot be read back.
 		return pending, none
 	case lapsed:
 		return differs, outputProblem{reasonNotRefreshed, lapseCause(c.refreshPeriod)}
@@ -183,6 +189,7 @@ func (h history) writeDue(readback observation, c holdInputs) bool {
 	case h.interrupted && !c.writeOnce:
 		return true
 	case h.response == unanswered:
+		// Retry after 1 s, after 2 s, and then every 3 s without a limit, because the value may never have arrived.
 		return waited >= min(time.Duration(h.silences)*retryDelay, maxRetryDelay)
 	case c.writeOnce || h.writes > maxRewrites:
 		return false

@@ -9,6 +9,12 @@ import (
 // delivery is the history of the stop commands of one device, or of the end of one pulse.
 // These writes are repeated until they have an effect. safeWhen is the Unit's list of conditions that show that its equipment has
 // stopped.
+//
+//	last attempt   next attempt
+//	none           at once
+//	unanswered     at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a lost device
+//	refused        after 1 s, 4 s and 10 s, then never
+//	accepted       only if the equipment starts again or does not stop in time, at most 3 times
 type delivery struct {
 	// owed is true until the first attempt has ended. needed is true until the device has accepted the commands. After that, only a false
 	// safeWhen makes them due.
@@ -59,7 +65,7 @@ func (d *delivery) due(s situation) bool {
 	}
 }
 
-// resetRepetitions allows all repetitions again. Only the first response still counts.
+// resetRepetitions allows all repetitions again. It keeps one answer, because 0 would mean that the device has never had the commands.
 func (d *delivery) resetRepetitions() { d.answers = min(d.answers, 1) }
 
 // exhausted reports whether the device has answered the last repetition.
@@ -94,6 +100,7 @@ func (d *delivery) record(at time.Time, result writeResult) {
 
 // recordSafe records that the equipment has been safe for a time.
 func (d *delivery) recordSafe(duration time.Duration) {
+	// Keep the failures while the device has not accepted the commands, because they must still be delivered.
 	if d.needed {
 		return
 	}

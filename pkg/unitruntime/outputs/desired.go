@@ -48,8 +48,8 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	}
 	hasWatched := previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched
 	if desired.Phase == runtimeapi.PhaseUnwatched && hasWatched {
-		// PhaseUnwatched would hold the Unit, although this runtime has supervised it all the time. Use PhaseFencing, which only
-		// withholds the lease: the new server does not know yet whether another runtime has one.
+		// A restarted server sends PhaseUnwatched if it must assume that no runtime has supervised the Unit, as after a power cut. That
+		// would hold the Unit, but this runtime has supervised it. So use PhaseFencing, which only withholds the lease.
 		desired.Phase = runtimeapi.PhaseFencing
 	}
 	// Clear the fields that change often. Otherwise each request would count as a change and be written to the disk.
@@ -114,6 +114,7 @@ func (o *Outputs) renewLease(end time.Time) {
 func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 	if desired.Previous != nil {
 		o.options.Conditions.Continue(*desired.Previous)
+		// Continue the previous runtime's time to stop: 8 s left in a report that is 3 s old leave 5 s.
 		left := min(desired.Previous.StopTimeLeft-desired.Previous.Age, previous.config.Logic.TimeToStop())
 		o.locked(func() {
 			o.stop.previousDeadline = o.now().Add(left)
@@ -181,6 +182,8 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 	}
 	o.saved = s
 	if err := o.options.State.Save(s); err != nil {
+		// Forget the desired state, so that the next commit saves again. Keep the failed stop, because latchIfDue would otherwise retry
+		// the save at every tick.
 		o.saved = State{FailedStop: s.FailedStop}
 		o.options.Metrics.StateErrors.Inc()
 		o.options.Log.Error(err, "Could not store the desired state; it will be lost if the program restarts")

@@ -31,14 +31,17 @@ func goalOfTag(p *point, c circumstances) goal {
 	case p.level == nil || c.authority == standby:
 		return noGoal
 	case !p.isOutput():
+		// A Setpoint keeps its value in every state of the Unit.
 		return keepLevel
 	case c.phase == phaseIdle:
+		// In Idle, people may operate the equipment at its panel.
 		return noGoal
 	case c.service == released && p.unwritten():
 		return noGoal
 	case c.phase == phaseRun:
 		return keepLevel
 	case p.atHoldValue() || c.runOn.running[p.tag.TagKey]:
+		// A stop sequence runs. The Output is already safe, or must run on until a later step, like a cooling fan.
 		return keepLevel
 	default:
 		// The Output is about to get its hold value.
@@ -137,11 +140,13 @@ func mayRefresh(p *point, c circumstances) bool {
 	case p.isLost() || c.link == linkDown:
 		return false
 	case !p.compared() && p.level.uncertain:
+		// The write may never have arrived, and no reading can show that. A refresh could start the equipment late.
 		return false
 	case c.service != inService:
 		// Refresh only a hold value that is read back, because people who work on the device may have changed it.
 		return p.compared() && p.atHoldValue()
 	default:
+		// Any value but the hold value can keep equipment running, and so needs the server's lease.
 		return c.authority == leased || p.atHoldValue()
 	}
 }
@@ -184,7 +189,8 @@ func dueHoldWork(points []*point, c circumstances) holdWork {
 			work.urgent = work.urgent || result.urgent
 		}
 	}
-	// An attempt may end after any refresh, so the one that has waited longest goes first.
+	// An attempt may end after any refresh. So begin with the Outputs whose writes have disconnected the device least often, and among
+	// them with the one that has waited longest.
 	slices.SortStableFunc(refreshes, func(a, b *point) int {
 		return cmp.Or(cmp.Compare(a.hold.disconnects, b.hold.disconnects), a.hold.refreshedAt.Compare(b.hold.refreshedAt))
 	})

@@ -49,6 +49,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 	if ctx.Err() != nil || w.hold.round != a.round {
 		return
 	}
+	// a.route is the last route that was tried. If it has failed, all have.
 	if errs[a.route] != nil {
 		w.hold.paths.recordFailure(w.device, started, w.now(), errs)
 		return
@@ -71,6 +72,7 @@ func (a attempt) run(ctx context.Context) error {
 	d := a.device
 	priorityCtx := driver.With(ctx, driver.Options{Hold: true})
 	work := a.work()
+	// Check the identity first, because the same addresses may mean something else at an exchanged device.
 	if work.hasWrites() || d.State().Failing {
 		if err := d.Verify(priorityCtx, a.path); err != nil {
 			return err
@@ -163,6 +165,7 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	if result.response == unanswered {
 		// Go on with the next output if the device ignores only this one.
 		if a.device.CheckNow(ctx, a.path) != nil {
+			// The device answered before this write, and is silent now. If that repeats, this Output is written after the others.
 			if answering {
 				a.record(t, func(o *heldOutput) { o.disconnects++ })
 			}
@@ -177,6 +180,7 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 			o.recordRefresh(ended, result.response)
 			return
 		}
+		// Log only the first of several unanswered writes in a row.
 		if o.silences == 0 || result.response != unanswered {
 			a.options.Log.Info("Hold value written", "tag", t.Path(), "value", *t.HoldValue, "outcome", result.outcome())
 		}
@@ -195,6 +199,7 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 	err := a.device.ReadNow(ctx, a.path, tags)
 	postponed := errors.Is(err, driver.ErrPending) && driver.ReadOptionsOf(ctx).WithoutWaiting
 	failed := err != nil && !postponed
+	// A failed read is a failure of the path only if the device does not answer a check either.
 	if failed && a.device.CheckNow(driver.With(ctx, driver.Options{Hold: true}), a.path) != nil {
 		return err
 	}
@@ -204,6 +209,7 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 			case !o.askedAt.Before(started):
 				// The store has already delivered the result of this read.
 			case driver.OptionsOf(ctx).Hold && !postponed:
+				// Even a read with priority has brought no value. Count it as a failed read.
 				o.recordReading(started, nothing, "")
 			default:
 				// Count no failure, because the line may only be busy. The read is repeated with priority before the last reading

@@ -19,6 +19,12 @@ import (
 // hold go before the watchdog.
 const minPause = 2 * time.Second
 
+// These are the values for the parameter of stopState.command. ABORT after HOLD is a new command, and a second HOLD is a repeated one.
+const (
+	newCommand      = false
+	repeatedCommand = true
+)
+
 func (o *Outputs) failedStop() *v1alpha1.FailedStop {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -56,6 +62,7 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 	s := &o.stop
 	switch {
 	case s.isLatched(m.clearedStop()):
+		// A user has cleared the failed stop that is latched here.
 		o.clear(now)
 	case s.failed != nil:
 		// Only CLEAR ends a failed stop.
@@ -68,13 +75,13 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 			s.state.beginProbation(now, m.config.Logic.TimeToStop())
 		}
 	case m.goalNumber != before.goalNumber:
-		s.state.command(false)
+		s.state.command(newCommand)
 	case m.desired.Command == "", m.desired.Command == before.desired.Command:
 		// There is no new command.
 	case m.desired.Clear:
 		o.clear(now)
 	default:
-		s.state.command(true)
+		s.state.command(repeatedCommand)
 	}
 }
 
@@ -86,6 +93,7 @@ func (o *Outputs) clear(now time.Time) {
 	s.state.clear(s.inputs)
 	s.round.restartTime(now)
 	if s.round != nil && !s.state.clearing {
+		// clearing is false if the equipment moved or could not be observed at CLEAR. Keep reporting it as not safe.
 		s.round.notSafe = true
 	}
 }
@@ -147,6 +155,7 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 	m := &o.current
 	stops := m.goal.EndsWithHoldValues() && m.operates()
 	for _, w := range m.sortedWriters {
+		// Assume that the pause has ended. The cases in which it begins or goes on set pausedSince again.
 		since := cmp.Or(w.pausedSince, now)
 		w.pausedSince = time.Time{}
 		if !stops || !w.hasWatchdog() {
@@ -157,14 +166,17 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		case c.link == linkDown && c.stop == stopConfirmed:
 			// Count no pause, so that no probation follows. Otherwise the first values of a device that is switched on again could latch.
 		case c.link == linkDown, c.awaitsOwedStop():
+			// The watchdog pauses, but CLEAR would not resume it.
 			w.pausedSince = since
 		case !feeds(w.points, c):
+			// The runtime withholds the values. Report that only for a device that answers, and not for a short, normal gap.
 			w.pausedSince = since
 			certain := pausedLong || c.stop == stopOverdue
 			if certain && !w.device.State().Failing {
 				paused = true
 			}
 		case pausedLong:
+			// The watchdog gets values again after a pause.
 			o.stop.state.beginProbation(now, m.config.Logic.TimeToStop())
 		}
 	}
@@ -179,6 +191,7 @@ func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
 	if !now.Before(probationEnd) || !slices.ContainsFunc(m.sortedWriters, (*writer).hasWatchdog) {
 		return false
 	}
+	// The watchdog resumed at the beginning of the probation. A device needs up to settleTime to show its reaction.
 	fedAt := probationEnd.Add(-m.config.Logic.TimeToStop())
 	visibleAt := fedAt.Add(settleTime)
 	for w, p := range m.points() {

@@ -55,7 +55,8 @@ type history struct {
 	differedAt time.Time
 }
 
-// dependsOnRequest reports whether the state comes only from the response to a write, so that other write settings make it invalid.
+// dependsOnRequest reports whether the state of the output rests only on the device's response to the write, and not on a reading. An edit
+// of the write settings makes such a state invalid, because the device may respond differently to the new request.
 func (h *history) dependsOnRequest() bool {
 	if h.readback == holdValue {
 		return false
@@ -113,6 +114,7 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 	}
 	h.readFailures = 0
 	h.wasRead = true
+	// Ignore another value just after the write, because a PLC shows the new one only after its next scan.
 	settling := h.readback == nothing && at.Sub(h.wroteAt) < settleTime
 	if readback == otherValue && settling {
 		return
@@ -123,6 +125,7 @@ func (h *history) recordReading(at time.Time, readback observation, difference s
 		h.confirm(at)
 		return
 	}
+	// Blame the device for the difference only if the write is known to have reached it.
 	if h.response != unanswered {
 		h.difference = cmp.Or(h.difference, difference)
 		h.differedAt = at
@@ -137,6 +140,8 @@ func (h *history) confirm(at time.Time) {
 		h.silences = 0
 		h.writes++
 	}
+	// A difference before the first confirmation was only a slow reaction, so drop it at once. Keep a later one for showTime, so that it
+	// reaches the Unit's status and its alarm.
 	if !h.wasConfirmed || at.Sub(h.differedAt) >= showTime {
 		h.difference = ""
 	}
@@ -154,6 +159,7 @@ func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 	case h.wroteAt.After(failedAt):
 		// The last write came after the failure, so it still counts.
 	case writeOnce && h.response == accepted:
+		// The output must not be written again. If it cannot be read either, its value is now unknown.
 		h.interrupted = !h.wasRead
 	case h.response == accepted && h.wasRead:
 		// Allow all rewrites again. The next reading shows whether one is needed.

@@ -72,6 +72,7 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 		m.addHiddenCauses(latch, found, now)
 	}
 	if latch == nil && m.seesQuietUnit(found.verdict) {
+		// This runtime will see the next cause begin. So it may execute that sequence, which no previous runtime can have begun.
 		o.current.witness = true
 	}
 	if m.holdable() {
@@ -101,7 +102,8 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	return latch
 }
 
-// seesQuietUnit reports whether the runtime would already know a cause to hold or complete the Unit, and has latched none.
+// seesQuietUnit reports whether the runtime knows that the Unit has no cause to hold or complete now. During a run, it knows that once all
+// conditions are decided, or if the previous runtime has handed the run over in a planned move.
 func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
 	switch {
 	case !m.inCharge() || m.latch != nil:
@@ -173,6 +175,7 @@ func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time
 	if !latch.Holds() || slices.ContainsFunc(latch.Causes, notByDevice) {
 		return
 	}
+	// causeOfLatch returns only the first kind of cause. Ask it again without the findings about devices.
 	found.verdict.Tripped = nil
 	found.failed = nil
 	if hidden := m.causeOfLatch(found, now); hidden != nil {
@@ -190,7 +193,9 @@ func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	for w, p := range m.points() {
 		switch {
 		case !p.isOutput() || !p.isLost():
+			// Only an Output that has lost its value holds the Unit.
 		case p.writeOnce() || w.outOfService():
+			// The tag's onDifference allows another value, or people may be working on the device.
 		case len(causes) < maxCauses:
 			causes = append(causes, runtimeapi.HoldCause{
 				Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.level.lost,
@@ -213,7 +218,8 @@ func (m *mode) endsFor(now time.Time) time.Duration {
 	return now.Sub(m.endRequested)
 }
 
-// suspicion notices the stop commands of a previous runtime: safeWhen is true at a failover, or becomes true during it.
+// suspicion detects that a previous runtime has stopped the equipment without reaching the server. The Unit would then stay Running with
+// stopped equipment. The sign is that safeWhen, the conditions that show a standstill, is unexpectedly true at a failover.
 type suspicion struct {
 	// pending is true from a desired state in runtimeapi.PhaseFailover until safeWhen was read in another phase.
 	pending bool
@@ -228,12 +234,16 @@ func (s *suspicion) observe(m *mode, feedback []conditions.Feedback) (stopped bo
 	shown := summarize(feedback)
 	switch {
 	case m.observedState() != isa88.Running || m.desired.Manual() != nil:
+		// A standstill is normal outside an automatic run.
 		s.expected = true
 	case shown.contradiction != nil:
+		// The equipment moves, so a later standstill needs an explanation.
 		s.expected = false
 	case len(feedback) == 0 || !shown.met:
+		// safeWhen shows neither a movement nor a standstill. Keep the suspicion pending.
 		return false
 	default:
+		// The equipment stands still. Suspect the previous runtime only if the Unit has stop commands that it could have sent.
 		surprising := s.pending && !s.expected
 		stopped = surprising && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
 		s.expected = true

@@ -14,6 +14,9 @@ import (
 
 // owedStop is the stop of a device that was taken out of service before its equipment had stopped. Until the device has taken this stop,
 // its writer sends hold values and stop commands as in a hold, in any state of the Unit.
+//
+// A device has taken its stop when it has got its stop commands, has no open pulse, and has its hold values. A device with a watchdog must
+// also pass a probation. safeWhen is the Unit's list of conditions that show a standstill, and safeWithin is the time to reach it.
 type owedStop struct {
 	// epoch allows the stop commands. It does not depend on the state of the Unit.
 	epoch    *epoch
@@ -62,6 +65,7 @@ func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) 
 	}
 	answers := !isLost(w.device) && !isUntrusted(w.device)
 	fails := commandsFail || slices.ContainsFunc(w.points, (*point).resistsStop)
+	// Only a device that answers can become overdue. Silence is expected of a device that is out of service.
 	s.failingSince = cmp.Or(s.failingSince, now)
 	s.overdue = now.Sub(s.failingSince) >= w.current.config.Logic.TimeToStop()
 	if !answers || !fails {
@@ -81,6 +85,7 @@ func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) 
 func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool) {
 	p := &w.service.owed.probation
 	safeWithin := w.current.config.Logic.TimeToStop()
+	// A movement within safeWithin of the last watchdog value fails the stop, because the watchdog may have started the equipment.
 	if movement := w.movement(check); movement != nil && now.Sub(p.fedAt) < safeWithin {
 		*p = probation{}
 		w.failStop(*movement)
@@ -127,6 +132,7 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 	})
 	switch {
 	case d.owed:
+		// The first attempt has not ended yet.
 		return false, failing
 	case d.needed:
 		// Accept a refusal if the equipment has stopped, because some PLCs refuse a stop then. Do not if the device has a watchdog: that
@@ -136,6 +142,8 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 	case stopped:
 		return true, false
 	default:
+		// The commands were accepted, but no sensor confirms the stop. It counts as taken after all repetitions, unless a sensor shows a
+		// movement.
 		return d.exhausted() && !moves, failing
 	}
 }

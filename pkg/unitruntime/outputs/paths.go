@@ -72,6 +72,7 @@ func verify(ctx context.Context, d *values.Device, r route, path driver.Device) 
 // routes returns the paths to try, the most promising first.
 func (p *paths) routes(d *values.Device) []route {
 	_, hasOther := d.Module().OtherPath()
+	// If the probe of a shared device is available, it may occupy the only connection. So prefer the own one only after it has worked.
 	otherMayWork := p.otherWorked || !d.Module().Shared
 	switch {
 	case !hasOther:
@@ -94,6 +95,7 @@ func (p *paths) due(d *values.Device, now time.Time, tasks holdWork) bool {
 	case tasks.sends() || tasks.urgent:
 		return true
 	case len(tasks.reads) > 0:
+		// These reads are not urgent. Pause as long as the last attempt took, so that others get half of the line's time.
 		return waited >= p.duration
 	case d.State().Failing || d.ProbeAway():
 		// While the reader fails, only attempts show whether write-only outputs can still be reached.
@@ -107,6 +109,7 @@ func (p *paths) due(d *values.Device, now time.Time, tasks holdWork) bool {
 func (p *paths) retryPause(d *values.Device) time.Duration {
 	switch {
 	case p.lost == outputProblem{}:
+		// The device does not count as unreachable yet.
 		return retryDelay
 	case isLost(d):
 		return lostRetry

@@ -58,7 +58,8 @@ type level struct {
 	unwritten bool
 	// changes end with value. They explain the readings of a device that shows writes late.
 	changes changes
-	// uncertain is true until a reading shows a value that may not have arrived. If readings differ, the last certain one counts again.
+	// uncertain is true if the write may not have arrived, until a reading shows the value. previous is then the last certain level, or
+	// nil. It replaces this level if the readings keep differing.
 	uncertain bool
 	previous  *level
 	// readAt is the time of the last Good reading, and shownAt that of the last one with the value. differences counts those in a
@@ -164,6 +165,7 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 		p.level = next
 		p.written = true
 	case p.tag.Pulse > 0 && !plantconfig.SameValue(r.value, "0"):
+		// A pulse has begun, like a pressed button. The write of 0 that ends it is now owed.
 		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), delivery: delivery{owed: true, needed: true}}
 		if r.needsLease {
 			p.pulse.startedIn = r.epoch
@@ -196,6 +198,7 @@ func (p *point) observe(r values.Reading, supervised bool) {
 	}
 	l.readAt = r.At
 	shows := func(value string) bool { return p.tag.Shows(r.Raw, value) }
+	// explained is true if the device may only be slow to show the recent writes.
 	explained := l.changes.explain(r.At, shows)
 	// If the device shows the value, clear the differences, the uncertainty and the loss.
 	if shows(l.value) {
@@ -215,6 +218,7 @@ func (p *point) observe(r values.Reading, supervised bool) {
 	}
 	switch {
 	case l.differences < lostReadings:
+		// Wait for another reading, because a single one may be wrong.
 	case l.uncertain && l.unwritten:
 		// The Output may differ until it has shown its hold value.
 	case l.uncertain:

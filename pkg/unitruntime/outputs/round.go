@@ -14,6 +14,12 @@ import (
 
 // round is the work to stop the equipment for one goal. It begins at the end of the goal's sequence, or with a repeated command.
 // It tracks which devices have accepted their stop commands, and how much time the equipment has left to make safeWhen true.
+//
+// The goal is the sequence that ends the run, such as hold or abort. safeWhen is the Unit's list of conditions that show a standstill. A
+// repetition is a further run of the stop sequence, for the devices that have missed or ignored their commands.
+//
+//	sequence | repetition, if commands are owed | time to stop ............ | overdue
+//	         ^ the round begins                 ^ since                     ^ deadline
 type round struct {
 	// command is the DesiredState.Command that the round has served.
 	command string
@@ -29,7 +35,8 @@ type round struct {
 	late bool
 	// wroteAt is the time of the last command. Earlier readings do not show its effect.
 	wroteAt time.Time
-	// responded is true if the equipment has shown since then that it is not safe, or the sequence has waited for its next scan.
+	// responded is true if readings can no longer show the state from before the last command. That is known once a reading has shown
+	// unsafe equipment, or the sequence has waited long enough for the next scan of the PLC.
 	responded bool
 	// safeSince is zero unless the equipment is safe. notSafe is true from when it should be safe until it is.
 	safeSince time.Time
@@ -78,6 +85,7 @@ func newRound(m *mode, now time.Time) *round {
 	r := owingRound(m, now)
 	e := m.execution
 	if e == nil || e.goalNumber != m.goalNumber {
+		// No sequence has run for this goal. An empty execution has done no steps.
 		e = &execution{}
 	}
 	// Trust the waits of the sequence only if its last command is not recent. A wait that ended at once may have seen the earlier state.
@@ -95,6 +103,7 @@ func newRound(m *mode, now time.Time) *round {
 	case m.stopping() && e.Step > 0:
 		r.credit(m, e, now)
 	}
+	// Begin the time to stop, unless it must wait for a repetition that sends the owed commands.
 	if !r.owes() || r.late {
 		r.since = now
 	}
@@ -103,7 +112,8 @@ func newRound(m *mode, now time.Time) *round {
 
 // credit records the commands of a stop sequence that has ended or failed.
 func (r *round) credit(m *mode, e *execution, now time.Time) {
-	// done is the number of steps that need no other attempt.
+	// done is the number of steps that need no other attempt. e.Step counts from 1, and includes a failed step. A failed write or wait
+	// must run again. An "until" step that has timed out need not, because a repetition goes on after a timeout anyway.
 	done := int(e.Step)
 	if e.Phase == v1alpha1.SequenceFailed && e.steps[done-1].Until == nil {
 		done--
@@ -114,6 +124,7 @@ func (r *round) credit(m *mode, e *execution, now time.Time) {
 		if !remaining {
 			d.record(now, writeResult{response: accepted})
 		} else if e.failedWrite != nil && m.lastCommand(e.steps[:done+1], module) == done {
+			// The failed step was a command of this device, so it counts as the device's first attempt.
 			d.record(now, *e.failedWrite)
 		}
 	}
@@ -232,12 +243,16 @@ func (r *round) over(at time.Time, timeToStop time.Duration) bool {
 	return !r.since.IsZero() && at.Sub(r.since) >= timeToStop
 }
 
+// timeHasBegun reports whether the time to stop is running or over. Its beginning can be in the future: see endRepetition.
+func (r *round) timeHasBegun(now time.Time) bool { return r.over(now, 0) }
+
 // deadline returns the end of the time to stop, or zero if that is not known yet. r may be nil.
 func (r *round) deadline(timeToStop time.Duration) time.Time {
 	switch {
 	case r == nil || r.since.IsZero():
 		return time.Time{}
 	case r.late:
+		// The equipment has already had its time under the previous runtime.
 		return r.since
 	default:
 		return r.since.Add(timeToStop)
@@ -246,7 +261,7 @@ func (r *round) deadline(timeToStop time.Duration) time.Time {
 
 // restartTime begins the time to stop again, if it has begun. r may be nil.
 func (r *round) restartTime(now time.Time) {
-	if r != nil && r.over(now, 0) {
+	if r != nil && r.timeHasBegun(now) {
 		r.since = now
 		r.late = false
 	}
@@ -271,6 +286,7 @@ func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstS
 
 // endRepetition begins the time to stop after the first run of the stop sequence. A repetition ends with its last command, so the waits
 // after that are added.
+// For example, after the steps "write stop, wait 5s", the time to stop begins 5 s after the write.
 func (r *round) endRepetition(steps []v1alpha1.Step, now time.Time) {
 	r.repeating = false
 	if !r.since.IsZero() {
@@ -295,9 +311,11 @@ func (r *round) record(module string, result writeResult, now time.Time) {
 	}
 	if d.owed || result.response == accepted {
 		r.wroteAt = now
+		// If this only repeats accepted commands for equipment that is known to be unsafe, the next safe reading is a real change.
 		r.responded = r.notSafe && !d.needed
 	}
-	// A repetition that is only a precaution does not put the safe state in doubt.
+	// An accepted command can change the state of the equipment, so new readings must prove the safe state again. The exception is a
+	// command that is repeated only as a precaution, because a sensor is missing.
 	precaution := r.lacksSensor && d.answers > 0
 	if result.response == accepted && !precaution {
 		r.safeSince = time.Time{}

@@ -62,6 +62,7 @@ func (t transition) followRunOn() {
 	if !m.runsOn() && !interrupts {
 		return
 	}
+	// The Outputs that later steps write keep running. All others get their hold values runOnDelay after the first stop sequence began.
 	m.runOn.running = m.execution.remainingWrites()
 	if end := m.runOn.since.Add(runOnDelay); t.now.Before(end) {
 		m.runOn.dueAt = end
@@ -79,6 +80,7 @@ func (m *mode) enforceOtherOutputs() {
 			enforced[key] = true
 		case p.tag.HoldValue != nil && !m.runOn.running[key]:
 			enforced[key] = true
+			// The Output is newly enforced. Forget earlier writes and failed attempts, so that its hold value is due at once.
 			p.hold = heldOutput{}
 			w.hold.paths = paths{}
 		}

@@ -58,6 +58,8 @@ func (p *plan) outOfService(module string) bool {
 func (w *writer) hasOverride() bool { return w.device != nil && w.device.OutOfService() }
 
 // serviceForbids reports whether a write must not reach the device.
+// Writes that can start equipment (needsLease) end as soon as a user takes the device out of service. A device that is owed a stop gets
+// only the steps of that stop. A released device gets neither steps nor hold values.
 func (w *writer) serviceForbids(r *request) bool {
 	switch {
 	case r.needsLease:
@@ -105,6 +107,7 @@ func (w *writer) inheritService() {
 		w.enterService(released)
 		return
 	}
+	// The previous runtime may not have finished a sequence, and the values that it has written may have started equipment.
 	w.service.unstopped = isa88.Transient(m.desired.State)
 	for _, write := range m.desired.Written {
 		if p := w.byKey[write.TagKey]; p != nil {
@@ -130,10 +133,12 @@ func (o *Outputs) followService(check safeWhenCheck, now time.Time) {
 	}
 }
 
+// nextServiceState returns the state that the device must have now. The first case that applies decides.
 func (w *writer) nextServiceState(check safeWhenCheck, now time.Time) serviceState {
 	m := &w.current
 	if w.service.state == stopOwed && m.inCharge() {
-		// The Unit's own stop takes over, with its alarm and its latch.
+		// The stop stays owed until the device has taken it. The exception is a device that a user puts back in service during a hold,
+		// because the Unit's own stop then covers it.
 		rejoins := m.holds() && !w.hasOverride()
 		if !rejoins && !w.judgeOwedStop(check, now) {
 			return stopOwed
@@ -145,6 +150,7 @@ func (w *writer) nextServiceState(check safeWhenCheck, now time.Time) serviceSta
 	case w.outOfService(), !m.inCharge():
 		return released
 	case w.awaitsSequence():
+		// Delay the user's request until the Unit's sequence has stopped the equipment.
 		return inService
 	case w.sharesOutput():
 		// Owe no stop, because it would outlast the present state. Only in this state does the server report which outputs belong to
@@ -209,6 +215,7 @@ func (w *writer) leaveService(next serviceState, now time.Time) {
 	switch {
 	case next != stopOwed:
 	case r == nil:
+		// No stop of the Unit is in progress, so the owed stop begins with all its writes due.
 		w.beginHold()
 	case r.deliveries[w.module] != nil:
 		w.service.owed.commands = *r.deliveries[w.module]

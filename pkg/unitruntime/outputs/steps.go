@@ -57,6 +57,7 @@ func (o *Outputs) execute(ctx context.Context, m *mode) {
 		o.advance(m.epoch, v1alpha1.SequenceFailed, 0, problem, nil)
 		return
 	}
+	// Apply the rules of the stop sequence to all steps that stop, also if they replace a missing complete sequence.
 	name := e.Name
 	if m.stopping() {
 		name = v1alpha1.SequenceStop
@@ -127,6 +128,7 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 		return false
 	}
 	steps := m.config.Logic.Sequences.StopSteps(m.goal)
+	// A repetition continues at the step that has failed. Begin at the top instead if that would skip all commands of a due device.
 	for module := range due {
 		if m.lastCommand(steps, module) < first {
 			first = 0
@@ -169,6 +171,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, a stopAttempt) 
 		event := runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand}
 		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event)
 		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.outcome())
+		// The attempt for a device ends with its first failure or its last command.
 		if result.response != accepted || m.lastCommand(steps, t.IOModule) == i {
 			o.locked(func() { a.record(t.IOModule, result, o.now()) })
 			delete(due, t.IOModule)
@@ -176,7 +179,8 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, a stopAttempt) 
 	}
 }
 
-// limitWaits returns the context for the waits between stop commands. Equipment that has had its run-on must not get another one.
+// limitWaits returns the context for the waits between stop commands. Long waits, such as minutes of cooling, get their full time only in
+// the first run of the sequence. In a repetition they end after MaxStopTime. A shutdown of the program also ends them.
 func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (context.Context, context.CancelFunc) {
 	limit := idleWait
 	sequence := v1alpha1.SequenceStop
@@ -255,6 +259,7 @@ func (o *Outputs) writeStep(
 		return writeResult{response: accepted}
 	}
 	event.At = r.sentAt
+	// Record each step of a sequence, but a repeated stop command only if it was sent.
 	if result.response != notSent || event.Type == v1alpha1.RecordStep {
 		o.recordStep(ctx, event, step, result.uncertain(), result.stepError())
 	}
@@ -271,6 +276,7 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 		return invalid(reasonNotWritable, "%w", err)
 	}
 	r.tag = t
+	// A write that can only stop equipment needs no lease from the server, so that the Unit can also stop without the server.
 	if sequence.Stops() {
 		if t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value) {
 			return invalid(reasonNotWritable, "a stop sequence writes only Commands and hold values")
@@ -316,7 +322,8 @@ func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Durat
 	}}
 }
 
-// stepTime returns how long a step that stops may take on all paths. Hold values wait for a sequence, but not for a repetition.
+// stepTime returns how long a step that stops may take: one call on each of the two paths to the device. During a sequence, a lost device
+// gets only the minimum, because the hold values of all other devices wait for the end of the sequence.
 func stepTime(d *values.Device, m *mode) time.Duration {
 	if knownLost(d) && m.executes() {
 		return 2 * driver.MinHoldTimeout

@@ -103,6 +103,7 @@ func (o *Outputs) reportStop(check stopCheck, now time.Time) {
 	case !m.goal.EndsWithHoldValues(), m.hasOnlyHoldValues(check):
 		s.equipment = nil
 	}
+	// If the watchdogs wait for CLEAR, show the user the first condition that is still false.
 	clearable := s.report.Paused || s.failed != nil
 	if i := slices.IndexFunc(check.supervised, func(f conditions.Feedback) bool { return f.False }); i >= 0 && clearable {
 		s.report.Contradiction = check.supervised[i].Message
@@ -149,6 +150,7 @@ func (o *Outputs) assessRound(check stopCheck, now time.Time) {
 	s := &o.stop
 	r := s.round
 	check.failures = slices.Concat(r.undelivered(m.plan, check.met, check.trusted), check.failures)
+	// If the hold had ended before this runtime took over, a false or unreadable safeWhen gets no new time to become true.
 	foundUnsafe := r.late && check.doubted
 	check.timeOver = r.over(now, m.config.Logic.TimeToStop()) || foundUnsafe
 	r.recordCheck(check, now)
@@ -164,6 +166,7 @@ func (o *Outputs) assessRound(check stopCheck, now time.Time) {
 
 // situation returns what safeWhen means for the repetition of stop commands.
 func (s *stop) situation(check stopCheck, now time.Time) situation {
+	// A false condition that was read before the last command could take effect is no reason to repeat that command.
 	stale := check.contradiction != nil && check.contradiction.ReadAt.Before(s.round.readAfter())
 	unsafe := check.doubted && !stale
 	safe := check.met || s.state.phase == stopConfirmed
@@ -174,10 +177,11 @@ func (s *stop) situation(check stopCheck, now time.Time) situation {
 func (r *round) recordCheck(check stopCheck, now time.Time) {
 	r.lacksSensor = check.lacksSensor
 	r.responded = r.responded || check.doubted
-	expected := !r.safeSince.IsZero() || check.timeOver
+	// The equipment should be safe if it has been safe before, or if its time to stop is over.
+	shouldBeSafe := !r.safeSince.IsZero() || check.timeOver
 	commandsOpen := r.owes() || r.repeating
 	sending := commandsOpen || len(check.pulses) > 0
-	overdue := expected && !check.met
+	overdue := shouldBeSafe && !check.met
 	tooOld := func(f conditions.Feedback) bool { return predates(f, r.wroteAt, r.readAfter()) }
 	switch {
 	case overdue, len(check.failures) > 0:
@@ -212,12 +216,15 @@ func (o *Outputs) stopInputs(check stopCheck, now time.Time) stopInputs {
 	}
 	in.addOutputs(o.surveyOutputs())
 	// Count a movement only once the time to stop has begun, not during the waits of the stop sequence.
-	in.contradiction.delivered = in.contradiction.delivered && r.over(now, 0)
+	in.contradiction.delivered = in.contradiction.delivered && r.timeHasBegun(now)
 	return in
 }
 
+// describeEquipment returns the state of the equipment for the Unit's status. The first case that applies decides.
 func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
 	r := o.stop.round
+	// all also covers the sensors of devices that are out of service or belong to another Unit. If only these are false, the equipment is
+	// Pending while it may still stop, and Unsupervised afterwards.
 	all := summarize(check.trusted)
 	unverified := o.current.unverified(check)
 	hasTime := !check.timeOver && !r.late
@@ -225,6 +232,7 @@ func (o *Outputs) describeEquipment(check stopCheck) *runtimeapi.Equipment {
 	awaited := mayStillStop && !all.met
 	switch {
 	case r.notSafe && o.stop.state.phase == stopConfirmed:
+		// A reading of a movement would have ended the confirmation. So values or responses are only missing.
 		return equipment(runtimeapi.EquipmentUnobserved, append(check.messages, check.failures...))
 	case r.notSafe && check.fails():
 		return equipment(runtimeapi.EquipmentNotSafe, append(check.messages, check.failures...))
@@ -252,6 +260,7 @@ func isUntrusted(d *values.Device) bool {
 // openPulses returns the pulses that have not ended, and describes those that cannot be ended.
 func (o *Outputs) openPulses() (open []*pulse, stuck []string) {
 	for _, w := range o.current.sortedWriters {
+		// Skip the Outputs at the beginning of points, because only Commands have pulses.
 		for _, p := range w.points[w.outputs:] {
 			if p.pulse == nil || w.outOfService() {
 				continue

@@ -86,6 +86,10 @@ type stopInputs struct {
 func (in stopInputs) safe() bool { return in.motion == motionEnded && in.held }
 
 // stopState is the state machine that decides about the pause of the watchdogs and the latch. It reads no clock and no device.
+//
+// Equipment may stand still only because its watchdog has expired, and then starts again with the next watchdog value. Two periods, each
+// as long as safeWithin, deal with that. In a probation, which follows each pause of a watchdog, a new movement fails the stop at once. In
+// a trial, which follows CLEAR and includes a probation, the watchdogs run even if the equipment is not safe.
 type stopState struct {
 	phase stopPhase
 	moved movingTime
@@ -140,6 +144,7 @@ func (s *stopState) observe(in stopInputs) (restartTime bool) {
 		return s.observeMovement(in)
 	}
 	s.moved.interrupt(in.now)
+	// After CLEAR, begin the trial as soon as the writes and readings of the new stop have ended.
 	if s.clearing && in.motion != motionPending {
 		s.beginTrial(in)
 		restartTime = true
@@ -152,22 +157,28 @@ func (s *stopState) observe(in stopInputs) (restartTime bool) {
 	case in.motion == motionEnded:
 		s.observeStandstill(in)
 	case in.motion == motionUnknown && !restartTime:
+		// This is skipped if the trial has just begun, because in.timeOver then still refers to the previous deadline.
 		s.followClock(in)
 	}
 	return restartTime
 }
 
+// observeMovement makes the transition for a reading that shows a movement. Equipment that starts again gets a new safeWithin, but its
+// movements add up: with a safeWithin of 10 s, movements of 6 s and 4 s fail the stop.
 func (s *stopState) observeMovement(in stopInputs) (restartTime bool) {
+	// An Output that has never shown its hold value is still on its way there. It has not started again.
 	wasSafe := s.phase == stopReached && !in.contradiction.neverSafe
 	movesAgain := wasSafe || s.phase == stopConfirmed
 	s.relapsed = s.relapsed || movesAgain
+	// Do not count the first movement until the devices have got the stop, because they cannot have ignored it before.
 	if in.contradiction.delivered || s.relapsed {
 		s.moved.extend(in.contradiction.readAt, in.now)
 	} else {
 		s.moved.interrupt(in.now)
 	}
 	probationStart := s.probationEnd.Add(-in.safeWithin)
-	started := movesAgain || !in.leftAt.Before(probationStart)
+	outputLeftHoldValue := !in.leftAt.Before(probationStart)
+	started := movesAgain || outputLeftHoldValue
 	startedInProbation := started && in.now.Before(s.probationEnd)
 	switch {
 	case startedInProbation, s.moved.total() >= in.safeWithin:
@@ -184,6 +195,7 @@ func (s *stopState) observeMovement(in stopInputs) (restartTime bool) {
 func (s *stopState) observeStandstill(in stopInputs) {
 	if !s.standsStill() {
 		s.stillSince = in.now
+		// Restart a running probation, so that it covers a whole safeWithin of standstill.
 		if in.now.Before(s.probationEnd) {
 			s.beginProbation(in.now, in.safeWithin)
 		}
@@ -259,6 +271,8 @@ func (t *movingTime) extend(readAt, now time.Time) {
 // interrupt ends the present movement. Its last reading counts for at most one period.
 func (t *movingTime) interrupt(now time.Time) {
 	if !t.since.IsZero() {
-		*t = movingTime{earlier: min(t.total()+readPeriod, t.earlier+now.Sub(t.since))}
+		untilNextReading := t.total() + readPeriod
+		untilNow := t.earlier + now.Sub(t.since)
+		*t = movingTime{earlier: min(untilNextReading, untilNow)}
 	}
 }

@@ -80,11 +80,13 @@ func (in *stopInputs) addOutputs(s outputSurvey) {
 	in.held = s.missing == 0
 	in.leftAt = s.leftAt
 	in.voided = in.voided || s.untrustedDevices > 0
+	// A false safeWhen counts against the stop only after the devices have also answered all hold values.
 	in.contradiction.delivered = in.contradiction.delivered && s.unanswered == 0
 	switch {
 	case in.contradiction.delivered:
 		// Keep the contradiction from safeWhen, which already counts as a movement.
 	case !s.newest.readAt.IsZero():
+		// An Output contradicts its hold value. That it was never safe is an excuse only if safeWhen shows no movement either.
 		in.contradiction = s.newest
 		in.contradiction.neverSafe = s.newest.neverSafe && in.motion != motionSeen
 		in.motion = motionSeen

@@ -44,6 +44,7 @@ func (t transition) epochEnded() bool { return t.after.epoch != t.before.epoch }
 
 // holdStepsEnded reports whether the hold sequence has ended while STOP was waiting for it.
 func (t transition) holdStepsEnded() bool {
+	// One sequence is due while another executes only if STOP has arrived during the steps of a hold.
 	stopWaited := t.before.due && t.before.executes()
 	if !stopWaited || t.after.goal != t.before.goal {
 		return false
@@ -82,6 +83,7 @@ func (o *Outputs) update(change func(*mode)) {
 		m.skipped[key] = true
 	}
 	t.followEpoch(desired.Revision)
+	// Hold values are enforced once the stop sequence has ended, and stay so during a further one, such as ABORT in Held.
 	m.enforced = m.holds() || t.keepsHoldValues()
 	if t.becameActive() {
 		for _, w := range m.sortedWriters {
@@ -98,7 +100,8 @@ func (o *Outputs) update(change func(*mode)) {
 	o.assessStop(t.now)
 }
 
-// followEpoch begins an epoch for each new activity or goal. That also ends the preparation, unless the new epoch belongs to a run.
+// followEpoch begins an epoch for each new activity or goal. An epoch is a period whose writes are canceled when it ends. Setpoints that
+// users write in Idle or Held have their own epoch, the preparation. It outlasts the start of a run, because the run needs these values.
 func (t transition) followEpoch(revision int64) {
 	m := t.after
 	activity, goal := m.nextActivity()
@@ -156,6 +159,7 @@ func (m *mode) inheritPulses(now time.Time) {
 		switch {
 		case p.tag.Pulse == 0 || m.skipped[p.tag.TagKey]:
 		case m.desired.State == isa88.Idle && w.service.state == inService:
+			// The runtime writes no Commands in Idle.
 		case w.service.state == released:
 			// Write nothing, because people may be working on the device.
 		default:

@@ -143,6 +143,8 @@ func (w *writer) submit(ctx context.Context, d *values.Device, r *request) write
 	}
 	deadline := w.now().Add(runtimeapi.RenewalWait)
 	hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
+	// Wait for the lease, the server's permission to start equipment. Wait again if it expires while the request is queued. If ctx has
+	// ended, still call enqueue, so that the result names the real cause instead of a missing lease.
 	for w.await(ctx, deadline.Sub(w.now()), hasLease) || ctx.Err() != nil {
 		if result := w.enqueue(ctx, 2*d.HoldCallTime(0), r); !errors.Is(result.err, errNoLease) {
 			return result
@@ -168,6 +170,7 @@ func (w *writer) enqueue(ctx context.Context, timeout time.Duration, r *request)
 	}
 	switch {
 	case !w.dequeue(r):
+		// The writer has already taken the request, so only its result shows whether the value was sent.
 		return <-r.done
 	case r.epoch.ended():
 		return writeResult{notSent, errSuperseded}
@@ -307,6 +310,7 @@ func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
 	for _, route := range routesOf(w.device, r.forHold) {
 		result = writeResult{response: notSent}
 		result.err = w.onRoute(ctx, route, func(path driver.Device) error {
+			// If the epoch has ended, that may have canceled the verification. Go on to send, which refuses the write as superseded.
 			if err := verify(ctx, w.device, route, path); err != nil && !r.epoch.ended() {
 				return err
 			}
@@ -341,6 +345,7 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 		return invalid(reasonNotWritable, "%s", t.Problem)
 	}
 	channel := t.Channel
+	// A tag without a declared type is written with the type of its last reading.
 	channel.DataType = cmp.Or(channel.DataType, driver.TypeOf(w.options.Store.Current(t.TagKey).Raw))
 	raw, err := t.Scaling.Raw(r.value, channel.DataType)
 	if err != nil {
@@ -376,7 +381,8 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 	return resultOf(err)
 }
 
-// admit registers a write if its epoch, its tag and its lease are still current. So a later desired state finds it, and waits for it.
+// admit registers a write as being sent, if its epoch, its tag and its lease are still current. The check and the registration share one
+// lock. So a hold either forbids the write, or finds it in w.sending and waits for its end.
 func (w *writer) admit(r *request) (*point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -408,6 +414,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	if r.needsLease && mayHaveArrived {
 		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.uncertain())
 	}
+	// After an edit during the write, the value went to the previous target. Do not refresh it at the new one without a readback.
 	edited := !d.SameSource(w.device) || !p.tag.SameHold(r.tag)
 	if edited && p.blind() {
 		p.lose(causeEdit, w.now())
@@ -415,6 +422,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	if r.tag.Role == v1alpha1.TagRoleCommand {
 		w.commandedAt = w.now()
 	}
+	// Wake the callers that wait for the last write of an ended epoch, or for a pulse.
 	awaited := r.epoch.ended() || r.tag.Pulse > 0
 	if awaited || r.kind == kindUser {
 		w.options.Changes.Notify()

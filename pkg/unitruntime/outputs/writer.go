@@ -18,6 +18,9 @@ import (
 const readPeriod = time.Second
 
 // writer does all writes to one device, in its own goroutine. It outlives the device's connections.
+//
+// It has two kinds of work. While the Unit holds, it enforces the hold values, which are the safe values of the Outputs. Every other write
+// is a task: a user's value, a step, the end of a pulse, a watchdog value or a refresh.
 type writer struct {
 	*Outputs
 	// module is the name of the IOModule.
@@ -117,6 +120,7 @@ func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
 	sameRequest := sameTag && device == sameWrites
 	refreshGoesOn := sameRequest && p.tag.RefreshPeriod > 0
 	p.tag = t
+	// The tag is not read back, so it is unknown whether the edited target has the value. A refresh could start equipment.
 	if p.blind() && !refreshGoesOn {
 		p.lose(causeEdit, now)
 	}
@@ -205,6 +209,7 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 	hasWork := c.enforcesAny() && w.outputs > 0
 	if hasWork && m.stored {
 		if all := dueHoldWork(w.points, c); w.hold.paths.due(w.device, c.now, all) {
+			// The first hold values lose their priority after a failed attempt, so that their retries do not block all tasks.
 			all.first = all.first && w.hold.paths.failures == 0
 			work = &all
 		}
@@ -246,6 +251,7 @@ func (w *writer) pause() time.Duration {
 // circumstances. The caller holds the lock.
 func (w *writer) catchUp() circumstances {
 	if d := w.device; d != nil {
+		// Write all hold values again, because a restarted program or another device may not have them.
 		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Exchanged() != nil {
 			w.hold.resumed = resumed
 			w.forgetHold()
@@ -261,16 +267,21 @@ func (w *writer) catchUp() circumstances {
 			// A released device gets no hold values. Record one as written, so that no write is due and readings count from now on.
 			p.hold.recordWrite(c.now, accepted, outputProblem{})
 		}
-		if !p.blind() || goalOfTag(p, c) != keepLevel {
-			continue
-		}
-		if interruption := cmp.Or(c.lost, c.halted); c.link == linkDown || interruption != (outputProblem{}) {
-			p.lose(cmp.Or(interruption.message, "the device was lost"), c.now)
-		} else if c.now.Sub(p.level.renewedAt) > lapsePeriods*p.tag.RefreshPeriod {
-			p.lose(lapseCause(p.tag.RefreshPeriod), c.now)
+		if p.blind() && goalOfTag(p, c) == keepLevel {
+			p.loseIfInterrupted(&c)
 		}
 	}
 	return c
+}
+
+// loseIfInterrupted gives up the value of a tag that is refreshed but not read back, if the device may have fallen back to its own value.
+// That ends the refreshes, which could otherwise restart equipment that has stopped unnoticed.
+func (p *point) loseIfInterrupted(c *circumstances) {
+	if interruption := cmp.Or(c.lost, c.halted); c.link == linkDown || interruption != (outputProblem{}) {
+		p.lose(cmp.Or(interruption.message, "the device was lost"), c.now)
+	} else if c.now.Sub(p.level.renewedAt) > lapsePeriods*p.tag.RefreshPeriod {
+		p.lose(lapseCause(p.tag.RefreshPeriod), c.now)
+	}
 }
 
 // pointOf returns the point of a tag, or nil if an edit has removed the tag or changed what it writes. The caller holds the lock.
@@ -296,6 +307,7 @@ func (w *writer) beginHold() {
 	}
 	for _, p := range w.points {
 		if p.isOutput() {
+			// Drop the value of the run. Mark the Output as written, so that this value is not taken from the server's list again.
 			p.level = nil
 			p.written = true
 		}
@@ -337,6 +349,7 @@ func (w *writer) observe(readings []values.Reading) {
 		if r.Good && !w.isWriting(p) {
 			p.observe(r, inRun || !p.isOutput())
 		}
+		// If this very reading has shown the value to be lost, wake the supervision, which may have to hold the Unit.
 		if p.level != nil && p.level.lostAt.Equal(r.At) {
 			w.options.Conditions.Changes.Notify()
 			w.options.Changes.Notify()

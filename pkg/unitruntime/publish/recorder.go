@@ -100,6 +100,7 @@ func (r *recorder) apply(s *Selection) {
 	r.layout = next
 	r.latest = latest
 	r.target = s.target
+	// Compute queueing again, because it also depends on the target.
 	r.setActiveRuntime(r.isActiveRuntime)
 	for i := range s.tags {
 		r.setDeadband(firstTagIndex+i, s.deadband(i))
@@ -200,11 +201,13 @@ func (r *recorder) note(index int, s *queue.Sample) {
 	sameDetails := sameMeaning && s.Status == t.Status
 	negligible := sameValue || t.suppresses(s)
 	if sameDetails && negligible {
+		// Publish nothing, but keep the exact value for the next snapshot or repetition.
 		t.Bits = s.Bits
 		t.Text = s.Text
 		return
 	}
-	// The store reads its clock before it calls the recorder. A change must not look older than the sample that it replaces.
+	// The store reads its clock before it calls the recorder, so a snapshot in between can have a later time than this change. Move the
+	// change to that time, so that it does not look older. Leave differences of a second or more, as after a change of the clock.
 	if early := r.sampledAt - s.Time; early > 0 && early < time.Second.Milliseconds() {
 		s.Time = r.sampledAt
 	}
@@ -321,6 +324,7 @@ func (r *recorder) next(v view, replay bool) queue.Batch {
 	case v.target != r.target:
 		return queue.Batch{}
 	case v.layout != r.layout:
+		// Report that more is waiting, so that the session comes back at once and sends the new layout first.
 		return queue.Batch{MoreLive: true, MoreBacklog: true}
 	default:
 		return r.queue.Next(replay)

@@ -125,8 +125,10 @@ func (s *session) run(ctx context.Context) error {
 	if err == nil {
 		err = s.serve(ctx)
 	}
+	// The connection still works, so end it in order. The format's last message is only needed after a birth.
 	if err == nil || errors.Is(err, errHostOffline) {
-		if s.view.layout == nil || s.format.end() == nil {
+		sentBirth := s.view.layout != nil
+		if !sentBirth || s.format.end() == nil {
 			s.conn.Disconnect()
 		}
 	}
@@ -134,6 +136,7 @@ func (s *session) run(ctx context.Context) error {
 }
 
 func (s *session) serve(ctx context.Context) error {
+	// Wake the loop when ctx ends, so that it sends the rest of the queue at once.
 	defer context.AfterFunc(ctx, func() { wakeup.Send(s.recorder.queued) })()
 	// Wait briefly for retained messages, which show whether Sparkplug's primary host application is online.
 	if _, err := s.conn.Wait(batchTime, nil); err != nil {
@@ -188,6 +191,7 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 	if otherLayout || birthDue {
 		s.bornAt = now
 		if !s.recorder.snapshot(&s.view) {
+			// An edit has changed the target, so this connection gets nothing more.
 			return queue.Batch{}, nil
 		}
 		if err := s.format.birth(); err != nil {
@@ -208,7 +212,8 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 		if err := s.send(block, asHistory); err != nil {
 			return batch, err
 		}
-		// Schedule the next replay by the rate limits. Unused time counts for at most one batch.
+		// Delay the next replay by the time that this block costs at the rate limits: 2,500 values cost 125 ms. Count from at most one
+		// batchTime ago, so that a long pause does not allow a burst.
 		if earliest := now.Add(-batchTime); s.replayAt.Before(earliest) {
 			s.replayAt = earliest
 		}
@@ -221,6 +226,7 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 }
 
 // send sends a block, group by group. The changes of a group keep their order.
+// For example, the runs pump, tank, pump of a block give one call for both runs of pump, and one for tank.
 func (s *session) send(block *queue.Block, historical bool) error {
 	s.decode(block, historical)
 	slices.SortFunc(s.runs, func(a, b groupRun) int { return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.first, b.first)) })

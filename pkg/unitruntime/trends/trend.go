@@ -35,7 +35,8 @@ func (t *trend) record(value float64, at, period time.Duration) {
 	// A value that arrives late belongs to the newest interval.
 	n := max(intervalAt(at), t.newest)
 	// Fill the intervals since the last value with that value, unless the read was overdue.
-	for between := max(t.newest+1, n-trendLength+1); between < n; between++ {
+	oldestInRing := n - trendLength + 1
+	for between := max(t.newest+1, oldestInRing); between < n; between++ {
 		if i, ok := t.at(between, at, period); ok {
 			t.intervals[between%trendLength] = i
 		}
@@ -59,7 +60,9 @@ func (t *trend) at(n int64, now, period time.Duration) (i interval, exists bool)
 		return i, i.number == n
 	}
 	last := t.intervals[t.newest%trendLength].last
-	return interval{n, last, last, last}, t.newest > 0 && now-t.lastAt <= period+period/2
+	hasValue := t.newest > 0
+	readOverdue := now-t.lastAt > period+period/2
+	return interval{number: n, min: last, max: last, last: last}, hasValue && !readOverdue
 }
 
 // recent returns the intervals of the time before now.

@@ -143,7 +143,7 @@ func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading
 	}
 	latest := previous.latest
 	if !slices.Equal(latest, tags) {
-		// Copy the slice. It is a part of Config.Tags, and would keep all tags in memory until the reader has noticed the next config.
+		// Copy the slice, because it shares its array with Config.Tags. It would otherwise keep the tags of all devices in memory.
 		latest = slices.Clone(tags)
 	}
 	d.settings.Store(&settings{m, list, latest})
@@ -210,6 +210,7 @@ func (d *Device) Try(ctx context.Context, channels int, call func(context.Contex
 		return err
 	case <-ctx.Done():
 	}
+	// The call is canceled. Give the driver a moment to return, because only its error shows whether the request was sent.
 	timer := d.options.Clock.NewTimer(callGrace)
 	defer timer.Stop()
 	select {
@@ -220,7 +221,9 @@ func (d *Device) Try(ctx context.Context, channels int, call func(context.Contex
 	}
 }
 
-// forSupervision returns the context for a check or an identification. It has priority if conditions or a halt would wait for the call.
+// forSupervision returns the context for a request that checks the device or reads its identity. The request gets the priority of an
+// interlock's read in two cases. If the device has tags that can hold the Unit, their next read waits behind this request. If the protocol
+// can report a stopped program, this request is what detects that.
 func (d *Device) forSupervision(ctx context.Context) context.Context {
 	if d.settings.Load().hasUrgent || d.reportsState() {
 		return driver.With(ctx, driver.Options{Condition: true})
@@ -231,7 +234,9 @@ func (d *Device) forSupervision(ctx context.Context) context.Context {
 // CheckNow returns an error if the device does not answer on a path. It also updates Halted and AliveAt.
 func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
 	err := d.Try(d.forSupervision(ctx), 0, func(ctx context.Context) error { return d.checkState(ctx, path) })
-	if err == nil && path != d.Driver {
+	// On the fallback path, also read the heartbeat, because followHeartbeat reads it only on the usual path.
+	isFallback := path != d.Driver
+	if err == nil && isFallback {
 		d.SampleHeartbeat(ctx, d.readOn(path))
 	}
 	return err
@@ -239,7 +244,8 @@ func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
 
 // ReadNow reads tags on a path, and stores their values. If all are in conditions, they go before other reads.
 func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config.Tag) error {
-	if !slices.ContainsFunc(tags, func(t *config.Tag) bool { return !t.InCondition }) {
+	hasOrdinaryTag := slices.ContainsFunc(tags, func(t *config.Tag) bool { return !t.InCondition })
+	if !hasOrdinaryTag {
 		ctx = driver.With(ctx, driver.Options{Condition: true})
 	}
 	started := d.options.Clock.Now()
@@ -250,7 +256,9 @@ func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config
 	if err != nil {
 		return err
 	}
+	// If a new subscription has no value for some tags yet, report that to the caller, but still store the other values.
 	err = pendingError(samples)
+	// The batch returns one sample for each tag first. Any further samples are of related channels, such as scale factors.
 	d.options.Store.record(d.source, tags, samples[:len(tags)], started)
 	return err
 }

@@ -39,6 +39,7 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 		return false, call(own, onOwnConnection)
 	}
 
+	// This is the first call of the turn. Test the connection with a check, unless the call is a check itself.
 	if kind == checkCall {
 		err = call(own, onOwnConnection)
 	} else {
@@ -64,6 +65,7 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 	case !refused && !silent:
 		return false, call(own, onOwnConnection)
 	case kind == writeCall:
+		// Replace the error of the check, because the caller would take a timeout to mean that the write may have arrived.
 		cause := fmt.Errorf("not sent: the probe cannot be used, and the own connection fails: %s", driver.CauseOf(err))
 		return refused, &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: cause}
 	default:
@@ -115,7 +117,7 @@ func (p *sharedPath) openOwn() (driver.Device, error) {
 	return p.own, nil
 }
 
-// disconnect closes the own connection.
+// disconnect closes the own connection. A driver that can connect again is kept for the next turn, and any other is closed.
 func (p *sharedPath) disconnect() {
 	defer p.ownWriteOpen.Store(false)
 	p.mu.Lock()

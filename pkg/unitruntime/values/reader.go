@@ -106,7 +106,8 @@ func (r *reader) run(ctx, polling context.Context) {
 	}
 }
 
-// phase returns the delay of the first read. It ends on the grid that all devices of the store share.
+// phase returns the delay of the first read: until the device's first check is due, but at most a second. The time is rounded down to
+// readGrid, so devices that are due at 310 ms and 340 ms are both read at 300 ms.
 func (r *reader) phase() time.Duration {
 	store := r.options.Store
 	now := store.instantOf(r.now()).moment
@@ -185,6 +186,7 @@ func (r *reader) judgeGroups() {
 	r.unreadableTags.Store(new(unreadableTags(r.schedule.groups)))
 	old := oldTags(r.schedule.groups)
 	r.oldTags.Store(&old)
+	// The line has turned out to be too slow. Group the tags again, so that tags with alarms can be read first.
 	if old != "" && !r.schedule.crowded {
 		r.schedule.crowded = true
 		r.schedule.set(r.followed.latest, r.scheduled.batches, now)
@@ -220,10 +222,12 @@ func (r *reader) round(ctx context.Context) {
 	stateDue := r.reportsState() && !r.now().Before(r.stateDue)
 	needsCheck := inDoubt || stateDue
 	if needsCheck && !r.check(ctx) {
+		// Go on if the check has failed without counting against the device, for example because it could not be sent.
 		if r.State().Failing || ctx.Err() != nil {
 			return
 		}
 	}
+	// The device is back. It may have been exchanged meanwhile, and all its values are old.
 	if failing {
 		r.identify(ctx, r.Driver)
 		r.schedule.retry(r.schedule.groups, r.now())
@@ -255,6 +259,7 @@ func (r *reader) check(ctx context.Context) bool {
 	if ctx.Err() != nil {
 		return false
 	}
+	// A successful check does not prove that tags can be read, so it counts only for a device without readable tags.
 	if err != nil || len(r.schedule.groups) == 0 {
 		r.recordHealth(started, err, true)
 	}
@@ -290,6 +295,7 @@ func (r *reader) readGroup(ctx context.Context, g *group) bool {
 // read executes a read with Monitor.Call or Monitor.CallConcurrently, and stores the values.
 func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Context, int, func(context.Context) error) error) {
 	channels := len(read.batch.Channels)
+	// call derives its time limit from the number of channels, so the largest number gives the longest time.
 	if read.long {
 		channels = max(channels, driver.MaxChannels)
 	}
@@ -329,6 +335,7 @@ func (r *reader) recordRead(read *groupRead) {
 		g.failedAt = read.started
 		r.repeatFailed(g, read.started)
 	}
+	// A timeout or a malformed response may concern only the addresses of this group. Any other error concerns all tags.
 	disconnected := err != nil && !slices.Contains([]driver.Reason{driver.ReasonTimeout, driver.ReasonProtocolError}, driver.ReasonOf(err))
 	r.recordHealth(read.started, failure, disconnected || r.schedule.allFailed())
 	if read.ofTags != nil {
@@ -354,6 +361,7 @@ func (r *reader) repeatFailed(g *group, started time.Time) {
 func deviceAnswered(samples []driver.Sample) bool {
 	for _, s := range samples {
 		refused := s.Err != nil && s.Err.Answered
+		// A sample with an age comes from a subscription's memory, and so does not prove that the device answers now.
 		requested := !s.Status.Bad() && s.Age == 0
 		if requested || refused {
 			return true

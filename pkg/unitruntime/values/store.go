@@ -176,6 +176,7 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	quality := c.quality(now)
 	status := quality.status
 	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
+	// periods is 0 unless the age of the value has caused its quality.
 	if status.Uncertain() && quality.periods == 0 {
 		current.Doubt = cmp.Or(c.source.halt, status.String())
 	}
@@ -269,6 +270,8 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 			continue
 		}
 		sample := &samples[i]
+		// A subscription also reports the values between two reads (transients). Announce them first. afterTransients then forces an
+		// announcement of the present value, so that subscribers do not keep the last transient.
 		afterTransients := unchanged
 		if sample.Changes != nil && from.halt == "" {
 			reported := c.convertChanges(sample, at)
@@ -277,6 +280,7 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 				changes = append(changes, reported...)
 			}
 		}
+		// A value from a subscription was last known to be current sample.Age before the request.
 		currentAt := instant{requested.time, requested.moment - sample.Age}
 		if currentAt.moment < c.answeredAt || sample.Pending() {
 			// The cell has a newer result, or the subscription has no value yet.
@@ -284,6 +288,8 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 			continue
 		}
 		c.answeredAt = currentAt.moment
+		// In a long read, this tag's own request was sent sample.Delay after the start. Count the age of the value from then, but never
+		// from a time in the future.
 		delay := min(sample.Delay, now.moment-requested.moment)
 		value, change := c.setSample(sample, instant{currentAt.time.Add(delay), currentAt.moment + delay})
 		s.announce(c, now, max(change, afterTransients))

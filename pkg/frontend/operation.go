@@ -19,14 +19,15 @@ const (
 	shownBlockers = 3
 )
 
-// Operation describes the change, upgrade, reboot, reset or replacement of a machine.
+// Operation describes the change, upgrade, reboot, reset or replacement of a machine. A blocker is a reason why the operation cannot go
+// on. A user can accept an overridable blocker with "machine consent", but not a final one.
 type Operation struct {
 	// Title is for example "Upgrade to Talos v1.13.9".
 	Title string
 	Step  talos.OperationStep
-	// Message is what the operation does or waits for, except for consent.
+	// Message is what the operation does or waits for. While it awaits consent, Message has only the final blockers.
 	Message string
-	// Summary is like Message, but also has the effects that wait for consent.
+	// Summary equals Message, except while the operation awaits consent. It then also has the overridable blockers.
 	Summary string
 	// Effects are sentences about Units and the cluster.
 	Effects []string
@@ -105,7 +106,7 @@ func EffectsOf(assessment *talos.Assessment) []string {
 	return append(talos.Messages(assessment.OverridableBlockers()), WarningsOf(assessment)...)
 }
 
-// WarningsOf returns the warnings. Units that move share one line.
+// WarningsOf returns a line for each warning. The Units whose runtimes move to another node share one line.
 func WarningsOf(assessment *talos.Assessment) []string {
 	var effects, moving []string
 	for _, warning := range assessment.Warnings {
@@ -168,6 +169,7 @@ func (u Upgrade) Describe(machine *talos.TalosMachine) string {
 	}
 	step := u.Step
 	if step == string(u.Phase) {
+		// Leave out a step that only repeats the phase.
 		step = ""
 	}
 	return strings.TrimSuffix(u.Count+". "+JoinParts(name, step, u.Message), ". ")

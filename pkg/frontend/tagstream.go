@@ -18,9 +18,10 @@ import (
 const (
 	// tickEvery is the time between two checks of a stream, and between two frames of its view.
 	tickEvery = 200 * time.Millisecond
-	// StreamSilence is the longest time without an event. The server sends a bookmark after a second without a change.
+	// StreamSilence is the time without an event after which the client connects again. A healthy stream is never that silent, because
+	// the server sends a bookmark after a second without a change.
 	StreamSilence = 12 * time.Second
-	// StreamQuiet is the time without an event after which values count as old.
+	// StreamQuiet is the shorter time without an event after which values are shown as old. The stream stays open.
 	StreamQuiet = 7 * time.Second
 	// OpenTimeout is the longest time to open a stream. The server waits up to 10 s for the first values.
 	OpenTimeout = 15 * time.Second
@@ -107,7 +108,13 @@ func FollowTags(ctx context.Context, timers Timers, t Target, unit string, only 
 	}
 }
 
-// tagStream is the connection of FollowTags. It is being opened, has events, or waits until retryAt.
+// tagStream is the connection of FollowTags. It is in one of three states:
+//
+//	opening  the channel opening is set, and delivers the result of the attempt
+//	open     the channel events is set
+//	closed   both are nil, and the first tick from retryAt on opens a new stream
+//
+// A nil channel never delivers, so the select in FollowTags needs no check of the state.
 type tagStream struct {
 	Timers
 	Target
@@ -122,11 +129,12 @@ type tagStream struct {
 	events  <-chan watch.Event
 	// partialList collects the initial list of tags while the server sends it in several events. Otherwise it is nil.
 	partialList *physical.UnitTags
-	// lastProgress is the time of the last progress.
+	// lastProgress is when the attempt began, the stream opened, or the last event came. Both timeouts count from it.
 	lastProgress time.Time
 	openedAt     time.Time
 	retryAt      time.Time
-	failures     int
+	// failures counts the failures since the last event.
+	failures int
 }
 
 func (s *tagStream) open(ctx context.Context) {
@@ -165,7 +173,7 @@ func (s *tagStream) receive(event watch.Event, open bool) error {
 	tags, hasTags := event.Object.(*physical.UnitTags)
 	switch {
 	case !open && s.Clock.Since(s.openedAt) >= RoutineEnd:
-		// The next tick opens a new stream. If that takes long, the values become old as with a silent server.
+		// The server has ended an old watch as a matter of routine, so do not report a lost connection. The next tick opens a new stream.
 		s.close()
 	case !open:
 		s.fail(errors.New("the server closed the connection"))
@@ -222,6 +230,7 @@ func (s *tagStream) checkTimes(ctx context.Context) {
 func (s *tagStream) fail(err error) {
 	s.close()
 	now := s.Clock.Now()
+	// Wait longer than usual if the server asks for that with Retry-After.
 	seconds, _ := apierrors.SuggestsClientDelay(err)
 	s.retryAt = now.Add(max(RetryDelay(s.failures), time.Duration(seconds)*time.Second))
 	s.failures++

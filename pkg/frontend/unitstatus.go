@@ -66,7 +66,8 @@ func Unsafe(unit *physical.Unit) *metav1.Condition {
 	return safe
 }
 
-// SafeStateLabel returns the condition SafeState in a few words, or "" if the Unit does not hold. Only safeWhen can show "safe".
+// SafeStateLabel returns the condition SafeState in a few words, or "" if the Unit does not hold. The label is "safe" only for a Unit
+// with spec.safeWhen, because only these conditions measure the equipment. Without them, only the values of the outputs are known.
 func SafeStateLabel(unit *physical.Unit) string {
 	switch safe := SafeState(unit); {
 	case safe == nil:
@@ -91,17 +92,19 @@ func SafeStateLabel(unit *physical.Unit) string {
 // ClearWarning is what a user must know before CLEAR.
 const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. Repair the cause first, and keep people away."
 
-// DescribeFailedStop returns what a failed stop or a pause of the watchdogs has shown, or "" if the Unit has neither.
+// DescribeFailedStop explains a stop that has not brought the equipment to its safe state, or returns "". The runtime then stops serving
+// the watchdogs of the devices, so that the devices switch off by themselves. There are three cases: the failure is latched and needs the
+// command CLEAR; the watchdogs only pause until the equipment is safe; or CLEAR was already sent.
 func DescribeFailedStop(unit *physical.Unit) string {
-	needs := ""
+	overrideHint := ""
 	if stop := plantconfig.StopOf(unit); stop.Clear == physical.ClearNeedsOverride {
-		needs = " CLEAR needs override, because " + stop.Message + "."
+		overrideHint = " CLEAR needs override, because " + stop.Message + "."
 	}
 	switch failed := unit.Status.FailedStop; {
 	case failed.Latched():
-		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped until CLEAR.") + needs
+		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped until CLEAR.") + overrideHint
 	case plantconfig.Clearable(unit):
-		return "Watchdogs pause until the equipment is safe." + needs
+		return "Watchdogs pause until the equipment is safe." + overrideHint
 	case failed == nil:
 		return ""
 	default:
@@ -140,6 +143,7 @@ func (i Interlock) Urgent() bool {
 // Interlocks returns the interlocks of a Unit, in the order of its spec.
 func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 	status := &unit.Status
+	// The status lists only tripped interlocks. A missing entry means "clear" only while a runtime can evaluate the interlocks.
 	observed := meta.IsStatusConditionTrue(status.Conditions, physical.ConditionRuntimeReady) && UnresolvedReferences(unit) == nil
 	running := status.State == physical.UnitRunning
 	manual := plantconfig.ManualRun(&unit.Status)
@@ -148,6 +152,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 		interlock := Interlock{Interlock: declared, State: InterlockClear, Bypass: unit.BypassAt(declared.Name, now)}
 		toleratedByRun := manual != nil && slices.Contains(manual.Tolerated, declared.Name)
 		interlock.Tolerated = toleratedByRun && interlock.Bypass == nil
+		// An interlock with "armed: Running" applies only while the Unit runs, and not in a manual run that may ignore it.
 		ignored := manual != nil && declared.Manual == physical.ManualIgnore
 		armedByRun := running && !ignored
 		trip := slices.IndexFunc(status.Interlocks, func(trip physical.TrippedInterlock) bool { return trip.Name == declared.Name })
@@ -175,7 +180,7 @@ func UnresolvedReferences(unit *physical.Unit) *metav1.Condition {
 	return FindCondition(unit, physical.ConditionReferencesResolved, metav1.ConditionFalse)
 }
 
-// Texts has the texts for numbers of some tags.
+// Texts maps a tag and one of its numbers to the text for that number, such as "17" to "Complete".
 type Texts map[runtimeapi.TagKey]map[string]string
 
 // NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.

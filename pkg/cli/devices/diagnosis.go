@@ -42,7 +42,8 @@ func (c check) String() string {
 	}[c]
 }
 
-// nameFor returns the name of a check in the words of a module's protocol.
+// nameFor returns the name of a check in the words of a module's protocol. checkUnit is about the device behind the port: Modbus selects
+// it by a unit id, and the protocols of PLCs select a CPU.
 func (c check) nameFor(module *v1alpha1.IOModule) string {
 	if c == checkUnit && !protocol.NetworkOf(&module.Spec).ScansUnitIDs {
 		return "CPU"
@@ -60,6 +61,12 @@ type checkResult struct {
 	advice string
 }
 
+func (r *checkResult) fail(detail, advice string) {
+	r.result = resultFailed
+	r.detail = detail
+	r.advice = advice
+}
+
 type result string
 
 const (
@@ -68,14 +75,19 @@ const (
 	resultNotTried result = "not tried"
 )
 
-// diagnose returns the results of all checks that the IOModule's protocol has. The first failure is the cause; later checks are not tried.
-// channels are some channels with their values, or err is the reason why there are none. They count only if the IOModule is Online.
+// diagnose returns the results of all checks that the IOModule's protocol has. The first failure is the cause; later checks are not
+// tried.
+//
+// Each known reason in the status has a remedy, which names the check that the reason belongs to. If the IOModule is not Online, that
+// check fails, and the checks before it have passed. If it is Online, the values are checked too: channels has a sample of them, or err
+// is the reason why they could not be read.
 func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, err error) []checkResult {
 	status := &module.Status
 	online := status.State == v1alpha1.ModuleOnline
 	reason := cmp.Or(status.Reason, string(driver.ReasonNotMeasured))
 	problem, hasRemedy := remedyOf(reason)
 	if !hasRemedy && !online {
+		// An unknown reason belongs to no check, so report it as a problem of the probe.
 		problem, _ = remedyOf(string(driver.ReasonProbeUnavailable))
 	}
 	advice := adviceFor(module, problem)
@@ -96,25 +108,20 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 			f.result = resultNotTried
 			f.detail = ""
 		case !online && c == problem.check:
-			f.result = resultFailed
-			f.detail = reason + ": " + cmp.Or(status.Message, "no message")
-			f.advice = advice
+			f.fail(reason+": "+cmp.Or(status.Message, "no message"), advice)
 		case c == checkIdentity:
-			// This check always fails, because withDifferences adds it only for an exchanged device. The same holds for checkState
-			// and a halted device.
+			// This check always fails, because withDifferences adds it only for an exchanged device.
 			f.result = resultFailed
 			f.advice = "Check that this is the right device. Then: kubectl fieldplane device accept IOMODULE"
 		case online && c == checkValue:
 			f = firstValue(module, channels, err)
+			// Without a usable value, prefer the reason in the status, because it has specific advice.
 			if f.result != resultOK && hasProblem {
-				f.result = resultFailed
-				f.detail = reason + ": " + status.Message
-				f.advice = advice
+				f.fail(reason+": "+status.Message, advice)
 			}
 		case c == checkState || problemWhileOnline:
-			f.result = resultFailed
-			f.detail = reason + ": " + status.Message
-			f.advice = advice
+			// checkState always fails, because withDifferences adds it only for a halted device.
+			f.fail(reason+": "+status.Message, advice)
 		}
 		f.advice = forModule(f.advice, module)
 		earlierCheckFailed = earlierCheckFailed || f.result == resultFailed

@@ -212,8 +212,11 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 	return module
 }
 
-// extractWordOrder removes the order ABCD from the channels and returns it, unless one has another order. The driver checks only the
-// order of the device against its floats. Other orders stay in their channels, because they could change the channels that have none.
+// extractWordOrder moves the word order ABCD from the channels to the device: it clears the order of each channel, and returns ABCD. This
+// is useful because the driver checks floats for a wrong order only if that order is a setting of the device.
+//
+// It returns "" and changes nothing if no channel has an order, or if one has another order than ABCD. As a setting of the device,
+// another order could change the values of the channels that state none.
 func extractWordOrder(channels []v1alpha1.Channel) (order v1alpha1.WordOrder) {
 	hasOther := func(c v1alpha1.Channel) bool { return c.WordOrder != "" && c.WordOrder != v1alpha1.WordOrderABCD }
 	if slices.ContainsFunc(channels, hasOther) {

@@ -163,19 +163,21 @@ func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 // Tone returns how urgent a record is.
 func Tone(record *v1alpha1.JournalRecord) terminal.Tone {
 	alarmBegan := frontend.AlarmBegan(record)
+	// An outcome other than Done is a failure, except for runs and alarms. They use the field for other things, such as Suppressed.
 	canFail := record.Type != v1alpha1.RecordRun && record.Type != v1alpha1.RecordAlarm
 	notDone := record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
 	failed := canFail && notDone
 	overrideBegan := record.Type == v1alpha1.RecordOverride && record.Action == v1alpha1.ActionBegan
-	overrides := overrideBegan || record.Override
-	problemBegan := alarmBegan || record.Action == v1alpha1.ActionTripped
-	problem := problemBegan || failed
 	switch {
 	case record.Type == v1alpha1.RecordGap, record.Type == v1alpha1.RecordHold:
 		return terminal.Alarm
 	case alarmBegan && record.Priority == v1alpha1.AlarmHigh:
 		return terminal.Alarm
-	case problem || overrides:
+	case alarmBegan || record.Action == v1alpha1.ActionTripped:
+		return terminal.Warning
+	case failed:
+		return terminal.Warning
+	case overrideBegan || record.Override:
 		return terminal.Warning
 	default:
 		return terminal.Plain

@@ -191,7 +191,7 @@ func (d *discoverCommand) timedOut(err error, begun bool) error {
 	}
 }
 
-// report shows the result of the search.
+// report shows the result of the search. known has the machines from before the search, or is nil if the user may not list them.
 func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosCluster, known map[string]bool) error {
 	search := cluster.Status.Discovery
 	// Times have whole seconds, so the difference may be negative.
@@ -250,6 +250,7 @@ func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[
 		inMaintenance := !v1alpha1.IsConfigured(machine) || frontend.BackInMaintenance(machine)
 		switch {
 		case machine.Spec.ClusterRef.Name != d.cluster:
+			// Skip the machines of other clusters.
 		case !known[machine.Name]:
 			fresh = append(fresh, sighting{machine, true})
 		case machine.Status.ObservedEndpoint != "" && inMaintenance:
@@ -259,26 +260,27 @@ func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[
 	return append(fresh, old...)
 }
 
-// printAnswerCount prints a note if some known machines did not answer. The status has only the total number of answers, so the
-// function subtracts the answers of new and unregistered machines.
+// printAnswerCount prints a note if some known machines did not answer. The status does not list which machines answered, so the
+// number is derived from the total. For example, 5 answers with 1 new machine and 1 weak identity leave 3 answers of known machines.
 func (d *discoverCommand) printAnswerCount(search *v1alpha1.DiscoveryStatus, seen []sighting) {
-	old := 0
-	answered := int(search.Answered) - len(search.Weak)
+	newMachines := 0
 	for _, one := range seen {
 		if one.isNew {
-			answered--
-		} else {
-			old++
+			newMachines++
 		}
 	}
+	// These machines answered, but got no TalosMachine: their identity is incomplete (weak), or collides with that of another machine.
+	unregistered := len(search.Weak)
 	for _, collision := range search.Collisions {
 		if _, registered := describeCollision(collision); registered == notRegistered {
-			answered--
+			unregistered++
 		}
 	}
-	if answered = max(answered, 0); answered < old {
+	knownMachines := len(seen) - newMachines
+	knownAnswers := max(int(search.Answered)-newMachines-unregistered, 0)
+	if knownAnswers < knownMachines {
 		fmt.Fprintf(d.ErrOut,
-			"Of the %d known machines above, only %d answered this time. The others show their last answer.\n", old, answered)
+			"Of the %d known machines above, only %d answered this time. The others show their last answer.\n", knownMachines, knownAnswers)
 	}
 }
 

@@ -65,18 +65,20 @@ func unknownMachine(namespace, name string) error {
 			"kubectl fieldplane machine list -A", shortestPrefix))
 }
 
-// matchMachines returns the machines that have a name.
+// matchMachines returns the machines that a user can mean by a name. A match of the object's name, which is the UUID, wins over matches
+// of a host name, a serial number or the beginning of a UUID.
 func matchMachines(machines []v1alpha1.TalosMachine, name string) []*v1alpha1.TalosMachine {
 	var exact, found []*v1alpha1.TalosMachine
 	for i := range machines {
 		machine := &machines[i]
+		hasOtherName := slices.ContainsFunc(otherNames(machine), func(other string) bool { return strings.EqualFold(other, name) })
+		beginsUUID := len(name) >= shortestPrefix && strings.HasPrefix(machine.Name, strings.ToLower(name))
 		switch {
 		case strings.EqualFold(machine.Name, name):
 			exact = append(exact, machine)
 		case nameInherited(machine, name, machines):
 			// Skip the machine: the name now means its replacement.
-		case slices.ContainsFunc(otherNames(machine), func(other string) bool { return strings.EqualFold(other, name) }),
-			len(name) >= shortestPrefix && strings.HasPrefix(machine.Name, strings.ToLower(name)):
+		case hasOtherName || beginsUUID:
 			found = append(found, machine)
 		}
 	}
@@ -88,7 +90,8 @@ func matchMachines(machines []v1alpha1.TalosMachine, name string) []*v1alpha1.Ta
 
 // uniqueNames returns the names that select only this machine and need no quotes in a shell. The last one is its UUID.
 func uniqueNames(machine *v1alpha1.TalosMachine, all []v1alpha1.TalosMachine) []string {
-	names := slices.DeleteFunc(slices.Insert(otherNames(machine), 0, machinename.Of(machine)), func(name string) bool {
+	candidates := append([]string{machinename.Of(machine)}, otherNames(machine)...)
+	names := slices.DeleteFunc(candidates, func(name string) bool {
 		found := slices.DeleteFunc(matchMachines(all, name), func(other *v1alpha1.TalosMachine) bool {
 			return other.Namespace != machine.Namespace
 		})

@@ -69,7 +69,8 @@ func (r *removal) preview(ctx context.Context, out io.Writer) error {
 		reasons.String()+"Nothing was written. Solve this, then run the command again.")
 }
 
-// confirm requires a complete name of the machine. statement is what the user confirms.
+// confirm makes the user type a complete name of the machine, unless --confirm has one. statement is the beginning of the question. done
+// is a word such as "removed", for the error "nothing was removed".
 func (r *removal) confirm(statement, done string) error {
 	name := machinename.Of(r.machine)
 	typed := r.confirmation
@@ -135,6 +136,7 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 	case machine.Status.Operation.Removes():
 		return progressOfOperation(frontend.OperationOf(machine))
 	case machine.Status.Configuration == nil:
+		// The operation has ended and the configuration is gone, so only the approval remains.
 		return progress{text: "Removing: withdrawing the approval"}
 	default:
 		return progress{failure: frontend.NewUnfinished("the operation has ended, but the machine is still in its cluster",
@@ -142,7 +144,8 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 	}
 }
 
-// warnOfControllers prints what to do about Controllers that name the machine or its Node. newMachine may be nil.
+// warnOfControllers prints what to do about the Controller objects that refer to the machine, by spec.machineRef or by spec.nodeName.
+// newMachine is the replacement, or nil if there is none.
 func (r *removal) warnOfControllers(ctx context.Context, newMachine *v1alpha1.TalosMachine) {
 	list, err := r.Client.PhysicalV1alpha1().Controllers(r.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {

@@ -41,8 +41,10 @@ const replaceExample = `  # Show the effects, and the values that the new machin
 
 // replaceCommand is one run of the command.
 type replaceCommand struct {
+	// removal has the old machine (r.machine), and the steps that take it out of its cluster.
 	removal
 
+	// with names the new machine. It is empty if the command only removes the old one.
 	with             string
 	approval         approveFlags
 	links, diskRoles []string
@@ -96,13 +98,17 @@ func (r *replaceCommand) checkFlags(forNewMachine *pflag.FlagSet) error {
 	return r.check()
 }
 
-// run checks everything about the new machine before it removes the old one.
+// run checks the new machine, copies the patches to it, removes the old machine, and approves the new one. The checks come first, so that
+// a mistake is found while the old machine is still in its cluster. Steps that an interrupted run has already done are skipped.
 func (r *replaceCommand) run(ctx context.Context) error {
-	var next *succession
+	var next *succession // It stays nil without --with.
 	if r.with != "" {
 		var err error
-		if next, err = r.prepare(ctx); err != nil || next == nil {
+		if next, err = r.prepare(ctx); err != nil {
 			return err
+		}
+		if next == nil {
+			return nil // An earlier run has completed the replacement.
 		}
 	} else if removed(r.machine) {
 		fmt.Fprintf(r.Out, "%s is not in a cluster. Nothing to do.\n", machinename.Of(r.machine))
@@ -115,13 +121,14 @@ func (r *replaceCommand) run(ctx context.Context) error {
 		fmt.Fprint(r.Out, "\nNothing was stored (dry run).\n")
 		return nil
 	}
-	asksNew := next != nil && !r.approval.yes
-	if asksNew && !r.Interactive() {
+	// The question about the new machine comes after the removal. If it cannot be asked, fail now, before anything has changed.
+	asksAboutNew := next != nil && !r.approval.yes
+	if asksAboutNew && !r.Interactive() {
 		return frontend.NewError("nothing was replaced: no terminal to confirm on",
 			"Read the text above, then run the command again with --confirm "+machinename.Of(r.machine)+" --yes.")
 	}
-	needsRemoval := !removed(r.machine) && !r.requested()
-	if needsRemoval {
+	needsRequest := r.needsRemovalRequest()
+	if needsRequest {
 		if err := r.confirm("To confirm that the old machine is switched off for good", "removed"); err != nil {
 			return err
 		}
@@ -129,7 +136,7 @@ func (r *replaceCommand) run(ctx context.Context) error {
 	if err := r.copyPatches(ctx, next); err != nil {
 		return err
 	}
-	if needsRemoval {
+	if needsRequest {
 		if err := r.request(ctx); err != nil {
 			return err
 		}
@@ -145,12 +152,16 @@ func (r *replaceCommand) run(ctx context.Context) error {
 	return r.approve(ctx, next)
 }
 
+// needsRemovalRequest reports whether the old machine is still in its cluster, and its removal was not requested yet.
+func (r *replaceCommand) needsRemovalRequest() bool { return !removed(r.machine) && !r.requested() }
+
 // succession is the checked approval of the new machine.
 type succession struct {
 	// stored is the new machine as it is, and wanted as it will be.
 	stored, wanted *v1alpha1.TalosMachine
 	values         frontend.ApprovalValues
-	// patch has the patches for the new machine, which an approval cannot write. It is nil if the machine has them.
+	// patch is a JSON merge patch that copies spec.configPatches to the new machine. It is a separate request, because an approval cannot
+	// write that field. It is nil if the field already has the right value.
 	patch map[string]any
 }
 
@@ -220,6 +231,7 @@ func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
 		return frontend.NewError(fmt.Sprintf("the new machine belongs to TalosCluster %s, not to %s",
 			machine.Spec.ClusterRef.Name, r.machine.Spec.ClusterRef.Name), pending)
 	case !removed(machine):
+		// The new machine must be outside any cluster. removed is also true for a machine that has never been in one.
 		return frontend.NewError("the new machine is already approved or installed", pending)
 	}
 	return nil
@@ -233,7 +245,7 @@ func (r *replaceCommand) permissions(next *succession) []permission {
 		needed.Name = machine
 		permissions = append(permissions, needed)
 	}
-	if !removed(r.machine) && !r.requested() {
+	if r.needsRemovalRequest() {
 		add("create", "replace", r.machine.Name)
 	}
 	add("update", "approval", next.stored.Name)
@@ -246,12 +258,13 @@ func (r *replaceCommand) permissions(next *succession) []permission {
 
 // describe prints the old machine, the effects of its removal, and the values of the new one. next may be nil.
 func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
-	needsRemoval := !removed(r.machine) && !r.requested()
-	asksOld := needsRemoval && r.confirmation == ""
-	asksNew := next != nil && !r.approval.yes
-	asks := asksOld || asksNew
-	preview := r.Preview(!asks && !r.dryRun)
-	if !needsRemoval {
+	needsRequest := r.needsRemovalRequest()
+	asksAboutOld := needsRequest && r.confirmation == ""
+	asksAboutNew := next != nil && !r.approval.yes
+	asks := asksAboutOld || asksAboutNew
+	unattended := !asks && !r.dryRun
+	preview := r.Preview(unattended)
+	if !needsRequest {
 		printParagraph(preview, "The removal of "+machinename.Of(r.machine)+" was already requested.")
 	} else if err := r.preview(ctx, preview); err != nil {
 		return err

@@ -56,6 +56,7 @@ func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
 	}
 	switch operation := frontend.OperationOf(machine); {
 	case operation == nil || waits != "":
+		// There is no operation to show, or an earlier reason has precedence.
 	case operation.Failed():
 		rank = rankFailed
 		emphasis = terminal.Alarm
@@ -98,12 +99,24 @@ func missingControlPlane(machine *v1alpha1.TalosMachine) *metav1.Condition {
 	return ready
 }
 
-// ClusterRow returns the row of a cluster, and true if it has a problem or is being upgraded. Missing address ranges are no problem.
+// ClusterRow returns the row of a cluster, and true if it has a problem or is being upgraded.
 func ClusterRow(cluster *v1alpha1.TalosCluster) (terminal.Row, bool) {
-	reason := ""
-	message := ""
-	rank := rankWaiting
-	emphasis := terminal.Plain
+	reason, message, rank, emphasis := clusterAttention(cluster)
+	findings := countIdentityProblems(cluster)
+	row := terminal.Row{
+		State: strings.TrimSpace(reason + " " + findings),
+		Rank:  rank,
+		Cells: []terminal.Span{{Text: reason, Tone: emphasis}, {Text: findings}},
+		Wide:  []terminal.Span{{Text: message}},
+	}
+	return row, reason != "" || findings != ""
+}
+
+// clusterAttention returns the one reason that the row of a cluster shows, or "", and how urgent it is. The first of these wins:
+// a pause, a False condition, a failed backup, an unfinished upgrade. A failed upgrade also replaces a pause or a failed backup.
+func clusterAttention(cluster *v1alpha1.TalosCluster) (reason, message string, rank int, emphasis terminal.Tone) {
+	rank = rankWaiting
+	emphasis = terminal.Plain
 	if cluster.Spec.Paused {
 		reason = v1alpha1.ReasonPaused
 		rank = rankProblem
@@ -112,12 +125,14 @@ func ClusterRow(cluster *v1alpha1.TalosCluster) (terminal.Row, bool) {
 	for _, kind := range []string{v1alpha1.ConditionBundleReady, v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {
 		found := meta.FindStatusCondition(cluster.Status.Conditions, kind)
 		isFalse := found != nil && found.Status == metav1.ConditionFalse
+		// A cluster without address ranges only does not search for machines, which is no problem.
 		if isFalse && found.Reason != v1alpha1.ReasonNoRanges {
 			if reason == "" {
 				reason = found.Reason
 				rank = rankFailed
 				emphasis = terminal.Alarm
 			}
+			// A pause has no message, so a paused cluster shows the message of the condition too.
 			message = cmp.Or(message, found.Message)
 		}
 	}
@@ -143,21 +158,21 @@ func ClusterRow(cluster *v1alpha1.TalosCluster) (terminal.Row, bool) {
 			emphasis = terminal.Alarm
 		}
 	}
-	found := ""
-	if search := cluster.Status.Discovery; search != nil {
-		var parts []string
-		if count := len(search.Weak); count > 0 {
-			parts = append(parts, fmt.Sprintf("%d with an incomplete identity", count))
-		}
-		if count := len(search.Collisions); count > 0 {
-			parts = append(parts, fmt.Sprintf("%d with the identity of another machine", count))
-		}
-		found = strings.Join(parts, ", ")
+	return reason, message, rank, emphasis
+}
+
+// countIdentityProblems describes how many discovered machines have no usable identity. It returns "" if there are none.
+func countIdentityProblems(cluster *v1alpha1.TalosCluster) string {
+	search := cluster.Status.Discovery
+	if search == nil {
+		return ""
 	}
-	return terminal.Row{
-		State: strings.TrimSpace(reason + " " + found),
-		Rank:  rank,
-		Cells: []terminal.Span{{Text: reason, Tone: emphasis}, {Text: found}},
-		Wide:  []terminal.Span{{Text: message}},
-	}, reason != "" || found != ""
+	var parts []string
+	if count := len(search.Weak); count > 0 {
+		parts = append(parts, fmt.Sprintf("%d with an incomplete identity", count))
+	}
+	if count := len(search.Collisions); count > 0 {
+		parts = append(parts, fmt.Sprintf("%d with the identity of another machine", count))
+	}
+	return strings.Join(parts, ", ")
 }

@@ -91,6 +91,7 @@ func newUpgradeCommands(env connection.Environment) []*cobra.Command {
 		Example: "  # Continue the upgrade\n  kubectl fieldplane cluster resume plant",
 	}, u.check, u.resume)
 	for _, cmd := range []*cobra.Command{start, status, resume} {
+		// Add the flags --wait and --timeout.
 		u.add(cmd, "the upgrade is complete", upgradeTimeout)
 	}
 	u.output.AddFlag(start)
@@ -180,15 +181,23 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 	if u.dryRun {
 		return nil
 	}
-	// Do not wait for a version that the cluster already runs. An empty version is not awaited.
+	return u.finish(ctx, u.versionsToAwait(&plan.Status))
+}
+
+// versionsToAwait returns the requested versions without those that the cluster already runs. No upgrade begins for those, so
+// there is nothing to wait for.
+func (u *upgradeCommand) versionsToAwait(plan *v1alpha1.UpgradePlanStatus) v1alpha1.UpgradePlanSpec {
 	awaited := u.versions
-	if len(plan.Status.Machines) == 0 && !unfinished(frontend.ProgressOfTalos(u.cluster)) {
+	talosHasWork := len(plan.Machines) > 0 || unfinished(frontend.ProgressOfTalos(u.cluster))
+	if !talosHasWork {
 		awaited.TalosVersion = ""
 	}
-	if sameVersion(awaited.KubernetesVersion, u.cluster.Spec.KubernetesVersion) && !unfinished(frontend.ProgressOfKubernetes(u.cluster)) {
+	kubernetesChanges := !sameVersion(awaited.KubernetesVersion, u.cluster.Spec.KubernetesVersion)
+	kubernetesHasWork := kubernetesChanges || unfinished(frontend.ProgressOfKubernetes(u.cluster))
+	if !kubernetesHasWork {
 		awaited.KubernetesVersion = ""
 	}
-	return u.finish(ctx, awaited)
+	return awaited
 }
 
 // explainOrder returns an error with both commands if the server reports that Talos must be upgraded before Kubernetes.
@@ -262,15 +271,18 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 	return nil
 }
 
+// resume continues work that has stopped for one of three reasons: a user has paused it, an upgrade has failed, or a change of the
+// configuration did not succeed on its first machine. In all cases, the end of a pause is the signal for the server.
 func (u *upgradeCommand) resume(ctx context.Context) error {
 	paused := u.cluster.Spec.Upgrade.PauseBeforeNextMachine
 	failed := slices.ContainsFunc(frontend.UpgradesOf(u.cluster), frontend.Upgrade.Failed)
-	// A change of the configuration also stops if its first machine rolls it back, or is removed before it is healthy.
+	// The server tries a change of the configuration on one machine first. The change stays unverified if that machine rolls it back, or
+	// is removed before it is healthy. Without a lock, no machine works on the change any more.
 	change := u.cluster.Status.UnverifiedChange
 	rolledBack := change != nil && change.RolledBack
 	abandoned := change != nil && u.cluster.Status.Lock == nil
-	stopped := rolledBack || abandoned
-	stuck := failed || stopped
+	changeStopped := rolledBack || abandoned
+	stuck := failed || changeStopped
 	if !paused && !stuck {
 		if u.cluster.Spec.Paused {
 			return frontend.NewError("spec.paused stops all work on TalosCluster "+u.cluster.Name, "Set spec.paused to false.")
@@ -294,7 +306,7 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 	fmt.Fprintf(u.Out, "Upgrades of cluster %s %s.\n", u.cluster.Name, done)
 	if rolledBack {
 		fmt.Fprintln(u.Out, "The server repeats the change that was rolled back.")
-	} else if stopped {
+	} else if abandoned {
 		u.Warn("the next machine gets the change only when the first one is healthy or removed.")
 	}
 	return u.finish(ctx, unfinishedVersions(u.cluster))

@@ -25,7 +25,10 @@ func hasReached(upgrade *v1alpha1.UpgradeProgress, version string) bool {
 	return upgrade.Phase == v1alpha1.UpgradeComplete && sameVersion(upgrade.Version, version)
 }
 
-// unfinishedVersions returns the versions in the spec that the cluster has not reached yet.
+// unfinishedVersions returns the versions in the spec that the cluster has not reached yet. The others are empty.
+//
+// A missing progress means different things. The Talos version is optional and requests an upgrade, which then has not begun yet. The
+// Kubernetes version is set from the start, so the cluster then has never been upgraded.
 func unfinishedVersions(cluster *v1alpha1.TalosCluster) v1alpha1.UpgradePlanSpec {
 	var versions v1alpha1.UpgradePlanSpec
 	talos := frontend.ProgressOfTalos(cluster)
@@ -166,26 +169,27 @@ func (u *upgradeCommand) finish(ctx context.Context, awaited v1alpha1.UpgradePla
 	return err
 }
 
-// progressOf returns the progress of the awaited upgrades.
+// progressOf returns the combined progress of the awaited upgrades of Talos and Kubernetes. Each incomplete upgrade adds a text, so no
+// text means that all are done. An upgrade that has failed or needs a user is reported by itself.
 func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.TalosCluster, awaited v1alpha1.UpgradePlanSpec) progress {
 	upgrades := frontend.UpgradesOf(cluster)
 	var texts []string
-	for _, target := range []struct{ product, version, spec string }{
+	for _, target := range []struct{ product, awaited, inSpec string }{
 		{"Talos", awaited.TalosVersion, cluster.Spec.Upgrade.TalosVersion},
 		{"Kubernetes", awaited.KubernetesVersion, cluster.Spec.KubernetesVersion},
 	} {
-		title := target.product + " " + target.version
+		title := target.product + " " + target.awaited
 		i := slices.IndexFunc(upgrades, func(upgrade frontend.Upgrade) bool {
-			return strings.HasPrefix(upgrade.Title, target.product) && sameVersion(upgrade.Version, target.version)
+			return strings.HasPrefix(upgrade.Title, target.product) && sameVersion(upgrade.Version, target.awaited)
 		})
 		switch {
-		case target.version == "":
+		case target.awaited == "":
 			// The command does not wait for this product.
-		case !sameVersion(target.spec, target.version):
+		case !sameVersion(target.inSpec, target.awaited):
 			return progress{failure: frontend.NewUnfinished(frontend.Clean("the spec of the cluster no longer has "+title),
 				"See the current upgrade: "+frontend.PluginCommand(u.Namespace, "cluster status", cluster.Name))}
-		// The status still shows the previous upgrade.
 		case i < 0:
+			// The status has no upgrade to this version yet.
 			texts = append(texts, title+": waiting for the server")
 		case upgrades[i].Phase != v1alpha1.UpgradeComplete:
 			current := u.progressOfUpgrade(ctx, upgrades[i])

@@ -21,7 +21,9 @@ var (
 	// suggestedCommand matches a command in a sentence, such as "List them with: kubectl get units." Its group is the command without
 	// the punctuation after it.
 	suggestedCommand = regexp.MustCompile(
-		`(?:^|: |\bwith |\b[Rr]un |\b[Uu]se |\b[Ss]ee )((?:kubectl|talosctl|helm) (?:'[^']*'|"[^"]*"|.)+?)(?:[.,;] |\b\.$|$)`)
+		`(?:^|: |\bwith |\b[Rr]un |\b[Uu]se |\b[Ss]ee )` + // The words that introduce a command.
+			`((?:kubectl|talosctl|helm) (?:'[^']*'|"[^"]*"|.)+?)` + // The command. Punctuation in quotes does not end it.
+			`(?:[.,;] |\b\.$|$)`) // The end of the clause or of the line.
 )
 
 // foldingWriter breaks the long lines of each write.
@@ -70,7 +72,12 @@ func (s Span) Fold(width int) []Line {
 	return lines
 }
 
-// fold breaks a line between words, and adds hanging to the indentation of further lines. A suggested command gets its own lines.
+// fold breaks a line between words. The second and later lines get the indentation of the first one, plus hanging. A suggested command
+// gets its own lines, which end with a backslash, so that users can paste it into a shell:
+//
+//	List them with:
+//	  kubectl get units \
+//	    -n site-a
 func fold(line string, width int, hanging string) []string {
 	if TextWidth(line) <= width {
 		return []string{line}
@@ -92,13 +99,13 @@ func fold(line string, width int, hanging string) []string {
 		if match == nil {
 			return append(lines, FoldWords(prefix, rest, indent, width)...)
 		}
-		commandStart, commandEnd := match[2], match[3]
+		clauseEnd, commandStart, commandEnd := match[1], match[2], match[3]
 		if before := strings.TrimSpace(rest[:commandStart]); before != "" {
 			lines = append(lines, FoldWords(prefix, before, indent, width)...)
 			prefix = indent
 		}
 		lines = append(lines, FoldCommand(prefix, rest[commandStart:commandEnd], continuation, width)...)
-		rest = rest[match[1]:]
+		rest = rest[clauseEnd:]
 		if rest == "" {
 			return lines
 		}
@@ -120,7 +127,8 @@ func FoldCommand(indent, command, lineEnd string, width int) []string {
 	return fill(indent, shellWord.FindAllString(command, -1), lineEnd, indent+indentation, width)
 }
 
-// fill joins words to lines. It leaves a word that is longer than a line to the terminal, so that users can still copy it.
+// fill joins words to lines. The first line begins with prefix, the others with indent, and all but the last end with lineEnd. A word
+// that is longer than a line stays whole, so that users can still copy it.
 func fill(prefix string, words []string, lineEnd, indent string, width int) []string {
 	var lines []string
 	line := prefix

@@ -26,6 +26,7 @@ func (t *Table) layout() layout {
 			shown = append(shown, i)
 		}
 	}
+	// Try all columns side by side, then one fewer each time. The first column always stays. A MaxWidth of 0 means no limit.
 	for count := len(shown); ; count-- {
 		l := layout{Table: t, beside: shown[:count], below: shown[count:], widths: t.Widths(), gap: normalGap}
 		fits := t.MaxWidth == 0 || l.narrow()
@@ -35,7 +36,8 @@ func (t *Table) layout() layout {
 	}
 }
 
-// narrow takes room from the columns that can spare the most, and reports whether the table fits.
+// narrow shrinks the table until it fits, and reports whether that has worked. It takes one character at a time from the column that has
+// the most width to spare above its leastWidth.
 func (l *layout) narrow() bool {
 	if l.width() <= l.MaxWidth {
 		return true
@@ -46,17 +48,17 @@ func (l *layout) narrow() bool {
 		spare[i] = l.widths[i] - l.leastWidth(i)
 	}
 	for l.width() > l.MaxWidth {
-		widest := l.beside[0]
+		roomiest := l.beside[0]
 		for _, i := range l.beside {
-			if spare[i] > spare[widest] {
-				widest = i
+			if spare[i] > spare[roomiest] {
+				roomiest = i
 			}
 		}
-		if spare[widest] <= 0 {
+		if spare[roomiest] <= 0 {
 			return false
 		}
-		spare[widest]--
-		l.widths[widest]--
+		spare[roomiest]--
+		l.widths[roomiest]--
 	}
 	return true
 }
@@ -69,7 +71,8 @@ func (l *layout) width() int {
 	return total
 }
 
-// leastWidth returns the width that a column needs if its texts are folded.
+// leastWidth returns the width that a column needs if its texts are wrapped. That is its MinWidth, unless its name or a single word is
+// longer. A column without a MinWidth is never wrapped, so it keeps its full width.
 func (l *layout) leastWidth(i int) int {
 	column := l.Header[i]
 	if column.MinWidth == 0 {
@@ -113,7 +116,8 @@ func (l *layout) align(row Line) []Line {
 // overflow returns the lines of the cells that are below their row. Short cells share a line.
 func (l *layout) overflow(row Line) []Line {
 	var lines []Line
-	// room is the free width at the end of the last line.
+	// room is the free width at the end of the last line. It is 0 or negative after a sentence or a cell with several lines, so that the
+	// next cell begins a new line.
 	room := 0
 	for _, i := range l.below {
 		cell := row[i]
@@ -137,7 +141,9 @@ func (l *layout) overflow(row Line) []Line {
 		case width > l.MaxWidth && l.Header[i].MinWidth == 0:
 			// Put the value on a line of its own, and do not wrap it. It may be an address with spaces, which users must be able to
 			// copy.
-			lines = append(lines, TextLine(strings.TrimSuffix(cell.Text, row[i].Text)), Line{spaces(2 * len(indentation)), row[i]})
+			nameLine := TextLine(strings.TrimSuffix(cell.Text, row[i].Text))
+			valueLine := Line{spaces(2 * len(indentation)), row[i]}
+			lines = append(lines, nameLine, valueLine)
 		default:
 			lines = append(lines, cell.Fold(l.MaxWidth)...)
 			room = l.MaxWidth

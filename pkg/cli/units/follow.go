@@ -15,8 +15,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// follow waits until the Unit reaches the new state. First the server must execute the accepted command, and then the Unit
-// must pass its transient state, such as Holding. follow keeps the response up to date.
+// follow polls the Unit until it reaches the final state of the command, and keeps the response up to date. It waits in three stages. For
+// HOLD, they are:
+//
+//  1. The outcome of the command changes from Accepted to Done. This sets executed.
+//  2. The Unit passes the transient state Holding, and reaches the goal Held.
+//  3. The equipment reaches its safe state (awaitSafeState).
 func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand) error {
 	defer c.progress.End()
 	started := c.Clock.Now()
@@ -41,6 +45,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 					return nil
 				}
 				if c.command == v1alpha1.CommandClear {
+					// CLEAR has no goal state to wait for. Its result is that the equipment stands still.
 					return c.awaitProvenStop(ctx, started)
 				}
 				if goal == state {
@@ -56,6 +61,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			}
 		}
 		if executed {
+			// If the Unit's condition completeWhen is already true, the run can end before a poll sees Running. Wait for Complete then.
 			if goal == v1alpha1.UnitRunning && runEnded(state) {
 				c.progress.End()
 				c.Warn("the run ends at once: completeWhen is true")
@@ -95,6 +101,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			response.Status.State = unit.Status.State
 			response.Status.RunID = frontend.RunID(unit)
 		case c.endsSafe() && !frontend.Retriable(err):
+			// The command should make the equipment safe, and this can no longer be checked. Do not report success.
 			return c.unconfirmed(err)
 		case apierrors.IsForbidden(err):
 			c.progress.End()
@@ -108,7 +115,8 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 	}
 }
 
-// destination returns the final state of a command.
+// destination returns the state in which a command ends, such as Held for HOLD. It takes the first state of ISA-88 that allows the
+// command, and follows the transition from there. It returns "" if the state machine has no such command.
 func destination(command v1alpha1.UnitCommandName) v1alpha1.UnitState {
 	for _, state := range isa88.States() {
 		next, allowed := isa88.Next(state, isa88.Command(command))
@@ -128,7 +136,8 @@ func stateAllows(state v1alpha1.UnitState, command v1alpha1.UnitCommandName) boo
 	return allowed
 }
 
-// arrived reports whether the Unit has the new state, or returns why it cannot reach it.
+// arrived reports whether the Unit has reached the goal. It returns false without an error while the Unit is in the transient state that
+// leads to the goal. Any other state is an error, because something has diverted the Unit.
 func (c *unitCommand) arrived(ctx context.Context, state, goal v1alpha1.UnitState, unit *v1alpha1.Unit) (bool, error) {
 	if state == goal {
 		return true, nil
@@ -153,7 +162,7 @@ func (c *unitCommand) arrived(ctx context.Context, state, goal v1alpha1.UnitStat
 	return false, missed
 }
 
-// runEnded reports whether completeWhen has ended the run.
+// runEnded reports whether the state is Completing or Complete.
 func runEnded(state v1alpha1.UnitState) bool {
 	return isa88.HoldOf(isa88.State(state)) == isa88.Complete
 }
@@ -259,14 +268,15 @@ func (c *unitCommand) unitAdvice() string {
 // shownModules is the number of IOModules that a line names.
 const shownModules = 3
 
-// heldBy returns what holds a Unit, or "".
+// heldBy returns the first cause of a Unit's hold and the IOModules that hold it, or "" without a hold. Examples are "Device: meter" and
+// "Interlock overfill; then meter".
 func heldBy(unit *v1alpha1.Unit) string {
 	if unit == nil || unit.Status.Hold == nil {
 		return ""
 	}
 	hold := unit.Status.Hold
 	line := string(hold.Cause())
-	joined := ": "
+	separator := ": "
 	if hold.Cause() != v1alpha1.HoldCauseDevice {
 		if len(hold.Causes) > 0 {
 			line = strings.TrimSpace(line + " " + hold.Causes[0].Object)
@@ -275,10 +285,10 @@ func heldBy(unit *v1alpha1.Unit) string {
 			line = "End of manual run"
 		}
 		// The first cause is not a device, so list the IOModules as later causes.
-		joined = "; then "
+		separator = "; then "
 	}
 	if modules := hold.Modules(); len(modules) > 0 {
-		line += joined + shortlist.Join(modules, shownModules)
+		line += separator + shortlist.Join(modules, shownModules)
 	}
 	return frontend.Clean(line)
 }

@@ -31,11 +31,13 @@ func describeSafeState(unit *v1alpha1.Unit) string {
 	return frontend.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", frontend.SafeStateLabel(unit), safe.Reason, safe.Message), ": "))
 }
 
-// endsSafe reports whether the command ends in the safe state.
+// endsSafe reports whether the equipment must be in its safe state after the command. That applies to the commands that stop it, and to a
+// command whose run completes at once.
 func (c *unitCommand) endsSafe() bool { return c.command.Stops() || c.completes }
 
 // withStopLocally adds StopLocally to any error that leaves the safe state in doubt.
 func (c *unitCommand) withStopLocally(err error) error {
+	// c.safeState is empty until checkSafeState has seen a result. From then on, errors have their own advice.
 	inDoubt := c.endsSafe() && c.safeState == ""
 	if err == nil || !inDoubt {
 		return err
@@ -55,8 +57,8 @@ func (c *unitCommand) refusedAsIdle(ctx context.Context, err error) bool {
 	return err == nil && unit.Status.State == v1alpha1.UnitIdle
 }
 
-// awaitSafeState waits until SafeState has a result. Call it after the command is Done: the server makes the condition Unknown in the
-// same write, so each later value is about this command.
+// awaitSafeState polls the Unit until its condition SafeState has a result. Call it only after the command is Done. The server resets the
+// condition to Unknown in the write that marks the command as Done, so a result cannot be left over from an earlier command.
 func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) error {
 	if !c.endsSafe() {
 		return nil
@@ -67,22 +69,27 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) err
 		if err != nil && !frontend.Retriable(err) {
 			return c.unconfirmed(err)
 		}
+		// whyUnknown is the error of the read, or else the message of the condition.
+		whyUnknown := err
 		if err == nil {
 			limit = c.waitLimit(unit)
 			safe := frontend.SafeState(unit)
 			if safe == nil {
+				// A Unit has the condition only while its equipment should be safe. So the Unit has already left the state of this
+				// command.
 				return c.unconfirmed(fmt.Errorf("the Unit is %s now", unit.Status.State))
 			}
+			// "Not supervised" counts as a result, because waiting cannot confirm equipment that the runtime does not supervise.
 			if safe.Status != metav1.ConditionUnknown || plantconfig.NotSupervised(safe) {
 				c.progress.End()
 				return c.checkSafeState(unit, safe)
 			}
 			c.warnIfUnsafe(unit)
-			err = errors.New(cmp.Or(safe.Message, safe.Reason))
+			whyUnknown = errors.New(cmp.Or(safe.Message, safe.Reason))
 		}
-		c.progress.Show("waiting for the safe state: " + frontend.Clean(err.Error()))
+		c.progress.Show("waiting for the safe state: " + frontend.Clean(whyUnknown.Error()))
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
-			return c.unconfirmed(err)
+			return c.unconfirmed(whyUnknown)
 		}
 	}
 }

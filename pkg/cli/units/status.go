@@ -31,7 +31,7 @@ const (
 // Row returns the row of a Unit. The Alarms are those of the Unit that are active and not shelved.
 func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.Row {
 	status := &unit.Status
-	notes, alarm := unitNotes(unit, active, now)
+	notes, urgent := unitNotes(unit, active, now)
 	rank, emphasis := unitRank(status.State)
 	state := plantconfig.DisplayState(unit)
 	if plantconfig.ManualRun(&unit.Status) != nil {
@@ -40,7 +40,8 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 		emphasis = terminal.Warning
 	}
 	inUse := isa88.Active(isa88.State(status.State)) || plantconfig.Monitoring(unit)
-	if alarm && inUse {
+	if urgent && inUse {
+		// Move the Unit up to RankUnhealthy, unless its state already gives it a more urgent (lower) rank.
 		rank = min(rank, RankUnhealthy)
 	}
 	if frontend.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
@@ -48,22 +49,12 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	}
 	if frontend.Unsafe(unit) != nil || FailedSequence(unit) != nil {
 		rank = RankAlarm
-		alarm = true
+		urgent = true
 	}
 	held := heldBy(unit)
-	alarmTone := terminal.Plain
-	if alarm {
-		alarmTone = terminal.Alarm
-	}
-	runtime := ""
-	runtimeTone := terminal.Plain
-	switch found := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRuntimeReady); {
-	case found == nil:
-	case found.Status == metav1.ConditionTrue:
-		runtime = "ready"
-	default:
-		runtime = found.Reason
-		runtimeTone = terminal.Warning
+	notesTone := terminal.Plain
+	if urgent {
+		notesTone = terminal.Alarm
 	}
 	row := terminal.Row{
 		State: strings.TrimSpace(state + " " + held),
@@ -72,8 +63,8 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 			{Text: state, Tone: emphasis},
 			{Text: terminal.Since(now, status.LastTransitionTime)},
 			{Text: held, Tone: emphasis},
-			{Text: runtime, Tone: runtimeTone},
-			{Text: strings.Join(notes, ", "), Tone: alarmTone},
+			runtimeCell(unit),
+			{Text: strings.Join(notes, ", "), Tone: notesTone},
 		},
 	}
 	if len(notes) > 0 {
@@ -85,6 +76,18 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	}
 	row.Wide = terminal.Cells(frontend.RunID(unit), frontend.DescribeParameters(unit), unit.Spec.Description, status.RuntimePodName, last)
 	return row
+}
+
+// runtimeCell returns the cell of the column RUNTIME. The runtime is the pod that talks to the Unit's devices.
+func runtimeCell(unit *v1alpha1.Unit) terminal.Span {
+	switch ready := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady); {
+	case ready == nil:
+		return terminal.Span{Tone: terminal.Plain}
+	case ready.Status == metav1.ConditionTrue:
+		return terminal.Span{Text: "ready", Tone: terminal.Plain}
+	default:
+		return terminal.Span{Text: ready.Reason, Tone: terminal.Warning}
+	}
 }
 
 func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {
@@ -168,11 +171,10 @@ func unitNotes(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (not
 	problems, urgentProblem := conditionNotes(unit)
 	notes = append(notes, problems...)
 	urgent = urgent || urgentProblem
-	count := unit.Status.AlarmCount
 	for _, alarm := range active {
 		urgent = urgent || alarm.Status.Priority == v1alpha1.AlarmHigh
 	}
-	switch {
+	switch count := unit.Status.AlarmCount; {
 	case count == 1:
 		notes = append(notes, "1 tag alarm")
 	case count > 1:

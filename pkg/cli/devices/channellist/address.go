@@ -16,7 +16,7 @@ import (
 // location is the position of a value in a Modbus device. Data sheets write it in many notations, such as 100, 0x64, 100-101 or 40101.
 // The functions in this file convert them to the notation of the API, or ask the user if a notation can have several meanings.
 type location struct {
-	// table is empty while the position is unknown.
+	// table is one of the four address spaces of Modbus: coil, discrete, input or holding. It is empty while the position is unknown.
 	table  string
 	offset int
 	// part is a bit, a range of bits, "low" or "high".
@@ -71,23 +71,28 @@ func (p *parser) inspectAddresses() {
 	header := normalize(c.header)
 	// Numbers up to 9 do not count, because they are the same in both bases.
 	hasUnmarkedNumbers := slices.ContainsFunc(c.values, func(cell string) bool { return atoi(cell) > 9 })
+	mixesNotations := hasUnmarkedNumbers && slices.ContainsFunc(c.values, markedHex.MatchString)
+	cellsSuggestHex := mixesNotations || slices.ContainsFunc(c.values, possibleHex.MatchString)
+	// A header such as "Address (hex/dec)" names both bases. The "dec" inside the word "hexadecimal" does not count.
+	headerNamesHex := strings.Contains(header, "hex")
+	headerNamesDecimal := strings.Contains(strings.ReplaceAll(header, "hexadec", ""), "dec")
 	switch {
 	case p.radix != "" || p.exported:
-		// The base is known.
-	case strings.Contains(header, "hex") && !strings.Contains(strings.ReplaceAll(header, "hexadec", ""), "dec"):
+	// The base is known from --radix, or because fieldplane has exported the list.
+	case headerNamesHex && !headerNamesDecimal:
 		p.radix = "16"
 		p.note("The addresses are hexadecimal.")
-	case strings.Contains(header, "hex"), slices.ContainsFunc(c.values, possibleHex.MatchString),
-		hasUnmarkedNumbers && slices.ContainsFunc(c.values, markedHex.MatchString):
+	case headerNamesHex || cellsSuggestHex:
 		p.ask("Are the addresses without 0x decimal (10) or hexadecimal (16)?", "radix", "<10|16>")
-		p.radix = "16" // Both kinds of numbers can be read, so that the other questions are found.
+		// Continue with base 16, which can read both kinds of numbers, so that this run also finds the other questions.
+		p.radix = "16"
 	}
 }
 
 // register returns the value of a register number, or -1.
 func (p *parser) register(text string) int {
 	if parts := markedHex.FindStringSubmatch(text); parts != nil {
-		text = parts[1] + parts[2]
+		text = parts[1] + parts[2] // The digits are in one group, and the other group is empty.
 	} else if p.radix != "16" {
 		return atoi(text)
 	}
@@ -102,12 +107,13 @@ func (p *parser) register(text string) int {
 func (e *entry) readLocation(text string) {
 	table, tableIsClear := e.readTable()
 	if parts := apiAddress.FindStringSubmatch(text); parts != nil {
-		if table != "" && table != parts[1] {
+		addressTable, offset := parts[1], parts[2]
+		if table != "" && table != addressTable {
 			e.askLine(columnTable, "has an address of another table")
 		}
 		e.channel.Address, e.location.part, _ = strings.Cut(text, ".")
-		e.location.table = parts[1]
-		e.location.offset = atoi(parts[2])
+		e.location.table = addressTable
+		e.location.offset = atoi(offset)
 		return
 	}
 	if strings.HasPrefix(text, "ns") && strings.Contains(text, "=") {
@@ -120,13 +126,14 @@ func (e *entry) readLocation(text string) {
 		e.askCell(columnAddress, "must be a Modbus register, such as 100, 0x64, 100-101 or 100.3")
 		return
 	}
-	first := e.register(parts[1])
-	e.location.part = parts[4]
-	if last := cmp.Or(parts[3], e.cell(columnLastAddress)); last != "" {
+	firstText, separator, lastText, part := parts[1], parts[2], parts[3], parts[4]
+	first := e.register(firstText)
+	e.location.part = part
+	if last := cmp.Or(lastText, e.cell(columnLastAddress)); last != "" {
 		size := e.register(last) - first + 1
 		otherSize := e.registers != 0 && e.registers != size
 		// A notation such as 100/101 or 100+101 must name two adjacent registers.
-		badPair := strings.ContainsAny(parts[2], "/,+&") && size != 2
+		badPair := strings.ContainsAny(separator, "/,+&") && size != 2
 		contradictory := otherSize || badPair
 		if size < 1 || contradictory {
 			e.askCell(columnAddress, "does not fit its last register or its size")
@@ -140,11 +147,17 @@ func (e *entry) readLocation(text string) {
 			"first-register", "<0|1|40001|40000>")
 	}
 	if tableIsClear {
-		e.locateRegister(parts[1], table)
+		e.locateRegister(firstText, table)
 	}
 }
 
-// locateRegister applies --first-register and --table to a register number. table is the one that the line names, or "".
+// locateRegister converts a register number to a table and an offset. The parameter table is the table that the line names, or "".
+// e.table is the flag --table, which is the default. e.firstRegister is the flag --first-register:
+//
+//	--first-register  number in the list  offset
+//	0                 100                 100
+//	1                 100                 99
+//	40001             40100               99, in the table holding
 func (e *entry) locateRegister(text, table string) {
 	first := e.register(text)
 	titleNamesOtherTable := e.sectionTable != "" && e.sectionTable != e.table
@@ -153,6 +166,8 @@ func (e *entry) locateRegister(text, table string) {
 		e.readReference(text, table)
 	case table == "" && e.table == "":
 		e.incomplete = true
+		// Postpone the question about the table if the user may still answer --first-register 40001, because the first digit of the
+		// number is then the table.
 		mayBeReference := len(text) >= minReferenceDigits && atoi(text) >= 0
 		if e.firstRegister != "" || !mayBeReference {
 			e.ask("Which table has the registers? For a part of the list, use --set LINES:table=TABLE",
@@ -176,18 +191,19 @@ func (e *entry) locate(table string, offset int) {
 // cutKepwareSize reads the size of a string ("40001.10H", in bytes) or of an array ("40001[5]"), and returns the rest.
 func (e *entry) cutKepwareSize(text string) string {
 	parts := kepwareAddress.FindStringSubmatch(text)
-	switch {
-	case parts == nil || !e.kepware:
+	if parts == nil || !e.kepware {
 		return text
-	case parts[4] != "":
-		e.channel.Count = ptr.To(int32(atoi(parts[4])))
-	default:
-		e.registers = (atoi(parts[2]) + 1) / 2
 	}
-	if parts[3] == "L" {
+	register, stringBytes, byteOrder, arrayLength := parts[1], parts[2], parts[3], parts[4]
+	if arrayLength != "" {
+		e.channel.Count = ptr.To(int32(atoi(arrayLength)))
+	} else {
+		e.registers = (atoi(stringBytes) + 1) / 2 // Two bytes per register, rounded up.
+	}
+	if byteOrder == "L" { // The low byte comes first.
 		e.channel.WordOrder = v1alpha1.WordOrderBADC
 	}
-	return parts[1]
+	return register
 }
 
 // readReference reads a number whose first digit is the table.
@@ -203,6 +219,8 @@ func (e *entry) readReference(text, table string) {
 	referencedTable := tablesByDigit[text[0]]
 	// The last digit of --first-register (40001 or 40000) is the number that the list uses for offset 0.
 	offset := atoi(text[1:]) - atoi(e.firstRegister)%10
+	// The first digit must agree with --table. "--table coil" is exempt, because it may only explain the short numbers above in a list
+	// that also has registers.
 	if table == "" && e.table != "coil" {
 		table = e.table
 	}
@@ -216,12 +234,14 @@ func (e *entry) readReference(text, table string) {
 			fmt.Sprintf("has the table %s, but a reference number of %s. Check --first-register", table, referencedTable))
 	default:
 		e.locate(referencedTable, offset)
+		// Keep the notation and the number of digits, but count from 1, as the API does: holding:0 is 40001.
 		e.channel.Address = fmt.Sprintf("%c%0*d", text[0], len(text)-1, offset+1)
 		e.list.Addressing = v1alpha1.ModbusAddressingReference
 	}
 }
 
-// readTable returns the table that the line names, if any. It returns false after a question.
+// readTable returns the table that the line names, or "" if it names none. The second result is false if the table depends on a question
+// that the user has not answered yet.
 func (e *entry) readTable() (string, bool) {
 	text := e.cell(columnTable)
 	found := tablesOf(text)
@@ -233,12 +253,14 @@ func (e *entry) readTable() (string, bool) {
 	case lacksTable && severalTables:
 		e.askLine(columnTable, "has no table, and other lines have different ones")
 	case text == "":
+		// Either the cell is really empty, or e.cell hides its raw text because the meaning of the column is an open question.
 		return "", raw == ""
 	case variant == columnTable && atoi(text) >= 0:
 		e.askCell(columnTable, "can be a function code or a first digit. Is it holding, input, coil or discrete?")
 	case len(found) == 1:
 		return found[0], true
 	case slices.Contains(found, e.table):
+		// The cell names several tables, such as "FC 3/4", and --table chooses one of them.
 		return e.table, true
 	default:
 		e.askCell(columnTable, "must name one table: holding, input, coil or discrete")
@@ -255,7 +277,10 @@ func (e *entry) readBit() {
 	}
 	part := cmp.Or(text, e.location.part, e.encoding.part)
 	switch ends := bitRange.FindStringSubmatch(part); {
-	case part == "", part == "0" && e.location.isBit():
+	case part == "":
+		return
+	case part == "0" && e.location.isBit():
+		// A coil or a discrete input has only one bit, so "bit 0" adds nothing.
 		return
 	case ends != nil:
 		part = e.bitsOf(atoi(ends[1]), atoi(cmp.Or(ends[2], ends[1])))
@@ -268,7 +293,8 @@ func (e *entry) readBit() {
 	}
 }
 
-// bitsOf returns the part of the address for a range of bits, and sets its type.
+// bitsOf returns the part of the address for a range of bits, such as "3" or "4-6", and adapts the type of the channel. It returns "" if
+// the bits are the whole value, or if it has to ask the user.
 func (e *entry) bitsOf(from, to int) string {
 	low := min(from, to)
 	high := max(from, to)
@@ -276,6 +302,7 @@ func (e *entry) bitsOf(from, to int) string {
 		low--
 		high--
 	}
+	// A single bit with a size is the start of a field: bit 4 with a size of 3 bits means the bits 4-6.
 	isBitField := e.location.bits > 1 && e.location.bits < 16
 	if low == high && isBitField {
 		high = low + e.location.bits - 1
@@ -334,6 +361,7 @@ func (e *entry) fitToRegisters() {
 			e.askLine(columnType, fmt.Sprintf("has %d registers, but %s needs %d. Set type, registers or elements", stated, t, e.registers))
 		}
 	case smallInteger && namesBitTable():
+		// A coil or a discrete input is always one bit, even if the list gives it a type such as uint16.
 		e.channel.DataType = v1alpha1.DataTypeBool
 	case e.location.isWholeRegister():
 		e.checkFillsRegister()

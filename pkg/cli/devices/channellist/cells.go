@@ -17,8 +17,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// decimal is the decimal separator of a list. It is 0 if the list does not show it.
+// decimal is the decimal separator of a list.
 type decimal rune
+
+// unknownDecimal means that the numbers do not show which separator the list uses.
+const unknownDecimal decimal = 0
 
 var (
 	// plainNumber matches 12, -1,5 or 1.5e3.
@@ -32,25 +35,27 @@ var (
 		`^\[?\s*([-+]?[0-9][0-9.,]*)\s*(?:\.\.+|\.*…\.*|to|bis|-|–|;|~)\s*([-+]?[0-9][0-9.,]*)\s*\]?\s*([\pL°%]*)$`)
 )
 
-// decimalIn returns the decimal separator that a number shows, or 0: "1,5" does, "1,500" does not.
+// decimalIn returns the decimal separator that a number shows, if any: "1,5" does, "1,500" does not.
 func decimalIn(cell string) decimal {
 	if !plainNumber.MatchString(cell) || thousands.MatchString(cell) {
-		return 0
+		return unknownDecimal
 	}
 	if i := strings.IndexAny(cell, ".,"); i >= 0 {
 		return decimal(cell[i])
 	}
-	return 0
+	return unknownDecimal
 }
 
-// number reads a number with a decimal point or comma.
+// number reads a number with a decimal point or comma. The list's separator d matters only for a cell such as "1,500": that is 1.5 if d
+// is the comma, 1500 if d is the point, and an error if d is unknown.
 func (d decimal) number(cell string) (float64, error) {
-	cell = strings.ReplaceAll(cell, "−", "-")
+	cell = strings.ReplaceAll(cell, "−", "-") // The minus sign of Unicode.
 	if groupedNumber.MatchString(cell) {
 		cell = strings.ReplaceAll(strings.Join(strings.Fields(cell), ""), "'", "")
 	}
 	if digits, found := strings.CutPrefix(cell, "0x"); found {
-		if value, err := strconv.ParseUint(digits, 16, 53); err == nil {
+		const exactBitsOfFloat64 = 53
+		if value, err := strconv.ParseUint(digits, 16, exactBitsOfFloat64); err == nil {
 			return float64(value), nil
 		}
 	}
@@ -65,15 +70,16 @@ func (d decimal) number(cell string) (float64, error) {
 			cell = strings.ReplaceAll(strings.ReplaceAll(cell, ".", ""), ",", ".")
 		}
 	case thousands.MatchString(cell):
-		separator := decimal(cell[max(point, comma)])
-		if d == 0 {
-			return 0, fmt.Errorf("can mean %s or %s",
-				strings.Replace(cell, string(rune(separator)), "", 1), strings.Replace(cell, string(rune(separator)), ".", 1))
-		}
-		if separator == d {
-			cell = strings.Replace(cell, ",", ".", 1)
-		} else {
-			cell = strings.Replace(cell, string(rune(separator)), "", 1)
+		separator := rune(cell[strings.IndexAny(cell, ".,")])
+		asThousands := strings.Replace(cell, string(separator), "", 1)
+		asFraction := strings.Replace(cell, string(separator), ".", 1)
+		switch d {
+		case unknownDecimal:
+			return 0, fmt.Errorf("can mean %s or %s", asThousands, asFraction)
+		case decimal(separator):
+			cell = asFraction
+		default:
+			cell = asThousands
 		}
 	default:
 		cell = strings.Replace(cell, ",", ".", 1)
@@ -137,7 +143,8 @@ func rounded(f float64) float64 {
 }
 
 var (
-	// resolution matches the value of one step with an optional unit, such as "0.1 V" or "1/10".
+	// resolution matches the value of one step with an optional unit, such as "0.1 V" or "10 W". Its groups are: a fraction (0.1, 1/10),
+	// a power of ten (1, 10, 100), and the unit. Only one of the first two is filled.
 	resolution = regexp.MustCompile(`^(?:[x×*]? ?(0[.,][0-9]+|1/10+)|(10*(?:[.,]00?)?))\s*([\pL°%℃℉].*)?$`)
 	// digitsOfUnit matches digits that belong to the name of a unit, as in m3 or CO2.
 	digitsOfUnit = regexp.MustCompile(`(?i)^1/\pL|(m|s|ft|in)\^?[23]|h2o|co2|min-1`)
@@ -153,6 +160,7 @@ func (d decimal) unit(cell string) (name string, factor float64, err error) {
 		name = parts[3]
 		factor, err = d.factor(parts[1] + parts[2])
 	}
+	// Refuse a number such as "10" without a unit, because it could be a factor or a divisor.
 	bareMultiple := name == "" && factor > 1
 	if notOnlyUnit.MatchString(digitsOfUnit.ReplaceAllString(name, "")) || bareMultiple {
 		err = errors.New(`must be a unit such as "V", or the value of one step such as "0.1 V"`)
@@ -243,17 +251,19 @@ func textsOf(cell string) map[string]string {
 		return texts
 	}
 	keys := keyOfText.FindAllStringSubmatchIndex(cell, -1)
-	if len(keys) == 0 || keys[0][0] != 0 {
+	beginsWithKey := len(keys) > 0 && keys[0][0] == 0
+	if !beginsWithKey {
 		return nil
 	}
 	for i, key := range keys {
-		// key has the start and end of the match, then those of its number. The text reaches to the next match.
+		keyEnd, numberStart, numberEnd := key[1], key[2], key[3]
+		// The text reaches from the end of its key to the start of the next key.
 		end := len(cell)
 		if i+1 < len(keys) {
 			end = keys[i+1][0]
 		}
-		text := strings.Trim(cell[key[1]:end], " ;,|\n")
-		value, err := strconv.ParseInt(cell[key[2]:key[3]], 0, 64)
+		text := strings.Trim(cell[keyEnd:end], " ;,|\n")
+		value, err := strconv.ParseInt(cell[numberStart:numberEnd], 0, 64)
 		number := strconv.FormatInt(value, 10)
 		if err != nil || texts[number] != "" {
 			return nil
@@ -293,7 +303,8 @@ func noValueCell(values []string) string {
 	return strings.Join(items, " ")
 }
 
-// quotient divides two decimals and rounds once, so that the scaling recognizes the fraction.
+// quotient divides two numbers as exact decimals, and rounds only the result. For example, 0.3 / 0.1 gives 3, whereas a division of
+// floats gives 2.9999999999999996. The scaling of the drivers needs this precision to recognize a factor as a fraction.
 func quotient(dividend, divisor float64) float64 {
 	a, validA := new(big.Rat).SetString(strconv.FormatFloat(dividend, 'g', 15, 64))
 	b, validB := new(big.Rat).SetString(strconv.FormatFloat(divisor, 'g', 15, 64))

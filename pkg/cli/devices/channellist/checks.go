@@ -46,10 +46,12 @@ var (
 // askRemark asks the user to check a text that matches a hint.
 func (p *parser) askRemark(line int, text string, hint *regexp.Regexp) {
 	text = printable(text)
+	// Treat underscores as spaces, so that the hints also match names such as "Energy_high".
 	at := hint.FindStringIndex(strings.ReplaceAll(text, "_", " "))
 	if at == nil || slices.Contains(p.accepted, "remarks") {
 		return
 	}
+	// Give the general instruction first, then the remark itself with up to 40 bytes on each side of the match.
 	p.ask("Some remarks may change values. Apply them with --set, such as --set 7:factor=0.1. Then accept the rest", "accept", "<remarks>")
 	excerpt := strings.ToValidUTF8(text[max(0, at[0]-40):min(len(text), at[1]+40)], "")
 	p.ask(fmt.Sprintf("has the remark %q", excerpt), "accept", "<remarks>", line)
@@ -77,7 +79,8 @@ func (p *parser) findSectionTable(title string) {
 	}
 }
 
-// checkRemarks asks about names and remarks that state something that the channel does not have.
+// checkRemarks asks about free text that suggests a setting which the channel lacks. An example is the description "Voltage in tenths" in
+// a line without a factor.
 func (e *entry) checkRemarks() {
 	if e.exported || !e.isScalable() {
 		return
@@ -133,7 +136,9 @@ func (e *entry) contradictsType(word string) bool {
 		return false
 	}
 	stated, _ := encodingOf(word, widthOf(t))
-	return stated.dataType != t && !strings.Contains(string(t), strings.TrimSuffix(normalize(word), "bit"))
+	// A word that describes only a part of the type agrees with it: "32 bit" with uint32, or "float" with float64.
+	partOfType := strings.Contains(string(t), strings.TrimSuffix(normalize(word), "bit"))
+	return stated.dataType != t && !partOfType
 }
 
 // commonWidth returns the most frequent number of cells in a line. Of two equally frequent numbers, it returns the smaller one.
@@ -166,19 +171,21 @@ func (p *parser) makeNamesUnique() {
 	for _, e := range p.entries {
 		uses[e.channel.Name]++
 	}
-	suffixes := map[string]int{}
+	// lastSuffix has the highest number given to each name so far. The first line with a name counts as 1, and keeps the name.
+	lastSuffix := map[string]int{}
 	for _, e := range p.entries {
 		if uses[e.channel.ScaleFrom] > 1 {
 			e.askLine(columnScaleFrom, fmt.Sprintf("takes its scale from %q, but several lines have that name", e.channel.ScaleFrom))
 		}
 		name := e.channel.Name
-		if suffixes[name] == 0 {
-			suffixes[name] = 1
+		if lastSuffix[name] == 0 {
+			lastSuffix[name] = 1
 			continue
 		}
+		// Count up until the name is free, because the list itself may already have a name such as "power-2".
 		for uses[e.channel.Name] > 0 {
-			suffixes[name]++
-			e.channel.Name = fmt.Sprintf("%s-%d", name, suffixes[name])
+			lastSuffix[name]++
+			e.channel.Name = fmt.Sprintf("%s-%d", name, lastSuffix[name])
 		}
 		uses[e.channel.Name]++
 		p.noteLine(e.row.line, "Repeated names have a suffix")
@@ -192,11 +199,13 @@ func (p *parser) checkOverlaps() {
 	}
 	entries := slices.DeleteFunc(slices.Clone(p.entries), func(e *entry) bool { return e.incomplete || e.location.table == "" })
 	slices.SortStableFunc(entries, func(a, b *entry) int { return a.location.offset - b.location.offset })
-	// For each table and part, the value that ends last.
-	last := map[[2]string]*entry{}
+	// Compare only values with the same table and part, because different bits of one register do not overlap.
+	type space struct{ table, part string }
+	// last has the value that reaches furthest so far. The entries are sorted, so one that starts before its end overlaps it.
+	last := map[space]*entry{}
 	end := func(e *entry) int { return e.location.offset + e.registers }
 	for _, e := range entries {
-		key := [2]string{e.location.table, e.location.part}
+		key := space{e.location.table, e.location.part}
 		previous := last[key]
 		if previous != nil && e.location.offset < end(previous) {
 			p.ask(fmt.Sprintf("shares %s with line %d. Check type, table and bit", e.channel.Address, previous.row.line),
@@ -209,8 +218,10 @@ func (p *parser) checkOverlaps() {
 }
 
 var (
-	errNoChannels  = errors.New("the list has no channels: it needs lines with a name and an address")
-	channelField   = regexp.MustCompile(`^spec\.channels\[([0-9]+)\]\.?([A-Za-z]*)`)
+	errNoChannels = errors.New("the list has no channels: it needs lines with a name and an address")
+	// channelField matches the path of a validation error, such as spec.channels[3].dataType. Its groups are index and field.
+	channelField = regexp.MustCompile(`^spec\.channels\[([0-9]+)\]\.?([A-Za-z]*)`)
+	// meaningOfField has the columns whose names differ from their fields in the API. "" is an error about a whole channel.
 	meaningOfField = map[string]meaning{"": columnName, "dataType": columnType, "scaling": columnFactor, "count": columnElements}
 )
 
@@ -232,7 +243,8 @@ func (p *parser) validate() error {
 	for _, err := range append(errs, physicalrules.ValidateDeviceProfile(profile)...) {
 		detail := cmp.Or(err.Detail, err.Type.String())
 		if at := channelField.FindStringSubmatch(err.Field); at != nil {
-			p.entries[atoi(at[1])].askField(at[2], detail)
+			index, field := atoi(at[1]), at[2]
+			p.entries[index].askField(field, detail)
 		} else if len(p.entries) > 0 {
 			p.ask(err.Field+": "+detail, "skip-lines", "<LINES>")
 		}

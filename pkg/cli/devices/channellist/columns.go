@@ -83,7 +83,8 @@ func isAddress(cell string) bool {
 	return modbus || strings.HasPrefix(cell, "ns=")
 }
 
-// headerOf returns the index of the line with the headers, or -1. The line with the most known headers and filled cells wins.
+// headerOf returns the index of the line with the headers, or -1. Data sheets often have titles above that line, so each candidate gets a
+// score for its known headers and filled cells. The first line with the highest score wins.
 func headerOf(all []record) int {
 	const (
 		searchedLines = 100
@@ -92,19 +93,20 @@ func headerOf(all []record) int {
 	)
 	best := -1
 	bestScore := 1
-	dataLines := 0
+	belowData := false
 	hasData := slices.ContainsFunc(all, isData)
 	for i, row := range all[:min(len(all), searchedLines)] {
 		known := knownHeaders(row)
 		score := headerScore*known + len(row.filled())
-		// A clear header has at least two known headers. bestScore shows whether an earlier line had that many.
-		firstClearHeader := known >= 2 && bestScore <= 2*headerScore
+		// A line is a clear header if it has at least two known headers, which gives it more than 2*headerScore.
+		foundClearHeader := bestScore > 2*headerScore
+		firstClearHeader := known >= 2 && !foundClearHeader
 		switch {
 		case isData(row):
-			dataLines++
+			belowData = true
 		case len(row.filled()) < 2:
 		// The line is a title.
-		case dataLines > 0 && !firstClearHeader:
+		case belowData && !firstClearHeader:
 		// Text between channels is rarely the header.
 		case known < 2 && !hasData:
 		// Without recognizable addresses, the line may be a channel.
@@ -121,6 +123,7 @@ func (p *parser) findHeader(all []record) error {
 	at := headerOf(all)
 	if p.headerLine != "" {
 		at = slices.IndexFunc(all, func(row record) bool { return row.line == atoi(p.headerLine) })
+		// --header-line 0 means that the list has no headers. at is then -1, so all lines become rows.
 		if at < 0 && p.headerLine != "0" {
 			return fmt.Errorf("--header-line %s must be the number of a line with text, or 0", p.headerLine)
 		}
@@ -158,20 +161,14 @@ func (p *parser) findColumns() error {
 	if err := p.answerColumns(); err != nil {
 		return err
 	}
+	// Leave out lines with only one text, because they are titles and show nothing about the column.
 	rows := slices.DeleteFunc(slices.Clone(p.rows), func(row record) bool { return len(row.filled()) < 2 })
 	for _, c := range p.columns {
 		c.key = c.position()
 		if p.columnNamed(c.header) == c {
 			c.key = c.header
 		}
-		seen := map[string]bool{"": true}
-		for _, row := range rows {
-			if text := c.cell(row); !seen[text] {
-				seen[text] = true
-				c.values = append(c.values, text)
-				c.hasFractions = c.hasFractions || strings.ContainsAny(text, "/÷")
-			}
-		}
+		c.collectValues(rows)
 		if !c.confirmed && len(c.values) > 0 {
 			p.recognize(c)
 		}
@@ -183,6 +180,18 @@ func (p *parser) findColumns() error {
 	p.findDecimal()
 	p.checkColumns()
 	return nil
+}
+
+// collectValues stores each different text of the column once. It leaves out empty cells.
+func (c *column) collectValues(rows []record) {
+	seen := map[string]bool{"": true}
+	for _, row := range rows {
+		if text := c.cell(row); !seen[text] {
+			seen[text] = true
+			c.values = append(c.values, text)
+			c.hasFractions = c.hasFractions || strings.ContainsAny(text, "/÷")
+		}
+	}
 }
 
 // columnNamed returns the column at a position such as "#3", or the only column with a header, or nil.
@@ -248,13 +257,14 @@ func (p *parser) recognize(c *column) {
 	if p.isS7() {
 		candidates = siemensMeaningsOf(c.header)
 	}
-	if len(candidates) > 1 {
-		candidates = slices.DeleteFunc(candidates, func(m meaning) bool {
-			return !slices.ContainsFunc(c.values, func(cell string) bool {
-				answered := m == columnType && p.typeAnswers[cell] != ""
-				return m.fits(cell) || answered
-			})
+	fitsSomeCell := func(m meaning) bool {
+		return slices.ContainsFunc(c.values, func(cell string) bool {
+			answered := m == columnType && p.typeAnswers[cell] != ""
+			return m.fits(cell) || answered
 		})
+	}
+	if len(candidates) > 1 {
+		candidates = slices.DeleteFunc(candidates, func(m meaning) bool { return !fitsSomeCell(m) })
 	}
 	if len(candidates) == 0 && normalize(c.header) == string(columnType) {
 		candidates = []meaning{columnType} // Each unknown type gets its own question.
@@ -264,6 +274,7 @@ func (p *parser) recognize(c *column) {
 		return
 	}
 	c.meaning = candidates[0]
+	// The headers of a list that fieldplane has exported are not ambiguous, so the user need not confirm them.
 	c.confirmed = p.exported
 }
 
@@ -296,7 +307,7 @@ func (p *parser) findDecimal() {
 	}
 	switch {
 	case seen['.'] && seen[',']:
-		p.decimal = 0
+		p.decimal = unknownDecimal
 	case seen['.']:
 		p.decimal = '.'
 	case seen[',']:
@@ -307,6 +318,7 @@ func (p *parser) findDecimal() {
 // checkColumns asks about columns that are repeated, ambiguous or missing.
 func (p *parser) checkColumns() {
 	for _, c := range p.columns {
+		// Channels need names. If no column has them, use the descriptions, unless the user has chosen that meaning.
 		assumedDescription := !c.confirmed && c.meaning == columnDescription
 		if assumedDescription && p.column(columnName) == nil {
 			c.meaning = columnName
@@ -371,6 +383,8 @@ func (p *parser) isUnclearFactor(c *column, cell string) bool {
 	if _, explicit := argumentOf("scale", cell); explicit {
 		return false
 	}
+	// A number such as 10 or -1 could be a divisor or an exponent. A fraction such as 0.1 is taken as a factor, unless the header
+	// suggests a division. Even then, 1 is clear, because multiplying and dividing by it give the same value.
 	isFraction := factor > 0 && factor <= 1
 	if mayBeExponent || !isFraction {
 		return true

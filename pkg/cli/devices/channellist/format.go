@@ -51,6 +51,7 @@ var formats = []struct {
 
 // Format returns channels as CSV that Parse reads. It has only the columns that are used.
 func Format(channels []v1alpha1.Channel) ([]byte, error) {
+	// Build the table column by column, so that empty columns can be left out. Index 0 of rows and of cells is the header.
 	rows := make([][]string, len(channels)+1)
 	for _, format := range formats {
 		cells := []string{string(format.column)}
@@ -140,7 +141,8 @@ func unescape(cell string) string {
 	return cell
 }
 
-// isExport reports whether a list has the headers and the addresses that Format writes. It then has the defaults of the API.
+// isExport reports whether a list has the headers and the addresses that Format writes. The cells of such a list mean the same as the
+// fields of the API, so the parser need not ask about their notation.
 func isExport(header record, rows []record) bool {
 	noAddress := header.at(1) != string(columnAddress) && header.at(1) != referenceHeader
 	if header.at(0) != string(columnName) || noAddress {
@@ -153,6 +155,7 @@ func isExport(header record, rows []record) bool {
 			rest = rest[1:]
 		}
 	}
+	// Format never writes a bare number below the header "address". Such a list is from another source, despite its headers.
 	hasNumber := func(row record) bool { return number.MatchString(row.at(1)) }
 	clearAddresses := header.at(1) == referenceHeader || !slices.ContainsFunc(rows, hasNumber)
 	return len(rest) == 0 && clearAddresses

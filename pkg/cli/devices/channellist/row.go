@@ -26,7 +26,10 @@ type entry struct {
 	incomplete bool
 }
 
-// source returns the text for a meaning or one of its alternatives, and its column. The column is nil for a value from --set.
+// source finds the line's raw text for a meaning, which is the purpose of a column. Some meanings have alternatives: a list can state a
+// factor also as a divisor. The results are the text, the alternative that was found, and its column.
+//
+// The last --set for the line wins over the file. The column is nil for a value from --set, and if the list has no such column.
 func (e *entry) source(m meaning) (string, meaning, *column) {
 	for _, o := range slices.Backward(e.overrides) {
 		if o.lines.has(e.row.line) && slices.Contains(m.group(), o.meaning) {
@@ -76,6 +79,7 @@ func (e *entry) askCell(m meaning, problem string) {
 		return
 	}
 	key := c.key
+	// Name the column by its position if its header has a colon, because --cell COLUMN:TEXT=NEW is split at the first colon.
 	if strings.Contains(key, ":") {
 		key = c.position()
 	}
@@ -116,18 +120,19 @@ var unusedName = oneOf("reserved?|reserviert|notused|unused|保留|预留")
 func (p *parser) readRows() error {
 	p.inspectAddresses()
 	p.width = max(len(p.header.cells), commonWidth(p.rows))
-	address := ""
+	previousAddress := ""
 	for _, row := range p.rows {
 		e := &entry{parser: p, row: row}
 		text := e.cell(columnAddress)
 		if text == "" && e.cell(columnBit) != "" {
 			// Use the address of the previous line, because the bits of a register often follow it without an address.
-			text = address
+			text = previousAddress
+			// Charge the copy to the budget that limits the size of an import.
 			if err := p.spend(len(text), textCost); err != nil {
 				return err
 			}
 		}
-		address = text
+		previousAddress = text
 		e.readName()
 		onlyAddress := e.hasOneText() && number.MatchString(text)
 		reserved := !p.exported && unusedName.MatchString(normalize(e.channel.Name))
@@ -149,8 +154,8 @@ func (p *parser) readRows() error {
 	return nil
 }
 
-// hasOneText reports whether the line has only one text. For Modbus, several cells may repeat it. In other protocols, a channel's name
-// can equal its address.
+// hasOneText reports whether the line has only one text, as a title does. For Modbus, equal texts in consecutive cells count as one. For
+// other protocols they count separately, because there a valid channel can have its address as its name.
 func (e *entry) hasOneText() bool {
 	texts := e.row.filled()
 	if e.isModbus() {
@@ -167,6 +172,7 @@ func (e *entry) isTitle(address string) bool {
 	if address != "" || isData(e.row) {
 		return false
 	}
+	// A line with a type, a unit or a factor is a channel that lacks its address.
 	return e.cell(columnType)+e.cell(columnUnit)+e.cell(columnFactor) == ""
 }
 
@@ -176,7 +182,9 @@ var unsplitLine = regexp.MustCompile(`^[0-9]\w*[,;\t]`)
 // maxDescription is the maximum number of characters of a description in the API.
 const maxDescription = 256
 
-// readName takes the first name of the line, or else its description. The description is the first one, or else the first comment.
+// readName sets the name and the description. A list can have several columns for each, and the first filled cell wins. If the name is
+// missing, the description becomes the name. If no description remains, a comment takes its place. A list that fieldplane has exported
+// keeps both texts as they are.
 func (e *entry) readName() {
 	name := e.cell(columnName)
 	description := e.cell(columnDescription)
@@ -235,6 +243,14 @@ func (e *entry) read(address string) {
 	if text := e.cell(columnNoValue); text != "" {
 		e.channel.NoValue = noValuesOf(text)
 	}
+	e.readTexts()
+	e.checkRemarks()
+	e.checkWidth()
+	e.entries = append(e.entries, e)
+}
+
+// readTexts reads the texts for numbers, such as "0=Off; 1=Running". It asks if the line also scales these numbers.
+func (e *entry) readTexts() {
 	if text := e.cell(columnTexts); text != "" {
 		if e.channel.Texts = textsOf(text); e.channel.Texts == nil {
 			e.askCell(columnTexts, `must be numbers with texts, such as "0=Off; 1=Running"`)
@@ -245,9 +261,6 @@ func (e *entry) read(address string) {
 	if scaledTexts && !factorConfirmed {
 		e.askLine(columnFactor, "has texts for numbers, but also a scale. Which factor applies?")
 	}
-	e.checkRemarks()
-	e.checkWidth()
-	e.entries = append(e.entries, e)
 }
 
 // continuesPrevious reports whether the line only repeats the line before for one of its registers, as merged cells do.
@@ -313,9 +326,11 @@ func (e *entry) askType(problem string) {
 // kepwareTypes has the names that are only clear in an export of Kepware.
 var kepwareTypes = map[string]string{"Char": "int8", "BCD": "bcd16"}
 
+// readType sets the data type from the cell, or from the user's answer for that text in --type.
 func (e *entry) readType() {
 	text := printable(e.cell(columnType))
 	answer, answered := e.typeAnswers[text]
+	// A name such as "int" has no size, so the number of registers of one element decides between int16, int32 and int64.
 	registers := e.registers / int(ptr.Deref(e.channel.Count, 1))
 	if e.isEtherNetIP() || e.isS7() {
 		registers = 1 // INT has 16 bits in these PLCs.
@@ -332,6 +347,7 @@ func (e *entry) readType() {
 	known := true
 	switch {
 	case text == "" && e.addressImpliesType():
+		// The line needs no type.
 	case answered:
 		e.encoding, known = answeredEncoding(answer, registers)
 	case text == "":
@@ -347,9 +363,11 @@ func (e *entry) readType() {
 		e.askType("is not clear. Which type is it, such as int16, uint32, float32, or string,8 for 8 registers?")
 		return
 	}
+	// The size has made "int" wider than 16 bits. That is wrong if the column counts bytes, so ask for its unit.
 	if registers > 1 && unsizedInteger.MatchString(normalize(cmp.Or(answer, text))) {
 		e.confirmSize()
 	}
+	// A column "Signed" overrides the sign of an integer type.
 	name := string(e.encoding.dataType)
 	if signed, found := lookUp(e, columnSigned, booleans, "must be yes or no"); found && strings.Contains(name, "int") {
 		name = strings.TrimPrefix(name, "u")
@@ -403,8 +421,10 @@ func (e *entry) readWordOrder() {
 
 func (e *entry) readAccess() {
 	writable, isBoolean := booleans[normalize(e.cell(columnAccess))]
+	// A column "Writable" has yes or no. Any other cell must name the access, such as "R/W".
+	answersWritable := isBoolean && e.variant(columnAccess) == columnWritable
 	switch {
-	case !isBoolean || e.variant(columnAccess) != columnWritable:
+	case !answersWritable:
 		e.channel.Access, _ = lookUp(e, columnAccess, accesses, "must be Read, Write or ReadWrite")
 	case writable:
 		e.channel.Access = v1alpha1.AccessReadWrite

@@ -15,6 +15,8 @@ import (
 // number returns the number in a cell, or nil.
 func (e *entry) number(m meaning) *float64 { return e.numberIn(m, e.cell(m), decimal.number) }
 
+// numberIn parses text, which comes from the cell with the meaning m. It returns nil if the text is empty or invalid. For an invalid
+// text, it also records a question for the user.
 func (e *entry) numberIn(m meaning, text string, parse func(decimal, string) (float64, error)) *float64 {
 	if text == "" {
 		return nil
@@ -33,11 +35,17 @@ func (e *entry) numberIn(m meaning, text string, parse func(decimal, string) (fl
 }
 
 var (
-	channelName    = regexp.MustCompile(`^\pL[\w ]+$`)
+	// channelName matches a cell that names another channel, such as "W_SF".
+	channelName = regexp.MustCompile(`^\pL[\w ]+$`)
+	// multiplication matches "x10" or "*100".
 	multiplication = regexp.MustCompile(`^[xX×*] ?10+$`)
 )
 
-// readFactor reads a factor, a divisor, an exponent or a number of decimals.
+// readFactor returns the factor by which the raw value is multiplied. Lists state it in one of four variants. These all mean 0.01:
+//
+//	factor 0.01, divisor 100, exponent -2, decimals 2
+//
+// It returns nil if the line has no factor, if the cell needs a question, or if another channel supplies the exponent (ScaleFrom).
 func (e *entry) readFactor() *float64 {
 	text := e.cell(columnFactor)
 	// scale_reg_pow_10(NAME) means that the channel NAME has the exponent.
@@ -63,6 +71,7 @@ func (e *entry) readFactor() *float64 {
 	n := e.numberIn(variant, strings.TrimLeft(text, "xX×*/÷ "), decimal.number)
 	switch {
 	case n == nil:
+		// The cell is empty, or numberIn has asked about it.
 	case variant == columnDivisor && *n == 0:
 		e.askCell(variant, "must not be 0")
 	case variant == columnDivisor:
@@ -71,20 +80,21 @@ func (e *entry) readFactor() *float64 {
 		e.askCell(variant, "must be a whole number from -20 to 20")
 	case variant == columnExponent:
 		return ptr.To(math.Pow10(int(*n)))
-	default:
+	default: // The number of decimals.
 		return ptr.To(math.Pow10(-int(*n)))
 	}
 	return nil
 }
 
-// readUnit reads the unit, and returns the factor in it.
+// readUnit sets the engineering unit, and returns the factor that the cell includes: 0.1 for "0.1 V", and 1 for "V".
 func (e *entry) readUnit() float64 {
 	text := e.cell(columnUnit)
-	// The export has escaped this cell to mark it as literal, so do not look for a factor in it.
+	// The raw text differs from the text if the export has escaped the cell. That marks it as literal, so do not look for a factor.
 	if raw, _, _ := e.source(columnUnit); raw != text && e.exported {
 		e.channel.EngineeringUnit = text
 		return 1
 	}
+	// Some lists use the column of the unit for texts such as "0=Off; 1=On".
 	if e.channel.Texts = textsOf(text); e.channel.Texts != nil {
 		return 1
 	}
@@ -92,7 +102,7 @@ func (e *entry) readUnit() float64 {
 	step, rest, found := strings.Cut(text, " ")
 	beginsWithNumber := found && plainNumber.MatchString(step)
 	if beginsWithNumber && e.isAnswered(columnUnit) {
-		// In a list, "25 ms" can also be a rated value. In an answer, it is one step.
+		// The user has written this text, so "25 ms" means the factor 25. In the list itself, it could also be a rated value.
 		name = rest
 		factor, err = decimal('.').number(step)
 	}
@@ -113,7 +123,10 @@ func (e *entry) readScaling() {
 	if scaledFloat && !strings.Contains(e.cell(columnFactor), "(") {
 		e.confirm(columnFactor, "has numbers for floats. Do they scale the value, or only state its precision?")
 	}
-	for _, factor := range []float64{e.readUnit(), cmp.Or(e.encoding.factor, 1)} {
+	// Only one of the column, the unit and the type may have a factor other than 1.
+	factorInUnit := e.readUnit()
+	factorInType := cmp.Or(e.encoding.factor, 1)
+	for _, factor := range []float64{factorInUnit, factorInType} {
 		switch {
 		case factor == 1:
 		case ptr.Deref(s.Factor, 1) == 1:
@@ -123,6 +136,7 @@ func (e *entry) readScaling() {
 		}
 	}
 	if s.Offset != nil && e.variant(columnOffset) == columnRawOffset {
+		// The list adds the offset before the factor, but the API adds it afterwards: (raw + 40) × 0.1 is raw × 0.1 + 4.
 		s.Offset = ptr.To(driver.NewScaling(ptr.Deref(s.Factor, 1), 0).ScaleFloat(*s.Offset, 64, 0))
 	}
 	e.readTwoPoints(&s)
@@ -144,7 +158,8 @@ func isScaled(s *v1alpha1.Scaling) bool {
 	return ptr.Deref(s.Factor, 1) != 1 || ptr.Deref(s.Offset, 0) != 0
 }
 
-// readTwoPoints reads a scaling that maps a raw range to a scaled range.
+// readTwoPoints reads a scaling that maps a raw range to a scaled range. For example, raw 4000..20000 for 0..100 gives the factor 0.00625
+// and the offset -25. If the list has scaling modes, the points apply only in lines with the mode Linear.
 func (e *entry) readTwoPoints(s *v1alpha1.Scaling) {
 	linear, stated := lookUp(e, columnScalingMode, map[string]bool{"linear": true, "none": false}, "must be Linear or None")
 	listHasModes := e.kepware || e.column(columnScalingMode) != nil
@@ -159,9 +174,11 @@ func (e *entry) readTwoPoints(s *v1alpha1.Scaling) {
 		}
 	}
 	needsPoints := linear && s.Factor == nil
+	// A straight line needs all four numbers, and rawLow must differ from rawHigh.
 	twoPoints := len(points) == 4 && points[0] != points[1]
 	switch {
 	case len(points) == 0 && !needsPoints:
+		// The line does not use this kind of scaling.
 	case !twoPoints || isScaled(s):
 		e.askLine(columnScalingMode, "needs two different points (rawLow, rawHigh, scaledLow, scaledHigh) and no factor, or the mode None")
 	default:
@@ -207,19 +224,23 @@ func (e *entry) readLimits() {
 	}
 	limits := v1alpha1.ValueRange{Low: e.limit(columnMin, low), High: e.limit(columnMax, high)}
 	text := e.cell(columnRange)
+	const lowGroup, highGroup, unitGroup = 1, 2, 3 // The groups of rangeOfValues.
 	ends := rangeOfValues.FindStringSubmatch(text)
-	onlyRange := ends != nil && low+high == ""
+	hasMinOrMax := low != "" || high != ""
+	onlyRange := ends != nil && !hasMinOrMax
 	switch {
 	case text == "":
-	case onlyRange && unitsAgree(ends[3], e.channel.EngineeringUnit):
-		limits.Low = e.limit(columnRange, strings.TrimRight(ends[1], "."))
-		limits.High = e.limit(columnRange, ends[2])
-		e.channel.EngineeringUnit = cmp.Or(e.channel.EngineeringUnit, ends[3])
+	case onlyRange && unitsAgree(ends[unitGroup], e.channel.EngineeringUnit):
+		// In "0...100", the pattern takes the first dot as part of the number.
+		limits.Low = e.limit(columnRange, strings.TrimRight(ends[lowGroup], "."))
+		limits.High = e.limit(columnRange, ends[highGroup])
+		e.channel.EngineeringUnit = cmp.Or(e.channel.EngineeringUnit, ends[unitGroup])
 	case textsOf(text) != nil:
 		e.channel.Texts = textsOf(text)
 	default:
 		e.askCell(columnRange, `must be the only range of the line, such as "0..100", or texts such as "0=Off; 1=On"`)
 	}
+	// Leave out the range 0..1 of a bool, because it limits nothing. A missing limit counts as 0 or 1, which passes all checks below.
 	lowest := ptr.Deref(limits.Low, 0)
 	highest := ptr.Deref(limits.High, 1)
 	isBool := e.channel.DataType == v1alpha1.DataTypeBool || e.location.isBit()

@@ -71,7 +71,8 @@ var (
 	sizedInteger = regexp.MustCompile(
 		`^(u|ui|unsigned|bitfield|bitmap|enum|acc|s|signed|i|)(int|integer|)(8|16|32|64)(?:bits?|t|)(unsigned|signed|u|s|)(int|integer|)$`)
 	unsizedInteger = regexp.MustCompile(`^(u?int|(un)?signed(int|integer)?)$`)
-	// typeName excludes signs with a meaning, as in ">f32" or "int[16]".
+	// typeName matches a cell without special characters. A cell such as ">f32" or "int[16]" is not clear, because normalize drops
+	// characters that change its meaning.
 	typeName = regexp.MustCompile(`^[\pL0-9 _-]+$`)
 	// typeWithOrder matches a type with a word order, such as "float (CD AB)".
 	typeWithOrder = regexp.MustCompile(`^(?i)(.+?)[ _(-]*(AB ?CD|CD ?AB|BA ?DC|DC ?BA)\)?$`)
@@ -90,7 +91,8 @@ type encoding struct {
 	part string
 }
 
-// encodingOf reads a type. Names such as "int" need the number of registers, which is 0 if it is unknown.
+// encodingOf reads a cell with a type, and reports whether its meaning is clear. registers is the size that the list states for the
+// value, or 0 if it is unknown. It completes names without a size: "int" with 2 registers is int32.
 func encodingOf(cell string, registers int) (encoding, bool) {
 	var e encoding
 	if parts := typeWithOrder.FindStringSubmatch(cell); parts != nil {
@@ -107,15 +109,30 @@ func encodingOf(cell string, registers int) (encoding, bool) {
 		name += strconv.Itoa(16 * registers)
 	}
 	e.dataType = dataTypes[name]
-	// A size without a sign or "int", such as "16bit", is not a clear type.
-	if parts := sizedInteger.FindStringSubmatch(name); parts != nil && parts[1]+parts[2]+parts[4] != "" {
-		e.dataType = v1alpha1.DataType("uint" + parts[3])
-		// The prefixes s, signed and i mean a signed integer, and so does "int" without a sign.
-		if sign := cmp.Or(parts[4], parts[1], "s"); sign[0] == 's' || sign[0] == 'i' {
-			e.dataType = v1alpha1.DataType("int" + parts[3])
-		}
+	if integer, found := integerTypeOf(name); found {
+		e.dataType = integer
 	}
 	return e, e.dataType != "" && typeName.MatchString(cell)
+}
+
+// integerTypeOf returns the type for a normalized name with a size, such as "u16", "int32" or "16bitsigned".
+func integerTypeOf(name string) (v1alpha1.DataType, bool) {
+	parts := sizedInteger.FindStringSubmatch(name)
+	if parts == nil {
+		return "", false
+	}
+	signBefore, intWord, bits, signAfter := parts[1], parts[2], parts[3], parts[4]
+	sign := cmp.Or(signAfter, signBefore)
+	if sign == "" && intWord == "" {
+		// A name such as "16bit" does not show whether the value is signed.
+		return "", false
+	}
+	switch sign {
+	case "", "s", "signed", "i": // "int16" without a sign is signed too.
+		return v1alpha1.DataType("int" + bits), true
+	default:
+		return v1alpha1.DataType("uint" + bits), true
+	}
 }
 
 // answeredEncoding reads the right side of --type, such as "float32,CDAB", "int16,x0.1", "int8,low" or "string,8".

@@ -35,7 +35,8 @@ taints:
 	oldWorkloadsPatch = `cluster:
   allowSchedulingOnControlPlanes: true
 `
-	// storePatch creates the folder of artifacts/deploy/local-volume.yaml. It is not a partition, because EPHEMERAL fills the install disk.
+	// storePatch creates the folder in which fieldplane stores its data (see artifacts/deploy/local-volume.yaml). It cannot be a
+	// partition, because the Talos partition EPHEMERAL takes all free space of the install disk.
 	storePatch = `apiVersion: v1alpha1
 kind: UserVolumeConfig
 name: ` + kinds.StoreVolume + `
@@ -51,8 +52,10 @@ type plan struct {
 	secretPatches map[string][]byte
 }
 
-// newPlan returns the objects for a machine. linkMAC selects the link with the static address. medium is nil if unknown.
+// newPlan returns the objects for a new cluster and its first machine. linkMAC selects the link with the static address, and is empty for
+// DHCP. medium describes the image that the machine has booted, and is nil if that is unknown.
 func newPlan(r Request, identity v1alpha1.MachineIdentity, linkMAC string, medium *v1alpha1.BootMedium) plan {
+	// The version contract is the version of Talos whose configuration format the cluster uses.
 	contract := r.contract(ptr.Deref(medium, v1alpha1.BootMedium{}).TalosVersion)
 	p := plan{secretPatches: map[string][]byte{}}
 	p.cluster = &v1alpha1.TalosCluster{
@@ -66,15 +69,15 @@ func newPlan(r Request, identity v1alpha1.MachineIdentity, linkMAC string, mediu
 			Upgrade:              v1alpha1.ClusterUpgrade{TalosVersion: r.TalosVersion},
 		},
 	}
-	own := []v1alpha1.ConfigPatch{{Inline: workloadsPatch, Role: v1alpha1.RoleControlPlane}}
+	builtIn := []v1alpha1.ConfigPatch{{Inline: workloadsPatch, Role: v1alpha1.RoleControlPlane}}
 	if !contract.MultidocKubernetesConfigSupported() {
-		own[0].Inline = oldWorkloadsPatch
+		builtIn[0].Inline = oldWorkloadsPatch
 	}
 	if r.Mirror != "" {
-		own = append(own, v1alpha1.ConfigPatch{Inline: mirrorPatch(r.Mirror)})
+		builtIn = append(builtIn, v1alpha1.ConfigPatch{Inline: mirrorPatch(r.Mirror)})
 	}
 	p.cluster.Spec.ConfigPatches = slices.Concat(
-		own, p.patches("patch", r.Patches, ""), p.patches("control-plane-patch", r.ControlPlanePatches, v1alpha1.RoleControlPlane))
+		builtIn, p.patches("patch", r.Patches, ""), p.patches("control-plane-patch", r.ControlPlanePatches, v1alpha1.RoleControlPlane))
 
 	network := &v1alpha1.MachineNetwork{Hostname: r.Hostname, Nameservers: r.Nameservers, TimeServers: r.TimeServers}
 	if linkMAC != "" {
@@ -197,7 +200,9 @@ func (p plan) checkInstaller(installs bool) error {
 		"The flags for these fields are --install-image, --talos-version and --kubernetes-version. "+nothingSent)
 }
 
-// validatePatches checks this machine, and what later machines of each role get.
+// validatePatches renders the configuration of this machine. It then renders that of an example machine of each role, because the patches
+// of the cluster also apply to machines that join later. Those patches must not make an exclusive claim: a setting that only one machine
+// may have, such as a host name.
 func (p plan) validatePatches() error {
 	in := p.input()
 	own, err := render.Preview(in)
@@ -218,6 +223,8 @@ func (p plan) validatePatches() error {
 		case shared.WorkerTaints:
 			return fmt.Errorf("--patch sets taints, which a %s cannot apply", role)
 		}
+		// Keep only the MAC addresses from this machine's own settings, because a patch of the cluster may select links of other
+		// machines.
 		own.MACs = slices.DeleteFunc(own.MACs, func(mac string) bool { return slices.Contains(shared.MACs, mac) })
 	}
 	return p.validateLinks(own.MACs)

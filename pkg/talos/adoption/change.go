@@ -24,8 +24,15 @@ const mainKind = ""
 // errUnreadable has no cause, because the cause may quote a configuration.
 var errUnreadable = errors.New("the configuration is not readable")
 
-// change is the smallest part of a patch. It is either one field of a generated document, or the other documents of one kind, because
-// their order matters. The changes of one machine do not overlap, so they can be in different patches.
+// change is the smallest part of a patch. It has one of three forms:
+//
+//	form                          example of its name    fields in use
+//	a field of the main document  machine.time.servers   remove, value
+//	a field of another document   KubeletConfig.image    document, remove, value
+//	whole documents of one kind   LinkConfig             documents
+//
+// The documents of one kind stay together in one change, because their order can matter. The changes of one machine do not overlap, so
+// they can be in different patches.
 type change struct {
 	// path begins with the name of the document, unless the field is in the main document. For whole documents, it is their kind.
 	path []string
@@ -86,8 +93,9 @@ func changesBetween(generated, running []byte) ([]change, error) {
 	return changes, nil
 }
 
-// kindChanges compares the documents of one kind. Where possible, it changes single fields instead of whole documents. Then later edits
-// of the TalosCluster and the TalosMachine still reach the other fields.
+// kindChanges returns the changes that turn the generated documents of one kind, from, into the running ones, to. Where possible, it
+// changes single fields, because then later edits of the TalosCluster and the TalosMachine still reach the other fields. Otherwise it
+// deletes all generated documents and adds the running ones. The loop prepares both alternatives.
 func kindChanges(kind string, from, to []*yaml.Node) []change {
 	var changes []change
 	var deletions []*yaml.Node
@@ -199,6 +207,7 @@ func patchOf(changes []change) ([]byte, error) {
 				byName[name] = headerOf(c.document)
 				documents = append(documents, byName[name])
 			}
+			// Set the field, or delete it if the change has no value. The first element of the path is the name of the document.
 			put(byName[name], c.path[1:], cmp.Or(c.value, mapping("$patch", "delete")))
 			continue
 		}
@@ -222,7 +231,11 @@ func documentsByKind(config []byte) (map[string][]*yaml.Node, error) {
 	out := map[string][]*yaml.Node{}
 	for _, document := range documents {
 		for _, root := range document.Content {
-			kind := cmp.Or(valueOf(root, "kind"), scalar(mainKind)).Value
+			kind := mainKind
+			if value := valueOf(root, "kind"); value != nil {
+				kind = value.Value
+			}
+
 			out[kind] = append(out[kind], root)
 		}
 	}

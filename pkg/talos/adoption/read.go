@@ -131,7 +131,8 @@ func (r *reader) readEndpoint(ctx context.Context, endpoint string) error {
 	return err
 }
 
-// readMember reads a member, unless it is known.
+// readMember tries the addresses of a cluster member until a machine with its host name has been read. A successful read is not enough,
+// because another machine may answer at the address. If the member is not found, it returns the first error.
 func (r *reader) readMember(ctx context.Context, member machine.Member) error {
 	var first error
 	for _, address := range nearestFirst(member.Addresses, r.named) {
@@ -145,6 +146,7 @@ func (r *reader) readMember(ctx context.Context, member machine.Member) error {
 	return cmp.Or(first, errors.New("it does not answer at any of its addresses"))
 }
 
+// has reports whether a machine with that host name was already read. It ignores the domain, because Machine.Hostname has none.
 func (r *reader) has(hostname string) bool {
 	short, _, _ := strings.Cut(hostname, ".")
 	return slices.ContainsFunc(r.nodes, func(n node) bool { return strings.EqualFold(n.Hostname, short) })

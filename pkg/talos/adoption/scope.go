@@ -46,7 +46,8 @@ func (c change) pinnedImage() (setting.Setting, bool) {
 	return setting.Setting{}, false
 }
 
-// scope is the group of machines that get a patch: all, those of a role, or one.
+// scope is the group of machines that get a patch. If machine is set, only that machine gets it. If role is set, all machines of that role
+// get it. The empty scope stands for all machines of the cluster.
 type scope struct {
 	role    v1alpha1.MachineRole
 	machine *v1alpha1.TalosMachine
@@ -57,16 +58,19 @@ func scopeOf(c change, owner *member, all []*member, kubernetesVersion string) s
 	own := scope{machine: owner.object}
 	role := owner.object.Spec.Role
 	sameRole := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m.object.Spec.Role != role })
-	lacksChange := func(m *member) bool {
-		return !slices.ContainsFunc(m.changes, func(other change) bool { return other.text == c.text })
+	hasChange := func(m *member) bool {
+		return slices.ContainsFunc(m.changes, func(other change) bool { return other.text == c.text })
 	}
-	onlyOwnerHasIt := !slices.ContainsFunc(all, func(m *member) bool { return m != owner && !lacksChange(m) })
+	lacksChange := func(m *member) bool { return !hasChange(m) }
+	onlyOwnerHasIt := !slices.ContainsFunc(all, func(m *member) bool { return m != owner && hasChange(m) })
 	onlyOneRole := len(sameRole) == len(all)
 	switch {
 	case slices.ContainsFunc(sameRole, lacksChange) || c.isWrongForNewMachines(kubernetesVersion):
 		return own
+	// The owner is the only machine of its role, so no second machine shows that the change is meant to be shared.
 	case onlyOwnerHasIt && c.mayBelongToOneMachine():
 		return own
+	// All machines of this role have the change, but a machine of the other role does not.
 	case slices.ContainsFunc(all, lacksChange):
 		return scope{role: role}
 	case onlyOneRole && !generalField.MatchString(c.name()):

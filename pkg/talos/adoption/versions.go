@@ -41,9 +41,11 @@ func (p *planner) chooseVersions() error {
 	tag := render.ImageVersion(spec.InstallImage)
 	needsNewer := slices.ContainsFunc(p.members, func(m *member) bool { return m.oldestTalos() > render.MinorOf(tag) })
 	switch {
+	// Most machines name no installer. Use the default one for their Talos version, at least while the contract is chosen below.
 	case !declared:
 		spec.InstallImage = render.DefaultInstaller(talosVersion)
 	case tag == "": // The version of the image is unknown, so keep it.
+	// The contract is not chosen yet. v1.0 is only a placeholder for it, because ValidateVersions checks the version of the image.
 	case needsNewer || render.ValidateVersions("v1.0", spec.InstallImage, spec.KubernetesVersion) != nil:
 		current, _ := render.UpgradeImage(spec.InstallImage, v1alpha1.BootMedium{}, talosVersion)
 		spec.InstallImage = cmp.Or(current, render.DefaultInstaller(talosVersion))
@@ -69,6 +71,8 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 	for minor := int(min(talosVersion.Minor(), newestTried)); minor >= 0; minor-- {
 		contract := fmt.Sprintf("v1.%d", minor)
 		newFormat := (&config.VersionContract{Major: 1, Minor: minor}).MultidocKubernetesConfigSupported()
+		// Skip contracts that the server cannot render, and those with another format than the running one. Talos 1.14 has changed the
+		// format.
 		if render.ValidateContract(contract) != nil || newFormat != p.members[0].hasNewFormat() {
 			continue
 		}

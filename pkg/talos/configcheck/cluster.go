@@ -60,7 +60,8 @@ func (c Checker) CheckCluster(stored, cluster *v1alpha1.TalosCluster) (field.Err
 	}
 	previous := render.Input{Cluster: stored}
 	if len(machines) == 0 {
-		// Check without the Secrets. Any editor may write a cluster without approved machines, and must learn nothing about them.
+		// Discard the Secrets, which were only read to warn of missing ones. Any editor may write a cluster without approved machines, and
+		// the result of a check with the Secrets could reveal their content.
 		after.Secrets = nil
 	} else if stored != nil {
 		if previous.Secrets, err = c.Secrets(stored, all...); err != nil {
@@ -68,6 +69,12 @@ func (c Checker) CheckCluster(stored, cluster *v1alpha1.TalosCluster) (field.Err
 		}
 	}
 
+	return c.checkEach(previous, after, examples, all), nil
+}
+
+// checkEach renders each machine of all with the cluster before and after the edit, and returns the first problem. examples are the
+// invented machines among them, which stand for the future machines of a role.
+func (c Checker) checkEach(previous, after render.Input, examples, all []*v1alpha1.TalosMachine) field.ErrorList {
 	for _, machine := range all {
 		previous.Machine = machine
 		after.Machine = machine
@@ -80,10 +87,11 @@ func (c Checker) CheckCluster(stored, cluster *v1alpha1.TalosCluster) (field.Err
 		}
 		if invalid := check(); invalid != nil {
 			detail := fmt.Sprintf("for %s: %s", subject, invalid.Detail)
-			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}, nil
+			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}
 		}
 	}
-	return nil, nil
+
+	return nil
 }
 
 // warnOfSelectedMachines names the approved machines that each new patch with a selector reaches.

@@ -19,6 +19,7 @@ import (
 func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.ErrorList, error) {
 	stored = cmp.Or(stored, &v1alpha1.TalosMachine{})
 	approved := ptr.Deref(machine.Spec.Approved, false)
+	// Skip an edit that changes nothing of what is checked: the whole spec of an approved machine, or the patches of any other.
 	sameApproved := approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec)
 	samePatches := !approved && equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches)
 	if sameApproved || samePatches {
@@ -101,6 +102,7 @@ func (c configChange) checkLinks() *field.Error {
 				return field.Invalid(field.NewPath("spec", "network", "links").Index(i).Child("permanentMAC"), mac, detail)
 			}
 		}
+		// The address comes from a patch. Render without the machine's own patches: if the address is gone then, it is from one of them.
 		if shared, _ := render.Preview(withoutOwnPatches(c.in)); !slices.Contains(shared.MACs, mac) {
 			return invalidPatches(detail)
 		}

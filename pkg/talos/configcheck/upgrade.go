@@ -15,6 +15,7 @@ func validateTalosTarget(before, spec *v1alpha1.TalosClusterSpec, machines []*v1
 	}
 	// Pass an empty machine, to check only that this Talos version supports this Kubernetes version.
 	compatibilityErr := render.ValidateTalosUpgrade(target, spec.KubernetesVersion, &v1alpha1.TalosMachine{})
+	// If the Talos version is unchanged, only a new Kubernetes version can be at fault, so report the error for that field.
 	if target == before.Upgrade.TalosVersion {
 		if compatibilityErr != nil && spec.KubernetesVersion != before.KubernetesVersion {
 			return field.Invalid(field.NewPath("spec", "kubernetesVersion"), spec.KubernetesVersion,

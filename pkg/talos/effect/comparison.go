@@ -81,7 +81,8 @@ func compare(runningText, desiredText []byte) (*comparison, error) {
 	return c, err
 }
 
-// withoutFilledSections leaves out each empty mapping that has fields in the other configuration. These fields are the change.
+// withoutFilledSections leaves out each empty mapping that has fields in the other configuration. For example, if "a: {}" becomes "a: {b:
+// 1}", both a and a.b differ, but only a.b is a real change.
 func withoutFilledSections(changed []setting.Setting) []setting.Setting {
 	// Collect all parents of the changed paths: a.b.c has the parents a.b and a.
 	sections := map[string]bool{}
@@ -108,6 +109,7 @@ func newConfiguration(known, unknown []byte) (*configuration, error) {
 	settings, err := setting.Locate(c.text)
 	for _, s := range settings {
 		field := s.Field()
+		// Keep the location from its first index on. The part before it differs between the two spellings.
 		_, indexes, _ := strings.Cut(s.Location, "[")
 		c.values[field] = append(c.values[field], value{indexes: indexes, text: s.Value})
 		if strings.HasSuffix(field.Path, "routes.gateway") {
@@ -122,11 +124,13 @@ func (c *configuration) has(field kinds.Field, matches func(string) bool) bool {
 	return slices.ContainsFunc(c.values[field], func(v value) bool { return matches(v.text) })
 }
 
+// hasDocumentOf reports whether the document to which a field belongs exists. It looks for the key "kind", which each such document has.
 func (c *configuration) hasDocumentOf(field kinds.Field) bool {
 	return c.values[kinds.Of(field.Kind, field.Name, "kind")] != nil
 }
 
-// isMoved reports whether a field has the same values in both configurations, but in different spellings.
+// isMoved reports whether the values of a field have only moved from one spelling to the other, for example from machine.network.hostname
+// to HostnameConfig.hostname. Each spelling then has exactly the values that the other one had before.
 func (c *comparison) isMoved(field kinds.Field) bool {
 	other := field
 	other.Old = !field.Old

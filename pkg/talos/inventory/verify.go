@@ -102,6 +102,8 @@ func verifyDisks(machine *v1alpha1.TalosMachine, read maintenance.Hardware) *Mis
 		return mismatch
 	}
 	disk := installdisk.Only(machine.Spec.Install, listed)
+	// disk is not nil, because verifyInstallDisk has passed. If it already has Talos, nothing is installed. Otherwise it must be the only
+	// match among all writable disks too.
 	if disk.System || installdisk.Only(machine.Spec.Install, disksThat(isWritable, read)) != nil {
 		return nil
 	}

@@ -100,11 +100,13 @@ func (f Field) Decisions() Row {
 		out.Mark = cmp.Or(row.Mark, out.Mark)
 		out.Values = cmp.Or(row.Values, out.Values)
 		out.DecidedBy = cmp.Or(row.DecidedBy, out.DecidedBy)
+		// Claim and IsSet apply only to the fields that the row names exactly, and not to the paths below them.
 		if slices.Contains(row.Fields, f.Path) {
 			out.Claim = cmp.Or(row.Claim, out.Claim)
 			out.IsSet = row.IsSet || out.IsSet
 		}
 	}
+	// Since is the first Talos version that knows the new spelling, so it does not restrict the old one.
 	if f.Old {
 		out.Since = 0
 	}

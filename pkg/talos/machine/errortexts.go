@@ -50,11 +50,14 @@ func exitOf(event string) string {
 	if match == nil {
 		return ""
 	}
-	log, _ := strconv.Unquote(match[2])
-	if log = strings.TrimSpace(log); log == "" {
-		return match[1]
+	exit, quotedLog := match[1], match[2]
+
+	log, _ := strconv.Unquote(quotedLog) // The log is empty if the event has none.
+	if strings.TrimSpace(log) == "" {
+		return exit
 	}
-	return match[1] + ", last log: " + strings.TrimSpace(log[strings.LastIndex(log, "\n")+1:])
+
+	return exit + ", last log: " + strings.TrimSpace(lastLine(log))
 }
 
 // unknownFlagIn returns the flag that a program refuses in its log, or "".

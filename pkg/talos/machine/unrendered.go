@@ -42,6 +42,8 @@ func (s *session) unrenderedPods(ctx context.Context, annotations map[string]map
 		unrendered = append(unrendered, k8s.ControllerManagerID)
 	}
 	stale := annotations[k8s.SchedulerID] != nil && !hasCurrentSettings(k8s.SchedulerID, k8s.SchedulerConfigType)
+
+	// The pod can match the final settings while those lag behind the requested ones. So compare these two as well.
 	if !stale && settings.hasFinal() {
 		if stale, err = s.schedulerIsStale(ctx); err != nil && !apid.NotProvided(err) {
 			return nil, err
@@ -54,8 +56,12 @@ func (s *session) unrenderedPods(ctx context.Context, annotations map[string]map
 }
 
 // matchFiles reports whether the API server has the current configuration files. Talos builds their version by joining the versions of
-// several resources. Admission and the audit policy come first. Up to Talos 1.13, the scheduler comes last, and the middle part depends on
-// the release.
+// several resources without a separator, so that 1, 3 and 2 give "132". The order is:
+//
+//	up to Talos 1.13  admission, audit policy, a part that depends on the release, scheduler
+//	later             admission, audit policy, authorization, authentication, and possibly more
+//
+// Only the known parts at the beginning and at the end are compared.
 func (v settingVersions) matchFiles(version string) bool {
 	first := strings.Join(slices.Concat(v[k8s.AdmissionControlConfigType], v[k8s.AuditPolicyConfigType]), "")
 	if v.hasFinal() {
@@ -77,6 +83,7 @@ func (s *session) schedulerIsStale(ctx context.Context) (bool, error) {
 	}
 	final, err := safe.StateGetByID[*k8s.SchedulerConfig](ctx, s.cosi, k8s.FinalSchedulerConfigID)
 	if err != nil {
+		// Missing final settings count as stale. The caller ignores the error "not found", and uses this result.
 		return state.IsNotFoundError(err), err
 	}
 	return !includes(final.TypedSpec().Config, wanted.TypedSpec().Config), nil

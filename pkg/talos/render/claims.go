@@ -42,6 +42,7 @@ func (c Claim) Exclusive() bool { return !c.Shared }
 // FieldIn returns the field of a machine that makes the claim.
 func (c Claim) FieldIn(spec *v1alpha1.TalosMachineSpec) string {
 	if network := spec.Network; network != nil {
+		// Convert each value of the spec to a list of at most one claim, so that it is compared in the same form as c.
 		if slices.ContainsFunc(appendHostname(nil, network.Hostname), c.Same) {
 			return "spec.network.hostname"
 		}
@@ -81,7 +82,7 @@ func ClaimsOf(config []byte) []Claim {
 	return out
 }
 
-// anycastLinks returns the location prefixes of the addresses on the loopback interface and on dummy links of the main document.
+// anycastLinks returns the locations of the loopback and dummy links in the main document, such as machine.network.interfaces[2].
 func anycastLinks(settings []setting.Located) []string {
 	var links []string
 	for _, s := range settings {

@@ -40,8 +40,11 @@ func conflictAfter(patch Patch, provider, generated config.Provider, origins map
 	advice := "Move the setting to that document. If it has no such field, delete the document with $patch: delete"
 	schedulesOnControlPlanes := raw.ClusterConfig != nil && raw.ClusterConfig.ScheduleOnControlPlanes()
 	switch {
+	// The server generates none of these documents, so a patch has added them.
 	case !slices.ContainsFunc(kinds, generated.Has):
 		advice = "Use only one of the two. If the server generates the field, raise spec.versionContract"
+	// Two old settings have no field of the same name in their new document, so they need their own advice: those of the installation, and
+	// the permission to schedule pods on control planes.
 	case kinds[0] == runtime.UnattendedInstallConfigKind:
 		advice = "Name the installer in its installer.image. Kernel arguments and extensions belong in the installer's schematic"
 	case kinds[0] == k8s.KubeNodeConfig && schedulesOnControlPlanes:

@@ -17,7 +17,8 @@ import (
 // Kubernetes encrypts Secrets in etcd, as the document KubeEtcdEncryptionConfig defines. The cluster's bundle decides the key, so patches
 // must not change it. But they may change the name of the key, add older keys, and encrypt other resources. This file checks that.
 
-// EncryptionKeyOf returns the key with which a KubeEtcdEncryptionConfig writes Secrets. It is empty unless a bundle can hold that key.
+// EncryptionKeyOf returns the key with which a KubeEtcdEncryptionConfig writes Secrets. Kubernetes writes with the first key of the first
+// provider. A bundle can only hold a key for secretbox or aescbc, so both results are empty for any other provider.
 func EncryptionKeyOf(provider config.Provider) (secretbox, aescbc string) {
 	type cipher struct{ Keys []struct{ Secret string } }
 	var rules []struct {
@@ -25,6 +26,7 @@ func EncryptionKeyOf(provider config.Provider) (secretbox, aescbc string) {
 		Providers []struct{ Secretbox, AESCBC cipher }
 	}
 	encryption := provider.K8sEtcdEncryptionConfig()
+	// Accept only a configuration whose single key is "resources". It is an untyped map, so convert it to the rules through YAML.
 	if encryption == nil || len(encryption.EtcdEncryptionConfig()) != 1 {
 		return "", ""
 	}
@@ -79,12 +81,18 @@ func splitEncryption(settings []setting.Located) (encryption, others []setting.L
 // change. Otherwise they could not read each other's data.
 func (r *rendering) checkProtectedStep(in Input, generated, settings []setting.Located, patches int) error {
 	machine := &in.Machine.Spec
-	if err := checkProtected(generated, settings, machine); err == nil || !encryptsWithBundle(r.steps[patches], in.Bundle) {
-		return err
+
+	violation := checkProtected(generated, settings, machine)
+	if violation == nil {
+		return nil
+	}
+
+	if !encryptsWithBundle(r.steps[patches], in.Bundle) {
+		return violation
 	}
 	// A protected setting has changed, but the key is still that of the bundle. Check the encryption patch by patch, and then all other
 	// protected settings without it.
-	before, generated := splitEncryption(generated)
+	before, othersBefore := splitEncryption(generated)
 	for i, patch := range r.patches[:patches] {
 		step, err := setting.Locate(r.steps[i+1])
 		if err != nil {
@@ -96,6 +104,7 @@ func (r *rendering) checkProtectedStep(in Input, generated, settings []setting.L
 		}
 		before = after
 	}
-	_, settings = splitEncryption(settings)
-	return checkProtected(generated, settings, machine)
+	_, othersAfter := splitEncryption(settings)
+
+	return checkProtected(othersBefore, othersAfter, machine)
 }

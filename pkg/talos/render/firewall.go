@@ -19,8 +19,9 @@ func firewallOf(provider config.Config) Firewall {
 	return Firewall{blocksByDefault: settings.DefaultAction() == nethelpers.DefaultActionBlock, rules: settings.Rules()}
 }
 
-// Admits reports whether a whole network can connect to a TCP port. If the firewall blocks by default, one rule for the port must name the
-// network. Otherwise each rule for the port must name it.
+// Admits reports whether a whole network can connect to a TCP port. The meaning of a rule depends on the firewall's default action. If the
+// firewall blocks by default, a rule opens its ports for the networks that it names, so one such rule is enough. If the firewall accepts
+// by default, a rule closes its ports for all other networks, so each rule for the port must name the network.
 func (f Firewall) Admits(source netip.Prefix, port int) bool {
 	hasPort := func(ports [2]uint16) bool { return int(ports[0]) <= port && port <= int(ports[1]) }
 	hasSource := func(subnet netip.Prefix) bool {

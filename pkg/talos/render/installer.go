@@ -39,12 +39,15 @@ func DefaultInstaller(talosVersion string) string {
 // CheckInstaller reports whether a machine may install the result.
 func InstallerOf(cluster *v1alpha1.TalosClusterSpec, medium *v1alpha1.BootMedium) string {
 	booted := ptr.Deref(medium, v1alpha1.BootMedium{})
+	// Each of these sources overrides the ones before it: the version contract, the booted version, the booted build, spec.installImage,
+	// and the version of an upgrade.
 	image := DefaultInstaller(cluster.VersionContract)
 	if releaseVersion.MatchString(booted.TalosVersion) {
 		image = DefaultInstaller(booted.TalosVersion)
 	}
 	if repository, err := factoryRepository(booted); err == nil {
-		image = repository + strings.TrimPrefix(image, repositoryOf(image))
+		colonAndTag := strings.TrimPrefix(image, repositoryOf(image))
+		image = repository + colonAndTag
 	}
 	image = cmp.Or(cluster.InstallImage, image)
 	if target := cluster.Upgrade.TalosVersion; target != "" && ImageVersion(image) != target {
@@ -80,6 +83,7 @@ func signatureProblem(repository string, medium v1alpha1.BootMedium) string {
 	ownKeys := medium.Schematic == "" || cmp.Or(medium.ImageFactory, publicFactoryURL) != publicFactoryURL
 	switch {
 	case !ptr.Deref(medium.SecureBoot, false):
+	// A factory's signed installers end in "installer-secureboot/SCHEMATIC". These two forms lack that suffix.
 	case strings.HasSuffix(repository, plainInstaller), strings.HasSuffix(repository, "installer/"+ImageSchematic(repository)):
 		return "is not signed for it"
 	case ownKeys && strings.HasPrefix(repository, publicFactory+"/"):
@@ -106,6 +110,7 @@ func UpgradeImage(configured string, running v1alpha1.BootMedium, target string)
 	switch {
 	case running.Schematic != "" && !schematicID.MatchString(running.Schematic):
 		return "", errors.New("the machine reports an invalid schematic")
+	// Use the running schematic instead of the configured one, so that the machine keeps its extensions.
 	case configuredSchematic != "" && running.Schematic != "":
 		repository = strings.Replace(repository, configuredSchematic, running.Schematic, 1)
 	case schematicOf(repository) == vanillaSchematic && IsCustomized(running):
@@ -113,6 +118,7 @@ func UpgradeImage(configured string, running v1alpha1.BootMedium, target string)
 	}
 	lacksSecureBoot := ptr.Deref(running.SecureBoot, false) && !strings.Contains(repository, secureBootSuffix+"/")
 	if configuredSchematic != "" && lacksSecureBoot {
+		// Turn FACTORY/metal-installer/SCHEMATIC into FACTORY/metal-installer-secureboot/SCHEMATIC.
 		last := strings.LastIndex(repository, "/")
 		repository = repository[:last] + secureBootSuffix + repository[last:]
 	}

@@ -168,6 +168,7 @@ func checkDocuments(patch []byte) error {
 		if item := nullItem(&document); item != nil {
 			return fmt.Errorf("must not have an empty item in a list, but has one in line %d: remove it", item.Line)
 		}
+		// A list at the top is a JSON patch. The patch is empty if each of its documents is null or {}.
 		for _, root := range document.Content {
 			switch root.Kind {
 			case yaml.SequenceNode:
@@ -206,7 +207,8 @@ func merge(provider config.Provider, patch []byte) (config.Provider, error) {
 	if err != nil {
 		return nil, err
 	}
-	// latest has each document as it is before the next part of the patch.
+	// The loop only checks and completes the patch. The real merge follows at the end. latest tracks the newest version of each document,
+	// from the configuration or from an earlier part of the patch, as the source of the values that copyUnset fills in.
 	latest := map[string]configdocument.Document{}
 	for _, document := range provider.Clone().Documents() {
 		latest[documentName(document)] = document

@@ -38,7 +38,10 @@ func protectedIn(settings []setting.Located, machine *v1alpha1.TalosMachineSpec)
 func checkProtected(before, after []setting.Located, machine *v1alpha1.TalosMachineSpec) error {
 	before = protectedIn(before, machine)
 	after = protectedIn(after, machine)
-	changed := slices.Concat(addedSettings(after, before), addedSettings(before, after))
+	onlyBefore := addedSettings(after, before)
+	onlyAfter := addedSettings(before, after)
+
+	changed := slices.Concat(onlyBefore, onlyAfter)
 	if len(changed) == 0 {
 		return nil
 	}
@@ -94,6 +97,7 @@ func checkStarts(summary Summary, in Input, contract *config.VersionContract) er
 		talos = talosOf(&in.Cluster.Spec, in.Machine)
 	}
 	for _, change := range summary.talosChanges {
+		// A change applies from its version of Talos on. Talos is at least as new as the contract, which helps if its version is unknown.
 		if change.Fatal && change.minor <= max(MinorOf(talos), uint(contract.Minor)) {
 			return unquotedError{errors.New(change.Text)}
 		}
@@ -115,6 +119,7 @@ func checkKnown(settings []setting.Located, minor int) error {
 // orOldField returns the advice to use the main document, or "" if that has no such settings.
 func orOldField(s setting.Located) string {
 	entry := kinds.EntryOf(s.Field().Kind)
+	// Give no such advice for a field that Talos has added later than its kind of document.
 	if len(entry.Replaces) == 0 || s.Field().Decisions().Since != entry.Since {
 		return ""
 	}
@@ -132,8 +137,9 @@ func oldestTalos(in Input, contract *config.VersionContract) int {
 	}
 	medium := MediumOf(in.Machine)
 	running := in.Machine.Status.TalosVersion
-	// An adopted machine installs nothing, so its running version counts. If that is unknown, assume the newest one. This is safe, because
-	// the machine gets no configuration before it has reported its version.
+	// An adopted machine installs nothing, so its running version counts. If only its boot medium is known, treat it like other machines.
+	// If neither is known, assume the newest version. That is safe, because the machine gets no configuration before it has reported its
+	// version.
 	onlyMediumKnown := running == "" && medium != nil
 	if in.Machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !onlyMediumKnown {
 		return minorOf(cmp.Or(running, newestContract.String()))

@@ -32,6 +32,7 @@ func (s Summary) ChangesOfTalos(from, to string) []TalosChange {
 // talosChangesOf has the release notes of Talos that can disturb a running cluster. It returns those that concern a configuration.
 func talosChangesOf(c config.Config, summary Summary) []TalosChange {
 	var apiServerFlags, etcdFlags map[string][]string
+	// etcdMinor is 6 for etcd 3.6. It is 0 on a worker, or if the image shows no version.
 	var etcdMinor uint
 	controlPlane := c.Machine().Type().IsControlPlane()
 	if controlPlane {
@@ -44,6 +45,7 @@ func talosChangesOf(c config.Config, summary Summary) []TalosChange {
 	isOpen := func(port int) bool {
 		return summary.Firewall.Admits(netip.PrefixFrom(netip.IPv4Unspecified(), 0), port)
 	}
+	// The firewall restricts etcd's client port, but would leave its new HTTP port open to all addresses.
 	exposesEtcd := !isOpen(constants.EtcdClientPort) && isOpen(constants.EtcdClientHTTPPort)
 	hasCache := c.ImageCacheConfig() != nil && c.ImageCacheConfig().LocalEnabled()
 	isMultipath := func(service config.ExtensionServiceConfig) bool { return service.Name() == "multipathd" }

@@ -124,8 +124,9 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 		return fmt.Errorf("cluster spec.kubernetesVersion %q: must be a full version such as v1.36.2", kubernetesVersion)
 	}
 
-	// Each Talos minor version supports one newer Kubernetes minor version and drops the oldest. The machinery lists them up to
-	// its own version. For a later Talos, shift both versions back by the same number.
+	// Talos's library lists the supported versions of Kubernetes only up to its own version of Talos. Each later minor version of Talos is
+	// taken to move that range up by one. So shift both versions back by the same number: if the library knows Talos 1.14, check Talos
+	// 1.16 with Kubernetes 1.38 as Talos 1.14 with Kubernetes 1.36.
 	minorsAhead := 0
 	if contract.Greater(&newestContract) {
 		minorsAhead = contract.Minor - newestContract.Minor

@@ -90,7 +90,8 @@ func (b *addressBook) record(addr netip.Addr, class nodeerror.Class, now time.Ti
 	return entry.missingIdentities
 }
 
-// backOff skips the address for one more sweep after each idle attempt.
+// backOff skips the address for one more sweep after each idle attempt. With one sweep a minute, the pause is 30s after the first idle
+// attempt, which skips no sweep. It is 90s after the second, which skips one, and so on up to maxSkip.
 func (e *addressEntry) backOff(now time.Time) {
 	e.idleAttempts++
 	skippedSweeps := time.Duration(e.idleAttempts - 1)

@@ -143,15 +143,16 @@ func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
 	})
 	// When all candidates are asked, store the postponed responses in rounds. A suspended sweep first finishes its interrupted round.
 	for len(s.unasked) == 0 && ctx.Err() == nil {
-		if len(s.retries) == 0 {
-			if s.attempts == maxAttempts-1 {
-				break
-			}
+		// ask has made the first attempt, which leaves one round fewer than maxAttempts.
+		const maxRounds = maxAttempts - 1
+
+		if len(s.retries) == 0 && s.attempts < maxRounds {
 			s.attempts++
 			s.retries = s.takeRetries()
 		}
+
 		if len(s.retries) == 0 {
-			break
+			break // Everything is stored, or all rounds are used up.
 		}
 		s.retries = forEach(ctx, suspend, s.retries, s.store)
 		if len(s.retries) > 0 {
@@ -174,6 +175,7 @@ func forEach[T any](ctx context.Context, suspend <-chan struct{}, items []T, cal
 	for range min(Concurrency, len(items)) {
 		workers.Go(func() {
 			for item := range queue {
+				// Do catches a panic, so that this worker goes on with the next item. Wait raises the panic again.
 				workers.Do(func() {
 					ctx, cancel := context.WithTimeout(ctx, CandidateTimeout)
 					defer cancel()
@@ -183,27 +185,35 @@ func forEach[T any](ctx context.Context, suspend <-chan struct{}, items []T, cal
 		})
 	}
 
-	begun := 0
-	for stopped := false; begun < len(items) && !stopped; {
-		// Check for the end first, because one select would choose randomly among the channels that are ready.
-		select {
-		case <-ctx.Done():
-			stopped = true
-		case <-suspend:
-			stopped = true
-		default:
-			select {
-			case queue <- items[begun]:
-				begun++
-			case <-ctx.Done():
-			case <-suspend:
-			}
-		}
-	}
+	begun := feed(ctx, suspend, items, queue)
 
 	close(queue)
 	workers.Wait()
 	return items[begun:]
+}
+
+// feed sends items to the queue until ctx ends or suspend is closed. It returns the number of items that it has sent.
+func feed[T any](ctx context.Context, suspend <-chan struct{}, items []T, queue chan<- T) int {
+	for sent, item := range items {
+		// Check for the end first, because the second select chooses randomly if a worker is ready too.
+		select {
+		case <-ctx.Done():
+			return sent
+		case <-suspend:
+			return sent
+		default:
+		}
+
+		select {
+		case queue <- item:
+		case <-ctx.Done():
+			return sent
+		case <-suspend:
+			return sent
+		}
+	}
+
+	return len(items)
 }
 
 // loadKnownAddresses collects the known addresses of the machines in the namespace.
@@ -229,6 +239,7 @@ func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
 	case class == nodeerror.IdentityAbsent && missingIdentities < sweepsWithoutIdentity:
 		// Do not report the missing identity yet, because the machine may be booting. The next sweep asks again.
 		s.count(&s.answered)
+	// The class is empty if the identity was read. An identity that stays absent is passed on too, to be reported as incomplete.
 	case class == "" || class == nodeerror.IdentityAbsent:
 		s.count(&s.answered)
 		s.store(ctx, response{addr: addr, at: now, hardware: hardware})
@@ -297,7 +308,8 @@ func isTransient(err error) bool {
 	return !errors.As(err, new(*tooManyError))
 }
 
-// takeRetries returns the responses that need another attempt.
+// takeRetries returns the responses for the next round, and removes them from the sweep. They are those whose API calls timed out, and one
+// for each known machine that has answered only at new addresses.
 func (s *sweep) takeRetries() []response {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -70,6 +70,7 @@ func (in Input) outcome() Outcome {
 	current := steps()[stepIndex(progress.Step)]
 	precondition := blockedBy(in.Cluster.UpgradeBlocker(in.Now))
 	switch {
+	// A step that releases a component has no work of its own. It only waits until the machines run the new version.
 	case current.component != "":
 		return in.rollout(current.component)
 	case current.name == stepChecks && withdrawn(in.Cluster):
@@ -82,6 +83,7 @@ func (in Input) outcome() Outcome {
 	if result, ok := in.Work(); ok {
 		return result
 	}
+	// The work runs in the background and has no result yet, so show the step's description.
 	return running(progress.MachineName, "%s", fmt.Sprintf(current.action, progress.Version))
 }
 
@@ -89,8 +91,15 @@ func (in Input) outcome() Outcome {
 // the time until it should be repeated, or 0 for never.
 func Work(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster, uptime time.Duration) (Outcome, time.Duration) {
 	result := o.work(ctx, cluster, uptime)
-	pauses := map[v1alpha1.UpgradePhase]time.Duration{v1alpha1.UpgradeRunning: runningPause, v1alpha1.UpgradeWaiting: waitingPause}
-	return result, pauses[result.phase]
+
+	switch result.phase {
+	case v1alpha1.UpgradeRunning:
+		return result, runningPause
+	case v1alpha1.UpgradeWaiting:
+		return result, waitingPause
+	default:
+		return result, 0
+	}
 }
 
 func (o Options) work(ctx context.Context, cluster *v1alpha1.TalosCluster, uptime time.Duration) Outcome {

@@ -48,7 +48,8 @@ func stepIndex(name string) int {
 	return slices.IndexFunc(steps(), func(s step) bool { return s.name == name })
 }
 
-// Outcome is the result of working on a step.
+// Outcome is the result of a step, or of one check within a step. The empty Outcome means "go on": the step is done, or the check has
+// found no problem. Any other Outcome has the phase and the message that the status of the upgrade should show.
 type Outcome struct {
 	// phase is empty if the step is done, and Complete if no further step is needed.
 	phase            v1alpha1.UpgradePhase
@@ -78,6 +79,7 @@ func failed(machine, problem, advice string) Outcome {
 	return Outcome{phase: v1alpha1.UpgradeFailed, machine: machine, message: message}
 }
 
+// done reports whether the outcome is empty, so that the upgrade can go on.
 func (o Outcome) done() bool { return o.phase == "" }
 
 // blocker returns what the outcome waits for, or nil.
@@ -157,6 +159,7 @@ func advance(cluster *v1alpha1.TalosCluster, result Outcome, now time.Time) *v1a
 	}
 	switch {
 	case result.done():
+		// There is always a next step, because the last one ends with the phase Complete, and never with an empty outcome.
 		enter(status, stepIndex(p.Step)+1, now)
 		return status
 	case result.phase == v1alpha1.UpgradeComplete:

@@ -123,6 +123,8 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		return blocked(bundleProblem.Reason, "%s", bundleProblem.Message)
 	}
 	in := render.Input{Cluster: cluster, Machine: machine, Bundle: bundle}
+	// If two machines claim the same host name or address, the one that was approved first keeps it. The check for that below needs the
+	// patches of the earlier machines too.
 	approvedEarlier := slices.DeleteFunc(c.Machines.In(machine.Namespace), func(other *v1alpha1.TalosMachine) bool {
 		return !machines.Approved(other) || !approvedBefore(other, machine)
 	})
@@ -192,7 +194,10 @@ func (c *Controller) waitsForChange(cluster *v1alpha1.TalosCluster, machine *v1a
 		if !v1alpha1.IsConfigured(other) {
 			return approvedBefore(other, machine)
 		}
-		return other.Name == change.MachineName || change.SentAt.Before(other.Status.Configuration.AppliedAt)
+		// A control plane that was installed after the change has got it with its first configuration.
+		installedWithChange := change.SentAt.Before(other.Status.Configuration.AppliedAt)
+
+		return other.Name == change.MachineName || installedWithChange
 	})
 }
 

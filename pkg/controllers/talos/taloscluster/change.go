@@ -15,7 +15,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// change is the difference between the configuration that a machine should run and the one that it runs.
+// change is the difference between the configuration that a machine should run and the one that it runs. This file compares configurations
+// by these hashes, each of which is empty if it is unknown:
+//
+//	m.running.hash            what the machine runs now
+//	m.desired.hash            what the server renders from the current specs and Secrets
+//	status.ConfigHash         the last configuration from the server that the machine has taken
+//	status.PendingConfigHash  a desired configuration that waits for a reboot
 type change struct {
 	needed bool
 	// blocker is why the machine cannot get the change now. needsUser is false if that can end by itself.
@@ -149,6 +155,7 @@ func (d *decision) targetHash(m *member) string {
 func (d *decision) findChange(m *member) {
 	status := &m.Status
 	differs := status.Drift != "" || d.targetHash(m) != status.ConfigHash
+	// A rendering error or an unfinished trial counts as a needed change too, so that the checks report it as a blocker.
 	unsettled := m.desired.problem != "" || status.Trial != nil
 	m.change.needed = differs || unsettled
 	if m.change.needed {
@@ -162,6 +169,7 @@ func (d *decision) findChange(m *member) {
 	if m.change.blocker != nil {
 		status.Blockers = append(status.Blockers, *m.change.blocker)
 	}
+	// Ask for a reboot only if the user has no other problem to solve first.
 	if m.change.needsReboot && !m.change.needsUser {
 		status.PendingConfigHash = m.desired.hash
 		status.Blockers = append(status.Blockers, newBlocker(v1alpha1.ReasonRebootRequired, nil, d.explainReboot(m)))
@@ -177,6 +185,7 @@ func (d *decision) prepareChange(m *member) {
 			return
 		}
 	}
+	// Both hashes are in the key of the call, so the dry run is repeated when either configuration changes.
 	last := d.repeat(call{callKey: callKey{callPrepare, m.Name, m.running.hash + m.desired.hash}, target: m})
 	switch {
 	case last.failure != "":

@@ -2,6 +2,7 @@ package taloscluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -87,15 +88,19 @@ func (s *observedState) readyCondition(others []metav1.Condition) metav1.Conditi
 	}
 	// A cluster is also ready if it uses no discovery, or if it only waits for the approval of its first control plane.
 	awaitsApproval := !s.bootstrapped() && !s.hasControlPlane()
-	mayBeFalse := map[string]bool{
-		v1alpha1.ConditionDiscoveryReady: len(spec.Discovery.Addresses)+len(spec.Discovery.Cidrs) == 0,
-		v1alpha1.ConditionBootstrapped:   awaitsApproval,
+	var mayBeFalse []string
+	if len(spec.Discovery.Addresses) == 0 && len(spec.Discovery.Cidrs) == 0 {
+		mayBeFalse = append(mayBeFalse, v1alpha1.ConditionDiscoveryReady)
+	}
+
+	if awaitsApproval {
+		mayBeFalse = append(mayBeFalse, v1alpha1.ConditionBootstrapped)
 	}
 	for _, kind := range []string{v1alpha1.ConditionBundleReady, v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {
 		switch other := meta.FindStatusCondition(others, kind); {
 		case other == nil:
 			return condition(unknown, v1alpha1.ReasonNotObserved, "the condition "+kind+" is unknown")
-		case other.Status != yes && !mayBeFalse[kind]:
+		case other.Status != yes && !slices.Contains(mayBeFalse, kind):
 			return condition(other.Status, other.Reason, other.Message)
 		}
 	}

@@ -20,12 +20,14 @@ func (m *member) lastComponents() v1alpha1.KubernetesComponents {
 	return ptr.Deref(m.Status.Components, v1alpha1.KubernetesComponents{})
 }
 
-// runsKubelet reports whether the machine runs a version of the kubelet. Talos does not report that, and stays ready while the kubelet
-// changes. The first kubelet of a machine needs no proof: the machine is ready only if that kubelet runs.
+// runsKubelet reports whether the machine runs a version of the kubelet. Talos does not report the version, and stays ready while the
+// kubelet is replaced. So the proof comes from the status of the Node. The first kubelet of a machine needs no such proof, because no
+// previous kubelet could have made the machine ready.
 func (s *observedState) runsKubelet(m *member, version string) bool {
 	isFirst := m.lastComponents().Kubelet == "" && !render.Upgrading(s.cluster)
 	// Compare up to a hyphen, because the tag of the image may have a suffix: v1.34.1-fat matches v1.34.1, but v1.34.10 does not.
 	reported := m.nodeReady() && strings.HasPrefix(version+"-", m.node.Status.NodeInfo.KubeletVersion+"-")
+	// Before the bootstrap there is no Node that could report the version.
 	needsNoProof := isFirst || !s.bootstrapped()
 	confirmed := reported || needsNoProof
 	return m.reportsReady() && confirmed
@@ -70,6 +72,7 @@ func (s *observedState) runningVersion(m *member, component render.Component) st
 func (d *decision) recordComponents(m *member) {
 	seen := m.lastComponents()
 	for _, component := range render.Components() {
+		// field points to the component's version in seen.
 		field := component.In(&seen)
 		*field = cmp.Or(d.runningVersion(m, component), *field)
 		// Forget the version of a component for which the running configuration names none.
@@ -94,6 +97,7 @@ func (s *observedState) awaitedComponent(m *member) string {
 	for _, component := range render.Components() {
 		configured := m.running.summary.Version(component)
 		last := *component.In(&seen)
+		// A component that was never seen has no previous version to replace, so wait for it only during an upgrade.
 		notNeeded := last == "" && !render.Upgrading(s.cluster)
 		differs := configured != "" && last != configured
 		if !differs || notNeeded {

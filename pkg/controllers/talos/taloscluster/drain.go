@@ -39,6 +39,7 @@ type remainder struct {
 // PodDisruptionBudget.
 func (d *decision) drain(m *member) {
 	op := m.operation()
+	// The new Talos is installed before the drain, so any reboot starts it. If that has happened, only the result remains to be checked.
 	if m.hasStartedUpgrade() {
 		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
 		return
@@ -65,6 +66,7 @@ func (d *decision) isSuspended(m *member) bool {
 	op := m.operation()
 	overdue := d.stepAge(m) >= drainTime
 	if blocker := d.cluster.UpgradeBlocker(d.now); blocker != nil && op.Type == v1alpha1.OperationUpgrade {
+		// A pause by a user suspends the drain at once. Other blockers, such as a closed maintenance window, first give it drainTime.
 		if overdue || blocker.Reason == v1alpha1.ReasonUpgradePaused {
 			return true
 		}
@@ -82,6 +84,7 @@ func (d *decision) lacksOnlyLock(m *member) bool {
 	if !op.In(v1alpha1.StepWaiting) || !d.awaitsRepair(m) {
 		return false
 	}
+	// A suspended drain returns to the queue. Freeing the lock helps only if the repair is ahead of the drain there.
 	isNext := d.positionOf(m) < positionOfSuspendedRequest
 	return isNext && len(d.assess(m, op).Blockers) == 0
 }
@@ -105,6 +108,7 @@ func (d *decision) finishDrain(m *member, pending remainder) {
 		}
 		message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, d.command(endCommand))
 		d.wait(m, newBlocker(v1alpha1.ReasonWaitingForDrain, nil, message))
+	// From here on the Node is empty. The boot ID is needed, because later steps recognize the reboot by a change of that ID.
 	case m.bootID == "":
 		d.wait(m, requestFailed("waits for the boot id of the machine"))
 	case !d.passesLastCheck(m):
@@ -122,6 +126,7 @@ func (d *decision) finishDrain(m *member, pending remainder) {
 // empty does the next part of a drain. Units move first. Those that cannot move are held last, so that the process stops only when nothing
 // else delays the reboot.
 func (d *decision) empty(m *member) remainder {
+	// moving stays empty if no Unit has to move. Returning it then reports that the drain is complete.
 	var moving remainder
 	movable, pinned := splitUnits(m.usage)
 	if len(movable) > 0 {
@@ -135,6 +140,7 @@ func (d *decision) empty(m *member) remainder {
 	if pods := d.evictPods(m); len(pods) > 0 {
 		return remainder{"pods leave the Node: " + shortlist.Join(pods, maxNamed), "Delete these pods, or change their budgets"}
 	}
+	// Of the pinned Units, only those that are not in their safe state yet still delay the drain.
 	unsafe := slices.DeleteFunc(pinned, func(unit evacuation.Unit) bool { return unit.Safe })
 	if len(unsafe) == 0 {
 		return moving
@@ -217,5 +223,7 @@ func hasReturned(m *member, pod *corev1.Pod) bool {
 		return matchesKey && matchesEffect
 	}
 	began := stepStart(m.operation())
-	return !pod.CreationTimestamp.Before(&began) && slices.ContainsFunc(pod.Spec.Tolerations, tolerates)
+	createdDuringDrain := !pod.CreationTimestamp.Before(&began)
+
+	return createdDuringDrain && slices.ContainsFunc(pod.Spec.Tolerations, tolerates)
 }

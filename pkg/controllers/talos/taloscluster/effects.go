@@ -32,6 +32,7 @@ func (s *observedState) hasOnlyServer(m *member) bool {
 		switch {
 		case m.hostNode != "" && pod.Spec.NodeName == m.hostNode:
 			runsOnMachine = runsOnMachine || !hasEnded(&pod)
+		// A ready replica on another Node can take over.
 		case isReady(&pod):
 			return false
 		}
@@ -54,6 +55,7 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 	usage := m.usage
 	var effects v1alpha1.Assessment
 	var required v1alpha1.Consent
+	// add records an effect. The type of the operation decides whether it is a warning, a final blocker, or one that consent overrides.
 	add := func(effect v1alpha1.Blocker) {
 		switch {
 		case kind == v1alpha1.OperationReplace:
@@ -77,7 +79,8 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 		required.SkipDrain = true
 		add(newBlocker(v1alpha1.ReasonDrainImpossible, nil, "the Node cannot be drained: "+m.nodeProblem))
 	}
-	// SkipDrain accepts an impossible drain and an unknown health, so the user must see both, unless they have the same cause.
+	// The one consent SkipDrain accepts both an impossible drain and an unknown health. So list both blockers, to show users all that they
+	// accept. If the Kubernetes API does not list the Nodes, that causes both, and the first blocker is enough.
 	sameCause := undrainable && s.nodesProblem != ""
 	if missing := s.unknownHealth(m, kind); missing != "" && !sameCause {
 		required.SkipDrain = true
@@ -109,6 +112,7 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 	effects.Warnings = append(effects.Warnings, listUnits(v1alpha1.ReasonUnitMoves, moving, "move to other nodes without a hold",
 		func(evacuation.Unit) string { return "moves to another node without a hold" })...)
 
+	// A reset asks for no consent for these namespaces, because Units block it finally.
 	if kind != v1alpha1.OperationReset && namespaces.Len() > 0 {
 		required.Namespaces = sets.List(namespaces)
 	}

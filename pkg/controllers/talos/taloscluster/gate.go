@@ -80,8 +80,11 @@ func (s *observedState) unseen(m *member) string {
 	return "TalosMachine " + m.title() + ": " + missing
 }
 
-// needsRepair reports whether a machine has a fault, so that its operation comes first. While the only API server is down, Talos goes on
-// reporting its previous pod as ready. Then only the other machines show the fault.
+// needsRepair reports whether a machine is broken, so that an operation on it counts as a repair.
+//
+// That is usually a machine with a fault. But a cluster's only control plane can be broken without showing one, because Talos goes on
+// reporting the previous pod of its API server as ready. So that machine also counts as broken if the Kubernetes API does not list the
+// Nodes, and another running machine has a fault.
 func (s *observedState) needsRepair(m *member) bool {
 	if s.fault(m) != "" {
 		return true
@@ -170,13 +173,13 @@ func (s *observedState) unknownHealth(target *member, kind v1alpha1.OperationTyp
 	for _, m := range s.managed() {
 		// Skip a machine whose own operation is underway, because that operation checks it. Skip the target only for a reboot, which may
 		// bring back its missing pods.
-		ignored := isUnderway(m)
-		if m == target {
-			ignored = kind == v1alpha1.OperationReboot
-		}
+		checkedByOwnOperation := m != target && isUnderway(m)
+		isRebootTarget := m == target && kind == v1alpha1.OperationReboot
+		ignored := checkedByOwnOperation || isRebootTarget
 		if ignored || !m.hasRun() {
 			continue
 		}
+		// Leave out machines with a fault, because healthBlocker decides about those.
 		if missing := s.unseen(m); missing != "" && s.fault(m) == "" {
 			return missing
 		}
@@ -195,8 +198,14 @@ func (s *observedState) mayRepairControlPlane(target *member, kind v1alpha1.Oper
 	return target.controlPlane() && s.needsRepair(target)
 }
 
-// healthBlocker is the health gate. It returns the fault that prevents an operation on a machine, or nil. It ignores that
-// machine, because the operation may repair it.
+// healthBlocker is the health gate. It returns the fault that prevents an operation on the machine target, or nil. A fault of the target
+// itself does not count, because the operation may repair it. What must be healthy depends on the operation:
+//
+//	operation                                   other control planes  other workers  etcd
+//	repair of a control plane                   ignored               ignored        checked
+//	repair of a worker                          checked               ignored        checked
+//	change that may restore the Kubernetes API  checked               ignored        checked
+//	any other                                   checked               checked        checked
 func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationType) *v1alpha1.Blocker {
 	const waits = "waits until the cluster is healthy: "
 	etcdRuns := s.bootstrapped() || s.first(func(m *member) bool { return len(m.etcdMembers) > 0 }) != nil
@@ -246,8 +255,8 @@ func (s *observedState) etcdIsDown() bool {
 	return !slices.ContainsFunc(s.controlPlanes(), func(m *member) bool { return !m.isUp() || len(m.etcdMembers) > 0 })
 }
 
-// etcdProblem returns why etcd is not healthy, or "". All control planes must answer, vote, and report the same members. ignored may be
-// nil.
+// etcdProblem returns why etcd is not healthy, or "". All control planes must answer, vote, and report the same members. The machine
+// ignored is exempt from these rules. If it is nil, no machine is exempt.
 func (s *observedState) etcdProblem(ignored *member) string {
 	all := s.controlPlanes()
 	others := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == ignored })
@@ -263,6 +272,8 @@ func (s *observedState) etcdProblem(ignored *member) string {
 			return "etcd of TalosMachine " + m.title() + " does not answer"
 		case slices.ContainsFunc(members, isLearner):
 			return "an etcd member cannot vote yet, reports TalosMachine " + m.title()
+		// The ignored machine may or may not be a member. So with three control planes, one of them ignored, two or three members are
+		// right.
 		case len(members) < len(others) || len(members) > len(all):
 			return fmt.Sprintf("etcd has %d members, reports TalosMachine %s, but %d control planes run", len(members), m.title(), len(all))
 		case !slices.Equal(sortedIDs(members), sortedIDs(others[0].etcdMembers)):

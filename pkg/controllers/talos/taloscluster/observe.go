@@ -110,6 +110,7 @@ func (o Options) loadBundle(ctx context.Context, s, last *observedState) error {
 		s.bundleProblem = problem(bundleProblem.Reason, bundleProblem.Message)
 		return nil
 	}
+	// Compute the hash only if the store has returned another bundle than in the previous observation.
 	if last != nil && last.bundle == loaded {
 		s.bundleHash = last.bundleHash
 	} else if s.bundleHash, err = bundle.HashOf(loaded); err != nil {
@@ -167,12 +168,17 @@ func (s *observedState) previousOf(current *observedState, m *member) *member {
 	if !sameBundle || !v1alpha1.IsConfigured(m.TalosMachine) {
 		return &member{}
 	}
-	return cmp.Or(s.first(func(previous *member) bool {
+	sameInstallation := s.first(func(previous *member) bool {
 		if previous.UID != m.UID || !v1alpha1.IsConfigured(previous.TalosMachine) {
 			return false
 		}
 		return previous.Status.Configuration.AppliedAt.Equal(m.Status.Configuration.AppliedAt)
-	}), &member{})
+	})
+	if sameInstallation == nil {
+		return &member{}
+	}
+
+	return sameInstallation
 }
 
 // render renders the configuration of a machine, unless its sources are those of the previous observation.
@@ -190,6 +196,7 @@ func (o Options) render(in render.Input, previous *member) desiredConfig {
 
 // observePlant reads where fieldplane's server runs, which Units are active, and which of them need a machine that may be drained.
 func (o Options) observePlant(ctx context.Context, s *observedState) error {
+	// Units and the server run in the host cluster. If none of these machines is a Node of it, they cannot affect the plant.
 	if s.first(func(m *member) bool { return m.hostNode != "" }) == nil {
 		return nil
 	}

@@ -61,10 +61,12 @@ func (d *decision) endsWithoutApproval(m *member, op *v1alpha1.MachineOperation)
 func (d *decision) isChangeObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	corrected := m.desired.hash != "" && m.desired.hash != op.ConfigHash()
 	switch {
+	// The configuration has been sent, so the operation must stay until its result is known.
 	case !isBeforeStop(op) && !op.In(v1alpha1.StepFailed):
 		return false
 	case op.Change == nil:
 		return true
+	// Nothing has been sent yet. Drop the operation if users want another configuration, or if this one can no longer be sent live.
 	case isBeforeStop(op):
 		return corrected || !m.change.mayBeLive()
 	// In the remaining cases, the change has failed.
@@ -80,12 +82,14 @@ func (d *decision) isChangeObsolete(m *member, op *v1alpha1.MachineOperation) bo
 
 func (d *decision) isRebootObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	if op.In(v1alpha1.StepFailed) {
+		// A machine has only one operation. So a failed reboot goes when the machine has recovered, or when a live change is ready.
 		recovered := d.unhealthy(m) == "" && d.hasShownFailure(m)
 		return recovered || m.change.isLive()
 	}
 	if !isBeforeStop(op) {
 		return false
 	}
+	// The user has requested the reboot for the approval and the pending configuration of that time. Drop it if either has changed.
 	approvedAgain := m.Status.Approval != nil && op.CreatedAt.Before(&m.Status.Approval.ApprovedAt)
 	otherChangePending := op.Change != nil && op.ConfigHash() != m.Status.PendingConfigHash
 	if approvedAgain || otherChangePending {
@@ -100,6 +104,7 @@ func (d *decision) isRebootObsolete(m *member, op *v1alpha1.MachineOperation) bo
 func (d *decision) isUpgradeObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	target := d.cluster.Spec.Upgrade.TalosVersion
 	switch {
+	// The spec no longer asks for this version. Drop the upgrade, unless the machine is already rebooting for it.
 	case op.Upgrade == nil || op.Upgrade.TalosVersion != target:
 		return isBeforeStop(op) || op.In(v1alpha1.StepFailed)
 	case op.In(v1alpha1.StepWaiting):

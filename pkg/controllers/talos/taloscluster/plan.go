@@ -142,12 +142,13 @@ func (d *decision) repeat(planned call) result {
 	last := d.resultOf(planned.callKey)
 	remaining := last.endedAt.Add(last.pause).Sub(d.now)
 	switch {
-	case last.running:
+	case last.running: // Wait for the result.
 	case !last.ended() || last.inputs != planned.inputs:
 		d.start(planned)
 	case last.pause == 0: // The result is final.
 	case remaining <= 0:
 		d.start(planned)
+	// The pause is not over. Schedule a reconcile for its end, unless another call needs one earlier.
 	case d.nextCall == 0 || remaining < d.nextCall:
 		d.nextCall = remaining
 	}
@@ -157,7 +158,9 @@ func (d *decision) repeat(planned call) result {
 // stamp returns the time as the API stores it.
 func (d *decision) stamp() metav1.Time { return metav1.NewTime(d.now).Rfc3339Copy() }
 
-// observedFor reports whether this server has observed the cluster for some time since a moment.
+// observedFor reports whether limit has passed both since a moment and since the start of this controller. The time before the start does
+// not count, because this controller has not watched the machines then. For example, if a step began 30 minutes ago and the controller
+// started 2 minutes ago, a limit of 20 minutes is not reached.
 func (d *decision) observedFor(limit time.Duration, since metav1.Time) bool {
-	return min(d.uptime, d.now.Sub(since.Time)) >= limit
+	return d.now.Sub(since.Time) >= limit && d.uptime >= limit
 }

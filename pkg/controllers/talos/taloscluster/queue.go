@@ -69,8 +69,11 @@ func (d *decision) settleLock() {
 	}
 }
 
-// outlastsChange reports whether a lock stays although its change was superseded or rolled back. In both cases the only API server restarts
-// after a delay, and no Unit may start just before that.
+// outlastsChange reports whether a lock must stay although its operation has ended, because the change was superseded or rolled back.
+//
+// This concerns a change that restarts the only API server, so that no user can send HOLD. The restart comes some time after the change or
+// its rollback. The lock's outage must keep Units from starting until then: for reactionTime after the change was sent, and for as long as
+// the machine may roll back or is recovering.
 func (d *decision) outlastsChange(lock *v1alpha1.ClusterLock) bool {
 	if lock.Outage == nil || !lock.Outage.HoldUnavailable {
 		return false
@@ -85,8 +88,11 @@ func (d *decision) outlastsChange(lock *v1alpha1.ClusterLock) bool {
 
 // passesLastCheck reports whether the operation that has the lock may stop its machine now. Call it when no Unit is in the way.
 //
-// It first stores the outage, which refuses each later START. The next observation waits for each earlier START. So a Unit either cannot
-// start, or blocks the operation.
+// A user could start a Unit just after that check. To close this gap, passing takes at least two reconciles. The first one writes the
+// outage into the lock and returns false. From then on, new START commands are refused. A later reconcile finds that all earlier commands
+// have taken effect, and records that in settledOutage. If still no Unit is in the way then, the check passes.
+//
+// An operation without an outage takes nothing away from the plant, so it passes at once.
 func (d *decision) passesLastCheck(m *member) bool {
 	outage := d.outageOf(m, m.operation().Type)
 	d.cluster.Status.Lock.Outage = outage

@@ -88,6 +88,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 	switch {
 	case isBackInMaintenance(m.TalosMachine):
 		m.Status.Phase = v1alpha1.MachineFailed
+	// The phase Running records that the installation has succeeded. So it stays, and only the condition Ready shows the problem.
 	case m.hasRun():
 		m.Status.Phase = v1alpha1.MachineRunning
 	// A worker gets the certificate of its API from a control plane, so it cannot answer before one runs.
@@ -133,6 +134,7 @@ func (d *decision) setInMaintenance(m *member) {
 		return
 	}
 	cause := m.contactProblem
+	// A machine that has never run, and has never shown a Kubernetes component, was not wiped. Its installation has failed.
 	if !m.hasRun() && m.Status.Components == nil {
 		image := ""
 		if d.cluster.Spec.InstallImage != "" {
@@ -165,16 +167,20 @@ func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
 	neverLeft := !seenToLeave && !identified
 	newcomer := d.newcomers[m.address.String()]
 	switch {
+	// A machine stays in maintenance mode for a while after it has got its configuration. That is always plausible during
+	// maintenanceGrace, and during installTime if the machine has not restarted.
 	case since <= maintenanceGrace:
 		return leaving
 	case since <= installTime && sameStart:
 		return leaving
+	// Discovery has found an unconfigured machine at this address, so the answer probably comes from that machine.
 	case newcomer != "" && !identified:
 		return problem(v1alpha1.ReasonIdentityMismatch,
 			fmt.Sprintf("TalosMachine %s answers at %s, in maintenance mode", newcomer, m.address))
 	case !m.atEndpoint:
 		return problem(v1alpha1.ReasonIdentityMismatch,
 			fmt.Sprintf("another machine answers at %s, in maintenance mode. Set spec.endpoint to the machine's address", m.address))
+	// The fingerprint does not help, but the machine was never seen outside maintenance mode. So it may still be installing.
 	case since <= installTime && neverLeft:
 		return leaving
 	}

@@ -26,12 +26,14 @@ func leavesCluster(op *v1alpha1.MachineOperation) bool {
 func (d *decision) remove(m *member) {
 	op := m.operation()
 	effects := d.effectsOf(m, op.Type)
+	// An erased machine boots into maintenance mode. Either this observation has seen that, or discovery has reported it.
 	foundByDiscovery := !m.answers() && isBackInMaintenance(m.TalosMachine)
 	erased := m.inMaintenance() || foundByDiscovery
 	alive := m.answers() || m.nodeReady()
 	lostOutage := d.cluster.Outage() == nil && d.outageOf(m, op.Type) != nil
 	stuck := len(op.Blockers) > 0 && d.stepLasts(m, returnTime)
 	switch {
+	// The first four cases interrupt the removal.
 	case op.Type == v1alpha1.OperationReplace && alive:
 		d.fail(m, "the machine runs again. Switch it off and replace it again, or erase it: "+d.command("machine erase "+m.title()))
 	case m.isUp() && lostOutage:
@@ -43,6 +45,7 @@ func (d *decision) remove(m *member) {
 	case !m.answers() && stuck:
 		// Free the cluster's lock, because the repair of etcd or of the Kubernetes API needs it.
 		d.fail(m, fmt.Sprintf("the removal has not ended after %s: %s", returnTime, op.Message))
+	// The remaining cases are the parts of the removal, in their order.
 	case d.mayBeInEtcd(m):
 		d.leaveEtcd(m)
 	case op.Type == v1alpha1.OperationReset && !erased:
@@ -61,7 +64,8 @@ func (d *decision) remove(m *member) {
 
 func (m *member) hasNode() bool { return m.node != nil && m.node.DeletionTimestamp == nil }
 
-// waitToErase keeps a running machine in the step Removing, because the time limit of Erasing does not include the wait for etcd and Units.
+// waitToErase shows what delays the removal. It puts a running machine back into the step Removing. The step Erasing then begins again
+// later, so that the wait for etcd or for Units does not use up its time limit.
 func (d *decision) waitToErase(m *member, blockers ...v1alpha1.Blocker) {
 	if m.isUp() {
 		m.operation().Step = v1alpha1.StepRemoving
@@ -122,6 +126,7 @@ func (d *decision) erase(m *member) {
 	case d.stepLasts(m, returnTime):
 		d.fail(m, fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
 			returnTime, d.command("machine replace "+m.title())))
+	// The boot ID is empty while the machine does not answer with its configuration, which is expected during the reset.
 	case m.bootID == "":
 		d.show(m, "waits until the machine is in maintenance mode")
 	case m.bootID != op.BootID:

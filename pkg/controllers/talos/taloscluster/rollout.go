@@ -33,6 +33,7 @@ func (o Options) observeSources(ctx context.Context, s *observedState) error {
 		return err
 	}
 	values := render.SourceHash(render.Input{Cluster: unselective, Machine: blank, Bundle: s.bundle, Secrets: secrets})
+	// Add the original patches to the hash, so that an edit of the roles and selectors that were removed above also changes it.
 	withSelectors, err := json.Marshal([]any{values, s.cluster.Spec.ConfigPatches})
 	s.sourceHash = render.HashOf(withSelectors)
 	return err
@@ -68,14 +69,19 @@ func (d *decision) unverifiedSince(m *member) (metav1.Time, bool) {
 		corrected := m.desired.hash != "" && m.desired.sourceHash != trial.SourceHash
 		return trial.StartedAt, d.inTrial(m) || !corrected
 	case m.triesChange() && !hasRolledBack(m):
-		return stepStart(m.operation()), m.operation().ConfigHash() == m.desired.hash
+		// This change has no running trial. It counts until a user corrects the configuration.
+		stillWanted := m.operation().ConfigHash() == m.desired.hash
+
+		return stepStart(m.operation()), stillWanted
 	}
+	// A change that was rolled back counts too. status.rollback has no time, so use the present one.
 	return d.stamp(), hasRolledBack(m)
 }
 
 func (m *member) hasOpenChange() bool { return m.Status.Trial != nil || m.Status.Rollback != nil }
 
-// triesChange reports whether a machine may run a change with which it has not stayed healthy yet.
+// triesChange reports whether a machine may be running a change that has not proved harmless: the change is being applied, or it has
+// failed and the machine was not seen to run another configuration.
 func (m *member) triesChange() bool {
 	op := m.operation()
 	failedWithIt := op.In(v1alpha1.StepFailed) && !m.runsOtherConfig()
@@ -125,7 +131,8 @@ func (m *member) showsHarmTo(target *member) bool {
 	if !op.Change.Repair {
 		return true
 	}
-	// A machine that was broken before shows nothing about the change, unless it has a fault that the target does not have yet.
+	// The failed change was a repair, so the machine was broken before, and the change is not necessarily the cause. Block only one risk:
+	// the machine's API server has crashed, and the target has an API server to lose.
 	targetHasAPIServer := target.controlPlane() && !target.hasCrashedAPIServer()
 	return m.hasCrashedAPIServer() && targetHasAPIServer
 }
@@ -136,6 +143,7 @@ func (s *observedState) unverifiedChangeBlocker(target *member) *v1alpha1.Blocke
 	if change == nil || change.MachineName == target.Name {
 		return nil
 	}
+	// While the change still has its operation, the cluster's lock and failedChangeBlocker decide whether other machines wait.
 	if s.first(func(m *member) bool { return m.Name == change.MachineName && m.triesChange() }) != nil {
 		return nil
 	}

@@ -16,6 +16,14 @@ import (
 // other configuration: a second TRY would make the change the target of the rollback, and any other mode cancels the timer. Up to
 // Talos 1.13, even a dry run does that.
 //
+// A trial is stored in status.trial, and normally takes one of two courses:
+//
+//	sent → healthy for minHealthyTime → the server confirms by sending the configuration again → the trial is removed
+//	sent → not confirmed by ExpiresAt → the machine rolls back → the machine recovers → the trial is removed
+//
+// The second course leaves status.rollback behind, which stops the rollout until a user acts. Configurations are compared by hash:
+// m.running.hash is the one that the machine runs, and m.desired.hash the one that the specs ask for. An empty hash means unknown.
+//
 // The trial is not part of the operation, because the timer also runs if a user replaces the operation or withdraws the approval.
 
 // The timeouts of a trial. docs/reference/real-talos.md has the measurements.
@@ -49,6 +57,7 @@ func (d *decision) beginTrial(m *member) (begun bool) {
 	return true
 }
 
+// nextBootHash returns the hash of the configuration that the machine would run after a reboot.
 func (m *member) nextBootHash() string {
 	if m.running.staged == nil {
 		return m.running.hash
@@ -61,8 +70,12 @@ func (m *member) isTrialOf(hash string) bool {
 	return m.Status.Trial != nil && m.Status.Trial.ConfigHash == hash
 }
 
-// inTrial reports whether a machine may still roll back, or recovers from that. A change during the recovery would count as a repair, and
-// would have no trial.
+// inTrial reports whether a machine may still roll back, or is recovering from a rollback. For a trial of 5 minutes that begins at 12:00,
+// a rollback is expected until 12:06, which is the expiry plus reactionTime. If the server sees the rollback at 12:05, the machine gets
+// another 5 minutes to recover, until 12:10.
+//
+// The recovery is included to keep new changes away. The machine is still unhealthy then, so a change would count as a repair, and repairs
+// are sent without the protection of a trial.
 func (s *observedState) inTrial(m *member) bool {
 	trial := m.Status.Trial
 	switch {
@@ -79,9 +92,11 @@ func (d *decision) recordTrial(m *member) {
 	trial := m.Status.Trial
 	switch {
 	case trial == nil || m.running.hash == "": // There is nothing to compare.
+	// The trial has succeeded: the machine runs the change, and will no longer roll it back.
 	case m.running.hash == trial.ConfigHash && d.keepsChange(m):
 		m.Status.ConfigHash = trial.ConfigHash
 		m.Status.Trial = nil
+	// The trial is in progress. Remember that the change has arrived, to tell a later rollback from a lost request.
 	case m.running.hash == trial.ConfigHash:
 		trial.Applied = true
 	case m.running.hash != trial.PreviousHash:
@@ -90,6 +105,7 @@ func (d *decision) recordTrial(m *member) {
 	case trial.RolledBackAt != nil: // The rollback is already recorded.
 	case trial.Applied || d.mayHaveMissedTrial(m):
 		d.recordRollback(m)
+	// The change was never seen, and can no longer arrive. The boot ID must be known, because a reboot could have undone the change.
 	case m.bootID != "" && m.observedAt.Sub(trial.StartedAt.Time) >= settleTime:
 		m.Status.Trial = nil // The request was lost.
 	}
@@ -164,7 +180,8 @@ func (d *decision) cancelChange(m *member) {
 	}
 }
 
-// trialProblem returns why a machine is not known to be healthy, or "". Consent to another operation does not count.
+// trialProblem returns why a machine is not known to be healthy, or "". A user's consent can waive missing observations, but only if it
+// was given for the change itself. With any other operation, the machine must have no fault and be fully observed.
 func (d *decision) trialProblem(m *member) string {
 	// A change such as a new time server may have made the bootstrap possible. Keep it, although the machine is not ready yet.
 	if d.bootstrappedInTrial(m) && m.isUp() {
@@ -199,6 +216,7 @@ func (d *decision) advanceTrial(m *member) {
 	} else {
 		trial.HealthyAt = nil
 	}
+	// HealthyAt is the start of the current period of uninterrupted health. That period must last for minHealthyTime.
 	healthy := trial.HealthyAt != nil && d.observedFor(minHealthyTime, *trial.HealthyAt)
 	if rolledBack {
 		if healthy || !d.inTrial(m) {
@@ -222,12 +240,13 @@ func callOfTrial(kind callKind, m *member) call {
 	return call{callKey: callKey{kind, m.Name, fmt.Sprint(m.Status.Trial.StartedAt.Unix())}, target: m}
 }
 
-// awaitTrial shows a trial in its operation.
+// awaitTrial shows the state of a trial in the machine's operation. It fails the operation if the rollback is overdue, unless the machine
+// is healthy and the trial's message reports no problem, because then the server is about to confirm the change.
 func (d *decision) awaitTrial(m *member) {
 	trial := m.Status.Trial
 	m.operation().Change.HealthyAt = trial.HealthyAt
-	confirms := trial.HealthyAt != nil && trial.Message == ""
-	if d.inTrial(m) || confirms {
+	aboutToConfirm := trial.HealthyAt != nil && trial.Message == ""
+	if d.inTrial(m) || aboutToConfirm {
 		d.show(m, describeTrial(trial))
 		return
 	}

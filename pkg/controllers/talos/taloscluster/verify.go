@@ -72,6 +72,7 @@ func (d *decision) verifyChange(m *member) {
 	failed := isRefusal(sent.class) && m.runsOtherConfig()
 	onTrial := m.isTrialOf(m.operation().ConfigHash())
 	switch {
+	// The machine has the configuration permanently. It remains to wait for its health.
 	case m.hasTakenChange() && !onTrial:
 		d.awaitEffect(m, changeTime)
 	case sent.class == nodeerror.Rejected || failed:
@@ -81,8 +82,10 @@ func (d *decision) verifyChange(m *member) {
 		d.fail(m, "the machine refuses the configuration: "+sent.failure)
 	case onTrial:
 		d.awaitTrial(m)
+	// The request was lost. Return to the queue, so that all checks run again before the next attempt.
 	case cannotArrive && m.running.hash != "":
 		d.step(m, v1alpha1.StepWaiting, "the machine has not taken the configuration")
+		// The server cannot read the configuration. The change itself may be the cause, so wait as if the machine had taken it.
 	case m.running.hash == "":
 		d.awaitEffect(m, changeTime)
 	default:
@@ -114,6 +117,7 @@ func (d *decision) verifyReboot(m *member) {
 	switch {
 	case sameBoot && isRefusal(sent.class):
 		d.fail(m, "the machine refuses to reboot: "+sent.failure)
+	// Count retryTime from the time of the lock, because each new attempt restarts the clock of the step.
 	case requestLost && d.observedFor(retryTime, d.cluster.Status.Lock.AcquiredAt):
 		d.fail(m, withDetail("the machine does not take the request to reboot", sent.failure))
 	case requestLost:
@@ -213,8 +217,11 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 	crashed := m.failures() != "" && !d.mayAwaitAPIServer(m)
 	keepsCrashing := crashed && d.stepLasts(m, crashTime)
 	corrected := m.hasCorrection() && d.stepLasts(m, stuckTime)
+	// A reboot or an upgrade makes way for a correction only if the configuration may be at fault: a program has crashed, or the reboot
+	// has started a new configuration.
 	configurationSuspected := crashed || op.Change != nil
 	switch {
+	// A drain leaves a mark on the Node that keeps pods away. Remove it from a healthy machine before ending the operation.
 	case healthy && m.mark() == unmarked:
 		d.complete(m)
 	case healthy && !d.stepLasts(m, limit):

@@ -21,8 +21,8 @@ import (
 // io.ErrUnexpectedEOF for the end of a complete file.
 var errSnapshotFailed = errors.New("the snapshot failed")
 
-// Take saves a backup and deletes old ones, but none from before a loss or a restore. If only the deletion fails, it returns both the
-// backup and an error.
+// Take saves a backup, and deletes all but the newest keep backups. Backups from before a loss of data or a restore are never deleted: see
+// origin.go. If only the deletion fails, Take returns both the backup and an error.
 func Take(ctx context.Context, settings Settings, folder string, now time.Time, keep int, source Source) (*Backup, error) {
 	saved, err := Save(ctx, settings, folder, now, source)
 	if _, ofTarget := errors.AsType[*TargetError](err); ofTarget {
@@ -46,6 +46,12 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 	if !ok {
 		return Backup{}, fmt.Errorf("%q is not a name for a backup", name)
 	}
+	// Two goroutines work at the ends of a pipe:
+	//
+	//	this one:    source → encryption → pipe (and the hash and size of the encrypted file)
+	//	the upload:  pipe → target
+	//
+	// A failure on either side closes the pipe, and so ends the other side.
 	snapshotCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -69,7 +75,7 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 		return err
 	}
 	snapshotErr := func() error {
-		// Only the first close of the writer has an effect. This one also ends the upload after a panic.
+		// After an error or a panic, make the upload fail. After a success this has no effect, because the writer is already closed.
 		defer writer.CloseWithError(errSnapshotFailed)
 		if err := encrypt(snapshotCtx, io.MultiWriter(writer, hash, &size), settings.Recipients, snapshot); err != nil {
 			return err
@@ -77,6 +83,7 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 		return writer.Close()
 	}()
 	upload.Wait()
+	// One failure usually gives both sides an error. Report the side that has caused it.
 	switch {
 	case targetErr != nil && !errors.Is(targetErr, errSnapshotFailed):
 		return Backup{}, targetErr

@@ -96,7 +96,8 @@ func prepareTarget(ctx context.Context, to *clientv3.Client, identities *Identit
 	return nil
 }
 
-// raiseRevision writes a key until the revision of the target is above that of the source.
+// raiseRevision raises the revision of the target above that of the source. A running etcd cannot set its revision, but each write adds
+// one. So it writes the same key again and again. The reads only serve to get the current revisions from their headers.
 func raiseRevision(ctx context.Context, from, to *clientv3.Client, key, value string) error {
 	source, err := from.Get(ctx, key, clientv3.WithCountOnly())
 	if err != nil {
@@ -124,6 +125,7 @@ func raiseRevision(ctx context.Context, from, to *clientv3.Client, key, value st
 		if err := writers.Wait(); err != nil {
 			return fmt.Errorf("raise the revision of the new etcd: %w", err)
 		}
+		// Discard the history of the earlier rounds, so that these writes do not fill the target.
 		if _, err := to.Compact(ctx, target.Header.Revision); err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 			return fmt.Errorf("compact the new etcd: %w", err)
 		}
@@ -136,6 +138,7 @@ func copyKeys(ctx context.Context, from, to *clientv3.Client, prefix string) (Mi
 	writers, ctx := errgroup.WithContext(ctx)
 	writers.SetLimit(migrateWriters)
 	next := prefix
+	// Revision 0 reads the newest state. Each further page uses the revision in the previous response.
 	revision := int64(0)
 	for more := true; more && ctx.Err() == nil; {
 		page, err := from.Get(ctx, next, clientv3.WithRange(clientv3.GetPrefixRangeEnd(prefix)), clientv3.WithLimit(migratePage),

@@ -129,8 +129,8 @@ func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Cont
 			slots = limit.condition
 		}
 		if verb == "write" && !driver.OptionsOf(ctx).Hold {
-			// Reject unknown fields, because a newer client may use one to restrict the write. Writes for a hold are never rejected for
-			// that.
+			// Reject unknown fields, because a newer client may use one to restrict the write. The write of a hold value is exempt,
+			// because it makes the equipment safe.
 			decode = device.Decode
 		}
 		response, err := func() (any, error) {
@@ -179,12 +179,14 @@ func readRequest[R any](w http.ResponseWriter, r *http.Request, decode func([]by
 func withTimeout(ctx context.Context, milliseconds int64) (context.Context, context.CancelFunc) {
 	timeout := probeapi.MaxDeviceTime
 	if milliseconds > 0 {
+		// Limit the number first, so that the multiplication cannot overflow.
 		timeout = min(timeout, time.Duration(min(milliseconds, 1<<32))*time.Millisecond)
 	}
 	return context.WithTimeout(ctx, timeout)
 }
 
-// share returns the supervised device of a target. The error is a *wire.Error if the probe does not supervise that device.
+// share lets a client use the supervised device of a target, until the client calls leave. The context joined also ends when the device's
+// supervisor ends. The error is a *wire.Error if the probe does not supervise that device.
 func (p *Probe) share(ctx context.Context, to probeapi.Target) (s *supervisor, joined context.Context, leave func(), err error) {
 	uid := to.UID
 	p.mu.Lock()
@@ -203,6 +205,7 @@ func (p *Probe) share(ctx context.Context, to probeapi.Target) (s *supervisor, j
 	case refused != nil:
 		return nil, nil, nil, unusable(refused)
 	case s != nil, known && state.UID == uid:
+		// The probe knows the IOModule, but its old supervisor has ended and the new one has not started yet.
 		return nil, nil, nil, replacingError()
 	}
 	return nil, nil, nil, notSupervised("this probe has no IOModule with UID %q", uid)
@@ -252,8 +255,9 @@ func asReader[A any](ctx context.Context, s *supervisor, do func(context.Context
 			return result, err
 		}
 		defer func() {
-			// Count the reader's timeout, so that the probe detects a lost device no later than the reader's Unit. That Unit then writes
-			// its hold values, which would delay the checks that other Units depend on.
+			// Count the reader's timeout towards the loss of the device. Otherwise the reader's Unit could detect the loss before the
+			// probe. That Unit would then write its hold values, and these writes would delay the checks from which other Units learn of
+			// the loss.
 			s.RecordConcurrent(err)
 			s.precedence.endRead(ctx, err)
 		}()
@@ -333,6 +337,7 @@ func (p *Probe) writeShared(ctx context.Context, to probeapi.Target, r probeapi.
 		return refused
 	}
 	defer done()
+	// The wait for earlier writes may have been long, so check that the client still waits for this one.
 	if err := driver.MayWrite(ctx); err != nil {
 		return err
 	}

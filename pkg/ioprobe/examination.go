@@ -57,6 +57,7 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	defer p.examinedLines.Delete(line)
 
 	state := s.State()
+	// A device stays Lost for some seconds after it answers again. Examine it as a lost one only while its checks still fail.
 	examiner := quirk.Examiner{Device: s.device, Lost: state.Lost() && state.Failing, HasChannels: len(spec.Channels) > 0, Turn: s.takeTurn}
 	if blocks := protocol.Of(spec).Blocks; blocks != nil {
 		examiner.Blocks = blocks(spec)
@@ -77,8 +78,9 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	return findings, nil
 }
 
-// exclusively calls use while it holds the lock s.turn. That makes the checks of a lost device alternate with the reads of an
-// examination. Modbus RTU replies have no request number, so after several unanswered checks, a reply could belong to any of them.
+// exclusively calls use while it holds the lock s.turn, which each check also holds. So the reads that examine a lost device alternate
+// with its checks, and checks do not pile up before a read. That matters for Modbus RTU: its replies have no request number, so after
+// several unanswered checks, a reply could belong to any of them.
 func (s *supervisor) exclusively(ctx context.Context, use func(context.Context) error) error {
 	select {
 	case s.turn <- struct{}{}:
@@ -94,6 +96,7 @@ func (s *supervisor) exclusively(ctx context.Context, use func(context.Context) 
 func (s *supervisor) takeTurn(ctx context.Context, use func(context.Context) error) error {
 	for {
 		if !s.State().Failing {
+			// used is false if the queue has rejected the call without running it. If the cause is a silent device, wait and try again.
 			used, err := asReader(ctx, s, func(ctx context.Context, _ *supervisor) (bool, error) { return true, use(ctx) })
 			if used || !driver.IsSilence(err) {
 				return err

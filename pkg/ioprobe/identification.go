@@ -16,7 +16,8 @@ import (
 const (
 	// identifyPeriod is how often a device is asked for its identity. It may have been replaced between two checks.
 	identifyPeriod = 10 * time.Second
-	// checksPerIdentity applies to an overloaded connection: the identity is requested at most once in this number of checks.
+	// checksPerIdentity slows the requests down on an overloaded connection. If that allows a check only every 2 s, the identity is
+	// requested every 40 s.
 	checksPerIdentity = 20
 	// Each failure multiplies the time by identifyBackoff, up to maxIdentifyDelay. Many devices never report an identity.
 	identifyBackoff  = 4
@@ -27,12 +28,13 @@ const (
 type identification struct {
 	// asked is true after the first request.
 	asked bool
-	// current is true if the device was not lost since the last result.
+	// current is true if the connection was not lost since the last result. After a loss another device may answer, so the fields of the
+	// previous identity must not be carried over.
 	current bool
 	// due is the time of the next request, and delay its distance from the last one.
 	due   time.Time
 	delay time.Duration
-	// namespaces are those at the last request.
+	// namespaces is the OPC UA server's table of namespace URIs at the last request. A change makes the next request due at once.
 	namespaces []string
 }
 
@@ -56,12 +58,15 @@ func (s *supervisor) identifyIfDue(ctx context.Context, now time.Time) {
 	}
 	schedule.asked = true
 	s.recordNamespaces()
+	// NotMeasured means that the call shows nothing about the device, so the known identity stays. Any other error is a result: the device
+	// has reported no identity.
 	measured := err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured
 	if measured {
 		s.recordIdentity(identity)
 	}
 	delay := max(identifyPeriod, checksPerIdentity*s.Pace().Period)
 	failed := err != nil && measured
+	// Ask a device without a known identity less and less often: after 10 s, 40 s, 160 s and so on.
 	if failed && s.state.Identity == nil {
 		delay = max(delay, identifyBackoff*schedule.delay)
 	}
@@ -70,6 +75,8 @@ func (s *supervisor) identifyIfDue(ctx context.Context, now time.Time) {
 	s.publish()
 }
 
+// recordNamespaces stores a changed table of namespaces. It also requests a new discovery of the channels, because their addresses refer
+// to that table.
 func (s *supervisor) recordNamespaces() {
 	namespaces := device.Namespaces(s.device)
 	if !slices.Equal(namespaces, s.identification.namespaces) {

@@ -18,8 +18,15 @@ import (
 //   - readers run one at a time, and none starts while a check waits or runs;
 //   - readers of conditions, such as interlocks, have their own queue. They also start while a check waits for an ordinary reader;
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
-//   - while checks get no response, readers fail with the next check. An older result would make a gap look longer to them;
+//   - while checks get no response, readers fail with the next check. An older result would overstate the outage;
 //   - once the device is lost, they fail at once.
+//
+// A device is silent if a request gets no response. It is lost once its checks have failed for its whole fault time. For a new reader:
+//
+//	device                 awaitsCheck   readerError   the reader
+//	answers                false         nil           starts when it is its turn
+//	silent, not yet lost   true          nil           waits for the next check, and fails if that gets no response
+//	silent and lost        any           set           fails at once
 //
 // Writes and the calls of a hold do not wait here: a hold value is always sent.
 type precedence struct {
@@ -28,10 +35,10 @@ type precedence struct {
 
 	mu                   sync.Mutex
 	ordinary, conditions readers
-	// suspect is true if the last reader or check got no response.
-	suspect bool
-	// silence is the error of the last check if a lost device did not respond.
-	silence error
+	// awaitsCheck is true if the last reader or check got no response.
+	awaitsCheck bool
+	// readerError is the error with which all waiting readers fail, or nil. It comes from a check that got no response.
+	readerError error
 }
 
 // readers is a queue of readers that run one at a time.
@@ -59,33 +66,36 @@ func (p *precedence) update(change func()) {
 	defer p.mu.Unlock()
 	change()
 	for _, r := range []*readers{&p.conditions, &p.ordinary} {
-		for len(r.waiting) > 0 && p.canAnswer(r) {
-			if p.silence == nil {
+		for len(r.waiting) > 0 && p.canEndWait(r) {
+			if p.readerError == nil {
 				r.done = make(chan struct{})
 			}
-			r.waiting[0] <- p.silence
+			// nil starts the reader, and the loop ends because r.done is set. An error fails the reader, and the loop continues.
+			r.waiting[0] <- p.readerError
 			r.waiting = slices.Delete(r.waiting, 0, 1)
 		}
 	}
 }
 
-// canAnswer reports whether the next reader of a queue may start, or must fail because the device is silent.
-func (p *precedence) canAnswer(r *readers) bool {
-	if p.silence != nil {
+// canEndWait reports whether the next reader of a queue may start, or must fail because the device is silent.
+func (p *precedence) canEndWait(r *readers) bool {
+	if p.readerError != nil {
 		return true
 	}
-	checkComesFirst := r.blocked || p.suspect
+	checkComesFirst := r.blocked || p.awaitsCheck
 	return r.done == nil && !checkComesFirst
 }
 
 // beginCheck blocks new readers, and waits at most maxWait for the current ones. After that the check starts anyway: a large read from a
 // healthy device can take long, and the driver can run the check between its requests.
 func (p *precedence) beginCheck(ctx context.Context, c clock.Clock, maxWait time.Duration) {
+	// This check satisfies a pending request for one.
 	select {
 	case <-p.checkNow:
 	default:
 	}
 	deadline := c.Now().Add(maxWait)
+	// Block the readers of conditions last, so that they keep running while the check waits for an ordinary reader.
 	for _, r := range []*readers{&p.ordinary, &p.conditions} {
 		var done chan struct{}
 		p.update(func() {
@@ -110,18 +120,20 @@ func (p *precedence) endCheck(err error, lost bool) {
 	p.update(func() {
 		p.ordinary.blocked = false
 		p.conditions.blocked = false
-		p.suspect = driver.IsSilence(err)
-		if err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured {
-			p.silence = nil
+		p.awaitsCheck = driver.IsSilence(err)
+		// A check that could not be made shows nothing about the device, so it leaves the previous error in place.
+		measured := err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured
+		if measured {
+			p.readerError = nil
 		}
-		if p.suspect {
-			p.silence = err
+		if p.awaitsCheck {
+			p.readerError = err
 		}
 	})
 	// The update above has failed the waiting readers if the check got no response. Unless the device is lost, clear the error again, so
 	// that new readers wait for the next check.
 	if !lost {
-		p.update(func() { p.silence = nil })
+		p.update(func() { p.readerError = nil })
 	}
 }
 
@@ -135,6 +147,7 @@ func (p *precedence) beginRead(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 	}
+	// The reader's time is up, so take it out of the queue. If it is no longer there, update has just sent it a result.
 	stillQueued := false
 	p.update(func() {
 		i := slices.Index(r.waiting, admitted)
@@ -157,7 +170,7 @@ func (p *precedence) endRead(ctx context.Context, err error) {
 	p.update(func() {
 		close(r.done)
 		r.done = nil
-		p.suspect = p.suspect || silent
+		p.awaitsCheck = p.awaitsCheck || silent
 	})
 	if silent {
 		wakeup.Send(p.checkNow)

@@ -32,7 +32,10 @@ type Options struct {
 	Stalls device.Stalls
 }
 
-// Probe supervises the IOModules of the current config.
+// Probe supervises the IOModules of the current config. Each has a supervisor, a goroutine that checks its device.
+//
+// An IOModule is broken if its entry in the config is invalid, or if its driver refuses to open it. If an entry becomes invalid, the
+// IOModule keeps a supervisor with the last valid entry, so that Units can still write hold values through the probe.
 type Probe struct {
 	options   Options
 	states    *states
@@ -92,25 +95,7 @@ func (p *Probe) Apply(c *Config) {
 	for _, m := range c.Modules {
 		wanted[m.Name] = m
 	}
-	var stopping []*supervisor
-	for name, s := range p.supervisors {
-		m, isWanted := wanted[name]
-		recreatedInvalid := m.Err != nil && m.UID != s.module.UID
-		if !isWanted || recreatedInvalid {
-			stopping = append(stopping, s)
-			delete(p.supervisors, name)
-		}
-	}
-	p.stopSupervisors(stopping)
-	for _, s := range stopping {
-		p.forget(s.module.Name)
-	}
-	for name, m := range p.broken {
-		if _, ok := wanted[name]; !ok {
-			p.removeBroken(m)
-			p.forget(name)
-		}
-	}
+	p.removeUnwanted(wanted)
 	var replacements []replacement
 	for _, m := range c.Modules {
 		if next, changed := p.prepare(m); changed {
@@ -141,6 +126,30 @@ func (p *Probe) Apply(c *Config) {
 	}
 }
 
+// removeUnwanted stops and forgets the IOModules that the new config no longer has. The caller holds applyMu.
+func (p *Probe) removeUnwanted(wanted map[string]device.Module) {
+	var stopping []*supervisor
+	for name, s := range p.supervisors {
+		m, isWanted := wanted[name]
+		// An invalid entry normally keeps the last valid one running. With another UID, that one belongs to a deleted IOModule.
+		recreatedInvalid := m.Err != nil && m.UID != s.module.UID
+		if !isWanted || recreatedInvalid {
+			stopping = append(stopping, s)
+			delete(p.supervisors, name)
+		}
+	}
+	p.stopSupervisors(stopping)
+	for _, s := range stopping {
+		p.forget(s.module.Name)
+	}
+	for name, m := range p.broken {
+		if _, ok := wanted[name]; !ok {
+			p.removeBroken(m)
+			p.forget(name)
+		}
+	}
+}
+
 // forget removes all data of an IOModule.
 func (p *Probe) forget(name string) {
 	p.states.remove(name)
@@ -162,7 +171,11 @@ func (p *Probe) removeBroken(m device.Module) {
 // replacement is a new or changed IOModule.
 type replacement struct {
 	module device.Module
-	// device is the new device; err is set if there is none. With both, the device is that of the last valid entry.
+	// device and err have three combinations:
+	//
+	//	only device   the new entry works
+	//	only err      the new entry is broken, and no device is open
+	//	both          the new entry is invalid, and device is that of the last valid entry
 	device driver.Device
 	err    error
 	// old is nil if the device was not supervised.
@@ -175,6 +188,7 @@ func (p *Probe) prepare(m device.Module) (next replacement, changed bool) {
 	broken, wasBroken := p.broken[m.Name]
 	sameSettings := next.old != nil && next.old.module.Same(m)
 	staysValid := m.Err == nil && !wasBroken
+	// The running supervisor can stay. It only needs the new generation and baseline (what the device reported first).
 	if sameSettings && staysValid {
 		device.SetBaseline(next.old.device, m.Baseline)
 		next.old.baseline = m.Baseline
@@ -182,6 +196,7 @@ func (p *Probe) prepare(m device.Module) (next replacement, changed bool) {
 		p.states.setGeneration(m.Name, m.Generation)
 		return next, false
 	}
+	// The IOModule is still broken in the same way.
 	if wasBroken && broken.Same(m) {
 		p.broken[m.Name] = m
 		p.states.setGeneration(m.Name, m.Generation)
@@ -222,7 +237,8 @@ func (p *Probe) startSupervisor(next replacement) {
 	catalogue := p.catalogue
 	if next.err != nil {
 		p.reportBroken(m, next.err)
-		if m.Err == nil || next.device == nil {
+		hasLastValidDevice := m.Err != nil && next.device != nil
+		if !hasLastValidDevice {
 			return
 		}
 		// The new entry is invalid, but the probe may have the device's only connection, which a Unit needs to write its hold values. So

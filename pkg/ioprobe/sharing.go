@@ -52,10 +52,11 @@ func (s *sharing) end() {
 	s.users.Wait()
 }
 
-// maxWriters is how many clients of one device are remembered, including those before a restart.
+// maxWriters is how many clients of one device are remembered. A client has a new name after each restart, so the oldest are forgotten.
 const maxWriters = 64
 
-// writeOrder orders the writes to one device. It stays when the supervisor is replaced.
+// writeOrder keeps a delayed write from undoing a later one. For example, a client gives up on write 7, "open", and sends write 8,
+// "close". If 7 arrives after 8, it must not be executed. The order stays when the supervisor of the device is replaced.
 type writeOrder struct {
 	// lock has one element while a client writes.
 	lock chan struct{}
@@ -90,6 +91,7 @@ func (o *writeOrder) enter(ctx context.Context, client string, sequence uint64) 
 		return nil, &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: earlier writes took all the time")}
 	}
 	leave = func() { <-o.lock }
+	// Check again, because a later write of this client may have arrived during the wait for the lock.
 	o.mu.Lock()
 	newest = o.newest[client]
 	o.mu.Unlock()

@@ -42,7 +42,7 @@ type supervisor struct {
 
 	// turn is a lock. Each check holds it, and so does each call that examines a lost device.
 	turn chan struct{}
-	// generation is the newest generation with the same supervision.
+	// generation is that of the IOModule. It rises with edits that need no new supervisor.
 	generation atomic.Int64
 	// lastUnitRead is when a runtime last read the device through the probe, or nil.
 	lastUnitRead atomic.Pointer[time.Time]
@@ -83,7 +83,8 @@ func unmeasuredState(m device.Module, now time.Time) probeapi.ModuleState {
 	}
 }
 
-// run checks the device until measuring ends; ctx is the context of the checks.
+// run checks the device periodically. The end of measuring prevents further checks, but lets the current one finish. The end of ctx also
+// cancels the current check.
 func (s *supervisor) run(ctx, measuring context.Context) {
 	defer s.discovery.end()
 	for measuring.Err() == nil && s.wait(measuring, max(0, s.Due().Sub(s.clock.Now()))) {
@@ -162,11 +163,14 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 	if certificate := driver.CertificateOf(s.device); certificate != nil {
 		s.state.Certificate = certificate
 	}
+	// Update the reason only if this check agrees with the state. One failure of a connected device, or one answer of a lost one,
+	// changes nothing that users see.
 	switch {
 	case current.Connected && err == nil:
 		if answer.Mode == driver.ModeRun || answer.Mode == driver.ModeStop {
 			s.state.ReportsMode = true
 		}
+		// Add what the device's heartbeat shows about its program.
 		answer = s.Program().Apply(answer)
 		s.state.Reason = cmp.Or(string(answer.Reason), probeapi.ReasonConnected)
 		s.state.Message = printable(answer.Message)
@@ -176,6 +180,7 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 		s.state.Message = printable(current.Message)
 		s.state.Health = driver.HealthFailure
 	}
+	// Handle the transitions: the device has become connected, has become lost, or answers again after a short interruption.
 	switch {
 	case change.Connectivity && current.Connected:
 		s.state.Found = true

@@ -23,12 +23,21 @@ const (
 // sender is a user in a namespace. Without a user, it is the equipment: the runtimes, and what the server records by itself.
 type sender struct{ namespace, user string }
 
-// account tracks what a sender has used of its budget. Each record moves spaceUntil ahead by the time in which the budget regains its
-// bytes: at 1 KiB a second, a record of 2 KiB adds 2 s. The account is balanced, like a new one, when that time has passed.
+// account tracks what a sender has used of its budget. It measures bytes as the time that the budget needs to regain them.
+//
+// For example, with a rate of 1 KiB a second and a burst of 60 KiB, the credit is 60 s:
+//
+//	recorded at once   spaceUntil   overdrawn()
+//	2 KiB              now + 2 s    -58 s: the budget has room
+//	70 KiB             now + 70 s   10 s: the budget is used up for the next 10 s
+//
+// When spaceUntil has passed, the account is balanced: it has the full budget of a new one.
 type account struct {
-	// spaceUntil is when the budget is full again. The budget is used up while that is more than credit in the future.
-	spaceUntil  time.Time
-	credit      time.Duration
+	// spaceUntil is when the budget is full again.
+	spaceUntil time.Time
+	// credit is the size of the budget: how far spaceUntil may be in the future.
+	credit time.Duration
+	// queuedBytes is the memory of the sender's records that wait in the queue.
 	queuedBytes int
 	// singlesUntil is a second token bucket for each series of similar records. It limits how many are stored one by one.
 	// counting has the queued record of each series to which further repeats are added.
@@ -63,10 +72,12 @@ func (u Usage) spaceOf(namespace string) int64 {
 			space += share.Bytes
 		}
 	}
-	return max(space, u.LimitBytes/int64(max(1, len(u.Shares))))
+	equalShare := u.LimitBytes / int64(max(1, len(u.Shares)))
+	return max(space, equalShare)
 }
 
-// charge takes bytes from the budget. space is that of the namespace, or 0 before the database has answered.
+// charge takes bytes from the budget. space is the result of spaceOf, from which the rate and the credit follow. It is 0 until the
+// database has reported its size, and nothing is charged until then.
 func (a *account) charge(bytes int, space int64) {
 	if space == 0 {
 		return
@@ -74,6 +85,7 @@ func (a *account) charge(bytes int, space int64) {
 	rate := max(float64(space)/fillTime.Seconds(), minRate)
 	timeFor := func(bytes int64) time.Duration { return time.Duration(float64(bytes) / rate * float64(time.Second)) }
 	a.credit = timeFor(space / burstParts)
+	// Count from now if spaceUntil is in the past, so that an idle sender cannot save up more than its credit.
 	a.spaceUntil = times.Later(a.spaceUntil, time.Now()).Add(timeFor(int64(bytes)))
 }
 

@@ -48,7 +48,8 @@ type Mark struct {
 	Renewal int64 `json:"renewal"`
 	// CompleteUntil is the time before which all records of the process are in the database.
 	CompleteUntil time.Time `json:"completeUntil"`
-	// KnownHead and Began are those of Batch. Each process inherits them from the marks that it finds.
+	// KnownHead is the highest record number seen, and Began is when the first process started the journal. They reveal and date a loss of
+	// the database. Each process inherits them from the marks that it finds.
 	KnownHead int64     `json:"knownHead"`
 	Began     time.Time `json:"began"`
 }
@@ -149,13 +150,17 @@ func (j *Journal) queueGap(mark Mark) {
 		message = fmt.Sprintf("The server %s stopped while the database did not take records.", mark.Server)
 	}
 	gap := NewGap(v1alpha1.ActionInterrupted, mark.CompleteUntil, j.options.Now(), message)
-	// Use a fixed UID, so that this process stores the gap only once. Include the ID of this process, so that a later one records its own
-	// gap: while the store of the marks is full, the old mark stays, and is the only trace of processes that could write none.
+	// The same mark can be found again at the next renewal. The database skips a repeated UID, so the gap is stored only once.
+	//
+	// The UID includes the ID of this process for the case that the store of the marks is full. This process can then write no mark, and
+	// the old one stays. If this process crashes too, the next one must record a second gap from that same old mark.
 	gap.UID = types.UID(fmt.Sprintf("%s-%s-%d", j.id, mark.ID, mark.Renewal))
 	j.queue.addGap(sanitize(gap, j.options.Now()))
 	wakeup.Send(j.recorded)
 }
 
+// putMark writes the mark of this process. Its CompleteUntil is normally recordDelay ago. If an older record still waits in the queue, it
+// is the time of that record, because a crash would lose the record.
 func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 	now := j.options.Now()
 	// Events of the last recordDelay may not have reached Record yet, but this process has none from before its start.
@@ -167,10 +172,12 @@ func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 	mark.KnownHead = j.knownHead
 	mark.Began = j.began
 	j.mu.Unlock()
+	// A new highest record number means that records were stored since the last written mark.
 	if mark.KnownHead != j.written.KnownHead {
 		j.lastRecords = now
 	}
-	if j.options.Exclusive && j.written.canStay(mark, j.lastRecords) {
+	// Only a process that runs alone may skip a renewal, because other processes would take an unchanged mark for a crash.
+	if j.options.Exclusive && j.written.makesRenewalNeedless(mark, j.lastRecords) {
 		return nil
 	}
 	j.renewal++
@@ -184,9 +191,10 @@ func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 	return nil
 }
 
-// canStay reports whether a stored mark is still good enough. After a crash, its gap would be at most restInterval longer than that of the
-// next mark, and would begin after the last records.
-func (m Mark) canStay(next Mark, lastRecords time.Time) bool {
+// makesRenewalNeedless reports whether the stored mark m is nearly as good as the mark next. After a crash, the gap begins at the
+// CompleteUntil of the stored mark. An old mark is acceptable if it makes that gap less than restInterval longer, and if the gap still
+// begins after lastRecords, the time at which records were last stored.
+func (m Mark) makesRenewalNeedless(next Mark, lastRecords time.Time) bool {
 	// Round(0) removes the monotonic reading. Gaps use the wall clock, so a step back of that clock must cause a renewal.
 	lag := next.CompleteUntil.Round(0).Sub(m.CompleteUntil)
 	recent := lag >= 0 && lag < restInterval

@@ -40,9 +40,12 @@ func (a *account) seriesOf(entry *waitingEntry) series {
 		// Group failed requests only by type. A user could vary every other field, and so escape the limit with ever new series.
 		return series{recordType: r.Type}
 	}
+	// Records without a user come from the equipment. They have one series for each action in a Unit and its run.
 	if entry.sender.user == "" {
 		return series{recordType: r.Type, action: r.Action, unit: r.Unit, run: r.RunID}
 	}
+	// A user's record gets a narrow series, ofObject, so that a merged record still names its object and tag. Beyond maxSeries or
+	// maxSmallBytes it gets the broad series ofAction, which all objects share.
 	ofAction := series{recordType: r.Type, action: r.Action, outcome: r.Outcome, override: r.Override}
 	ofObject := ofAction
 	ofObject.unit = r.Unit
@@ -59,12 +62,15 @@ func (a *account) seriesOf(entry *waitingEntry) series {
 	return ofAction
 }
 
-// limitRate makes an entry wait and count its repeats, if its series has no single records left.
+// limitRate decides whether an entry is stored at once as a single record, or waits in the queue and counts the repeats that follow.
+//
+// Each record of a series moves its singlesUntil ahead by one interval, which is 10 s for a sender with one series. In a burst, the first
+// 20 records move it 200 s into the future. The 21st finds it more than 190 s ahead. So it waits for 10 s, and all repeats in that time
+// only raise its count.
 func (a *account) limitRate(entry *waitingEntry, key series) {
-	// The interval grows with the number of series. So the total rate has a limit, even with many Units.
-	interval := countTime + time.Duration(max(len(a.singlesUntil)-1, 0))*time.Second
-
-	// Each record moves singlesUntil ahead by one interval, so its distance from now shows how many records were stored recently.
+	// Each further series adds a second to the interval. So the sender's total rate has a limit, even with many Units.
+	otherSeries := max(len(a.singlesUntil)-1, 0)
+	interval := countTime + time.Duration(otherSeries)*time.Second
 	singlesUsedUp := time.Until(a.singlesUntil[key]) > (singleRecords-1)*countTime
 	if singlesUsedUp {
 		a.counting[key] = entry
@@ -95,7 +101,8 @@ func countInto(sum, r *v1alpha1.JournalRecord) {
 	sum.Count = int32(min(count, math.MaxInt32))
 	sum.Until = new(microTime(times.Later(sumEnd, recordEnd)))
 	sum.OccurredAt = microTime(times.Earlier(sum.OccurredAt.Time, r.OccurredAt.Time))
-	// The first message stays as an example, unless it would misreport a user's change.
+	// For the equipment and for failed requests, the first message stays as an example. For a user's successful changes it stays only if
+	// all have the same message, because it would otherwise misreport what the user did.
 	if r.Actor != "" && !failed(r) {
 		keepCommon(&sum.Message, r.Message)
 	}
@@ -108,6 +115,8 @@ func countInto(sum, r *v1alpha1.JournalRecord) {
 	keepCommon(&sum.Outcome, r.Outcome)
 	keepCommon(&sum.Actor, r.Actor)
 	keepCommon(&sum.CorrelationID, r.CorrelationID)
+	// Writes of one tag from 1 to 2 and from 2 to 3 become one write from 1 to 3. For two different tags, the lines above have cleared the
+	// Subject or Unit of sum, so writesOneTag(sum) is false.
 	if writesOneTag(sum) && writesOneTag(r) {
 		sum.Changes[0].To = r.Changes[0].To
 	} else {

@@ -26,18 +26,21 @@ const (
 	previousUntilKey = "former-ca.until"
 )
 
-// rotateCA executes the next step in the replacement of the CA if it is due. It
-// returns the CA that signs now, with all trusted CAs. Each step is one write of the
-// Secret, so that only one replica executes it:
+// rotateCA executes the next step in the replacement of the CA if it is due. It returns the CA that signs now, with all trusted CAs.
+// reason explains the change of the Secret, and is empty without one. Each step is one write, so that only one replica executes it:
 //
-//	one CA -> the next CA is trusted too -> it signs, and the old CA is still trusted -> one CA
+//	step   when                                signs   also trusted
+//	1      the CA is aging, or a user asks     old     new
+//	2      Overlap later, if clientsTrust      new     old
+//	3      another Overlap later               new     none
 //
-// The next CA signs only after this process has published it for long enough, which known
-// reports. The time alone is not enough, because no server may have been running.
+// clientsTrust reports whether this process has published the new CA for long enough. The age of that CA does not prove this, because all
+// servers may have been stopped since step 1.
 func rotateCA(
-	secret *corev1.Secret, ca *authority.Authority, now time.Time, known func(next []byte) bool,
+	secret *corev1.Secret, ca *authority.Authority, now time.Time, clientsTrust func(next []byte) bool,
 ) (_ *authority.Authority, reason string, err error) {
 	data := secret.Data
+	// Step 3. An unreadable end time counts as passed.
 	until, untilErr := time.Parse(time.RFC3339, string(data[previousUntilKey]))
 	overlapEnded := untilErr != nil || !now.Before(until)
 	if len(data[previousCertKey]) > 0 && overlapEnded {
@@ -53,7 +56,7 @@ func rotateCA(
 	nextIsDue := hasNext && now.Sub(next.Made()) >= Overlap
 	switch {
 	case needsNext && !hasNext:
-		// An unreadable next CA has not signed anything, so it can be replaced.
+		// Step 1. This also replaces an unreadable next CA, which is safe because it has not signed anything.
 		if next, err = authority.New(now); err != nil {
 			return nil, "", err
 		}
@@ -64,7 +67,8 @@ func rotateCA(
 		data[nextCertKey] = pair.CertPEM
 		data[nextKeyKey] = pair.KeyPEM
 		reason = "a new CA is trusted now and will sign after " + Overlap.String()
-	case nextIsDue && known(data[nextCertKey]):
+	case nextIsDue && clientsTrust(data[nextCertKey]):
+		// Step 2.
 		data[previousCertKey] = ca.CertificatePEM()
 		data[previousUntilKey] = []byte(now.Add(Overlap).UTC().Format(time.RFC3339))
 		data[caCertKey] = data[nextCertKey]
@@ -82,6 +86,7 @@ func rotateCA(
 		reason = cmp.Or(reason, "a new CA was requested, but a rotation is already in progress")
 	}
 
+	// Add the other CAs in the Secret to the trusted ones.
 	if next != nil {
 		if err := ca.Trust(next.CertificatePEM()); err != nil {
 			return nil, "", err

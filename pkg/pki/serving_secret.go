@@ -64,8 +64,8 @@ func EnsureServing(
 	var credentials *Credentials
 	err := ensureSecret(ctx, secrets, ServingSecretName, func(secret *corev1.Secret) (reason string, err error) {
 		// A starting server cannot know whether clients trust the next CA, so it leaves the switch to the Keeper.
-		notKnown := func([]byte) bool { return false }
-		credentials, reason, err = updateServing(secret, clock, names, notKnown)
+		notTrustedYet := func([]byte) bool { return false }
+		credentials, reason, err = updateServing(secret, clock, names, notTrustedYet)
 		return reason, err
 	})
 	if err != nil {
@@ -75,9 +75,9 @@ func EnsureServing(
 }
 
 // updateServing renews the CA and the serving certificate in the Secret's data if necessary. It returns the reason of the update, or "" if
-// nothing changed. known reports whether all clients trust the next CA.
+// nothing changed. clientsTrust reports whether all clients trust the next CA.
 func updateServing(
-	secret *corev1.Secret, clock clock.PassiveClock, names []string, known func(next []byte) bool,
+	secret *corev1.Secret, clock clock.PassiveClock, names []string, clientsTrust func(next []byte) bool,
 ) (*Credentials, string, error) {
 	data := secret.Data
 	now := clock.Now()
@@ -98,7 +98,8 @@ func updateServing(
 	case ca.Expired(now):
 		reason = "the CA has expired"
 	}
-	if reason != "" {
+	needsNewCA := reason != ""
+	if needsNewCA {
 		if ca, err = authority.New(now); err != nil {
 			return nil, "", err
 		}
@@ -109,7 +110,7 @@ func updateServing(
 		data[caKeyKey] = caPair.KeyPEM
 		// Switch without an overlap, because no certificate of the old CA is still valid.
 		forgetRotation(secret)
-	} else if ca, reason, err = rotateCA(secret, ca, now, known); err != nil {
+	} else if ca, reason, err = rotateCA(secret, ca, now, clientsTrust); err != nil {
 		return nil, "", err
 	}
 	pair, due, err := repair(data, certKey, keyKey, ca, clock, authority.Serving(names...))

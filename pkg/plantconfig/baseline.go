@@ -17,8 +17,8 @@ import (
 // maxNamespaceBytes limits the namespaces in a baseline, which is part of a status and of config files.
 const maxNamespaceBytes = 8 << 10
 
-// NextBaseline returns a baseline with the parts of a device's report that it does not have yet. It never changes other parts. The
-// baseline and the result are nil if they are empty.
+// NextBaseline completes a baseline with what a device reports now. It only fills gaps, such as a serial number that was unknown, and
+// never replaces a value, because that would hide an exchanged device. An empty baseline is nil, as argument and as result.
 func NextBaseline(
 	spec *v1alpha1.IOModuleSpec, baseline *v1alpha1.DeviceBaseline, identity v1alpha1.DeviceIdentity, namespaces []string,
 ) *v1alpha1.DeviceBaseline {
@@ -34,8 +34,11 @@ func NextBaseline(
 			Serial:  cmp.Or(first.Serial, identity.Serial),
 		}
 	}
+	// Extend the table of namespaces only from a device that is allowed to answer for this IOModule.
 	if spec.Protocol == v1alpha1.ProtocolOPCUA && IdentitiesOf(spec, &next).Allow(identity) {
+		// Bind keeps the URI of each known index, and adds those of new indexes: [A] and the report [B, C] give [A, C].
 		extended := address.Bind(next.Namespaces, StorableNamespaces(namespaces))
+		// StorableNamespaces cuts a table that is too large, so an unchanged length means that the table fits.
 		withinSizeLimit := len(StorableNamespaces(extended)) == len(extended)
 		if withinSizeLimit {
 			next.Namespaces = extended

@@ -48,6 +48,7 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	if errs := c.checkSecondLimits(t.Alarm, &r, path.Child("alarm")); len(errs) > 0 {
 		return errs
 	}
+	// Modbus writes whole registers or blocks, so check that the write damages no neighbouring value.
 	if t.writes() && c.registers != nil {
 		if overlapped := c.registers.PartlyWritten(protocol.DriverChannel(&r.Channel)); overlapped != nil {
 			name, text := t.reference()
@@ -120,19 +121,23 @@ func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 	t := tagOf("", tag)
 	r, problem := c.Resolve(&t)
 	member, _ := t.reference()
+	isModbus := c.registers != nil
 	untyped := problem != nil && problem.Field == "dataType"
 	invalidReference := problem != nil && problem.Field == member
 	switch {
 	case untyped && c.module.ProfileRef == nil:
+		// No profile is missing that could still provide the data type, so the tag must have one.
 		return field.ErrorList{field.Required(path.Child("dataType"), problem.Detail)}
-	case c.registers != nil && tag.Count != nil:
+	case isModbus && tag.Count != nil:
 		otherField := func(err *field.Error) bool { return err.Field != path.Child("count").String() }
 		return slices.DeleteFunc(physicalrules.ValidateChannel(&r.Channel, c.module, path), otherField)
-	case c.registers != nil:
+	case isModbus:
 		return nil
 	case invalidReference && r.Declared != nil:
+		// The channel exists, but not the part that the tag selects, such as element [9] of an array of four.
 		return field.ErrorList{field.Invalid(path.Child(member), problem.BadValue, problem.Detail)}
 	case problem != nil:
+		// Tolerate all other problems, such as an unknown channel, because an edit of the IOModule can still solve them.
 		return nil
 	case ptr.Deref(r.Count, 1) > 1 && !c.isSizedText(r.DataType):
 		return arrayError(&t, *r.Count, path)
@@ -239,6 +244,7 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 	dataType := driver.DataType(r.DataType)
 	_, err := scaling.Raw(text, dataType)
 	_, parseErr := strconv.ParseFloat(text, 64)
+	// rule is the rule that the value breaks, or "" while the value is valid.
 	rule := ""
 	if err != nil {
 		rule = err.Error()

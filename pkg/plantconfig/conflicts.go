@@ -72,8 +72,9 @@ type output struct {
 	watchdog    bool
 }
 
-// conflictsWith reports whether two outputs must not both be written. Tags may share a block only if one runtime sends their writes one
-// after the other.
+// conflictsWith reports whether two outputs must not both be written. Two tags must never write the same value. They may have different
+// values in one block that is written as a whole, but only with the same Unit and IOModule. One runtime then sends their writes one after
+// the other, so that neither undoes the other.
 func (o *output) conflictsWith(other *output) bool {
 	if !o.Overlaps(other.Output) {
 		return false
@@ -170,6 +171,7 @@ func (t outputTable) set(key types.NamespacedName, outputs []*output) {
 	// Count the tags of each output, and keep only the first maxConflicts.
 	tags := map[output]int{}
 	for _, written := range outputs {
+		// Clear the index of the tag in a copy, so that all tags that write this output have the same map key.
 		untagged := *written
 		untagged.tag = 0
 		tags[untagged]++
@@ -192,10 +194,12 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 		watchdog      bool
 	}
 	var conflicts []Conflict
+	// reported has the pairs of tags that are in the result. A pair is found from both sides if keys has both of its ControlModules.
 	reported := map[[2]Writer]bool{}
 	for _, key := range keys {
 		counts := map[group]int{}
-		// Two tags count once, also if they share many outputs.
+		// counted has the pairs that this ControlModule has added to counts. Two tags count once, even if they share many outputs, such as
+		// the bits of a byte.
 		counted := map[[2]Writer]bool{}
 		for _, output := range t.written[key] {
 			foreignWriters := 0
@@ -229,15 +233,24 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 					continue
 				}
 				reported[pair] = true
-				tag := &newer.controlModule.Spec.Tags[newer.tag]
-				conflicts = append(conflicts, Conflict{
-					Newer: pair[0], Older: pair[1], Address: cmp.Or(tag.Address, tag.Channel), IOModule: tag.IOModuleRef.Name,
-					Neighbours: output.rewrittenBy != "" || other.rewrittenBy != "", Watchdog: pairGroup.watchdog,
-				})
+				conflicts = append(conflicts, conflictBetween(newer, older))
 			}
 		}
 	}
 	return conflicts
+}
+
+// conflictBetween describes the conflict of two outputs.
+func conflictBetween(newer, older *output) Conflict {
+	tag := &newer.controlModule.Spec.Tags[newer.tag]
+	return Conflict{
+		Newer:      newer.writer(),
+		Older:      older.writer(),
+		Address:    cmp.Or(tag.Address, tag.Channel),
+		IOModule:   tag.IOModuleRef.Name,
+		Neighbours: newer.rewrittenBy != "" || older.rewrittenBy != "",
+		Watchdog:   newer.watchdog || older.watchdog,
+	}
 }
 
 // writtenBy returns the outputs that the tags of a ControlModule write. Invalid tags have no outputs.
@@ -248,6 +261,7 @@ func (r resolver) writtenBy(controlModule *v1alpha1.ControlModule) []*output {
 		if !tag.writes() {
 			continue
 		}
+		// channelsOf also fills r.devices, if the IOModule exists.
 		channels := r.channelsOf(tag.IOModule)
 		device, exists := r.devices[tag.IOModule]
 		if !exists {

@@ -9,8 +9,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// This file finds out whether an edit changes where or how tags write. Each write gets a text key, made of its device, address and
-// encoding. A key that exists only before or only after the edit is a changed write.
+// This file finds out whether an edit changes where or how tags write. Admission needs to know that, because the runtime writes some tags
+// without a command: hold values, which make outputs safe, and watchdogs, which show a device that the runtime is alive.
+//
+// Each write gets a text key, made of its device, address and encoding. The keys before and after the edit are then compared. For example,
+// if a valve moves from coil 1 to coil 2, the key of coil 1 disappears, which shows that this coil no longer gets a hold value.
 
 // with returns a lookup in which some IOModules are replaced.
 func (stored moduleLookup) with(edited map[string]*v1alpha1.IOModule) moduleLookup {
@@ -33,6 +36,7 @@ func newResolver(modules moduleLookup) resolver {
 	return resolver{modules: modules, channels: map[string]Channels{}, devices: map[string]string{}}
 }
 
+// channelsOf returns the channels of an IOModule, and notes its device in r.devices. For a missing IOModule it returns the zero value.
 func (r resolver) channelsOf(name string) Channels {
 	if _, known := r.channels[name]; !known {
 		if module := r.modules(name); module != nil {
@@ -45,9 +49,10 @@ func (r resolver) channelsOf(name string) Channels {
 
 // destinations maps the key of each write to the name of its tag.
 type destinations struct {
+	// holdValues has a key for each output that gets a hold value, and watchdogs one for each watchdog.
 	holdValues, watchdogs map[string]string
-	// The keys of these two maps include the value and the encoding. atRest has the tags that the runtime writes by itself while the
-	// Unit is at rest. inSteps has the other writable tags.
+	// The keys of these two maps also include the written value. atRest has the tags that the runtime writes by itself while the Unit is
+	// at rest, such as in Stopped. inSteps has the other writable tags, which only the step of a sequence or a user writes.
 	atRest, inSteps map[string]string
 	// unresolved are the tags with a hold value that have no address on their IOModule. The runtime keeps their previous outputs.
 	unresolved []string
@@ -82,6 +87,7 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 			resolved, _ := channels.Resolve(&tag)
 			location := locationOf(resolved.Address, channels.module)
 			order := cmp.Or(resolved.WordOrder, v1alpha1.WordOrderABCD)
+			// Validity is part of the key, because an edit that repairs an invalid watchdog starts its writes.
 			valid := len(channels.Check(&declared, nil)) == 0
 			d.watchdogs[fmt.Sprintln(device, location, resolved.DataType, order, valid)] = nameOf(&tag)
 			continue
@@ -109,10 +115,11 @@ func (r resolver) writeOf(tag *Tag, declared *v1alpha1.Tag) string {
 	return string(text)
 }
 
-// compareOutputs adds the outputs that lose their hold value, those that get a watchdog, and those that are written differently.
-// Unlike HoldPlan.Missing, it counts the outputs of a deleted IOModule as lost, and resolves addresses while a profile is missing.
+// compareOutputs adds to the effects the outputs that lose their hold value, those that get a watchdog, and those that are written
+// differently. The outputs of a deleted IOModule count as losing their hold value.
 func (e *Effects) compareOutputs(before, after destinations) {
 	for _, name := range onlyIn(before.holdValues, after.holdValues) {
+		// Skip a tag whose new address cannot be resolved, because the runtime keeps writing its hold value to the previous output.
 		if !slices.Contains(after.unresolved, name) {
 			e.Leaving = append(e.Leaving, name)
 		}

@@ -56,11 +56,13 @@ type Effects struct {
 	// Growth is the change of the number of tags.
 	Growth int
 
-	// onLogic describes the changes of a Unit that concern safeWhen, or its steps at rest.
-	onLogic []string
-	// onTags describe the changes of whether, where and how a tag is read and written.
-	onTags []func(runtimeapi.TagKey) []string
-	// rewritten are the tags that the runtime writes differently at rest. For rewrittenInSteps, that depends on the stop sequences.
+	// logicChanges describes the changes of a Unit that concern safeWhen, or its steps at rest.
+	logicChanges []string
+	// tagChangeLookups each return how the edit changes one tag, or nil. They are functions because the tags that matter depend on the
+	// Unit's spec, which only OnLogicAtRest gets.
+	tagChangeLookups []func(runtimeapi.TagKey) []string
+	// rewritten are the tags that the runtime writes by itself at rest, and that get another value or address. rewrittenInSteps are the
+	// other writable tags with such a change. They matter only if the stop or abort sequence writes them: see Rewrites.
 	rewritten, rewrittenInSteps []string
 }
 
@@ -92,9 +94,9 @@ func stopWrites(spec *v1alpha1.UnitSpec) []v1alpha1.WriteStep {
 
 // OnLogicAtRest describes the changes that concern what the runtime watches or sends in Stopped, Aborted and Complete.
 func (e *Effects) OnLogicAtRest(spec *v1alpha1.UnitSpec) []string {
-	found := slices.Clone(e.onLogic)
+	found := slices.Clone(e.logicChanges)
 	for _, tag := range usedAtRest(spec) {
-		for _, changesOf := range e.onTags {
+		for _, changesOf := range e.tagChangeLookups {
 			for _, text := range changesOf(tag) {
 				if !slices.Contains(found, text) {
 					found = append(found, text)
@@ -126,7 +128,7 @@ func AddConflicts(effects map[string]*Effects, conflicts []Conflict) {
 			}
 			e := effects[writer.Unit]
 			e.Active = append(e.Active, conflict.String())
-			e.onTags = append(e.onTags, func(key runtimeapi.TagKey) []string {
+			e.tagChangeLookups = append(e.tagChangeLookups, func(key runtimeapi.TagKey) []string {
 				if key != writer.TagKey {
 					return nil
 				}
@@ -143,6 +145,7 @@ func (x *Index) EffectsOf(before, after metav1.Object) map[string]*Effects {
 		return x.unitEffects(before, after)
 	case *v1alpha1.ControlModule:
 		effects := map[string]*Effects{}
+		// An edit can move the ControlModule to another Unit. The old Unit then sees a deletion, and the new one a creation.
 		for _, version := range []metav1.Object{before, after} {
 			if c, ok := version.(*v1alpha1.ControlModule); ok && effects[unitOf(c).Name] == nil {
 				effects[unitOf(c).Name] = x.controlModuleEffects(inUnitOf(c, before), inUnitOf(c, after))
@@ -227,22 +230,25 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 			e.rewritten = append(e.rewritten, write.Tag)
 		}
 	}
+	// Parameters are harmless at rest, unless the reset sequence writes one to a device, because that sequence needs no START.
 	harmless := harmlessInUnitAtRest
 	if !resetWritesParameter(updated) {
 		harmless = append(slices.Clip(harmless), "parameters")
 	}
 	atRest := describe("spec", objectChanges(before, after, harmless...), effect)
+	// The other changes matter at rest only if the runtime still writes a tag of the Unit then.
 	for _, m := range x.membersOf(keyOf(before)) {
 		if slices.ContainsFunc(m.Spec.Tags, writtenAtRest) {
 			e.AtRest = atRest
 			break
 		}
 	}
-	e.onLogic = slices.Concat(
+	e.logicChanges = slices.Concat(
 		describe("spec", difference.Describe(safeStateOf(previous), safeStateOf(updated)), "when the equipment counts as safe"),
 		describe("spec.sequences", difference.Describe(sequencesOf(previous), sequencesOf(updated)), "what commands write"))
+	// The changes that matter at rest also concern the logic, if the logic watches or writes any tag at rest.
 	if len(usedAtRest(updated)) > 0 {
-		e.onLogic = append(e.onLogic, atRest...)
+		e.logicChanges = append(e.logicChanges, atRest...)
 	}
 	return map[string]*Effects{before.GetName(): e}
 }
@@ -287,12 +293,13 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		AtRest: describe(subject, objectChanges(before, after, "tags", "tagsFrom", "monitorOnly"), "the tags of the Unit"),
 		Growth: count - countTags(before, modules),
 	}
-	// onSourced are the changes that concern every tag of tagsFrom. onListed has the changes of each tag of spec.tags.
-	onSourced := slices.Clone(e.Active)
+	// A tag is either listed in spec.tags, or sourced from tagsFrom. sourcedChanges concern every sourced tag. listedChanges has the
+	// changes of each listed tag.
+	sourcedChanges := slices.Clone(e.Active)
 	if count >= MaxTags && len(after.Spec.Tags) > len(before.Spec.Tags) {
-		onSourced = append(onSourced, subject+" is full, so a new tag displaces one of tagsFrom")
+		sourcedChanges = append(sourcedChanges, subject+" is full, so a new tag displaces one of tagsFrom")
 	}
-	onListed := map[string][]string{}
+	listedChanges := map[string][]string{}
 	resolver := newResolver(modules)
 	e.compareOutputs(resolver.outputsOf(before), resolver.outputsOf(after))
 
@@ -328,28 +335,29 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		}
 		name := "tag " + after.Name + "/" + tag.Name
 		e.Active = append(e.Active, describe(name, changes, effect)...)
-		onListed[tag.Name] = describe(name, atRest, effect)
+		listedChanges[tag.Name] = describe(name, atRest, effect)
 		if writtenAtRest(tag) {
 			e.AtRest = append(e.AtRest, describe(name, atRest, effect)...)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(remaining)) {
-		onListed[name] = []string{fmt.Sprintf("tag %s/%s is removed", before.Name, name)}
-		e.Active = append(e.Active, onListed[name]...)
+		listedChanges[name] = []string{fmt.Sprintf("tag %s/%s is removed", before.Name, name)}
+		e.Active = append(e.Active, listedChanges[name]...)
 	}
-	e.onTags = append(e.onTags, func(key runtimeapi.TagKey) []string {
+	e.tagChangeLookups = append(e.tagChangeLookups, func(key runtimeapi.TagKey) []string {
 		if key.ControlModule != after.Name {
 			return nil
 		}
-		if changes, listed := onListed[key.Name]; listed {
+		if changes, listed := listedChanges[key.Name]; listed {
 			return changes
 		}
-		return onSourced
+		return sourcedChanges
 	})
 	return e
 }
 
-// deviceEffects returns the effects of an edit of an IOModule, DeviceProfile or Controller.
+// deviceEffects returns the effects of an edit of an IOModule, DeviceProfile or Controller. The edit reaches a Unit in two ways: the Unit
+// uses an edited IOModule, or it uses another IOModule on the same line, whose requests share one device or gateway.
 func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 	changes := objectChanges(before, after)
 	if len(changes) == 0 {
@@ -384,6 +392,7 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e = &Effects{Active: describe(subject, changes, "a line that the Unit uses: same host and port")}
 			effects[unitOf(user).Name] = e
 		}
+		// The direct use of an edited IOModule is the stronger effect, so its message replaces the one about the line.
 		if usesEditedModule[name] {
 			e.Active = describe(subject, changes, "how the Unit reaches and supervises a device")
 			e.compareOutputs(previous.outputsOf(user), updated.outputsOf(user))
@@ -394,7 +403,7 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			sharesLine := after != nil && onLines[module]
 			return edited || sharesLine
 		}
-		e.onTags = append(e.onTags, func(key runtimeapi.TagKey) []string {
+		e.tagChangeLookups = append(e.tagChangeLookups, func(key runtimeapi.TagKey) []string {
 			if key.ControlModule != user.Name || !slices.ContainsFunc(modulesOfTag(user, key.Name), affected) {
 				return nil
 			}
@@ -407,6 +416,7 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e.rewrittenInSteps = nil
 			continue
 		}
+		// tagsFrom makes a tag for each matching channel, so an edit of the channels can change the number of tags.
 		if usesEditedModule[name] && len(user.Spec.TagsFrom) > 0 {
 			e.Growth += countTags(user, stored.with(newModules)) - countTags(user, stored.with(oldModules))
 		}

@@ -16,12 +16,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// HoldPlan is all that HOLD needs: connection settings, addresses and values in the order of the writes, and the Unit's logic.
+// HoldPlan summarizes how a runtime makes its Unit safe: which hold values it writes to which outputs, and the Unit's logic (its
+// interlocks, sequences and other conditions). It serves to compare two configurations.
 type HoldPlan struct {
 	// Digest is equal for plans that do the same. It is empty if no tag has a hold value and the logic is empty.
 	Digest string
 	writes []holdWrite
-	// resolved has the tags of the logic. It is false if the tag, or its IOModule, profile or channel, is missing.
+	// resolved has an entry for each tag that the logic uses. The value is false if the tag, or its IOModule, profile or channel, is
+	// missing.
 	resolved map[runtimeapi.TagKey]bool
 }
 
@@ -40,7 +42,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 	// The errors of the encoder are ignored: it fails only for NaN and infinity, which the API refuses.
 	encoder := json.NewEncoder(hash)
 	channelsOf := specOf.Channels()
-	// addToDigest adds how a tag is read and written. It reports whether that is known.
+	// addToDigest adds the device, address and encoding of a tag to the hash. It reports whether the tag could be resolved.
 	addToDigest := func(tag *Tag) bool {
 		channels := channelsOf(tag.IOModule)
 		if channels.module == nil {
@@ -55,6 +57,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 		}
 		return problem == nil
 	}
+	// First part of the digest: the hold values, in the order in which they are written.
 	for i := range c.Tags {
 		tag := &c.Tags[i]
 		if tag.HoldValue == nil {
@@ -69,6 +72,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 		_ = encoder.Encode([]any{tag.TagKey, tag.HoldValue, onDifference, tag.RefreshPeriod, write.outputs})
 		plan.writes = append(plan.writes, write)
 	}
+	// Second part: each tag that the logic uses, and then the logic itself.
 	references := c.Logic.References()
 	tags := c.FindTags(references, channelsOf)
 	for _, r := range references {
@@ -76,8 +80,10 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 			continue
 		}
 		tag := tags[r.Tag]
-		plan.resolved[r.Tag] = tag != nil && addToDigest(tag)
-		if tag != nil {
+		if tag == nil {
+			plan.resolved[r.Tag] = false
+		} else {
+			plan.resolved[r.Tag] = addToDigest(tag)
 			_ = encoder.Encode([]any{tag.Period, tag.Role, tag.Pulse, strings.Join(tag.NoValue, " ")})
 		}
 	}
@@ -100,6 +106,7 @@ func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
 		device string
 		driver.Output
 	}
+	// Compare outputs and not tag names, because a renamed tag still makes the same output safe.
 	written := map[deviceOutput]bool{}
 	incomplete := map[runtimeapi.TagKey]bool{}
 	for _, write := range next.writes {
@@ -121,8 +128,8 @@ func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
 		}
 	}
 	for _, tag := range slices.SortedFunc(maps.Keys(next.resolved), runtimeapi.TagKey.Compare) {
-		resolved, used := p.resolved[tag]
-		alreadyMissing := used && !resolved
+		wasResolved, wasUsed := p.resolved[tag]
+		alreadyMissing := wasUsed && !wasResolved
 		if !next.resolved[tag] && !alreadyMissing {
 			unresolved = append(unresolved, tag.Path())
 		}

@@ -26,7 +26,8 @@ func lineOf(module *v1alpha1.IOModule) line {
 	return line{module.Namespace, hostPort}
 }
 
-// brokerOf returns the host and port of a Unit's broker as a line, or the zero line.
+// brokerOf returns the host and port of the MQTT broker to which a Unit publishes, or the zero line. The result is a line so that it can
+// be compared with the lines of devices.
 func brokerOf(unit *v1alpha1.Unit) line {
 	if unit.Spec.Publish == nil {
 		return line{}
@@ -67,7 +68,7 @@ func (x *Index) ModuleAtBroker(unit *v1alpha1.Unit) string {
 // lineMember is an IOModule on a line.
 type lineMember struct {
 	name string
-	// probe is equal for IOModules with the same probe.
+	// probe identifies the pod that checks the device: by its Controller, by its node selector, or "" if the IOModule sets neither.
 	probe string
 	// maxConnections is the limit of the device, or 0 if unknown.
 	maxConnections int
@@ -92,8 +93,9 @@ func lineMembership(module *v1alpha1.IOModule) (line, lineMember) {
 	return lineOf(module), m
 }
 
-// connectionLimit returns the number of connections that a line takes, or 0 without a limit. Several Modbus units at one host:port are a
-// serial line behind a gateway. Then the default is 1, because two clients cannot share the line.
+// connectionLimit returns how many connections a line accepts, or 0 for no limit. The lowest declared limit applies. Without one,
+// different Modbus unit ids at one host and port indicate a serial bus behind a gateway. The limit is then 1, because two clients cannot
+// share that bus.
 func connectionLimit(members []lineMember) int {
 	var limits []int
 	serial := false
@@ -116,7 +118,7 @@ func connectionLimit(members []lineMember) int {
 // lineClients are the programs that connect to a line with a limit.
 type lineClients struct {
 	limit int
-	// Some of the units might not exist.
+	// probes has the values of lineMember.probe. units has the Units that ControlModules name, which might not exist.
 	probes, units sets.Set[string]
 }
 
@@ -138,9 +140,10 @@ func (x *Index) clientsOf(at line) lineClients {
 	return clients
 }
 
-// SharesConnection reports whether the device of an IOModule has more clients than connections. Its clients are its probes, the existing
-// Units that use it, and optionally one more runtime.
-func (x *Index) SharesConnection(module types.NamespacedName, unitExists func(name string) bool, oneMore bool) bool {
+// SharesConnection reports whether the device of an IOModule has more clients than it accepts connections. Runtimes then use the
+// connection of the probe. The clients are the probes, and the runtime of each existing Unit on the line. extraRuntime counts one more,
+// for a Unit that has two runtimes at once.
+func (x *Index) SharesConnection(module types.NamespacedName, unitExists func(name string) bool, extraRuntime bool) bool {
 	clients := x.clientsOf(line{module.Namespace, x.storedModule(module).hostPort})
 	count := len(clients.probes)
 	for unit := range clients.units {
@@ -148,7 +151,7 @@ func (x *Index) SharesConnection(module types.NamespacedName, unitExists func(na
 			count++
 		}
 	}
-	if oneMore {
+	if extraRuntime {
 		count++
 	}
 	return clients.limit > 0 && count > clients.limit
@@ -172,7 +175,8 @@ func (x *Index) sharersOf(namespace string, modules []string) []string {
 	return units
 }
 
-// onLinesOf returns the names of the IOModules, and of the others on their lines that a ControlModule uses.
+// onLinesOf returns the names of the given IOModules and of their neighbours: the IOModules with the same host and port. It leaves out
+// neighbours that no ControlModule uses. Entries of modules may be nil.
 func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
 	names := map[string]bool{}
 	lines := sets.New[line]()

@@ -62,6 +62,7 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	switch {
 	case c.module == nil: // The IOModule is unknown, so the tag has only its own settings.
 	case tag.Channel == "":
+		// The tag has an address. It still inherits if the IOModule declares a channel there, or an array with that element.
 		if r.Declared = c.at(tag.Address); r.Declared == nil {
 			r.Declared, part = c.arrayAt(tag)
 		}
@@ -72,7 +73,9 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	}
 	if r.Declared != nil {
 		r.WordOrder = cmp.Or(r.WordOrder, r.Declared.WordOrder)
-		if tag.Channel != "" || part != "" {
+		// A tag that gives the address of a whole channel keeps that address. All others get theirs from the channel.
+		derivesAddress := tag.Channel != "" || part != ""
+		if derivesAddress {
 			var rule string
 			if r.Address, rule = c.addressOf(r.Declared, r.WordOrder, part); rule != "" {
 				name, text := tag.reference()
@@ -93,26 +96,34 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	if tag.writes() {
 		r.Limits = append(r.Limits, c.fieldLimits(&r)...)
 	}
+	// Put the tag's own range first, because CheckWritten compares it with the limits that follow.
 	r.Limits = append(limitsOf(tag.Range, "the tag", ScalingOf(r.Scaling)), r.Limits...)
 	needsExponent := r.ScaleFrom != "" && c.module != nil
 	if !needsExponent || problem != nil {
 		return r, problem
 	}
+	r.Exponent = c.byName[r.ScaleFrom]
+	return r, r.checkExponent(tag)
+}
+
+// checkExponent checks the channel that scaleFrom names, and that the tag is read-only.
+func (r *Resolved) checkExponent(tag *Tag) *field.Error {
 	scaleFrom := field.NewPath("scaleFrom")
-	switch r.Exponent = c.byName[r.ScaleFrom]; {
+	switch {
 	case r.Exponent == nil:
-		return r, field.Invalid(scaleFrom, r.ScaleFrom, "must be the name of a channel that the IOModule declares")
+		return field.Invalid(scaleFrom, r.ScaleFrom, "must be the name of a channel that the IOModule declares")
 	case !driver.DataType(r.Exponent.DataType).Integer() || r.Exponent.ScaleFrom != "":
-		return r, field.Invalid(scaleFrom, r.ScaleFrom, "must be a channel with an integer dataType and without scaleFrom")
+		return field.Invalid(scaleFrom, r.ScaleFrom, "must be a channel with an integer dataType and without scaleFrom")
 	case tag.writes():
-		return r, field.Invalid(scaleFrom, r.ScaleFrom,
+		return field.Invalid(scaleFrom, r.ScaleFrom,
 			"the device scales this value, so it is read-only. Set access to Read, or set the tag's own scaling")
 	}
-	return r, nil
+	return nil
 }
 
 // checkEncoding returns an error if the tag, or the channel that it is a part of, lacks a data type or word order that it needs.
 func (c Channels) checkEncoding(r *Resolved, part string) *field.Error {
+	// A heartbeat is only compared with its previous value, so its encoding does not matter.
 	if c.changesOnly {
 		return nil
 	}
@@ -153,6 +164,8 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 	if r.Count == nil && part == "" {
 		r.Count = from.Count
 	}
+	// noValue lists the markers with which a device reports "no value", such as 65535. The markers of a number do not apply to a tag that
+	// reads it as text, or the reverse. A bool and a watchdog inherit none.
 	isText := r.DataType == v1alpha1.DataTypeString
 	sameKind := isText == (from.DataType == v1alpha1.DataTypeString)
 	usesRawValue := r.DataType == v1alpha1.DataTypeBool || tag.Role == v1alpha1.TagRoleWatchdog
@@ -199,6 +212,7 @@ func (c Channels) addressOf(channel *v1alpha1.Channel, order v1alpha1.WordOrder,
 	n, err := strconv.ParseUint(text, 10, 32)
 	isElement := strings.HasPrefix(part, "[") && err == nil
 	count := ptr.Deref(channel.Count, 1)
+	// In raw memory, a channel without a count has one element. With other protocols, only the device knows the length.
 	countKnown := channel.Count != nil || c.memory != nil
 	pastEnd := int64(n) >= int64(count) && countKnown
 	if isElement && pastEnd {

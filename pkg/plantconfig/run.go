@@ -80,6 +80,7 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	path := field.NewPath("spec", "parameters")
 	var errs field.ErrorList
 	var names []string
+	// before has the values that the run would have if the command set none. Both lists are in the order of spec.parameters.
 	before := RunParameters(unit, &v1alpha1.UnitCommandRecord{Command: command.Command})
 	for i, parameter := range RunParameters(unit, command) {
 		names = append(names, parameter.Name)
@@ -108,6 +109,7 @@ func ParameterSetBy(unit *v1alpha1.Unit, write v1alpha1.TagWrite) (parameter *v1
 	if run == nil || unit.Status.State == v1alpha1.UnitIdle {
 		return nil, ""
 	}
+	// In a manual run the user sets the values, and no sequence writes parameters.
 	if run.ManualOnly || ManualRun(&unit.Status) != nil {
 		return nil, ""
 	}
@@ -160,7 +162,8 @@ func rangeRule(declared v1alpha1.UnitParameter, value float64) string {
 	return "must be from " + limits
 }
 
-// restartRule returns why RESTART must not change a parameter, or "": a device would keep the previous value.
+// restartRule returns why RESTART must not change a parameter, or "". If the start sequence has written the parameter to a device and the
+// restart sequence does not, the device would keep the previous value. A run that was only manual has executed no start sequence.
 func restartRule(unit *v1alpha1.Unit, parameter string) string {
 	if run := unit.Status.Run; run != nil && run.ManualOnly {
 		return ""
@@ -180,6 +183,7 @@ func restartRule(unit *v1alpha1.Unit, parameter string) string {
 // KeptWrites returns the writes that status.writes keeps: those in progress, and for each tag the last one that was not refused.
 // Above its limits, it drops the oldest finished ones. Both lists have the newest write first.
 func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
+	// room is how many finished writes still fit. Writes in progress are always kept, so they take their room first.
 	room := maxKeptWrites
 	for _, write := range writes {
 		if write.Outcome == v1alpha1.WritePending {

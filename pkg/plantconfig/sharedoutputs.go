@@ -10,12 +10,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// TakenOutputs returns the tags of a Unit that would write a hold value or a command to an output that belongs to another tag. If two tags
-// write one output, the other tag owns it if it is older, or if it is in another Unit for which inUse returns true.
+// TakenOutputs returns the tags of a Unit that would write a hold value or a command to an output that belongs to another tag.
+//
+// An output is a location in a device, such as a coil. If another tag writes the same output, that tag owns it in two cases: its
+// ControlModule is older (or it comes earlier in the same one), or it is in another Unit for which inUse returns true.
 func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) bool) []runtimeapi.TagKey {
 	x.outputsMu.Lock()
 	defer x.outputsMu.Unlock()
 	return x.tagsWith(unit, func(o *output) bool {
+		// Skip watchdogs and Setpoints, because they write neither a hold value nor a command.
 		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Role == v1alpha1.TagRoleWatchdog || tag.Role == v1alpha1.TagRoleSetpoint {
 			return false
 		}
@@ -23,7 +26,8 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 			if !o.conflictsWith(other) {
 				return false
 			}
-			if byAge(other, o) < 0 {
+			otherIsOlder := byAge(other, o) < 0
+			if otherIsOlder {
 				return true
 			}
 			owner := other.writer().Unit
@@ -61,8 +65,10 @@ func (x *Index) WrittenElsewhere(unit types.NamespacedName) []runtimeapi.TagKey 
 	return x.tagsWith(unit, func(o *output) bool {
 		name := o.controlModule.Spec.Tags[o.tag].IOModuleRef.Name
 		if x.storedModule(types.NamespacedName{Namespace: unit.Namespace, Name: name}).hostPort == "" {
-			return false // Each simulation is a separate device.
+			// An IOModule without a host and port is a simulation, which no other namespace can reach.
+			return false
 		}
+		// The key of the table includes the namespace, so look up the same device and address under each other namespace.
 		for namespace := range namespaces {
 			at := o.location
 			at.namespace = namespace

@@ -78,12 +78,15 @@ func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {
 func (c Config) checkStop(
 	references []Reference, tags map[runtimeapi.TagKey]*Tag, channelsOf func(module string) Channels, specOf SpecLookup,
 ) field.ErrorList {
+	// A Command is a tag for an event, such as a start button. It has no hold value, so only a sequence can stop what it has started. One
+	// Command is enough to require such a sequence. The messages name the first.
 	var command *Tag
 	if i := slices.IndexFunc(c.Tags, func(tag Tag) bool { return tag.Role == v1alpha1.TagRoleCommand }); i >= 0 {
 		command = &c.Tags[i]
 	}
 	var errs field.ErrorList
 	for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort} {
+		// hold and abort are optional. stop is checked even if it is missing, because a Unit with a Command needs it.
 		if name == v1alpha1.SequenceStop || len(c.Logic.Sequences.Declared(name)) > 0 {
 			errs = append(errs, c.checkStopSequence(name, references, tags, command)...)
 		}
@@ -118,7 +121,7 @@ func (c Config) checkStopSequence(
 	)
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
-		case r.Sequence != name || r.Write == nil:
+		case r.Sequence != name || r.Write == nil: // Not a write of this sequence.
 		case tag == nil:
 			// The unknown tag has its own error. Assume that it stops the equipment, to avoid a second one.
 			sendsStopCommand = true
@@ -131,7 +134,7 @@ func (c Config) checkStopSequence(
 				`is a Setpoint, which %s must not write. If it stops the equipment, give it a holdValue or "role: Command"`, name)))
 		case tag.Pulse != nil:
 			pulseTime += tag.Pulse.Duration
-			// The release of a button stops nothing.
+			// A tag with a pulse is a button. Writing 0 only releases the button, which stops nothing.
 			sendsStopCommand = sendsStopCommand || !SameValue(r.Write.Value, "0")
 		case tag.Role == v1alpha1.TagRoleCommand:
 			sendsStopCommand = true
@@ -143,6 +146,8 @@ func (c Config) checkStopSequence(
 			`tag %s is a Command, so %s must send the Command that stops the equipment, such as {write: {tag: pump/stop, value: "true"}}`,
 			command.Path(), name)))
 	}
+	// Check the time limit of the sequence again with its pulses. The validation of the Unit sees only the waits, because pulses are set
+	// in ControlModules.
 	if sequences := c.Logic.Sequences; pulseTime > 0 {
 		errs = append(errs, physicalrules.ValidateStopTime(sequences, name, sequences.TotalWait(name)+pulseTime, path)...)
 	}
@@ -158,8 +163,8 @@ func checkReset(references []Reference, tags map[runtimeapi.TagKey]*Tag) field.E
 			continue
 		}
 		switch tag := tags[r.Tag]; {
-		case tag == nil || tag.HoldValue == nil:
-		case writtenLater[r.Tag]:
+		case tag == nil || tag.HoldValue == nil: // Not an Output.
+		case writtenLater[r.Tag]: // The loop runs backwards, so it has already checked the last write.
 		case r.Write.ValueParameter != "" || !SameValue(r.Write.Value, *tag.HoldValue):
 			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
 				"would stay on in Idle: reset must leave each Output at its hold value. Add a step that writes %q",

@@ -61,6 +61,7 @@ func Of(c Change) []*physical.JournalRecord {
 	switch object := object.(type) {
 	case *physical.Alarm:
 		found = c.alarm()
+		// File the records under the object that the Alarm is about, and not under the Alarm itself.
 		common.Object = &physical.RecordObject{Kind: object.Spec.Kind, Name: object.Spec.Name}
 		if object.Spec.Kind == "Unit" {
 			return c.InUnits(Complete(common, c.Time, found...), []string{object.Spec.Name})
@@ -68,6 +69,7 @@ func Of(c Change) []*physical.JournalRecord {
 	case *physical.Unit:
 		found = append(c.edit(), c.unit()...)
 		old, _ := versions[physical.Unit](c)
+		// If this change ends a run, the new version has no open run. The records still belong to the run that has just ended.
 		common.RunID = cmp.Or(common.RunID, OpenRun(old))
 	case *physical.IOModule:
 		found = append(c.edit(), c.device()...)
@@ -209,6 +211,7 @@ func bound(r *record) {
 	r.Reason = cut(r.Reason, maxText)
 	r.Message = cut(r.Message, maxText)
 	limit := maxValue
+	// The record of a run lists its rules as changes. They are whole sentences, so they get the longer limit.
 	if r.Type == physical.RecordRun {
 		limit = maxText
 	}
@@ -245,14 +248,15 @@ func Actor(name string) string {
 	return fmt.Sprintf("%s… (SHA-256 %x)", strings.ToValidUTF8(name[:keptLength], ""), sha256.Sum256([]byte(name)))
 }
 
-// earlier reports whether a stored time is more than 2 s before the change. The margin is needed because stored times are whole seconds.
-func (c Change) earlier(stored *metav1.Time) bool {
+// predatesChange reports whether a time in an object is clearly before the change, by more than 2 s. The margin is needed because objects
+// store whole seconds: an event at 10:00:00.9 is stored as 10:00:00, and so looks older than it is.
+func (c Change) predatesChange(stored *metav1.Time) bool {
 	return !stored.IsZero() && c.Time.Sub(stored.Time) > 2*time.Second
 }
 
 // timeOf returns when an event with a stored time occurred. For a recent event, the time of the change is more exact.
 func (c Change) timeOf(stored *metav1.Time) metav1.MicroTime {
-	if c.earlier(stored) {
+	if c.predatesChange(stored) {
 		return metav1.NewMicroTime(stored.Time)
 	}
 	return metav1.NewMicroTime(c.Time)

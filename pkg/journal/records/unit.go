@@ -35,6 +35,7 @@ func (c Change) unit() []*record {
 		state := &record{
 			Type: physical.RecordState, Action: string(to), Changes: changeOf("status.state", from, to), CorrelationID: command.ID,
 		}
+		// Link Holding and Held to the ID of the hold, its episode, because the records of the causes of the hold have that ID too.
 		holds := to == physical.UnitHolding || to == physical.UnitHeld
 		if hold := unit.Status.Hold; hold != nil && holds {
 			state.CorrelationID = hold.Episode
@@ -42,8 +43,9 @@ func (c Change) unit() []*record {
 		found = append(found, state)
 	}
 	if oldRun != "" && OpenRun(unit) == "" {
-		ended := cmp.Or(string(unit.Status.State), physical.ActionDeleted)
-		found = append(found, &record{Type: physical.RecordRun, Action: physical.ActionEnded, Subject: ended})
+		// A Unit has no state only if this change has deleted it.
+		finalState := cmp.Or(string(unit.Status.State), physical.ActionDeleted)
+		found = append(found, &record{Type: physical.RecordRun, Action: physical.ActionEnded, Subject: finalState})
 	}
 	return found
 }
@@ -60,6 +62,7 @@ func runParameters(old *physical.UnitRun, status *physical.UnitStatus, command *
 		Type: physical.RecordRun, Action: physical.ActionParameters, Actor: command.Actor, CorrelationID: command.ID,
 		Changes: parameterChanges(run.Parameters),
 	}
+	// A RESTART can change parameters. Show the previous value of each one that it has changed.
 	if old != nil && command.Command == physical.CommandRestart {
 		for _, before := range parameterChanges(old.Parameters) {
 			changed := func(change physical.RecordChange) bool { return change.Field == before.Field && change.To != before.To }
@@ -91,16 +94,21 @@ func parameterChanges(parameters []physical.ParameterValue) []physical.RecordCha
 	return changes
 }
 
-// failedStop returns the record of the end of a failed stop. The runtime records its beginning.
+// failedStop returns the record of the end of a failed stop, in which equipment did not stop. The runtime records the beginning.
+//
+// A failed stop is latched until a user sends CLEAR. Only after that does the controller remove it from the status, which is its end. A
+// stop that disappears while it is still latched, as when its Unit is deleted, was never resolved, and gets no record.
 func failedStop(old, stop *physical.FailedStop) []*record {
-	removed := old != nil && stop == nil
-	if !removed || old.Latched() {
+	wasCleared := old != nil && !old.Latched()
+	ended := wasCleared && stop == nil
+	if !ended {
 		return nil
 	}
 	return []*record{{Type: physical.RecordHold, Action: physical.ActionEnded, Subject: old.Tag, CorrelationID: old.ID}}
 }
 
-// finishedCommand returns the command that a change gives its final outcome, or nil. Only the last command can be without one.
+// finishedCommand returns the command that gets its final outcome in this change, or nil. A command that waits for its execution has the
+// provisional outcome Accepted. Only the last command of a Unit can wait.
 func finishedCommand(old, status *physical.UnitStatus) *physical.UnitCommandRecord {
 	pending := old.LastCommand
 	if pending == nil || pending.Outcome != physical.CommandAccepted {
@@ -170,17 +178,21 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 			Type: physical.RecordHold, Action: physical.ActionCauseAdded, Subject: fmt.Sprintf("%s(%s)", cause.Cause, cause.Object),
 			Message: cause.Message, CorrelationID: status.Hold.Episode,
 		}
+		// The first cause in the list is the one that began the hold.
 		if i == 0 {
 			r.Action = physical.ActionBegan
 		}
+		// For a hold by an operator, the object of the cause is the user's name.
 		if cause.Cause == physical.HoldCauseOperator {
 			r.Subject = string(cause.Cause)
 			r.Actor = cause.Object
 		}
-		if cause.DetectedAt != nil && !cause.DetectedAt.Before(status.Hold.StartedAt) {
-			// The stored time is cut to whole seconds. Round it up, so that the hold never appears before the event that caused it.
+		detectedDuringHold := cause.DetectedAt != nil && !cause.DetectedAt.Before(status.Hold.StartedAt)
+		if detectedDuringHold {
+			// Date the record at the detection. That time is cut to whole seconds: 10:00:00.7 is stored as 10:00:00. Use 10:00:01, so that
+			// the hold never appears before the event that caused it, but use no time after this change.
 			r.OccurredAt = metav1.NewMicroTime(times.Earlier(c.Time, cause.DetectedAt.Add(time.Second)))
-		} else if c.earlier(cause.DetectedAt) {
+		} else if c.predatesChange(cause.DetectedAt) {
 			// The cause can be days older than the hold, so put its time into the message and do not backdate the record.
 			r.Message += "; since " + cause.DetectedAt.UTC().Format(time.RFC3339)
 		}

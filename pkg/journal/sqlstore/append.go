@@ -45,7 +45,8 @@ func (s *Store) Append(ctx context.Context, batch journal.Batch) (head int64, er
 
 // nextHead returns the number at which a journal continues after a loss. known is the highest number that is known to be used.
 //
-// Higher numbers may be used too, but none above the clock in microseconds: numbers begin at the clock, and then grow more slowly.
+// The lost records may have had higher numbers, which must not be used again. Numbering starts at the clock, in microseconds since 1970,
+// and a journal stores less than one record in a microsecond. So the current clock is normally above all used numbers.
 func nextHead(known int64, now time.Time) int64 {
 	if clock := now.UnixMicro(); clock > known {
 		return clock
@@ -66,8 +67,9 @@ type inserter struct {
 	// statement is prepared for the first record. It ends with the transaction.
 	statement *sql.Stmt
 	scopeIDs  map[namespace]int64
-	added     map[int64]*scopeSum
-	spans     map[int64]*timeRange
+	// added has the sums of the new records by scope ID, and spans their times by span. finish stores both.
+	added map[int64]*scopeSum
+	spans map[int64]*timeRange
 }
 
 type namespace struct {
@@ -94,23 +96,24 @@ func newInserter(tx *sql.Tx, state *state, now time.Time) *inserter {
 func (in *inserter) noteLoss(ctx context.Context, batch journal.Batch) error {
 	switch {
 	case in.state.head == 0 && batch.KnownHead == 0:
+		// The database is empty, and no server has seen a record. This is the first start, so there is no gap.
 		return in.jump(ctx, 0, nil)
 	case in.state.head == 0:
-		return in.lose(ctx, batch.KnownHead, batch.Began, "The database of the journal was damaged, deleted or replaced.")
+		return in.recordLoss(ctx, batch.KnownHead, batch.Began, "The database of the journal was damaged, deleted or replaced.")
 	case in.state.head < batch.KnownHead:
-		return in.lose(ctx, batch.KnownHead, lastAppend(in.state.appended), "The journal has gone back to an earlier state.")
+		return in.recordLoss(ctx, batch.KnownHead, missingSince(in.state.appended), "The journal has gone back to an earlier state.")
 	}
 	return nil
 }
 
-// lose records that records may be missing since a time.
-func (in *inserter) lose(ctx context.Context, known int64, since time.Time, message string) error {
+// recordLoss records that records may be missing since a time.
+func (in *inserter) recordLoss(ctx context.Context, known int64, since time.Time, message string) error {
 	in.state.lost = in.now.UnixMicro()
 	return in.jump(ctx, known, journal.NewGap(v1alpha1.ActionLost, since, in.now, message))
 }
 
-// lastAppend returns the time from which records are missing if the database has gone back to the state after an append.
-func lastAppend(appended int64) time.Time {
+// missingSince returns the time from which records are missing if the database has gone back to the state after an append.
+func missingSince(appended int64) time.Time {
 	// Records that waited in a queue at that time had occurred earlier.
 	const queueDelay = 10 * time.Second
 	return time.UnixMicro(appended).Add(-queueDelay)

@@ -206,7 +206,7 @@ func (in *inserter) beginRestore(ctx context.Context, header dumpHeader) error {
 		return err
 	}
 	const message = "The journal was restored from a backup."
-	gap := journal.NewGap(v1alpha1.ActionRestored, lastAppend(cmp.Or(header.Appended, until)), time.UnixMicro(until), message)
+	gap := journal.NewGap(v1alpha1.ActionRestored, missingSince(cmp.Or(header.Appended, until)), time.UnixMicro(until), message)
 	// Use a fixed UID, so that a repeated restore adds no second gap.
 	gap.UID = types.UID(fmt.Sprintf("restored-%d", header.Head))
 	return in.jump(ctx, header.Head, gap)

@@ -135,6 +135,8 @@ func checkTrimmed(ctx context.Context, db querier, query journal.Query, visible 
 	if query.After == 0 || query.NewestFirst {
 		return nil
 	}
+	// The column trimmed is the highest deleted number of a scope, and trimmed_head is the head at that deletion. So this finds deletions
+	// that are ahead of the reader's position (After), and happened after its first page (Through).
 	trimmed, err := readScopes(ctx, db, `trimmed > $1 AND trimmed_head > $2`, query.After, query.Through)
 	for _, candidate := range trimmed {
 		if slices.ContainsFunc(visible, func(s scope) bool { return s.ID == candidate.ID }) {
@@ -195,6 +197,7 @@ func (s *search) rangesOfTime(ctx context.Context, db querier) ([]numberRange, e
 		`SELECT span FROM journal_spans WHERE latest >= $1 AND earliest < $2 AND +span BETWEEN $3 AND $4`,
 		since, before, s.numbers.first/spanNumbers, s.numbers.last/spanNumbers)
 	slices.Sort(spans)
+	// Join consecutive spans into one range: the spans 3, 4 and 7 give one range for 3 and 4, and one for 7.
 	var ranges []numberRange
 	for i, span := range spans {
 		if i == 0 || spans[i-1] != span-1 {
@@ -237,6 +240,7 @@ func (s *search) scan(ctx context.Context, db querier, f filter, numbers numberR
 			return err
 		}
 		s.rows = append(s.rows, r)
+		// Check the size before this row is counted. That keeps one row too many, from which cut learns that another page follows.
 		if bytes >= maxPageBytes {
 			break
 		}
@@ -300,8 +304,10 @@ func (f filter) andOfGap(c journal.Condition) filter {
 	requiresValue := !c.Not && c.Value != ""
 	switch {
 	case c.Field == v1alpha1.RecordUnitField:
+		// "<> c.Not" inverts the comparison for a negated condition. For a gap without a Unit the result is NULL, which counts as TRUE.
 		return f.and("COALESCE((unit = ?) <> ?, TRUE)", c.Value, c.Not)
 	case c.Field == v1alpha1.RecordRunField && requiresValue:
+		// The subquery finds the Unit of the run. It writes "scope + 0" because the index of runs is defined on that expression.
 		return f.and(`(unit IS NULL OR run = ? OR unit = (
 			SELECT unit FROM journal_records other WHERE other.scope + 0 = journal_records.scope + 0 AND other.run = ? LIMIT 1))`,
 			c.Value, c.Value)
@@ -341,6 +347,7 @@ func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 		onlyGaps = onlyGaps || condition == journal.Condition{Field: v1alpha1.RecordTypeField, Value: string(v1alpha1.RecordGap)}
 	}
 
+	// A query of all namespaces needs one scan of records. A query of one namespace needs one for each of its scopes.
 	filters := []filter{records}
 	if query.Namespace != "" {
 		filters = nil

@@ -33,14 +33,15 @@ const (
 type trimStep struct {
 	space  space
 	scopes []scope
-	// scope has the ID 0 if no records have to go.
+	// scope is the scope whose oldest records are deleted next. Its ID is 0 if nothing has to be deleted.
 	scope scope
-	// bySize is true if they go because of the size.
+	// bySize is true if they are deleted because the database is too large, and false if because of their age.
 	bySize bool
 }
 
 // Trim implements journal.Store. For the size, it deletes the oldest records of the namespace that uses most.
 func (s *Store) Trim(ctx context.Context, now time.Time, byAge bool) (journal.Usage, error) {
+	// Records that were stored before cutoff, in microseconds, are too old. Without byAge, no record is.
 	cutoff := int64(math.MinInt64)
 	if byAge {
 		cutoff = now.Add(-s.maxAge).UnixMicro()
@@ -86,6 +87,7 @@ func (s *Store) planTrim(ctx context.Context, db querier, cutoff int64) (step tr
 		return step, err
 	}
 	step.scopes, err = readScopes(ctx, db, `bytes > 0`)
+	// Start with a placeholder that has the ID 0, so that no scope is chosen if all are too small.
 	largest := scope{bytes: minScopeBytes}
 	for _, scope := range step.scopes {
 		if scope.oldest < cutoff && scope.bytes > step.scope.bytes {
@@ -104,6 +106,7 @@ func (s *Store) planTrim(ctx context.Context, db querier, cutoff int64) (step tr
 
 // deleteOldest deletes one batch of the oldest records of the chosen scope. It records a gap if they are deleted early.
 func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int64) error {
+	// Read one row more than a batch can have, to learn the time of the oldest record that remains.
 	type row struct{ number, recorded, occurred, ended, bytes int64 }
 	rows, err := selectAll(ctx, in.tx, func(r *row) []any { return []any{&r.number, &r.recorded, &r.occurred, &r.ended, &r.bytes} },
 		`SELECT number, recorded, occurred, COALESCE(ended, occurred), LENGTH(body) FROM journal_records
@@ -111,6 +114,7 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 	if err != nil {
 		return err
 	}
+	// The batch is rows[:count]. Sum up its size and the range of its times, which begins as an empty range.
 	var count int
 	var bytes int64
 	times := timeRange{earliest: math.MaxInt64, latest: math.MinInt64}
@@ -122,6 +126,7 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 		times = times.with(timeRange{rows[count].occurred, rows[count].ended})
 		count++
 	}
+	// Update the size of the scope. If no row follows the batch, the scope becomes empty.
 	if count < len(rows) {
 		_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = bytes - $1, oldest = $2 WHERE id = $3`,
 			bytes, rows[count].recorded, step.scope.ID)
@@ -143,6 +148,7 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 	if _, err := in.tx.ExecContext(ctx, `DELETE FROM journal_records WHERE scope = $1 AND number <= $2`, step.scope.ID, last); err != nil {
 		return err
 	}
+	// Delete the spans that have lost their last record.
 	_, err = in.tx.ExecContext(ctx, `DELETE FROM journal_spans WHERE span BETWEEN $1 AND $2
 		AND NOT EXISTS (SELECT 1 FROM journal_records WHERE number >= span * $3 AND number < (span + 1) * $3)`,
 		first/spanNumbers, last/spanNumbers, spanNumbers)
@@ -152,7 +158,8 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 	case step.bySize:
 		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted early, because the journal is full.")
 	case rows[0].recorded < cutoff-clockJump.Microseconds():
-		// The clock may be wrong, so begin a new era. Backups of an earlier era are kept, and they still have these records.
+		// The records are far older than the age limit, so the clock may be wrong. Change the era, the number that marks each loss of
+		// records. Backups of an earlier era are not overwritten, so they keep these records.
 		in.state.era = in.state.head
 		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted after a jump of the clock, or a change of the age limit.")
 	}
@@ -161,6 +168,7 @@ func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int6
 
 // noteTrimmed records an early deletion. The new gap includes and replaces the previous one, so a namespace has only one.
 func (in *inserter) noteTrimmed(ctx context.Context, owner scope, times timeRange, message string) error {
+	// The gap of a scope always has the same UID. Delete the previous gap by that UID, and keep its times and its size.
 	name := metav1.ObjectMeta{Namespace: owner.Name, UID: types.UID(fmt.Sprintf("trimmed-%d-%s", owner.ID, owner.UID))}
 	previous := times
 	var bytes int64
@@ -177,6 +185,7 @@ func (in *inserter) noteTrimmed(ctx context.Context, owner scope, times timeRang
 	times = times.with(previous)
 	gap := journal.NewGap(v1alpha1.ActionTrimmed, time.UnixMicro(times.earliest), time.UnixMicro(times.latest), message)
 	gap.ObjectMeta = name
+	// Fill the cache of scope IDs, so that append puts the gap into this very scope and does not look one up.
 	in.scopeIDs[namespace{owner.Name, owner.UID}] = owner.ID
 	if err := in.append(ctx, journal.Entry{JournalRecord: gap, NamespaceUID: owner.UID}); err != nil {
 		return err

@@ -34,14 +34,19 @@ func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err
 	if err != nil {
 		return 0, err
 	}
+	// Record the losses. restoreStep is a transaction without the size limit, so this also works in a full database.
 	err = s.restoreStep(ctx, known.Now, func(in *inserter) (err error) {
-		if err = in.noteLoss(ctx, known); err == nil && len(changed) > 0 {
+		err = in.noteLoss(ctx, known)
+		if err == nil && len(changed) > 0 {
+			// Correct the sums, so that this loss is reported only once. It is unknown which records are missing, so the gap record
+			// covers the whole time since the journal began.
 			_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = `+sum)
-			err = errors.Join(err, in.lose(ctx, 0, known.Began, "Records were deleted from the database of the journal."))
+			err = errors.Join(err, in.recordLoss(ctx, 0, known.Began, "Records were deleted from the database of the journal."))
 		}
 		era = in.state.era
 		return err
 	})
+	// s.use replaces a damaged SQLite file by an empty one. Copy the readable records of such files back.
 	if engine, hasFiles := s.engine.(*sqliteEngine); hasFiles && err == nil {
 		err = s.salvage(ctx, engine, known.Now)
 	}
@@ -52,16 +57,18 @@ func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err
 // have another cause, such as a busy database.
 func (e *sqliteEngine) verify(ctx context.Context, db *sql.DB) error {
 	err := readEverything(ctx, db)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
 	_, ofSQLite := errors.AsType[*sqlite.Error](err)
 	unrelatedToDamage := ofSQLite && e.classify(err) == otherFailure
-	otherCause := errors.Is(err, errNewerFormat) || unrelatedToDamage
-	failed := err != nil && ctx.Err() == nil
-	if !failed || otherCause {
+	if errors.Is(err, errNewerFormat) || unrelatedToDamage {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errDamaged, err)
 }
 
+// readEverything checks the format, the pages, the schema and each record. A database without tables is new, and passes.
 func readEverything(ctx context.Context, db *sql.DB) error {
 	var tables, stored int
 	// The first statement empties the cache, which would hide damage.

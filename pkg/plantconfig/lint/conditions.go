@@ -64,6 +64,7 @@ func (c *check) reference(
 	if reference.Condition == nil {
 		return
 	}
+	// The first comparison is that of this tag. The others come from the field "and", and have their own Reference.
 	comparison := reference.Condition.Comparisons()[0]
 	side := plantconfig.SideOf(comparison)
 	warnIfUnitDiffers(side+"Parameter", comparison.Parameter(), unitOf[comparison.Parameter()])
@@ -73,7 +74,7 @@ func (c *check) reference(
 	}
 
 	values := valuesOf(channelsOf(tag.IOModule), &r)
-	c.listed(reference.Parent.Child("in"), comparison.In, &r, values)
+	c.warnAboutListedValues(reference.Parent.Child("in"), comparison.In, &r, values)
 	member, limits := config.Logic.LimitsOf(comparison)
 	if err := config.Logic.CheckRange(reference, &r); err != nil {
 		c.warn(reference.Parent.Child(member), err.BadValue, "%s", err.Detail)
@@ -88,8 +89,8 @@ func (c *check) reference(
 	}
 }
 
-// listed warns about values in the list "in" of a condition or alarm that are outside the tag's range, or have no text.
-func (c *check) listed(path *field.Path, in []string, r *plantconfig.Resolved, values driver.Range) {
+// warnAboutListedValues warns about values in the list "in" of a condition or alarm that are outside the tag's range, or have no text.
+func (c *check) warnAboutListedValues(path *field.Path, in []string, r *plantconfig.Resolved, values driver.Range) {
 	for i, text := range in {
 		if values.Excludes(text) {
 			c.warn(path.Index(i), text, "is outside the values of the tag, %s: correct it, or %s", values, fixOfTag)
@@ -109,7 +110,8 @@ func (c *check) warnIfNoText(path *field.Path, value string, r *plantconfig.Reso
 	}
 }
 
-// contradictions compares the conditions of a run with each other.
+// contradictions compares the conditions of a run with each other. safeWhen shows that the equipment has stopped, completeWhen ends a run,
+// and an interlock trips and holds the Unit when it is true. Each condition is a list of comparisons that must all be true.
 func (c *check) contradictions(logic plantconfig.Logic) {
 	spec := field.NewPath("spec")
 	var safe []v1alpha1.TagComparison
@@ -152,7 +154,7 @@ func (c *check) contradictions(logic plantconfig.Logic) {
 			}
 		}
 		// Compare only limits. A step may wait for a listed value, such as Stopping, that only precedes the safe state.
-		if name == v1alpha1.SequenceStop && excludes(last, safe, noGap) {
+		if name == v1alpha1.SequenceStop && excludes(last, safe, limitsExclude) {
 			c.warn(spec.Child("safeWhen"), field.OmitValueType{}, "is false when the last until of stop is true: correct above or below")
 		}
 	}
@@ -164,7 +166,7 @@ func (c *check) warnIfNeverTrue(path *field.Path, all []v1alpha1.TagComparison) 
 		bothListValues := len(a.In) > 0 && len(b.In) > 0
 		return bothListValues && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
 	}
-	if excludes(all, all, noGap) || excludes(all, all, disjoint) {
+	if excludes(all, all, limitsExclude) || excludes(all, all, disjoint) {
 		c.warn(path, field.OmitValueType{}, "is never true: two comparisons of one tag exclude each other. Correct a limit or a tag")
 	}
 }
@@ -181,8 +183,8 @@ func excludes(some, others []v1alpha1.TagComparison, conflict func(a, b v1alpha1
 	})
 }
 
-// noGap reports whether no value is both above the limit of a and below the limit of b.
-func noGap(a, b v1alpha1.TagComparison) bool {
+// limitsExclude reports whether no value is both above the limit of a and below the limit of b, as for "above 80" and "below 20".
+func limitsExclude(a, b v1alpha1.TagComparison) bool {
 	return atLeast(a.Above, b.Below)
 }
 
@@ -192,12 +194,14 @@ func atLeast(a, b *float64) bool {
 	return bothSet && *a >= *b
 }
 
-// implies reports whether all consequences are true if all facts are.
+// implies reports whether the facts guarantee all consequences. For one tag, "above 80" implies "above 50", "below 10" implies "below 20",
+// and "in [1]" implies "in [1, 2]".
 func implies(facts, consequences []v1alpha1.TagComparison) bool {
 	for _, b := range consequences {
 		follows := func(a v1alpha1.TagComparison) bool {
 			stricterLimit := atLeast(a.Above, b.Above) || atLeast(b.Below, a.Below)
-			subset := len(a.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return !lists(b, text) })
+			hasOtherValue := slices.ContainsFunc(a.In, func(text string) bool { return !lists(b, text) })
+			subset := len(a.In) > 0 && !hasOtherValue
 			narrower := stricterLimit || subset
 			return a.Tag == b.Tag && narrower
 		}

@@ -75,7 +75,8 @@ func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.
 		addressed []v1alpha1.Channel
 		paths     []*field.Path
 	)
-	// Only an edited ControlModule gets the warnings about supervision, and only once. Otherwise its IOModule gets them.
+	// The warnings about heartbeats and watchdogs normally go to the IOModule. If the user is editing this ControlModule, they go to its
+	// first Command or watchdog, so that the user sees them.
 	supervisionPending := c.edited == metav1.Object(m)
 	// readers has the first tag that reads each combination of address, data type, word order and scaling.
 	readers := map[[4]any]string{}
@@ -113,7 +114,12 @@ func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.
 func (c *check) numbers(path *field.Path, tag *v1alpha1.Tag, channels plantconfig.Channels, r *plantconfig.Resolved) {
 	// tolerance is relative to the number: with 0.01, the number may be 1% outside the values.
 	warnIfOutside := func(values driver.Range, tolerance float64, fix string, number *float64, parent, member string) {
-		if number != nil && max(values.Low-*number, *number-values.High) > tolerance*math.Abs(*number) {
+		if number == nil {
+			return
+		}
+		// The distance is negative for a number inside the values.
+		distanceOutside := max(values.Low-*number, *number-values.High)
+		if distanceOutside > tolerance*math.Abs(*number) {
 			c.warn(path.Child(parent, member), *number, "is outside the values of the tag, %s: correct it, or %s", values, fix)
 		}
 	}
@@ -132,7 +138,7 @@ func (c *check) numbers(path *field.Path, tag *v1alpha1.Tag, channels plantconfi
 	warnIfOutside(values, 0, fixOfTag, alarm.Low, "alarm", "low")
 	warnIfOutside(values, 0, fixOfTag, alarm.High, "alarm", "high")
 	warnIfOutside(values, 0, fixOfTag, alarm.HighHigh, "alarm", "highHigh")
-	c.listed(path.Child("alarm", "in"), alarm.In, r, values)
+	c.warnAboutListedValues(path.Child("alarm", "in"), alarm.In, r, values)
 }
 
 // channelPatterns warns about each pattern of a tagsFrom entry that matches no channel. It skips an entry with only one pattern, because
@@ -155,6 +161,7 @@ func (c *check) channelPatterns(path *field.Path, source v1alpha1.TagSource) {
 
 // outputs reports the tags of a ControlModule that write the same output as another tag.
 func (c *check) outputs(m *v1alpha1.ControlModule) {
+	// Without an edit, a whole set of manifests is checked, and each ControlModule needs its own conflicts.
 	if c.edited == nil {
 		c.conflicts = new(c.Index.Conflicts(m))
 	} else if c.conflicts == nil {
@@ -162,6 +169,7 @@ func (c *check) outputs(m *v1alpha1.ControlModule) {
 		c.conflicts = new(c.Index.Conflicts(c.edited))
 	}
 	for _, conflict := range *c.conflicts {
+		// Find the side of the conflict that is in this ControlModule. If both are, report the newer tag.
 		own := conflict.Newer
 		if own.ControlModule != m.Name {
 			own = conflict.Older

@@ -58,17 +58,21 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 	}
 	c.warnIfStartIsIneffective(references, tags)
 	c.faultTimes(unit, tags)
+	// With(nil) replaces each parameter by its default, so that all limits are numbers that can be compared.
 	c.contradictions(config.Logic.With(nil))
+	// Skip the patterns while a ControlModule is missing, because they might match its tags.
 	if allAreMembers {
 		c.tagPatterns(unit, members)
 	}
 }
 
-// maxBlindTime is the longest fault time without a warning at a device that an interlock or a counter needs.
+// maxBlindTime is the longest fault time that causes no warning. The fault time is how long a device may be silent before it counts as
+// faulty. In that time an interlock or counter is blind: it has no current values.
 const maxBlindTime = 30 * time.Second
 
 // faultTimes warns once about each device whose fault time lets the Unit run for long without current values.
 func (c *check) faultTimes(unit *v1alpha1.Unit, tags map[runtimeapi.TagKey]*plantconfig.Tag) {
+	// Build a Logic with only the interlocks and the counter that ends a run, to list the tags that these read.
 	guards := plantconfig.Logic{Interlocks: unit.Spec.Interlocks}
 	if end := unit.Spec.CompleteWhen; end != nil && end.Counter != "" {
 		guards.CompleteWhen = end
@@ -94,10 +98,10 @@ func (c *check) warnIfStartIsIneffective(references []plantconfig.Reference, tag
 	var ineffective *plantconfig.Reference
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
-		case r.Sequence != v1alpha1.SequenceStart || r.Write == nil:
+		case r.Sequence != v1alpha1.SequenceStart || r.Write == nil: // Not a write of the start sequence.
 		case tag == nil:
 			return // The effect of this write is unknown.
-		case tag.Role == v1alpha1.TagRoleSetpoint:
+		case tag.Role == v1alpha1.TagRoleSetpoint: // A Setpoint switches nothing on.
 		case tag.HoldValue != nil && plantconfig.SameValue(r.Write.Value, *tag.HoldValue):
 			ineffective = &r
 		default:
@@ -133,6 +137,7 @@ func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModu
 		names = append(names, m.Name+"/*")
 		// Listing all tags is expensive, so skip a ControlModule whose name rules out every remaining pattern.
 		canMatch := func(p pattern) bool {
+			// For the ControlModule pump1, both "pu*" and "pump1/sp*" can match, but "valve/*" cannot.
 			prefix, _, _ := strings.Cut(p.text, "*")
 			return strings.HasPrefix(m.Name, prefix) || strings.HasPrefix(prefix, m.Name+"/")
 		}
@@ -143,7 +148,7 @@ func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModu
 		for _, source := range m.Spec.TagsFrom {
 			name := source.IOModuleRef.Name
 			if specs[name] = c.specOf(name); specs[name] == nil || specs[name].ProfileRef != nil {
-				return // The tags are unknown.
+				return // The IOModule or its profile is missing, so any pattern might still match one of its tags.
 			}
 		}
 		for tag := range plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{m}}).AllTags(specs) {

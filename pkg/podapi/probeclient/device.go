@@ -72,6 +72,7 @@ func (c *Client) Close() {
 
 // post sends a request. It calls request with the time that the probe may take.
 func post[R any](ctx context.Context, c *Client, path, device string, request func(milliseconds int64) any) (*R, error) {
+	// The probe is known to hang, so fail at once. Pings in the background notice when it responds again.
 	if c.liveness.silent.Load() {
 		c.liveness.startPings(c.ping)
 		return nil, &SilentError{}
@@ -79,10 +80,13 @@ func post[R any](ctx context.Context, c *Client, path, device string, request fu
 	timeout := probeapi.MaxDeviceTime
 	if deadline, ok := ctx.Deadline(); ok {
 		remaining := time.Until(deadline)
-		timeout = min(timeout, remaining-min(margin, remaining/marginShare))
+		// The probe must finish before the caller gives up: it gets 900 ms of 1 s, and 9.5 s of 10 s.
+		timeForResponse := min(margin, remaining/marginShare)
+		timeout = min(timeout, remaining-timeForResponse)
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeapi.MaxDeviceTime+margin)
 	defer cancel()
+	// Send at least 1 ms, because the probe takes 0 for its maximum.
 	message := request(max(1, timeout.Milliseconds()))
 	text, err := json.Marshal(message)
 	if err != nil {
@@ -111,6 +115,7 @@ func post[R any](ctx context.Context, c *Client, path, device string, request fu
 	if err = c.exchange(httpRequest, response); err == nil {
 		return response, nil
 	}
+	// The request has failed. Keep the HTTP client from sending the body later. If none of it was sent, nothing was written.
 	withdrawn := body.withdraw()
 	if ctx.Err() != nil {
 		// Find out in the background whether the probe hangs. The deadline of this call may have been too short to show that.

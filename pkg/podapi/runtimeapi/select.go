@@ -21,6 +21,8 @@ func Select(count int, key func(index int) TagKey, patterns []string) []int {
 	}
 	selected := make([]bool, count)
 	for _, pattern := range patterns {
+		// The text before the first * narrows the search. For "pump/sp*", the ControlModule is pump, and the name begins with "sp". For
+		// "pu*", only the beginning of the ControlModule is known. first is the lowest key that can match.
 		prefix, _, hasWildcard := strings.Cut(pattern, "*")
 		first := ParseTagKey(prefix)
 		wholeModule := strings.Contains(prefix, "/")

@@ -28,8 +28,9 @@ const (
 	maxAtOnce    = 4000
 )
 
-// UntilBeat returns the time until a regular message is due, which is at most its period. It aligns the message to a multiple of beatGrid
-// (250 ms). So the server handles the messages of many peers in one wake-up, but not those of a whole plant at once.
+// UntilBeat returns the time until the next regular message. It shortens the period by less than beatGrid (250 ms), so that the message is
+// sent on a multiple of beatGrid: at 10.1 s, a period of 1 s ends at 11.0 s. The server then handles the messages of many peers in one
+// wake-up. The grid is finer than the period, so that not all peers send at the same moment.
 func UntilBeat(now time.Time, period time.Duration) time.Duration {
 	return period - beatGrid + wakeup.UntilTick(now, beatGrid)
 }
@@ -99,7 +100,8 @@ func read[T any](ctx context.Context, c Client, body io.Reader, limit int, docum
 	lines.Buffer(make([]byte, 0, min(4<<10, limit)), limit)
 	limiter := rate.NewLimiter(maxPerSecond, maxAtOnce)
 	for lines.Scan() {
-		// Use the real time, because unread documents wait in the kernel.
+		// Wait if the peer sends too fast. No document is lost, because unread ones stay in the buffers of the connection. The limiter
+		// measures real time, so this wait does not use c.Clock.
 		if !Sleep(ctx, clock.RealClock{}, limiter.Reserve().Delay()) {
 			return ctx.Err()
 		}

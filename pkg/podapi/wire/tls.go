@@ -108,26 +108,28 @@ const (
 func FileCredentials(dir string, onError func(error)) Credentials {
 	var (
 		mu          sync.Mutex
-		read        [3][]byte
+		lastParsed  [3][]byte
 		certificate *tls.Certificate
 		roots       *x509.CertPool
 	)
 	load := func() error {
-		var now [3][]byte
+		var current [3][]byte
 		for i, name := range []string{caFile, certificateFile, keyFile} {
 			var err error
-			if now[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
+			if current[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
 				return err
 			}
 		}
-		if certificate != nil && slices.EqualFunc(now[:], read[:], bytes.Equal) {
+		// Parse the files only if their content has changed.
+		if certificate != nil && slices.EqualFunc(current[:], lastParsed[:], bytes.Equal) {
 			return nil
 		}
-		c, p, err := parse(now[0], now[1], now[2])
+		caPEM, certificatePEM, keyPEM := current[0], current[1], current[2]
+		c, p, err := parse(caPEM, certificatePEM, keyPEM)
 		if err != nil {
 			return fmt.Errorf("%s: %w", dir, err)
 		}
-		read = now
+		lastParsed = current
 		certificate = c
 		roots = p
 		return nil

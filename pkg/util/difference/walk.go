@@ -15,7 +15,8 @@ import (
 // walker calls changed for each difference. An absent value is the zero reflect.Value.
 type walker struct {
 	ignored []string
-	// toLeaves also enters maps, lists of different lengths, and structs that only one side has.
+	// toLeaves selects the level of detail. Without it, a changed map, a list of another length, or an added struct is one change. With
+	// it, each value inside them is a change of its own.
 	toLeaves bool
 	changed  func(at position, a, b reflect.Value)
 }
@@ -43,7 +44,8 @@ func (w walker) walk(before, after any) {
 	w.compare(position{}, reflect.ValueOf(before), reflect.ValueOf(after), "")
 }
 
-// compare walks two values. key is the merge key of a list.
+// compare reports the differences between a, the value before, and b, the value after. For a list, key is the field that identifies its
+// items, from the struct tag patchMergeKey. Otherwise it is empty.
 func (w walker) compare(at position, a, b reflect.Value, key string) {
 	if slices.Contains(w.ignored, at.field) || equal(a, b) {
 		return
@@ -83,7 +85,8 @@ func (w walker) compareToLeaves(at position, a, b reflect.Value, key string) {
 		allHaveKeys := len(previous) == length(a) && len(updated) == length(b)
 		if allHaveKeys {
 			w.compareItems(at, previous, updated)
-			// The order counts: for example, the runtime writes hold values in the order of their tags.
+			// The order counts too: for example, the runtime writes hold values in the order of their tags. Compare only the keys that
+			// both lists have, so that an added or removed item is no change of the order.
 			previousKeys = slices.DeleteFunc(previousKeys, func(key string) bool { return !updated[key].IsValid() })
 			updatedKeys = slices.DeleteFunc(updatedKeys, func(key string) bool { return !previous[key].IsValid() })
 			w.compareOrder(at, previousKeys, updatedKeys)
@@ -119,7 +122,9 @@ func (w walker) compareOrder(at position, a, b []string) {
 
 // compareItem is like compare, but it also reports an empty value that was added or removed, such as {} or "".
 func (w walker) compareItem(at position, a, b reflect.Value) {
-	if a.IsValid() != b.IsValid() && equal(a, b) {
+	addedOrRemoved := a.IsValid() != b.IsValid()
+	if addedOrRemoved && equal(a, b) {
+		// The value equals an absent one, so it is empty. Pass pointers, because a pointer to an empty text is shown as two quotes.
 		w.changed(at, pointerTo(a), pointerTo(b))
 		return
 	}

@@ -33,6 +33,7 @@ func Nearest(name string, candidates []string) string {
 	bestDistance := maxDistance + 1
 	for _, candidate := range candidates {
 		common := Similarity(name, candidate)
+		// The distance is the part between the common prefix and suffix: 2 for "valve" and "vlave".
 		distance := max(len(name), len(candidate)) - common
 		winsTie := distance == bestDistance && candidate < best
 		closer := distance < bestDistance || winsTie
@@ -40,7 +41,8 @@ func Nearest(name string, candidates []string) string {
 		if !closer || common < distance {
 			continue
 		}
-		if numbering.ReplaceAllString(name, "#") != numbering.ReplaceAllString(candidate, "#") {
+		differsOnlyInNumbering := numbering.ReplaceAllString(name, "#") == numbering.ReplaceAllString(candidate, "#")
+		if !differsOnlyInNumbering {
 			best = candidate
 			bestDistance = distance
 		}

@@ -59,15 +59,20 @@ func CheckRules(obj Object) field.ErrorList { return kindOf(obj).check(obj) }
 // WithoutRepeats removes an error without an explanation if another error explains the same problem. The generated validation
 // causes such repeats. It also removes the errors that only follow from an unsupported value.
 func WithoutRepeats(errs field.ErrorList) field.ErrorList {
-	explained := map[string]bool{}
+	type problem struct {
+		errorType field.ErrorType
+		path      string
+	}
+	explained := map[problem]bool{}
 	for _, err := range errs {
 		if err.Detail != "" {
-			explained[string(err.Type)+err.Field] = true
+			explained[problem{err.Type, err.Field}] = true
 		}
 	}
 	return slices.DeleteFunc(errs, func(err *field.Error) bool {
-		follows := err.Type == field.ErrorTypeInvalid && explained[string(field.ErrorTypeNotSupported)+err.Field]
-		repeated := err.Detail == "" && explained[string(err.Type)+err.Field]
+		// If a field has "Unsupported value", which lists the allowed ones, a further "Invalid value" adds nothing.
+		follows := err.Type == field.ErrorTypeInvalid && explained[problem{field.ErrorTypeNotSupported, err.Field}]
+		repeated := err.Detail == "" && explained[problem{err.Type, err.Field}]
 		return follows || repeated
 	})
 }

@@ -87,6 +87,7 @@ type metadataList struct {
 
 // metadataLists returns the lengths of the lists that each later write merges or compares.
 func metadataLists(obj metav1.Object) [3]metadataList {
+	// Count only the field managers of server-side apply, because Kubernetes itself limits those of updates.
 	appliers := 0
 	for _, entry := range obj.GetManagedFields() {
 		if entry.Operation != metav1.ManagedFieldsOperationUpdate {
@@ -98,29 +99,35 @@ func metadataLists(obj metav1.Object) [3]metadataList {
 	}
 }
 
-// CheckSize refuses objects that are larger than their kind needs. Otherwise users of one namespace could fill the memory of the server,
-// which serves all namespaces. It also refuses objects that leave too little space for the status. Otherwise a large spec could prevent the
-// server from recording that a device failed or that a Unit is held. A stored object may keep its size.
+// CheckSize applies two limits to an object without its status. old is nil for a new object. A stored object may keep its size.
+//
+// The first is the limit of the kind (tooLarge). Without it, users of one namespace could fill the memory of the server, which serves all
+// namespaces. It applies to the object without managedFields.
+//
+// The second reserves space in etcd for the status (noRoom). Without it, a large spec could keep the server from recording that a device
+// has failed or that a Unit is held. It includes managedFields, because etcd stores them.
 func CheckSize(obj, old Object) field.ErrorList {
 	room := MaxStatusBytes(obj)
 	maxBytes := cmp.Or(kindOf(obj).maxBytes, defaultMaxBytes)
 	size, managed := sizeWithoutStatus(obj)
-	tooLarge := size-managed > maxBytes
+	contentBytes := size - managed
+	tooLarge := contentBytes > maxBytes
 	noRoom := size > maxStoredBytes-room
 	overLimit := tooLarge || noRoom
 	if old != nil && overLimit {
 		// Refuse only an edit that makes the object larger. tooLarge leaves out managedFields, because each edit may add to them, even the
 		// removal of a finalizer.
 		before, managedBefore := sizeWithoutStatus(old)
-		tooLarge = tooLarge && size-managed > before-managedBefore
+		tooLarge = tooLarge && contentBytes > before-managedBefore
 		noRoom = noRoom && size > before
 	}
 	switch {
 	case tooLarge:
+		roundedUpKiB := (contentBytes + 1023) >> 10
 		return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
 			"the object has %d KiB without its status, and the limit is %d KiB: "+
 				"remove labels, annotations or parts of the spec, or split the object",
-			(size-managed+1023)>>10, maxBytes>>10))}
+			roundedUpKiB, maxBytes>>10))}
 	case noRoom:
 		return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
 			"the object has %d bytes without its status, and the limit is %d, because the status needs space: "+

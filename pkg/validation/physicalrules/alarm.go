@@ -45,6 +45,7 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 	errs = append(errs, validateDeadband(tag, path.Child("deadband"))...)
 	errs = append(errs, validateSecondLimits(tag, path)...)
 	errs = append(errs, validatePerLimit(alarm, path.Child("perLimit"))...)
+	// low and high have the rules of a range: both are finite, and low is not above high.
 	return append(errs, validateRange(&physical.ValueRange{Low: alarm.Low, High: alarm.High}, "", path)...)
 }
 
@@ -86,32 +87,31 @@ func refuseBlank(path *field.Path, text, content string) field.ErrorList {
 	return nil
 }
 
-// validateSecondLimits checks that lowLow is less than low, and that highHigh is greater than high.
+// validateSecondLimits checks the outer limits of an alarm. The order must be lowLow < low and high < highHigh.
 func validateSecondLimits(tag *physical.Tag, path *field.Path) field.ErrorList {
-	var errs field.ErrorList
-	for _, side := range []struct {
-		name, firstName string
-		second, first   *float64
-		// sign is the direction away from the normal values, and rule names it.
-		sign float64
-		rule string
-	}{
-		{"lowLow", "low", tag.Alarm.LowLow, tag.Alarm.Low, -1, "less"},
-		{"highHigh", "high", tag.Alarm.HighHigh, tag.Alarm.High, 1, "greater"},
-	} {
-		at := path.Child(side.name)
-		switch notFinite := validateFinite(at, side.second); {
-		case side.second == nil:
-		case len(notFinite) > 0:
-			errs = append(errs, notFinite...)
-		case side.first == nil:
-			errs = append(errs, field.Forbidden(at, "is a second limit: also set "+side.firstName+", or use only "+side.firstName))
-		case (*side.second-*side.first)*side.sign <= 0:
-			errs = append(errs, field.Invalid(at, number(*side.second),
-				fmt.Sprintf("must be %s than %s, %s", side.rule, side.firstName, number(*side.first))))
-		}
+	alarm := tag.Alarm
+	errs := validateSecondLimit(path.Child("lowLow"), alarm.LowLow, alarm.Low, "low")
+	return append(errs, validateSecondLimit(path.Child("highHigh"), alarm.HighHigh, alarm.High, "high")...)
+}
+
+// validateSecondLimit checks that lowLow or highHigh is beyond the first limit on its side. firstName is "low" or "high".
+func validateSecondLimit(path *field.Path, second, first *float64, firstName string) field.ErrorList {
+	if second == nil {
+		return nil
 	}
-	return errs
+	if errs := validateFinite(path, second); len(errs) > 0 {
+		return errs
+	}
+	if first == nil {
+		return field.ErrorList{field.Forbidden(path, "is a second limit: also set "+firstName+", or use only "+firstName)}
+	}
+	if firstName == "low" && *second >= *first {
+		return field.ErrorList{field.Invalid(path, number(*second), "must be less than low, "+number(*first))}
+	}
+	if firstName == "high" && *second <= *first {
+		return field.ErrorList{field.Invalid(path, number(*second), "must be greater than high, "+number(*first))}
+	}
+	return nil
 }
 
 // validatePerLimit checks that each entry names a limit that the alarm sets. The generated validation refuses unknown limits.
@@ -137,7 +137,8 @@ func AlarmLimits(alarm *physical.TagAlarm) map[physical.AlarmLimit]*float64 {
 	}
 }
 
-// validateDeadband checks that a value can become normal again after it has crossed a limit.
+// validateDeadband checks that a value can become normal again. The deadband is how far it must return: with high 80 and deadband 5, the
+// alarm ends at 75. That point must be above low.
 func validateDeadband(tag *physical.Tag, path *field.Path) field.ErrorList {
 	alarm := tag.Alarm
 	if alarm.Deadband == nil {

@@ -49,6 +49,7 @@ func (r *jsonReader) object(name string, depth int) (any, error) {
 		if members[key], err = r.value(key, depth+1); err != nil {
 			return nil, err
 		}
+		// The key is part of the path of each value that was read below it.
 		if err := errors.Join(checkItems(name, len(members)), r.addPath(len(key), r.values-before)); err != nil {
 			return nil, err
 		}
@@ -111,6 +112,7 @@ func CheckJSONPatch(body []byte) error {
 			if containsLists || isList {
 				return errMovesMetadata
 			}
+			// A move from /a to /b/c/d puts everything below /a two levels deeper.
 			addedLevels += max(0, len(path)-len(segments(operation["from"])))
 		}
 		if len(path)+addedLevels > maxDepth {
@@ -118,6 +120,7 @@ func CheckJSONPatch(body []byte) error {
 		}
 		if inList {
 			items, _ := operation["value"].([]any)
+			// Assume that each operation adds to the list: one item, or all items if its value is a list.
 			addedItems[list] += max(1, len(items))
 			if err := checkItems(list, addedItems[list]); err != nil {
 				return err
@@ -127,7 +130,8 @@ func CheckJSONPatch(body []byte) error {
 	return nil
 }
 
-// segments returns the parts of a JSON pointer, at most one more than maxDepth.
+// segments returns the parts of a JSON pointer: "/a/b" gives a and b. It drops the empty text before the first slash. It stops at
+// maxDepth+1 parts, which is enough to show that a path is too deep.
 func segments(pointer any) []string {
 	text, _ := pointer.(string)
 	return strings.SplitN(text, "/", maxDepth+2)[1:]

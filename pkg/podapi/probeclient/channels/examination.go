@@ -36,9 +36,10 @@ const (
 // line, the connection that all devices behind one gateway share. The addresses come only from stored objects.
 type scope struct {
 	channels plantconfig.Channels
-	keys     []groupKey
-	points   map[groupKey][]*reading.Point
-	count    int
+	// points has the addresses of each group, keys has the groups in the order of their creation, and count is the number of points.
+	keys   []groupKey
+	points map[groupKey][]*reading.Point
+	count  int
 	// omitted explains why addresses are left out, or is nil.
 	omitted *quirk.Finding
 	// resting are the Units that depend on the line as soon as they start.
@@ -62,6 +63,7 @@ func (r *Reader) examine(ctx context.Context, module *physical.IOModule, address
 	for _, key := range s.keys {
 		query.Groups = append(query.Groups, quirk.Group{Period: key.period, Channels: reading.NewBatch(s.points[key]).Channels})
 	}
+	// The request and the watch for a start run concurrently. Whichever ends first cancels the other.
 	examining, cancel := context.WithCancel(ctx)
 	started := make(chan string, 1)
 	go func() {
@@ -122,16 +124,19 @@ func (r *Reader) scopeOf(ctx context.Context, module *physical.IOModule) (*scope
 			period := ptr.Deref(tag.Period, scalar.Duration{Duration: plantconfig.DefaultPeriod}).Duration
 			onLine := specs[tag.IOModule] != nil
 			holdsIfLate := usedInCondition[tag.TagKey] || tag.Role == physical.TagRoleWatchdog
-			urgent := onLine && holdsIfLate
+			dependsOnLine := onLine && holdsIfLate
 			switch {
-			case !urgent:
+			case !dependsOnLine:
+			// A delay on this line cannot hold the Unit through this tag.
 			case !canBeHeld(unit):
+				// A delay does no harm now, but the examination must end if the Unit starts.
 				s.resting.Insert(key)
 			case plantconfig.BlockingTime(spec) > period*3/2:
 				// Examine nothing, because one ignored request could make this tag stale. A value is stale after three periods. One
 				// passes before its next read is due, and half a period is left for that read.
 				return &scope{omitted: couldHold(key.Name)}, nil
 			default:
+				// The active Unit tolerates one ignored request. Examine only the addresses that runtimes read anyway.
 				obstacle = couldHold(key.Name)
 			}
 			if tag.IOModule == module.Name && tag.Access != physical.AccessWrite {
@@ -152,6 +157,7 @@ func (r *Reader) unitOf(ctx context.Context, key types.NamespacedName) (*physica
 	return unit, err
 }
 
+// canBeHeld reports whether a late value could interrupt a Unit: it is active, and not already Held. A missing Unit has no state.
 func canBeHeld(unit *physical.Unit) bool {
 	state := isa88.State(unit.Status.State)
 	if state == "" || state == isa88.Held {
@@ -176,6 +182,7 @@ func (s *scope) addOtherChannels(obstacle *quirk.Finding) {
 		if resolved, _ := s.channels.Resolve(&tag); used[resolved.Address] {
 			continue
 		}
+		// Report the obstacle only here, when it really excludes a channel. add also sets omitted, when the scope is full.
 		s.omitted = cmp.Or(s.omitted, obstacle)
 		if s.omitted != nil {
 			return

@@ -111,12 +111,14 @@ const (
 
 // MilliCPU estimates the thousandths of a core that the load needs, with a watch of all values.
 func (l Load) MilliCPU() float64 {
+	// Each value costs its own time, a share for one watching client, and another share if it is published with MQTT.
 	share := 1 + consumerShare
 	if l.QueueBytes > 0 {
 		share += consumerShare
 	}
+	const milliCPUPerCore = 1000
 	devices := deviceMilliCPU * float64(min(l.Devices, wakingDevices))
-	return baseMilliCPU + devices + readMilliCPU*l.ReadsPerSecond + share*1000*l.ValueTime.Seconds()
+	return baseMilliCPU + devices + readMilliCPU*l.ReadsPerSecond + share*milliCPUPerCore*l.ValueTime.Seconds()
 }
 
 // Memory estimates the peak of the resident memory in bytes.
@@ -136,7 +138,8 @@ func (l Load) Size() Size {
 	return Size(len(classes) - 1)
 }
 
-// SetSize gives a pod from Build another size. The hash of its spec stays: only a size that is too small is a reason for a new pod.
+// SetSize gives a pod from Build another size. It leaves the hash of the spec unchanged, because a different hash would replace the
+// running pod even if that pod is large enough.
 func SetSize(pod *corev1.Pod, template corev1.PodTemplateSpec, size Size) {
 	pod.Spec.Containers[0].Resources.Requests = requests(pod, template, size)
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, SizeAnnotation, size.String())

@@ -59,21 +59,16 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 	startupLeft := c.startedAt.Add(startTime).Sub(s.now)
 	for _, p := range problems {
 		if p.needsBeginning() {
+			// The problem counts as handled only after the write has succeeded.
 			p.handled = false
 			add(change{source: p.source, stored: p.stored, status: new(p.begin(c.NewID)), begins: p})
 		} else {
 			p.markHandled()
-			switch status := p.refresh(); {
-			case p.ended(), reflect.DeepEqual(status, p.stored.Status):
-			// The loop below ends the Alarm, or nothing has changed.
-			case startupLeft > 0 && isOnlyMilder(&status, &p.stored.Status):
-				// Delay the write: a new leader has not found all consequences yet. If it stored the milder status now, the Alarm would
-				// get worse again a moment later, and ask for a new acknowledgement.
-				s.recheckIn(startupLeft)
-			default:
+			if status, needsWrite := p.pendingUpdate(s, startupLeft); needsWrite {
 				add(change{source: p.source, stored: p.stored, status: &status})
 			}
 		}
+		// Delete the separate Alarms of the consequences, because the Alarm of the problem lists them.
 		for _, t := range p.consequences {
 			if t.hasActiveAlarm() {
 				add(change{source: t.source, stored: t.stored, absorbedBy: p})
@@ -95,6 +90,25 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 	}
 	slices.SortStableFunc(changes, func(a, b change) int { return a.rank() - b.rank() })
 	return changes
+}
+
+// pendingUpdate returns the present status of an occurrence that is already stored, and whether to write it now.
+// startupLeft is positive while the controller has only just started.
+func (p *problem) pendingUpdate(s *survey, startupLeft time.Duration) (status v1alpha1.AlarmStatus, needsWrite bool) {
+	status = p.refresh()
+	switch {
+	case p.ended():
+		return status, false // retire writes the end
+	case reflect.DeepEqual(status, p.stored.Status):
+		return status, false
+	case startupLeft > 0 && isOnlyMilder(&status, &p.stored.Status):
+		// Delay the write, because a new leader has not found all consequences yet. If it stored the milder status now, the Alarm would
+		// get worse again a moment later, and ask for a new acknowledgement.
+		s.recheckIn(startupLeft)
+		return status, false
+	default:
+		return status, true
+	}
 }
 
 // isOnlyMilder reports whether a has the state of b, but fewer consequences or a lower priority.
@@ -149,7 +163,8 @@ func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
 		}
 	}
 	status := p.describe(isa18.Begin(previous, id, at))
-	// The runtime numbers its occurrences. Count those that began and ended between two surveys.
+	// The runtime numbers its occurrences. If number 4 is stored and this is number 7, two have begun and ended between the surveys. Add
+	// them to the count, which is capped far below an overflow.
 	unseen := runtimeapi.Alarm{Occurrence: p.id}.CountSince(previous.OccurrenceID) - 1
 	status.Count = min(status.Count+unseen, math.MaxInt32/2)
 	if p.ended() {
@@ -165,6 +180,7 @@ func (p *problem) refresh() v1alpha1.AlarmStatus {
 	if p.keepsSummary {
 		status.Summary = previous.Summary
 	}
+	// Ask for a new acknowledgement if the situation is worse than the one that the operator has seen. A lower rank is more urgent.
 	otherDanger := p.source.Reason == v1alpha1.ReasonNotSafe && status.Summary != previous.Summary
 	worse := otherDanger || status.Priority.Rank() < previous.Priority.Rank()
 	if worse || p.hidesNewProblem(status.ConsequenceCount) {
@@ -176,8 +192,9 @@ func (p *problem) refresh() v1alpha1.AlarmStatus {
 // hidesNewProblem reports whether the stored Alarm lacks a consequence that may be independent. count is the number of consequences.
 func (p *problem) hidesNewProblem(count int32) bool {
 	stored := &p.stored.Status
+	// If the stored list is truncated, a consequence that it lacks need not be new. Only a higher count shows a new one.
 	if stored.ConsequenceCount > maxConsequences && count <= stored.ConsequenceCount {
-		return false // the list is incomplete
+		return false
 	}
 	return slices.ContainsFunc(p.consequences, func(t *track) bool {
 		isStored := func(c v1alpha1.AlarmConsequence) bool { return c.Source == t.source }
@@ -235,6 +252,7 @@ func retire(alarm *v1alpha1.Alarm, t *track, now time.Time) (status *v1alpha1.Al
 	case alarm.Status.Shelf != nil && !now.Before(alarm.Status.Shelf.Until.Time):
 		return new(isa18.Expire(alarm.Status, now)), true
 	default:
+		// Delete the Alarm if it is back in the state Normal, in which it needs no more attention. Otherwise leave it as it is.
 		return nil, isa18.Normal(alarm)
 	}
 }

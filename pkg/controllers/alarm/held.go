@@ -25,15 +25,18 @@ const sameHoldWindow = 2 * time.Second
 func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	source := ofUnit(unit, isa18.ReasonHeld)
 	hold := ptr.Deref(unit.Status.Hold, v1alpha1.UnitHold{})
-	automatic := slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return c.Cause != v1alpha1.HoldCauseOperator })
+	// Each cause other than an operator's command is automatic. hold.Cause returns the first cause, which began the hold.
+	isAutomatic := func(c v1alpha1.UnitHoldCause) bool { return c.Cause != v1alpha1.HoldCauseOperator }
+	hasAutomaticCause := slices.ContainsFunc(hold.Causes, isAutomatic)
 	held := unit.Status.State == v1alpha1.UnitHolding || unit.Status.State == v1alpha1.UnitHeld
-	beganAutomatically := automatic && hold.Cause() != v1alpha1.HoldCauseOperator
+	beganAutomatically := hasAutomaticCause && hold.Cause() != v1alpha1.HoldCauseOperator
 	trips := s.tripsOf(unit)
 	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), details: describeCauses(hold.Causes)}
 	// An interlock that trips during a hold begins a new occurrence of the alarm, so that the operator notices it.
 	later := laterTrip(&hold, trips)
 	f.since = timeOf(later.TrippedAt)
 	f.recurs = true
+	// If only failed devices hold the Unit, their alarms suppress this one, so that the operator sees one alarm for one fault.
 	for _, device := range s.holdingDevices(unit) {
 		if !s.lacksOnlyProbe(unit, device) {
 			f.causes = append(f.causes, deviceOf(device))
@@ -47,6 +50,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		f.keepsSummary = true
 		f.immediate = true
 		f.instruction = cmp.Or(plantconfig.AdvisedSteps(unit), "Check that the equipment stops.")
+		// The hold at the end of a manual run is expected, so it is not urgent unless an interlock has tripped since.
 		if hold.Cause() == v1alpha1.HoldCauseManual && later.Name == "" {
 			f.priority = v1alpha1.AlarmLow
 		}
@@ -62,7 +66,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 		if activity := trips[0].IdleActivity; activity != "" {
 			f.details += ". The equipment ran in Idle: " + activity
 		}
-	case automatic && failedSequence(unit) != nil:
+	case hasAutomaticCause && failedSequence(unit) != nil:
 		// The failed sequence is a consequence of this alarm, so it must last as long.
 		f.summary = summarize(title(unit), "NAME was held, and may have missed steps")
 		f.instruction = checkSteps
@@ -76,7 +80,8 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	s.raise(source, f)
 }
 
-// holdingDevices returns the devices among the causes of a hold, oldest first. It returns nil if another cause needs the alarm Held.
+// holdingDevices returns the devices that have caused a hold, by failing or by leaving a tag without a value, oldest first. It returns nil
+// if the devices do not explain the whole hold, for example because a measured value has tripped an interlock too.
 func (s *survey) holdingDevices(unit *v1alpha1.Unit) []string {
 	byValue := func(trip v1alpha1.TrippedInterlock) bool { return trip.BlindTag == "" }
 	if unit.Status.Hold == nil || slices.ContainsFunc(s.tripsOf(unit), byValue) {
@@ -191,7 +196,8 @@ func summarizeTrip(unit *v1alpha1.Unit, trip v1alpha1.TrippedInterlock) string {
 	return summarize(title(unit), "The interlock "+trip.Name+" of NAME "+problem, "An interlock of NAME "+problem)
 }
 
-// summarizeHold names the first cause of a hold, those that may have been earlier, and a later interlock, which may be "".
+// summarizeHold returns a text such as "Line1 is held: overfill and overheat, then door". It names the first cause, the causes that were
+// detected at the same time, and later: an interlock that has tripped during the hold, or "".
 func summarizeHold(unit *v1alpha1.Unit, trips []v1alpha1.TrippedInterlock, later string) string {
 	cause := unit.Status.Hold.Causes[0]
 	why := cause.Object

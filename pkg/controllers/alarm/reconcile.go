@@ -60,13 +60,15 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	source, f := tooMany(n.name)
 	overflow := &track{finding: f, source: source, stored: stored[source], foundAt: now}
 	problems := withinBudget(problemsOf(n.tracks), overflow, len(stored))
+	// withinBudget puts the overflow first if it is needed. Keep its track then, because decide ends each Alarm that has no track.
 	if len(problems) > 0 && problems[0].track == overflow {
 		n.tracks[source] = overflow
 	}
 	changes := c.decide(s, problems, n.tracks, stored)
 	c.dismiss(n, s.reporting)
 	c.announce(n, changes)
-	n.restsUntil = now.Add((1 + restFactor) * c.Clock.Since(now))
+	workTime := c.Clock.Since(now)
+	n.restsUntil = now.Add(workTime + restFactor*workTime)
 
 	written, err := c.apply(ctx, n, changes)
 	// Alarms come first. Update the counts in the Units only if the batch was not full.
@@ -87,6 +89,7 @@ func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *s
 	seen := n.seen
 	n.seen = map[v1alpha1.AlarmSpec]finding{}
 	c.mu.Unlock()
+	// Add what the event handlers have found since the last survey, because a short problem may already be gone from its object.
 	for source, f := range seen {
 		n.tracks.add(source, f, now)
 	}
@@ -125,9 +128,14 @@ func (c *Controller) yieldsToUnits() bool {
 	return c.Clock.Since(c.yieldingSince) < longestYield
 }
 
-// awaitsCache reports whether the cache lacks a write. A decision on the previous Alarms would repeat it.
+// awaitsCache reports whether the cache still has the version of an Alarm from before the last write. The worker must then wait, because
+// it would otherwise make the same write again.
 func (c *Controller) awaitsCache(n *namespace) bool {
-	return c.Clock.Since(n.written.at) < cacheLag && versionOf(c.Alarms.Get(n.name, n.written.name)) == n.written.previousVersion
+	if c.Clock.Since(n.written.at) >= cacheLag {
+		return false
+	}
+	cached := c.Alarms.Get(n.name, n.written.name)
+	return versionOf(cached) == n.written.previousVersion
 }
 
 func versionOf(alarm *v1alpha1.Alarm) string {

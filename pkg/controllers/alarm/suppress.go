@@ -12,7 +12,12 @@ import (
 )
 
 // One fault often raises many alarms. This file arranges the tracks of a namespace as trees of causes and consequences. Only the root of
-// each tree gets an Alarm, which lists the consequences that it suppresses.
+// each tree gets an Alarm, which lists the consequences that it suppresses. For example:
+//
+//	a node is not ready → its devices are not measured → the pump is not Online → the Unit is held
+//
+// A track is one detected fault. It "waits" until it has lasted long enough for an alarm, and it is "handled" once an Alarm has shown it.
+// An Alarm is "shelved" while an operator has silenced it.
 
 const (
 	// The findings of a group are one problem if they begin within groupWindow. The first of them is the cause of the others.
@@ -83,9 +88,11 @@ func rootOf(t *track, causes map[*track]*track) *track {
 	return t
 }
 
-// visibleCause returns the cause for a track that must be shown without a delay, or nil if the track needs its own Alarm. It prefers a
-// cause that already has an Alarm. A cause that still waits counts only for a new track, and the caller then raises it: it has done harm.
-// For an older track, such a cause may be about to end with a repair.
+// visibleCause returns the cause for a track that must be shown without a delay, or nil if the track needs its own Alarm.
+//
+// The first choice is a cause whose tree gets an Alarm anyway. Otherwise a new track keeps its waiting cause, and the caller raises that
+// cause early, because a fault that has held a Unit is no harmless glitch. A track that was shown before does not raise a waiting cause,
+// because that cause may be the remainder of a repair, and about to end.
 func (all tracks) visibleCause(t *track, causes map[*track]*track, raised map[*track]bool) *track {
 	for _, source := range t.causes {
 		if cause := all[source]; cause.suppresses(t) && raised[rootOf(cause, causes)] {
@@ -101,13 +108,18 @@ func (all tracks) visibleCause(t *track, causes map[*track]*track, raised map[*t
 // needsAlarm reports whether a track has an Alarm, or needs one unless a cause suppresses it.
 func (all tracks) needsAlarm(t *track) bool { return t.hasActiveAlarm() || all.standsAlone(t) }
 
-// standsAlone reports whether a track without a cause needs an Alarm.
+// standsAlone reports whether a track needs its own Alarm if nothing suppresses it.
 func (all tracks) standsAlone(t *track) bool {
 	if t.ended() {
+		// A fault that is over needs an Alarm only if the operator has never seen it.
 		return !t.handled && !t.onlyConsequence
 	}
+	if !t.onlyConsequence {
+		return true
+	}
+	// The track is only a symptom. It needs an Alarm while its cause lasts without suppressing it, as a shelved cause does.
 	isActive := func(source v1alpha1.AlarmSpec) bool { return all[source] != nil && !all[source].ended() }
-	return !t.onlyConsequence || slices.ContainsFunc(t.causes, isActive)
+	return slices.ContainsFunc(t.causes, isActive)
 }
 
 // causesOf returns the direct cause of each suppressed track.
@@ -122,6 +134,8 @@ func causesOf(sorted []*track, all tracks) map[*track]*track {
 			a.beganAt().Compare(b.beganAt()),
 		)
 	})
+	// A track takes the first of its declared causes that can suppress it. Without one, it joins a track of its group (such as the devices
+	// behind one gateway) that began at about the same time. Otherwise it is added to firsts, so that later tracks can join it.
 	firsts := map[string][]*track{}
 	for _, t := range byAge {
 		explains := func(source v1alpha1.AlarmSpec) bool { return all[source].suppresses(t) }
@@ -153,9 +167,11 @@ func (t *track) suppresses(consequence *track) bool {
 		// Keep an existing Alarm Held. A hold outlasts its cause, so a suppressed Alarm would be raised again after the repair.
 		return false
 	case consequence.hasActiveAlarm():
+		// The operator already sees the consequence. Replace its Alarm only with a cause that has proven to last.
 		bothActive := !t.ended() && !consequence.ended()
 		return bothActive && t.waitOver
 	case consequence.ended():
+		// An ended consequence must be shown once. A cause that has ended and was already shown gets no further write that could list it.
 		causeCanShowIt := !t.ended() || !t.handled
 		return causeCanShowIt && !consequence.handled
 	default:
@@ -168,24 +184,26 @@ func (t *track) suppresses(consequence *track) bool {
 func withinBudget(problems []*problem, overflow *track, stored int) []*problem {
 	excess := &problem{track: overflow, urgency: overflow.priority}
 	var kept []*problem
-	raised := false
+	overflows := false
 	for _, p := range problems {
 		switch {
 		case p.source == overflow.source:
-			raised = true
+			// A rule has raised the same alarm, because a runtime has more alarms than it can list.
+			overflows = true
 		case p.stored != nil:
+			// The Alarm exists, so it needs no further room.
 			kept = append(kept, p)
 		case exempt(p.source) || stored < budgetOf(p.urgency):
 			kept = append(kept, p)
 			stored++
 		default:
-			raised = true
+			overflows = true
 			for _, t := range append(p.consequences, p.track) {
 				excess.suppress(t)
 			}
 		}
 	}
-	if raised {
+	if overflows {
 		slices.SortFunc(excess.consequences, compareTracks)
 		kept = slices.Insert(kept, 0, excess)
 	}

@@ -11,6 +11,11 @@ import (
 
 // track follows the present problem of an alarm's source from one survey to the next. A survey has no memory, so the track measures the
 // delays: how long the problem has lasted, and how long ago a cause has suppressed it.
+//
+// A survey is one evaluation of all alarm rules. A track passes two delays before it gets its own Alarm:
+//
+//	foundAt      + finding.wait → waitOver: the problem is more than a short glitch
+//	suppressedAt + settleTime   → due: the problem has also outlasted the cause that has suppressed it, if there was one
 type track struct {
 	finding
 	source v1alpha1.AlarmSpec
@@ -26,8 +31,10 @@ type track struct {
 	suppressedAt time.Time
 	// due is true if all delays have passed, so that the track needs an Alarm unless it is suppressed.
 	due bool
-	// handled is true once an Alarm has shown the occurrence, itself or as a consequence. announced is true after its Event.
-	handled, announced bool
+	// handled is true once the operator can see the occurrence: in its own Alarm, or as a consequence in the Alarm of its cause.
+	handled bool
+	// announced is true once the Kubernetes Event for the occurrence has been sent.
+	announced bool
 }
 
 // tracks are the tracks of a namespace.
@@ -114,7 +121,8 @@ func (all tracks) recordSuppression(t *track, now time.Time) {
 	t.suppressedBy = v1alpha1.AlarmSpec{}
 }
 
-// setDue applies the waits of a track. A consequence gets time to end with its cause, so that a repair raises no alarm.
+// setDue sets waitOver and due, and asks for another survey when the next delay ends. The second delay keeps a repair from raising alarms:
+// when a device returns, its tags need a moment to get values again.
 func (t *track) setDue(s *survey, startedAt time.Time) {
 	if t.ended() || t.hasActiveAlarm() {
 		t.waitOver = true
@@ -122,7 +130,9 @@ func (t *track) setDue(s *survey, startedAt time.Time) {
 		return
 	}
 	waitEndsAt := t.foundAt.Add(t.wait)
+	// If the track was never suppressed, suppressedAt is zero, so dueAt is long past.
 	dueAt := t.suppressedAt.Add(settleTime)
+	// A silent node or pod gets the time for a whole start, both after the start of the controller and after the end of its cause.
 	if t.mayBeStarting {
 		waitEndsAt = times.Later(waitEndsAt, startedAt.Add(startTime))
 		dueAt = t.suppressedAt.Add(startTime)
@@ -137,16 +147,17 @@ func (t *track) setDue(s *survey, startedAt time.Time) {
 	}
 }
 
-// awaitsReports reports whether a new leader may not have found the problem of a source again, because no object stores it.
+// awaitsReports reports whether the controller has started too recently to conclude that the problem of a source has ended. Some problems
+// are in no stored status, so a new leader learns of them only when a runtime or a periodic check reports them again.
 func (s *survey) awaitsReports(source v1alpha1.AlarmSpec, startedAt time.Time) bool {
-	// left is the remaining time for reports. Other kinds get none, because their status has the problem.
-	left := startedAt.Sub(s.now)
+	var gracePeriod time.Duration // stays 0 for the kinds whose stored status shows the problem
 	switch source.Kind {
 	case isa18.KindIOModule:
-		left += settleTime
+		gracePeriod = settleTime
 	case isa18.KindServer, isa18.KindNamespace:
-		left += startTime / 2
+		gracePeriod = startTime / 2
 	}
+	left := startedAt.Sub(s.now) + gracePeriod
 	if left > 0 {
 		s.recheckIn(left)
 	}

@@ -32,10 +32,12 @@ func unusedApproval(m *v1alpha1.TalosMachine, mark Mark) bool {
 	if !ptr.Deref(m.Spec.Approved, false) || approvedAfterRestore {
 		return false
 	}
+	// A machine that has never got a configuration has not used its approval.
 	if m.Status.Configuration == nil || m.Status.Configuration.AppliedAt == nil {
 		return true
 	}
 	operation := m.Status.Operation
+	// For a configured machine, the approval is unused if a change of the configuration has not been sent yet.
 	return operation.Is(v1alpha1.OperationConfigure) && operation.In(v1alpha1.StepWaiting, v1alpha1.StepChecking)
 }
 
@@ -48,7 +50,8 @@ func openOperation(m *v1alpha1.TalosMachine) bool {
 	return operation.Step != v1alpha1.StepFailed || operation.Consent != nil
 }
 
-// stopOperation removes an operation that waits, and all consent. One that is underway fails. It returns the message for users.
+// stopOperation keeps the operation of a machine from continuing, and returns the message for users. A waiting operation is removed, and
+// one that is underway fails. In each case the user's consent is withdrawn, because the plant may have changed since it was given.
 func stopOperation(status *v1alpha1.TalosMachineStatus, mark Mark, now metav1.Time) string {
 	operation := status.Operation
 	operation.Consent = nil

@@ -78,9 +78,11 @@ func Decide(have, want *corev1.Pod, node NodeHealth, silent time.Duration, now t
 		return decideOnNode(have, want, now)
 	}
 
-	// The pod is replaced when its node has been lost for long enough, the pod has been silent for as long, and it is not too young.
+	// Three periods must pass before the pod is replaced: NodeLostAfter since the loss of the node, NodeLostAfter since the last answer of
+	// the pod, and RecreateInterval since its creation. wait stays positive until all of them have passed.
 	wait := NodeLostAfter - now.Sub(node.Since)
 	if remaining := NodeLostAfter - silent; remaining > 0 {
+		// Poll, because no event reports whether the pod still answers.
 		wait = max(wait, min(remaining, silenceCheck))
 	}
 	// Never replace a pod that is pinned to the lost node, because its successor could not run elsewhere.

@@ -64,7 +64,7 @@ func (r *Room) Create(
 			metav1.SetMetaDataAnnotation(&pod.ObjectMeta, podspec.WantedSizeAnnotation, wanted.String())
 		}
 		foreign, err = r.objects.CreatePod(ctx, pod)
-		if !IsRefusal(err) || !r.shrinks(pod, minSize) {
+		if !IsRefusal(err) || !r.requestsMoreThan(pod, minSize) {
 			break
 		}
 		why = Refused(pod, err)
@@ -81,9 +81,10 @@ func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have,
 	if !LacksRoom(have) || have.DeletionTimestamp != nil {
 		return nil
 	}
+	// Rebuild the pod in its present size for the comparison, because admission may have changed the requests of the stored pod.
 	built := want.DeepCopy()
 	podspec.SetSize(built, r.template, podspec.SizeOf(have))
-	if !r.shrinks(built, minSize) {
+	if !r.requestsMoreThan(built, minSize) {
 		return nil
 	}
 	r.mu.Lock()
@@ -92,16 +93,16 @@ func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have,
 	return r.objects.DeletePod(ctx, have, NoRoom(have))
 }
 
-// Outgrown reports whether the load of a running pod has grown beyond its size. A size that has found no room does not count, so a full
-// node causes no series of replacements.
+// Outgrown reports whether a running pod needs a larger size than it needed at its creation. For example, a pod that needed size m but
+// found room only for s is outgrown when it needs l. Otherwise a pod on a full node would be replaced again and again.
 func (r *Room) Outgrown(have, want *corev1.Pod) bool {
-	return have.Status.Phase == corev1.PodRunning && r.shrinks(want, podspec.WantedSizeOf(have))
+	return have.Status.Phase == corev1.PodRunning && r.requestsMoreThan(want, podspec.WantedSizeOf(have))
 }
 
 // TooSmall returns a warning if a running pod requests less than the wanted one, or "".
 func (r *Room) TooSmall(have, want *corev1.Pod) string {
 	size := podspec.SizeOf(have)
-	if have.Status.Phase != corev1.PodRunning || !r.shrinks(want, size) {
+	if have.Status.Phase != corev1.PodRunning || !r.requestsMoreThan(want, size) {
 		return ""
 	}
 	advice := "Make room for it. Then delete the pod while its Units are Idle"
@@ -111,8 +112,9 @@ func (r *Room) TooSmall(have, want *corev1.Pod) string {
 	return fmt.Sprintf("Pod %s has size %s, but needs %s. %s", have.Name, size, podspec.DescribeSize(want), advice)
 }
 
-// shrinks reports whether a pod from podspec.Build would request less with a size.
-func (r *Room) shrinks(pod *corev1.Pod, size podspec.Size) bool {
+// requestsMoreThan reports whether a pod from podspec.Build requests more than it would with the given size. Comparing the sizes is not
+// enough, because the template of the administrator may fix the requests.
+func (r *Room) requestsMoreThan(pod *corev1.Pod, size podspec.Size) bool {
 	return size < podspec.SizeOf(pod) && !podspec.SameRequests(pod, r.template, size)
 }
 

@@ -32,6 +32,8 @@ type dependence struct {
 	pods []*corev1.Pod
 }
 
+// add records one reason why the Unit needs the node. pod is the pod to protect from eviction, or nil. blocker is "" if the need will end
+// by itself, because the pod can move.
 func (d *dependence) add(pod *corev1.Pod, blocker string) {
 	d.exists = true
 	d.blocker = cmp.Or(d.blocker, blocker)
@@ -101,8 +103,8 @@ func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 	// If a device has no connection left for the standby runtime, that runtime takes over through the probe. It finds out only afterwards
 	// whether its own node reaches the device.
 	for _, module := range u.modules {
-		unproven := u.lacksConnections(module.Name, oneMoreClient) && !u.lacksConnections(module.Name, presentClients)
-		if unproven && len(u.Spec.NodeSelector) == 0 {
+		allConnectionsInUse := u.lacksConnections(module.Name, oneMoreClient) && !u.lacksConnections(module.Name, presentClients)
+		if allConnectionsInUse && len(u.Spec.NodeSelector) == 0 {
 			return module.Name + " has no free connection to test another node. Select nodes that reach it in spec.nodeSelector"
 		}
 	}
@@ -165,14 +167,15 @@ func noDestination(pod *corev1.Pod) string {
 	return fmt.Sprintf("cannot move: no other node with %s is ready and takes it", labels.Set(pod.Spec.NodeSelector))
 }
 
-// runsOnOverride reports whether the Unit would lose the override of a device if its IOModule became Unknown.
+// runsOnOverride reports whether the Unit runs only because a user has overridden a problem of the device. Without its probe, the IOModule
+// becomes Unknown. That change ends the override, and the problem would then hold the Unit.
 func (u activeUnit) runsOnOverride(module *v1alpha1.IOModule) bool {
 	overrides := func(o v1alpha1.OverriddenObject) bool { return o.Name == module.Name }
 	return u.Status.State != v1alpha1.UnitHeld && slices.ContainsFunc(u.Status.Overridden, overrides)
 }
 
-// needsProbeForNow reports whether the runtime of a Unit cannot supervise the devices alone yet. Runtimes move before probes, because
-// they may use the probe's connection meanwhile.
+// needsProbeForNow reports whether the probes of a Unit must wait before they move. While a probe is away, only the runtime supervises the
+// devices, so that runtime must be healthy and not moving itself. A moving runtime may also need the probe's connections.
 func (p *Plant) needsProbeForNow(u activeUnit) bool {
 	if u.Status.State == v1alpha1.UnitHeld {
 		return false
@@ -200,7 +203,8 @@ func (u activeUnit) supervisionProblem() *metav1.Condition {
 	}
 }
 
-// awaitsProbe reports whether the probe of a device may have just left a node. Nothing records where a probe was before.
+// awaitsProbe reports whether the probe of a device seems to be in the middle of a move. No object records the previous node of a probe,
+// so this is inferred: the IOModule has recently become Unknown, or the probe's pod is missing or pending.
 func (p *Plant) awaitsProbe(module *v1alpha1.IOModule, probe *corev1.Pod) bool {
 	if module.Status.State != v1alpha1.ModuleUnknown {
 		// The status may still be that of the previous probe.

@@ -24,6 +24,7 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 		return networkprobe.Move{}, false
 	}
 	active := p.activeIn(probe.Namespace)
+	// First, collect the devices that need a check.
 	devices := sets.New[string]()
 	for _, u := range active {
 		for _, module := range u.modules {
@@ -42,6 +43,7 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 		}
 	}
 	move := networkprobe.Move{Devices: sets.List(devices.Delete(""))}
+	// Second, find the node for the devices that need a proof.
 	for _, u := range active {
 		if node := u.provenNode(probe); node != "" {
 			// The probe cannot move if two Units need it on different nodes.
@@ -65,8 +67,12 @@ func (u activeUnit) usesProbe(module *v1alpha1.IOModule) bool {
 	return u.lacksConnections(module.Name, u.hasStuckPod)
 }
 
-// needsCheck reports whether the next node of a probe must connect to a device first. A device without a free connection might close
-// another one for that. So it is checked only for a Unit that could be held, and whose runtime proves no node.
+// needsCheck reports whether the next node of a probe must make a test connection to a device first. A device without a free connection
+// might close another one to accept the test, so the answer depends on how its connections are used:
+//
+//	a connection is free                       check
+//	none is free, the runtime has its own      no check, because the runtime's node is proven
+//	the runtime uses the probe's connection    check, because nothing proves a node; not if the Unit is already Held
 func (u activeUnit) needsCheck(module *v1alpha1.IOModule) bool {
 	if u.usesProbe(module) {
 		return u.Status.State != v1alpha1.UnitHeld
@@ -117,7 +123,9 @@ func (p *Plant) reachBlocker(u activeUnit, active []activeUnit, module *v1alpha1
 		otherNode := finalNode(other)
 		return otherNode != "" && otherNode != node
 	}
-	if slices.Contains(hostpods.Destinations(p.Nodes, probe), node) && !slices.ContainsFunc(active, elsewhere) {
+	// The move is possible if the proven node takes the probe, and no other Unit needs the probe on a different node.
+	nodeTakesProbe := slices.Contains(hostpods.Destinations(p.Nodes, probe), node)
+	if nodeTakesProbe && !slices.ContainsFunc(active, elsewhere) {
 		return ""
 	}
 	return fmt.Sprintf("probe %s cannot move: %s has no free connection for a check, and only node %s is known to reach it",

@@ -24,10 +24,14 @@ import (
 // may take 10 s more to store the new state.
 const expiredCommand = 30 * time.Second
 
-// Outages finds the Units that must not start because an operation stops a machine.
+// Outages finds the Units that must not start because an operation, such as a reboot, takes a machine out of service.
 //
-// A START is stored before LiveBlockers reads the outages. An outage is stored before Settled reads the commands. So at least one of
-// them sees the other.
+// A START and an outage can begin at the same moment. Each side first stores its own intent, and then looks for the other one:
+//
+//	START:   the command is stored, then LiveBlockers reads the outages
+//	outage:  the outage is stored, then Settled reads the commands
+//
+// So at least one side sees the other, and they never both proceed.
 type Outages struct {
 	Plant *Plant
 	// Client reads the clusters from the store.
@@ -61,7 +65,8 @@ func (o Outages) blockers(unit types.NamespacedName, clusters []*talos.TalosClus
 		case outage == nil:
 			continue
 		case outage.HoldUnavailable:
-			// The same for all clusters, so that their order does not change the status.
+			// This outage blocks all Units. The blocker names no cluster, so that the random order of the clusters cannot change the
+			// status.
 			return []v1alpha1.UnitBlocker{{
 				Reason: v1alpha1.ReasonMachineOperation, Message: "a machine restarts, and no HOLD could be sent meanwhile" + advice,
 			}}

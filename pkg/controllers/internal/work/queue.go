@@ -58,6 +58,9 @@ func (q Queue) UrgentWaits() bool {
 }
 
 // order is the order in which keys leave a queue.
+//
+// The workqueue passes only the key to Push, so urgency travels beside it: AddUrgent puts the key into marked, Push copies that mark into
+// waiting, and Pop moves it to poppedUrgent. After a failed reconcile, retry marks the key again.
 type order struct {
 	mu sync.Mutex
 	// marked keys are urgent when they are added next.
@@ -139,14 +142,15 @@ func (o *order) Len() int {
 func (o *order) Pop() types.NamespacedName {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	urgent := true
-	key, ok := o.urgent.pop(func(key types.NamespacedName) bool { return o.waiting[key] })
-	if !ok {
-		urgent = false
-		key, _ = o.other.pop(func(key types.NamespacedName) bool {
-			urgent, waits := o.waiting[key]
-			return waits && !urgent
-		})
+	// A key that has become urgent leaves a stale entry in the other line, so each line checks its entries against o.waiting.
+	waitsAsUrgent := func(key types.NamespacedName) bool { return o.waiting[key] }
+	waitsAsOther := func(key types.NamespacedName) bool {
+		urgent, waits := o.waiting[key]
+		return waits && !urgent
+	}
+	key, urgent := o.urgent.pop(waitsAsUrgent)
+	if !urgent {
+		key, _ = o.other.pop(waitsAsOther)
 	}
 	delete(o.waiting, key)
 	delete(o.marked, key)

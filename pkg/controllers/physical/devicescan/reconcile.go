@@ -153,7 +153,7 @@ func (c *Controller) advance(
 		Owner:        hostpods.Owner("DeviceScan", scan),
 	})
 
-	// A pod with another configuration may ask devices that are in use now. It is deleted below.
+	// Do not continue with a pod that has another configuration, because it may contact devices that are in use now.
 	upToDate := pod != nil && pod.Annotations[podspec.ConfigHashAnnotation] == want.Annotations[podspec.ConfigHashAnnotation]
 	if upToDate && canAnswer(pod) {
 		result, err := c.Ask(ctx, scan.Namespace, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(podspec.APIPort)))
@@ -164,10 +164,20 @@ func (c *Controller) advance(
 		status.Message = notice.Bounded(fmt.Sprintf("Pod %s does not answer yet: %v", PodName, err))
 	}
 
+	return c.handleMissingAnswer(ctx, scan, status, pod, want, configMap, config)
+}
+
+// handleMissingAnswer handles a scan whose pod is missing (nil), outdated or silent. It waits for a pod that may still answer. Otherwise a
+// scan that has not begun gets a new pod, and a running scan fails. It returns the time until the next step.
+func (c *Controller) handleMissingAnswer(
+	ctx context.Context, scan *v1alpha1.DeviceScan, status *v1alpha1.DeviceScanStatus,
+	pod, want *corev1.Pod, configMap *corev1.ConfigMap, config []byte,
+) (time.Duration, error) {
 	node := hostpods.NodeHealth{}
 	if pod != nil {
 		// Accept the spec of the existing pod, so that an upgrade of the server does not interrupt a scan. It ends soon anyway.
 		hostpods.KeepSpec(pod, want)
+		var err error
 		if node, err = hostpods.NodeOf(ctx, c.Host, c.Nodes, pod); err != nil {
 			return 0, err
 		}
@@ -175,6 +185,7 @@ func (c *Controller) advance(
 	// The pod has not answered, so only the state of its node decides whether it is lost.
 	const silent = hostpods.NodeLostAfter
 	d := hostpods.Decide(pod, want, node, silent, c.Clock.Now())
+	// Patch means that only the configuration differs. The pod of a scan is then replaced, not patched.
 	if d.Action == hostpods.Patch {
 		d.Reason = "the IOModules at its addresses changed"
 	}

@@ -37,7 +37,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(c.schedule(key, controller.UID, now.Add(interval+c.jitter()))), nil
 }
 
-// remaining returns the time until the next heartbeat. For a new Controller it starts from the stored heartbeat.
+// remaining returns the time until the next heartbeat. It is 0 or negative if the heartbeat is due.
 func (c *Controller) remaining(key types.NamespacedName, controller *v1alpha1.Controller) time.Duration {
 	now := c.Clock.Now()
 	c.mu.Lock()
@@ -50,6 +50,12 @@ func (c *Controller) remaining(key types.NamespacedName, controller *v1alpha1.Co
 		}
 		return due.at.Sub(now)
 	}
+	return c.scheduleFirst(key, controller, now)
+}
+
+// scheduleFirst plans the next heartbeat of a Controller that has no schedule in memory, and returns the time until then.
+// It continues from the stored heartbeat. If there is none, the first one is due at once.
+func (c *Controller) scheduleFirst(key types.NamespacedName, controller *v1alpha1.Controller, now time.Time) time.Duration {
 	if controller.Status.LastAlive == nil {
 		return 0
 	}

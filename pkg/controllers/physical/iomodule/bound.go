@@ -55,8 +55,8 @@ func controllerFoundCondition(e evidence, name, namespace string) *metav1.Condit
 	}
 }
 
-// weighController returns the evidence from the Controller of a network IOModule. A probe that answers counts even if its node sends
-// no heartbeat.
+// weighController returns the evidence from the Controller of a network IOModule. controllerReady means that the probe decides. That
+// includes the phase NotReady, because a probe may still answer although its node sends no heartbeat.
 func weighController(controller *v1alpha1.Controller) evidence {
 	// A Controller that is being deleted counts as missing, because it loses its probe.
 	if controller == nil || controller.DeletionTimestamp != nil {
@@ -72,8 +72,8 @@ func weighController(controller *v1alpha1.Controller) evidence {
 	}
 }
 
-// weighHeartbeat returns the evidence from the heartbeat of a simulation Controller. After a restart of this server, heartbeats get
-// one full period, because their sender may have waited for the server. Until then the device keeps its state.
+// weighHeartbeat returns the evidence from the heartbeat of a simulation Controller, and the time after which that evidence expires, or 0.
+// After this server starts, a Controller gets a grace of one lifePeriod, because it could store no heartbeat while the server was down.
 func (c *Controller) weighHeartbeat(controller *v1alpha1.Controller, state v1alpha1.ModuleState) (evidence, time.Duration) {
 	if controller == nil {
 		return controllerNotFound, 0
@@ -85,13 +85,16 @@ func (c *Controller) weighHeartbeat(controller *v1alpha1.Controller, state v1alp
 	if age, known := c.heartbeats.age(controller); known && age < lifePeriod {
 		return heartbeatRecent, lifePeriod - age
 	}
-	if remaining := lifePeriod - c.Clock.Now().Sub(c.started()); remaining > 0 && state != v1alpha1.ModuleOffline {
-		if state == v1alpha1.ModuleOnline {
-			return heartbeatRecent, remaining
-		}
-		return heartbeatAwaited, remaining
+	// There is no recent heartbeat. Shortly after the start of this server, that does not change the state of the device.
+	graceLeft := lifePeriod - c.Clock.Now().Sub(c.started())
+	switch {
+	case graceLeft <= 0, state == v1alpha1.ModuleOffline:
+		return heartbeatStopped, 0
+	case state == v1alpha1.ModuleOnline:
+		return heartbeatRecent, graceLeft
+	default:
+		return heartbeatAwaited, graceLeft
 	}
-	return heartbeatStopped, 0
 }
 
 func explainController(e evidence, name string) string {

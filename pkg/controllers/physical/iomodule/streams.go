@@ -146,7 +146,8 @@ func (s *streams) run(ctx context.Context, probe types.NamespacedName, st *strea
 	}.Run(ctx)
 }
 
-// failed handles the end of a stream. It has an effect only if the stream does not come back in time.
+// failed handles a failed connection. It records whether a certificate is the cause, so that the status can name it. Until the time
+// silence has passed, the last results stay valid, because the stream may come back.
 func (s *streams) failed(probe types.NamespacedName, st *stream, err error) {
 	next := silent
 	if wire.IsCertificateError(err) {
@@ -155,7 +156,9 @@ func (s *streams) failed(probe types.NamespacedName, st *stream, err error) {
 	}
 	s.mu.Lock()
 	// Handle only changes to and from distrusted here. checkSilence notices that a probe has become silent.
-	trustChanges := (next == distrusted) != (st.heard == distrusted)
+	wasDistrusted := st.heard == distrusted
+	isDistrusted := next == distrusted
+	trustChanges := isDistrusted != wasDistrusted
 	changes := trustChanges && s.clock.Since(st.last) > silence
 	if changes {
 		st.heard = next
@@ -182,6 +185,11 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 		s.changedAll(probe)
 		return
 	}
+	s.reportChanges(probe, before, update)
+}
+
+// reportChanges calls changed for each IOModule whose result differs from the one before the update, or is gone.
+func (s *streams) reportChanges(probe types.NamespacedName, before map[string]probeapi.ModuleState, update probeclient.Update) {
 	for _, names := range [][]string{update.Changed, update.Removed} {
 		for _, name := range names {
 			// The first update of a new stream has all IOModules. Report only those that changed.
@@ -193,10 +201,12 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 			s.changed(types.NamespacedName{Namespace: probe.Namespace, Name: name})
 		}
 	}
-	if len(update.Changed) < len(update.Modules) || len(before) == 0 {
+	partialUpdate := len(update.Changed) < len(update.Modules)
+	if partialUpdate || len(before) == 0 {
 		return
 	}
-	// This update lists all IOModules of the probe. Those that it lacks were removed while the stream was broken.
+	// This may be the first update of a new stream. Its list Removed lacks the IOModules that were removed while the stream was broken, so
+	// find them by comparison.
 	for name := range before {
 		if _, ok := update.Modules[name]; !ok {
 			s.changed(types.NamespacedName{Namespace: probe.Namespace, Name: name})

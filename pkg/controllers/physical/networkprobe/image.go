@@ -35,6 +35,8 @@ func ImagePodName(probe string) string { return probe + "-image" }
 // replace prepares the replacement of a probe that has an old spec or image, is too small, or is on a drained node. The probe must wait
 // until its next node has the image, and until the rollout has a slot for it. Meanwhile, replace gives want the spec of the running pod,
 // so that the caller keeps that pod. It returns the time until the next attempt.
+//
+// have is the existing pod of the probe, or nil. want is the pod that the probe should have.
 func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, have, want *corev1.Pod) (time.Duration, error) {
 	image := c.Pods.Get(want.Namespace, ImagePodName(want.Name))
 	if have == nil || !hostpods.Running(have) {
@@ -53,6 +55,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	case hostpods.Updated(have, want):
 		return after, c.endReplacement(ctx, image, have)
 	case !hostpods.Outdated(have, want):
+		// There is nothing to prepare: the pod has the wanted spec and is not ready yet, or it belongs to another owner.
 		return after, nil
 	}
 	wantedImagePod := imagePod(configMap, want)
@@ -89,7 +92,8 @@ func (c *Controller) mayGrow(have, want *corev1.Pod) (grows bool, after time.Dur
 	return false, after
 }
 
-// followImage keeps a new shared probe on the node that its image pod has prepared. Other nodes may not reach the devices.
+// followImage handles a probe that does not run, as in the middle of a replacement. If an image pod has prepared a node, it restricts want
+// to that node, because other nodes may not reach the devices. It returns the time until the next check, or 0.
 func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.Pod) (time.Duration, error) {
 	prepared := image != nil && isPrepared(image)
 	if !prepared || !slices.Contains(hostpods.Destinations(c.Nodes, want), image.Spec.NodeName) {
@@ -102,7 +106,8 @@ func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.
 	case c.Clock.Since(have.CreationTimestamp.Time) < hostpods.RecreateInterval:
 		return hostpods.SlotCheck, nil
 	default:
-		// Let the probe use any node: without a probe, the Units would be held for certain.
+		// The prepared node has not taken the probe in time. Deleting the image pod lifts the restriction. An unchecked node may not reach
+		// the devices, but that risk is better than having no probe.
 		return hostpods.SlotCheck, c.objects.ForceDeletePod(ctx, image, "its node does not take the probe")
 	}
 }
@@ -116,8 +121,10 @@ func (c *Controller) endReplacement(ctx context.Context, image, probe *corev1.Po
 	return c.objects.DeletePod(ctx, image, "the probe no longer needs it")
 }
 
-// pull starts an image pod, so that a kubelet pulls the image while the probe runs. It reports whether the node is prepared.
-// So a probe is away only for the time of a restart, and an image that cannot be pulled replaces no probe.
+// pull keeps an image pod running, and reports whether that pod has prepared its node. The probe keeps running meanwhile, so an image that
+// cannot be pulled causes no outage.
+//
+// image is the existing image pod, or nil. misplaced is true if that pod prepares the wrong node or checks the wrong devices.
 func (c *Controller) pull(ctx context.Context, probe, image, wantedImagePod *corev1.Pod, misplaced bool) (pulled bool, err error) {
 	switch {
 	case image == nil:

@@ -35,7 +35,8 @@ const (
 type Move struct {
 	// Devices are the sorted host:port addresses to which the image pod must connect.
 	Devices []string
-	// Node is the only node that is known to reach the devices that have no free connection. It is "" if there are no such devices.
+	// Node is the only allowed destination, or "" if any node may be tried. The image pod cannot test a device that has no free
+	// connection, so with such devices the probe must go to a node that is already known to reach them.
 	Node string
 }
 
@@ -45,7 +46,10 @@ func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, ima
 	// Make the caller keep the running pod. This is deferred, because the image pod must be built from the unchanged want.
 	defer hostpods.KeepSpec(have, want)
 	move, allowed := c.PlanMove(have)
-	nodes := slices.DeleteFunc(hostpods.Destinations(c.Nodes, have), func(node string) bool { return move.Node != "" && node != move.Node })
+	nodes := hostpods.Destinations(c.Nodes, have)
+	if move.Node != "" {
+		nodes = slices.DeleteFunc(nodes, func(node string) bool { return node != move.Node })
+	}
 	if !allowed || len(nodes) == 0 {
 		return hostpods.DrainCheck, errors.Join(c.endReplacement(ctx, image, have), c.forgetAttempts(ctx, have))
 	}
@@ -92,6 +96,7 @@ func (c *Controller) prepareNode(ctx context.Context, probe, image, wanted *core
 	case err != nil:
 		return false, err
 	case prepared || probe.Annotations[failedNodesAnnotation] == "":
+		// The search has succeeded, or no node has failed so far. Remove any earlier problem, such as a refused image pod.
 		return prepared, c.forgetAttempts(ctx, probe)
 	default:
 		return false, nil
@@ -119,12 +124,14 @@ func hasFailed(image *corev1.Pod) bool {
 // retryNodesAfter, so that users can read its log.
 func (c *Controller) rejectNode(ctx context.Context, probe, image *corev1.Pod, failed, untried []string) error {
 	problem := probe.Annotations[MoveProblemAnnotation]
-	if len(without(untried, image.Spec.NodeName)) == 0 {
+	wasLastNode := len(without(untried, image.Spec.NodeName)) == 0
+	if wasLastNode {
 		problem = fmt.Sprintf("no other node starts its image and reaches its devices. See pod %s and its log", image.Name)
 		if c.Clock.Since(image.CreationTimestamp.Time) < retryNodesAfter {
 			return c.recordAttempts(ctx, probe, failed, problem)
 		}
 	}
+	// Add the node without listing it twice.
 	failed = append(without(failed, image.Spec.NodeName), image.Spec.NodeName)
 	if err := c.recordAttempts(ctx, probe, failed, problem); err != nil {
 		return err

@@ -75,6 +75,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	}
 	certificateErr := c.EnsureCertificate(ctx, namespace)
 	errs = append(errs, certificateErr)
+	// Update the probes that lose the most IOModules first, so that they release their connections before other probes need them.
 	slices.SortStableFunc(shards, func(a, b shard) int {
 		return losses(contents[b.name], b) - losses(contents[a.name], a)
 	})
@@ -156,55 +157,67 @@ func (c *Controller) plan(
 	}
 	var shards []shard
 	for _, g := range groups(modules, controllers) {
-		entries := make(map[string][]byte, len(g.modules))
-		profileOf := map[string]string{}
-		specs := map[string]*v1alpha1.IOModuleSpec{}
-		items := make([]item, 0, len(g.modules))
-		for _, module := range g.modules {
-			encoded, err := encodeEntry(module)
-			if err != nil {
-				return nil, err
-			}
-			i := item{name: module.Name, size: len(encoded) + entryOverhead, profile: plantconfig.ProfileName(&module.Spec)}
-			if profile := profiles[i.profile]; profile != nil {
-				i.profileSize = len(profile) + len(i.profile) + len(`"":,`)
-			}
-			if fitsAlone := newShardFill().add(i); !fitsAlone {
-				size := i.size + i.profileSize
-				c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "IOModule", module), v1alpha1.ReasonConfigTooLarge,
-					fmt.Sprintf("The spec takes %d bytes in the configuration of a probe. The limit is %d: shorten it",
-						size, MaxConfigBytes))
-				continue
-			}
-			entries[module.Name] = encoded
-			profileOf[module.Name] = i.profile
-			specs[module.Name] = &plantconfig.WithProfile(module, c.Profiles.Get(module.Namespace, i.profile)).Spec
-			items = append(items, i)
+		ofGroup, err := c.planGroup(g, profiles, listed[g.base])
+		if err != nil {
+			return nil, err
 		}
-		// Distribute the IOModules over shards, and build the config file of each shard.
-		byShard := map[int][]string{}
-		assigned := assign(items, listed[g.base])
-		for _, i := range items {
-			byShard[assigned[i.name]] = append(byShard[assigned[i.name]], i.name)
+		shards = append(shards, ofGroup...)
+	}
+	return shards, nil
+}
+
+// planGroup returns the probes for one group of IOModules. listed has the IOModules that each shard of the group has now.
+func (c *Controller) planGroup(g *group, profiles configfile.Profiles, listed map[int][]string) ([]shard, error) {
+	// Encode each IOModule to learn its size. Leave out those that are too large even for a probe of their own.
+	entries := make(map[string][]byte, len(g.modules))
+	profileOf := map[string]string{}
+	specs := map[string]*v1alpha1.IOModuleSpec{}
+	items := make([]item, 0, len(g.modules))
+	for _, module := range g.modules {
+		encoded, err := encodeEntry(module)
+		if err != nil {
+			return nil, err
 		}
-		for _, n := range slices.Sorted(maps.Keys(byShard)) {
-			lines := make([][]byte, len(byShard[n]))
-			used := configfile.Profiles{}
-			probed := make([]*v1alpha1.IOModuleSpec, len(byShard[n]))
-			for i, name := range byShard[n] {
-				lines[i] = entries[name]
-				probed[i] = specs[name]
-				if profile := profileOf[name]; profiles[profile] != nil {
-					used[profile] = profiles[profile]
-				}
-			}
-			config, err := encodeConfig(lines, used)
-			if err != nil {
-				return nil, err
-			}
-			load := podspec.ProbeLoad(probed, len(config))
-			shards = append(shards, shard{group: g, name: shardName(g.base, n), modules: byShard[n], config: config, load: load})
+		i := item{name: module.Name, size: len(encoded) + entryOverhead, profile: plantconfig.ProfileName(&module.Spec)}
+		if profile := profiles[i.profile]; profile != nil {
+			i.profileSize = len(profile) + len(i.profile) + len(`"":,`)
 		}
+		if fitsAlone := newShardFill().add(i); !fitsAlone {
+			size := i.size + i.profileSize
+			c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "IOModule", module), v1alpha1.ReasonConfigTooLarge,
+				fmt.Sprintf("The spec takes %d bytes in the configuration of a probe. The limit is %d: shorten it",
+					size, MaxConfigBytes))
+			continue
+		}
+		entries[module.Name] = encoded
+		profileOf[module.Name] = i.profile
+		specs[module.Name] = &plantconfig.WithProfile(module, c.Profiles.Get(module.Namespace, i.profile)).Spec
+		items = append(items, i)
+	}
+	// Distribute the IOModules over shards, and build the config file of each shard.
+	byShard := map[int][]string{}
+	assigned := assign(items, listed)
+	for _, i := range items {
+		byShard[assigned[i.name]] = append(byShard[assigned[i.name]], i.name)
+	}
+	var shards []shard
+	for _, n := range slices.Sorted(maps.Keys(byShard)) {
+		lines := make([][]byte, len(byShard[n]))
+		used := configfile.Profiles{}
+		probed := make([]*v1alpha1.IOModuleSpec, len(byShard[n]))
+		for i, name := range byShard[n] {
+			lines[i] = entries[name]
+			probed[i] = specs[name]
+			if profile := profileOf[name]; profiles[profile] != nil {
+				used[profile] = profiles[profile]
+			}
+		}
+		config, err := encodeConfig(lines, used)
+		if err != nil {
+			return nil, err
+		}
+		load := podspec.ProbeLoad(probed, len(config))
+		shards = append(shards, shard{group: g, name: shardName(g.base, n), modules: byShard[n], config: config, load: load})
 	}
 	return shards, nil
 }

@@ -40,6 +40,7 @@ func listOf(reported *runtimeapi.ReportedState) runtimeapi.AlarmList {
 
 // keep replaces the list, unless next is older. It limits the length, because the runtime may be compromised.
 func (l *alarmList) keep(next runtimeapi.AlarmList) {
+	// Revisions can be compared only within one run of the program, which BootID identifies.
 	if next.BootID != l.BootID || next.Revision >= l.Revision {
 		next.Count = max(next.Count, len(next.Alarms))
 		next.Alarms = next.Alarms[:min(len(next.Alarms), runtimeapi.MaxListedAlarms)]
@@ -47,7 +48,8 @@ func (l *alarmList) keep(next runtimeapi.AlarmList) {
 	}
 }
 
-// fetched reports whether the list has more alarms than a reported state.
+// fetched reports whether the list comes from a separate request. Its length shows that, because a reported state has at most
+// runtimeapi.MaxAlarms alarms.
 func (l *alarmList) fetched() bool { return len(l.Alarms) > runtimeapi.MaxAlarms }
 
 // receive handles a reported state. During a flood, the last fetched list stays until the next one arrives.
@@ -69,6 +71,7 @@ func (l *alarmList) outdated(reported *runtimeapi.ReportedState) bool {
 	return !l.fetched() || l.Revision < reported.AlarmsRevision
 }
 
+// flooded reports whether the runtime has more alarms than its reported state lists.
 func flooded(reported *runtimeapi.ReportedState) bool {
 	return reported.AlarmCount > len(reported.Alarms)
 }
@@ -159,7 +162,8 @@ func (s *session) sendAlarms(ctx context.Context) error {
 	// Read the dismissed occurrences after the stored Alarms. An Alarm is dismissed before it is deleted, so in this order it cannot be
 	// missing from both lists.
 	next := sentAlarms{runtimeapi.StoredAlarms{Alarms: stored, Dismissed: ptr.Deref(s.dismissed.Load(), nil)}, reported.AlarmsRevision}
-	// A new runtime also gets the alarms of the previous one. Send nothing until that list is final.
+	// AlarmsKnown is false until a new runtime has received its first list. That list must include the alarms of the previous runtime, so
+	// send nothing while the previous runtime may still change them.
 	if !reported.AlarmsKnown && known {
 		next.Previous, known = s.progresses.previousAlarms(s.pod)
 	}

@@ -22,10 +22,12 @@ import (
 // journal is complete, and creates the records of these gaps.
 
 const (
-	// A switchover may take maxSwitchover. The previous runtime then has handoverTime to report its last events.
+	// maxSwitchover is the pause between two runtimes from which a planned switchover counts as a gap.
 	maxSwitchover = 2 * time.Second
-	handoverTime  = 10 * time.Second
-	// The time until the first runtime of a Unit is no gap if its pod is created within firstPodTime, and active within firstStartTime.
+	// handoverTime is how long the server waits for the last events of a runtime that ends.
+	handoverTime = 10 * time.Second
+	// Each new Unit is unobserved until its first runtime starts. That is not recorded as a gap if, counted from the creation of the Unit,
+	// the pod is created within firstPodTime and the runtime observes within firstStartTime.
 	firstPodTime   = 10 * time.Second
 	firstStartTime = 2 * time.Minute
 )
@@ -48,7 +50,10 @@ func (c *Controller) closeCoverages() {
 	defer c.mu.Unlock()
 	for uid, covered := range c.coverages {
 		reports := func(s *session) bool { return s.coverage == covered && s.state().Silent <= silence }
-		if c.unitOf(covered.unit, uid) != nil || slices.ContainsFunc(slices.Collect(maps.Values(c.sessions[covered.unit])), reports) {
+		if c.unitOf(covered.unit, uid) != nil {
+			continue // the Unit still exists
+		}
+		if slices.ContainsFunc(slices.Collect(maps.Values(c.sessions[covered.unit])), reports) {
 			continue
 		}
 		delete(c.coverages, uid)
@@ -56,6 +61,7 @@ func (c *Controller) closeCoverages() {
 		if until.IsZero() {
 			continue
 		}
+		// There is no gap only if the runtime has reported its last event, and that was just now.
 		if now := c.Clock.Now(); !ended || now.Sub(until) > handoverTime {
 			c.Journal.Record(recordOf(covered.unit, uid, unobserved("deleted", until, now)))
 		}
@@ -71,8 +77,10 @@ func (c *coverage) state() (until time.Time, ended bool) {
 // cover records that the journal has the events of this runtime before a time, and whether these were its last.
 func (s *session) cover(until time.Time, ended bool) {
 	s.mu.Lock()
-	// A runtime covers no time after it was replaced. replacedAt is zero if it was not.
-	until = times.Earlier(until, cmp.Or(s.replacedAt, until))
+	// After a runtime was replaced, only its successor can show that the journal is complete.
+	if !s.replacedAt.IsZero() {
+		until = times.Earlier(until, s.replacedAt)
+	}
 	s.mu.Unlock()
 	c := s.coverage
 	c.mu.Lock()
@@ -84,31 +92,37 @@ func (s *session) cover(until time.Time, ended bool) {
 	}
 }
 
-// gapBefore returns the gap before a runtime began to observe its Unit, or an empty event if there is none.
-// began is the event with which the runtime reports that beginning, and began.Until is its time.
+// gapBefore returns the gap before a runtime began to observe its Unit, or an empty event if there is none. began is the event with which
+// the runtime reports that beginning.
+//
+// The gap ends at began.Until. It starts at the first of these times that is known:
+//   - the end of the coverage, or began.At if that is later
+//   - the Unit's last event in the journal, because a new leader has no coverage yet
+//   - the creation of the Unit
 func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCreated time.Time) (gap runtimeapi.Event, err error) {
+	observedSince := began.Until
 	from, ended := s.coverage.state()
 	from = times.Later(from, began.At)
 	// A quick switchover is no gap. While that is not known yet, return an error, so that the caller tries again.
 	if began.Outcome == runtimeapi.OutcomeSwitchover {
-		if ended && began.Until.Sub(from) < maxSwitchover {
+		if ended && observedSince.Sub(from) < maxSwitchover {
 			return gap, nil
 		}
-		if !ended && s.clock.Since(began.Until) < handoverTime {
+		if !ended && s.clock.Since(observedSince) < handoverTime {
 			return gap, errors.New("the previous runtime has not reported its last events yet")
 		}
 	}
 	if from.IsZero() {
-		if from, err = s.lastEvent(ctx, began.Until); err != nil {
+		if from, err = s.lastEvent(ctx, observedSince); err != nil {
 			return gap, err
 		}
 	}
-	startedWithUnit := s.pod.created.Sub(unitCreated) < firstPodTime && began.Until.Sub(unitCreated) < firstStartTime
+	startedWithUnit := s.pod.created.Sub(unitCreated) < firstPodTime && observedSince.Sub(unitCreated) < firstStartTime
 	isFirst := from.IsZero() && startedWithUnit
-	if isFirst || !from.Before(began.Until) {
+	if isFirst || !from.Before(observedSince) {
 		return gap, nil
 	}
-	return unobserved(began.ID, cmp.Or(from, unitCreated), began.Until), nil
+	return unobserved(began.ID, cmp.Or(from, unitCreated), observedSince), nil
 }
 
 func unobserved(id string, from, until time.Time) runtimeapi.Event {

@@ -138,7 +138,8 @@ func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.wake()
 }
 
-// sameTask reports whether a desired state can wait for the response to an earlier one.
+// sameTask reports whether two desired states differ only in fields that are not urgent, so that the newer one can wait for the response
+// to the older one. It excludes these fields from the comparison by making them equal in its copies.
 func sameTask(a, b runtimeapi.DesiredState) bool {
 	a.Revision = b.Revision
 	a.Written = b.Written
@@ -163,14 +164,15 @@ func (s *session) forget() {
 	s.desired = nil
 }
 
-// end makes the runtime write its hold values. It reports whether the pod may be deleted: the Unit was at rest, the equipment is in its
-// safe state, or runtimeapi.EndLimit has passed.
+// end makes the runtime of a deleted Unit abort, and so write its hold values. The caller repeats the call until it returns true, which
+// means that the pod may be deleted: the Unit was at rest, the equipment is in its safe state, or runtimeapi.EndLimit has passed.
 func (s *session) end() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.deletedAt.IsZero() {
 		s.deletedAt = s.clock.Now()
 	}
+	// Each report echoes the desired state that the runtime last accepted.
 	echoed := s.reported.Desired
 	if s.endingSince.IsZero() {
 		if s.atRest() {
@@ -211,7 +213,12 @@ func (s *session) current() *runtimeapi.DesiredState {
 	if s.endingSince.IsZero() {
 		return s.desired
 	}
-	// The Unit is deleted, so no controller sets a desired state. Derive Aborting from the last known ones, with a higher revision.
+	return s.abortingState()
+}
+
+// abortingState returns the desired state for a deleted Unit, for which no controller sets one. It continues the state that the runtime has
+// accepted and the last one from the controller. The latter wins, unless the runtime is already aborting. The caller holds mu.
+func (s *session) abortingState() *runtimeapi.DesiredState {
 	desired := &runtimeapi.DesiredState{UID: string(s.pod.unitUID), State: isa88.Aborting}
 	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.lastDesired} {
 		if before == nil {
@@ -316,7 +323,8 @@ func (s *session) sendDesired(ctx context.Context) error {
 	return err
 }
 
-// hear renews the lease at once if only a reported state was missing. The caller holds mu.
+// hear records the runtime's uptime, from which its next lease counts. If the lease could not be renewed because the last uptime was too
+// old, hear wakes the sender to renew it at once. The caller holds mu.
 func (s *session) hear(info runtimeapi.RuntimeInfo) {
 	if s.lease.hear(info, s.clock.Now()) && s.grantsLease(s.desired) {
 		s.wake()
@@ -392,9 +400,9 @@ func actsAsActive(reported *runtimeapi.ReportedState) bool {
 	return reported.IsActiveRuntime && !reported.SteppedDown
 }
 
-// changeLimit enforces changeBurst and changeInterval.
+// changeLimit is a token bucket that holds changeBurst tokens, and gains one in each changeInterval.
 type changeLimit struct {
-	// nextAt is the time at which the next reported state may cause a change.
+	// nextAt represents the tokens: each changeInterval between nextAt and now is one token. Taking a token moves nextAt forward.
 	nextAt time.Time
 	// pending is true if a change was not reported yet.
 	pending bool

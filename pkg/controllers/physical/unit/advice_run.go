@@ -18,7 +18,8 @@ import (
 // restartFailsWithin is the time after RESTART in which a hold counts as its failure. The delay of an interlock adds to it.
 const restartFailsWithin = 10 * time.Second
 
-// endManualRun leads back to the automatic run if that can continue.
+// endManualRun advises how to leave a manual run. HOLD and RESTART return to the automatic run. If that RESTART would still be refused
+// after the work by hand, the advice is a new run.
 func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
 	finish := checkStep("", "Finish the work by hand.")
 	blockers := a.predictedBlockers(v1alpha1.CommandRestart, automaticForm)
@@ -63,7 +64,9 @@ func (a advisor) nonDeviceCause() v1alpha1.UnitHoldCause {
 	return hold.Causes[0]
 }
 
-// resetFailed reports whether another RESET would probably fail. A single trip, such as an open door, does not show that.
+// resetFailed reports whether the Unit was held during RESET, and another RESET would probably fail too. One failure of the sequence
+// itself is enough. An interlock or an output may hold the Unit by chance, as with an open door, so these causes count only after two
+// RESETs in a row.
 func (a advisor) resetFailed() bool {
 	if !a.heldInReset() {
 		return false
@@ -73,8 +76,8 @@ func (a advisor) resetFailed() bool {
 		return true
 	case v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseOutput:
 		// The last command was the RESET that is held now. Look for an attempt before it.
-		last := a.lastStarts()
-		return len(last) > 1 && last[1].Command == v1alpha1.CommandReset
+		newestFirst := a.lastStarts()
+		return len(newestFirst) > 1 && newestFirst[1].Command == v1alpha1.CommandReset
 	default:
 		return false
 	}
@@ -158,6 +161,8 @@ func (a advisor) reviewFailedRestart() *v1alpha1.UnitAdvice {
 	checks := []v1alpha1.AdviceStep{checkStep("", "The last RESTART has failed."), a.checkOfCause()}
 	advice := adviceOf(append(checks, commandStep(v1alpha1.CommandRestart, ", but not before the cause has gone"))...)
 	interlock := a.unverifiedInterlock()
+	// Without an interlock, the cause is an output that has lost its value. That, or an interlock that is still true, suggests a device
+	// that needs a reset. Then advise a new run, because only RESET executes the reset sequence.
 	deviceMayBeTripped := interlock == nil || a.isTrue(interlock.Name)
 	if deviceMayBeTripped && plantconfig.HasSteps(a.unit, isa88.Resetting) {
 		advice = a.newRun(a.resetStep(), checks...)
@@ -168,7 +173,8 @@ func (a advisor) reviewFailedRestart() *v1alpha1.UnitAdvice {
 	return advice
 }
 
-// restartFailed reports whether a cause that the server cannot observe at rest has held the Unit right after RESTART.
+// restartFailed reports whether the Unit was held again right after an automatic RESTART. Only two causes count: an unverified interlock,
+// and an output that has lost its value. They show only while the equipment runs, so no blocker warns of them before the next RESTART.
 func (a advisor) restartFailed() bool {
 	limit := restartFailsWithin
 	if interlock := a.unverifiedInterlock(); interlock != nil {
@@ -176,13 +182,14 @@ func (a advisor) restartFailed() bool {
 	} else if a.nonDeviceCause().Cause != v1alpha1.HoldCauseOutput {
 		return false
 	}
-	last := a.lastStarts()
-	if len(last) == 0 {
+	newestFirst := a.lastStarts()
+	if len(newestFirst) == 0 {
 		return false
 	}
-	restarted := last[0].Command == v1alpha1.CommandRestart && !last[0].Manual
-	after := time.Duration(seconds(a.status.Hold.StartedAt)-seconds(last[0].RequestedAt)) * time.Second
-	heldAtOnce := after <= limit || a.heldIn(v1alpha1.UnitRestarting)
+	last := newestFirst[0]
+	restarted := last.Command == v1alpha1.CommandRestart && !last.Manual
+	timeUntilHold := time.Duration(seconds(a.status.Hold.StartedAt)-seconds(last.RequestedAt)) * time.Second
+	heldAtOnce := timeUntilHold <= limit || a.heldIn(v1alpha1.UnitRestarting)
 	return restarted && heldAtOnce
 }
 
@@ -194,6 +201,7 @@ func (a advisor) unverifiedInterlock() *v1alpha1.Interlock {
 		return nil
 	}
 	interlock := a.interlock(cause.Object)
+	// A tag with a hold value is an output. The hold has changed it, so a condition such as "no flow and pump on" is false for now.
 	dependsOnOutput := slices.ContainsFunc(interlock.And, func(c v1alpha1.TagComparison) bool { return a.tagOf(c.Tag).HoldValue != nil })
 	if dependsOnOutput || a.isTrue(interlock.Name) {
 		return interlock

@@ -42,6 +42,8 @@ func nextCommand(state isa88.State) v1alpha1.UnitCommandName {
 // Commands and the status both use it. The caller passes the blockers that come from measurements, because a command checks more of them.
 func (d *draft) blockers(c *v1alpha1.UnitCommandRecord, measured []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	all := d.failedStopBlockers()
+	// RESET and a manual START can leave a state in which the runtime keeps the equipment stopped, so they need the safe state. A latched
+	// failed stop already has its own blocker for that.
 	endsStop := c.Command != v1alpha1.CommandRestart && isa88.Holds(d.state())
 	switch {
 	case c.Command == v1alpha1.CommandRestart && c.ManualFor == nil:
@@ -77,7 +79,8 @@ func (d *draft) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBl
 		trips = d.withoutExcused(trips, d.toleratedBy(c))
 	}
 	measured := d.interlockBlockers(trips)
-	// The permissive is the runtime's fresh reading for this command. An automatic command that needs none uses the last readings.
+	// Before most starts, the runtime reads the Unit's conditions again. Its answer is called the permissive. Use that answer unless a
+	// tripped interlock already refuses the command. If an automatic command asks for no permissive, use the last readings instead.
 	if permissive := d.permissive(); permissive != nil && len(measured) == 0 {
 		measured = reportedBlockers(permissive.Blockers)
 	} else if permissiveRequestOf(d.unit) == nil && c.ManualFor == nil {
@@ -116,6 +119,8 @@ func (d *draft) excusedInManual(name string) bool {
 
 // setBlockers sets status.blockers and status.advice. Call it last.
 func (d *draft) setBlockers() {
+	// Keep the stored blockers while an IOModule or the first report of the runtime is missing, and while a stop command must be stored
+	// quickly. After a change of state they cannot stay, because they belong to a command of the previous state.
 	incomplete := d.moduleNotCached || d.keepsUntilReported(v1alpha1.ConditionRuntimeReady)
 	deferred := incomplete || d.stopPending()
 	if deferred && !d.stateChanged {
@@ -156,11 +161,13 @@ func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
 	return notice.Printable(joinSome(messages), notice.Max)
 }
 
-// safeStateBlockers returns a blocker unless the equipment is safe. After RESET or a manual START, nothing keeps it safe.
+// safeStateBlockers returns a blocker unless the equipment has reached its safe state. RESET and a manual START must wait for that,
+// because afterwards the runtime no longer tries to stop the equipment.
 func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
 	hasCurrentReport := d.runtime.inContact && d.reportsOnHold()
 	atGoal := hasCurrentReport && d.runtime.reported.AtGoal()
-	if atGoal || d.holdPlan == "" {
+	nothingToStop := d.holdPlan == ""
+	if atGoal || nothingToStop {
 		return nil
 	}
 	status, _, message := d.safeState()

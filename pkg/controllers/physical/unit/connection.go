@@ -13,14 +13,27 @@ import (
 
 // connection is the state of the runtime's connection to the device of an IOModule. The status of the IOModule shows only what the probe
 // measures. The runtime can lose a device that the probe still reaches, and that holds the Unit too.
+//
+// The runtime reports a verdict (connected or lost), and whether the last request was answered. The verdict lags behind: a lost device
+// must answer for some seconds before it is connected again. So a connection is in one of these situations:
+//
+//	situation                       connected  lost  reads  unreachable()  failed()
+//	no verdict yet                  -          -     -      -              only with a problem
+//	the device works                yes        -     yes    -              -
+//	connected, but with a problem   -          -     yes    -              yes
+//	lost, and silent                -          yes   -      yes            yes
+//	lost, but answering again       -          yes   yes    -              only with a problem
 type connection struct {
-	// connected and lost are the verdict of the runtime. Neither is set before the runtime has enough measurements.
-	connected, lost bool
-	// reads: the runtime has a verdict, and reaches the device.
+	// connected: the verdict is "connected", and the device has no problem.
+	connected bool
+	// lost: the verdict is "lost".
+	lost bool
+	// reads: the runtime has a verdict and gets answers, so its measurements can replace those of a missing probe.
 	reads bool
-	// answers: the device answered the last request. A lost device is connected again only after some seconds of answers.
+	// answers: the device answered the last request.
 	answers bool
-	reason  string
+	// reason is why the runtime cannot reach the device, such as Timeout.
+	reason string
 	// throughProbe: the runtime shares the connection of the probe.
 	throughProbe bool
 	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
@@ -45,7 +58,8 @@ func (c connection) advice() string {
 // unreachable reports whether the runtime cannot reach the device now.
 func (c connection) unreachable() bool { return c.lost && !c.answers }
 
-// exchanged reports whether another device answers. An override does not cover that: it may have been meant for the previous device.
+// exchanged reports whether a different device now answers at the address. No override covers an exchange, because the user may have meant
+// the override for the previous device.
 func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceExchanged }
 
 // halted reports whether the device reports a failure or a stopped program.
@@ -80,7 +94,8 @@ func (c connection) describeLoss(module string) string {
 	return fmt.Sprintf("the runtime cannot reach %s (%s)", module, c.reason)
 }
 
-// describeLoss returns a text about a device that the runtime has lost, with advice if the probe may have its last connection.
+// describeLoss returns a text about a device that the runtime has lost. Some devices accept very few connections. If the probe may have
+// taken the last free one, the text advises the setting with which the runtime shares the connection of the probe.
 func (m module) describeLoss() string {
 	text := m.connection.describeLoss(m.name)
 	reason := driver.Reason(m.connection.reason)
@@ -133,7 +148,7 @@ func (f *facts) addConnections() {
 		return
 	}
 	for _, reported := range f.runtime.reported.Modules {
-		// A binary search, because a manipulated runtime may list more IOModules than exist.
+		// Search the sorted IOModules in logarithmic time, because a compromised runtime may send a very long list.
 		i, required := slices.BinarySearchFunc(f.modules, reported.Name, func(m module, name string) int {
 			return strings.Compare(m.name, name)
 		})
@@ -155,10 +170,12 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 			continue
 		}
 		overridden := d.lossOverridden(m) && !m.connection.exchanged()
+		// An IOModule in Fault or Offline is a cause because of that state, so do not list it twice.
 		alreadyCause := holdsAtOnce(m.state)
 		if overridden || alreadyCause {
 			continue
 		}
+		// Some problems only refuse a start, and do not hold a Unit that already runs.
 		if m.connection.problem.Holds() || m.connection.unreachable() {
 			causes = append(causes, v1alpha1.UnitHoldCause{
 				Cause: v1alpha1.HoldCauseDevice, Object: m.name, Message: notice.Bounded(m.connection.describe(m.name)),
@@ -168,13 +185,14 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	return causes
 }
 
-// lossOverridden reports whether an override covers the loss of the device. An override of an Online IOModule for another reason does not.
+// lossOverridden reports whether a user has started the Unit with an override that covers the failed connection to the device.
 func (d *draft) lossOverridden(m module) bool {
 	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
 		if o.Name != m.name || !overrideApplies(o, m) {
 			return false
 		}
-		// An override of an Online IOModule has no time exactly if it was given for a failed connection. See overrides.
-		return o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil
+		// A user who has overridden a state such as Fault has accepted that the device does not work. An Online IOModule may have been
+		// overridden only because its measurement was outdated. A later loss of that device must still hold the Unit.
+		return o.State != v1alpha1.ModuleOnline || isForFailedConnection(o)
 	})
 }

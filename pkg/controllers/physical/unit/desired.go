@@ -69,6 +69,7 @@ func (s *desiredStates) next(
 	last := s.last[unit]
 	kept := desired
 	kept.Revision = last.Revision
+	// The last revision cannot be kept if the runtime already has a higher one, because the runtime would regard it as outdated.
 	runtimeIsAhead := accepted != nil && accepted.Revision > last.Revision
 	if reflect.DeepEqual(kept, last) && !runtimeIsAhead {
 		return kept
@@ -93,6 +94,8 @@ func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 		// A hold interrupts these states only if they have a sequence. Otherwise there is nothing to store.
 		return !latch.Holds() || !plantconfig.HasSteps(unit, state)
 	default:
+		// A Unit that can still be held, such as a Running one, does not show the latch yet. In the other states the run is over, so the
+		// latch asks for nothing more.
 		return !isa88.Holdable(state)
 	}
 }

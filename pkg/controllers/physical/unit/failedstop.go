@@ -60,7 +60,9 @@ func (d *draft) setStop() {
 	stop := ptr.Deref(d.status.Stop, v1alpha1.UnitStop{})
 	reported := d.runtime.reported.Stop
 	newState := d.stateChanged && isa88.Transient(d.state())
-	newStop := newState || holdCommand(&d.status).ID != holdCommand(&d.unit.Status).ID
+	// d.unit.Status is the stored status. The ids differ if this decision has executed a command, such as a repeated STOP.
+	newCommand := holdCommand(&d.status).ID != holdCommand(&d.unit.Status).ID
+	newStop := newState || newCommand
 	switch {
 	case d.activeRuntimeReports() && d.reportsOnHold():
 		stop.State = ""
@@ -68,8 +70,12 @@ func (d *draft) setStop() {
 		if reported.State == v1alpha1.StopConfirmed || reported.State == v1alpha1.StopOverdue {
 			stop.State = reported.State
 		}
-		stop.ClearUnconfirmed = stop.ClearUnconfirmed && !reported.Safe
+		// A CLEAR stays unconfirmed until the equipment has shown its safe state once.
+		if reported.Safe {
+			stop.ClearUnconfirmed = false
+		}
 	case newStop && stop.State == v1alpha1.StopConfirmed:
+		// The confirmation was for the previous stop. The runtime must confirm the new one.
 		stop.State = ""
 	}
 	stop.Clear, stop.Message = d.clearAcceptance(stop.ClearUnconfirmed)
@@ -79,14 +85,17 @@ func (d *draft) setStop() {
 	}
 }
 
-// clearAcceptance returns what CLEAR needs now, and why it needs override. The command and the status both use it.
+// clearAcceptance returns whether CLEAR is allowed now, needs override, or is not possible (""). The message explains why it needs
+// override. unconfirmed is true if the equipment has not shown its safe state since an earlier CLEAR.
 func (d *draft) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, message string) {
 	reported := d.runtime.reported.Stop
-	// Ignore paused watchdogs in a report from before the last CLEAR.
+	// CLEAR also applies without a latch, if the runtime has paused the watchdogs. Ignore a pause in a report from before the last CLEAR,
+	// because that CLEAR is about to end the pause.
 	outdated := unconfirmed && !d.reportsOnHold()
 	paused := reported.Paused && !outdated
+	needsClear := paused || d.status.FailedStop.Latched()
 	switch {
-	case !d.runtimeReports(), !paused && !d.status.FailedStop.Latched():
+	case !d.runtimeReports(), !needsClear:
 		return "", ""
 	case reported.Contradiction != "":
 		return v1alpha1.ClearNeedsOverride, "the equipment has not stopped: " + notice.Printable(reported.Contradiction, maxReportedText)
@@ -155,7 +164,8 @@ func (d *draft) failedStopBlockers() []v1alpha1.UnitBlocker {
 	}
 }
 
-// failedStopCauses returns a cause if the latch was reported only after a command had ended the hold.
+// failedStopCauses returns a cause that holds the Unit again if a failed stop is latched outside a hold. That happens if the report of the
+// failure arrives only after a command has ended the hold.
 func (d *draft) failedStopCauses() []v1alpha1.UnitHoldCause {
 	stop := d.status.FailedStop
 	if !stop.Latched() || isa88.Holds(d.state()) {

@@ -4,9 +4,11 @@ import (
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
 // runtimeOf returns the facts of the active runtime that a plan has chosen. In the grace period after the controllers have started, a
@@ -22,27 +24,39 @@ func runtimeOf(plan failover.Plan, inGracePeriod bool) runtime {
 		inContact:   active.InContact && !active.Reported.SteppedDown,
 		awaited:     inGracePeriod && !active.InContact,
 	}
-	// A latch is a runtime's own decision to hold the Unit. If the active runtime has none, that of any other runtime counts.
-	for _, other := range plan.Contacts {
+	r.adoptLatch()
+	return r
+}
+
+// adoptLatch copies the latch of another runtime of the Unit if the active runtime has none. A latch is a runtime's own decision to hold
+// or complete the Unit. That decision must not get lost when one runtime replaces another.
+func (r *runtime) adoptLatch() {
+	for _, other := range r.plan.Contacts {
 		if r.reported.Latch != nil {
-			break
+			return
 		}
 		if other.Reported.Latch == nil || other.Gone {
 			continue
 		}
-		// Runtime.UID identifies the Unit that a report is about. Take over only a latch for the same Unit. If the active runtime has not
-		// reported yet, use the identity from the other one.
-		if r.reported.Runtime.UID == "" {
+		if unitUIDOf(&r.reported) == "" {
+			// The active runtime has not reported on any Unit yet. Copy the other runtime's description too, because later checks
+			// ignore a latch in a report that names no Unit.
 			r.reported.Runtime = other.Reported.Runtime
 		}
-		if other.Reported.Runtime.UID == r.reported.Runtime.UID {
+		// The UIDs differ if one of the runtimes belongs to a deleted Unit with the same name.
+		if unitUIDOf(&other.Reported) == unitUIDOf(&r.reported) {
 			r.reported.Latch = other.Reported.Latch
 		}
 	}
-	return r
 }
 
+// unitUIDOf returns the UID of the Unit whose configuration a runtime has loaded, or "".
+func unitUIDOf(reported *runtimeapi.ReportedState) string { return reported.Runtime.UID }
+
 // runtimeCauses returns a cause of a hold if no runtime has answered for spec.unknownHoldAfter.
+//
+// The time counts from the loss of the runtime or from the Unit's last change of state, whichever is later. For example, with a limit of
+// one minute, a Unit that loses its runtime at 10:00 and is started with override at 10:05 is held at 10:06.
 func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	if !d.holdable() || d.runtime.inContact {
 		return nil
@@ -52,17 +66,30 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 		return nil
 	}
 	limit := d.unknownHoldAfter()
-	// The time counts from the stored loss of the runtime, or from the last change of state if that is later.
-	since := d.status.LastTransitionTime
-	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady)
-	if c == nil || c.Reason != v1alpha1.ReasonRuntimeUnreachable {
-		// The loss is not stored yet, so only the time that this process has measured counts.
-		since = nil
-	} else if since == nil || since.Before(&c.LastTransitionTime) {
-		since = &c.LastTransitionTime
+	if limit <= 0 {
+		return nil // the spec allows the runtime to be silent forever
 	}
-	if limit <= 0 || !d.elapsed(limit, min(d.runtime.lostFor, d.inState), since) {
+	// The silence is measured twice: by this process, and by the stored times, which survive a restart of the server. The Unit is held as
+	// soon as either measurement reaches the limit.
+	silentInThisState := min(d.runtime.lostFor, d.inState)
+	since := d.storedStartOfSilence()
+	if !d.elapsed(limit, silentInThisState, since) {
 		return nil
 	}
 	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit answered for %s", limit))
+}
+
+// storedStartOfSilence returns the later of two stored times: the loss of the runtime, and the Unit's last change of state.
+// It returns nil if the status does not show the loss yet.
+func (d *draft) storedStartOfSilence() *metav1.Time {
+	ready := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady)
+	if ready == nil || ready.Reason != v1alpha1.ReasonRuntimeUnreachable {
+		return nil
+	}
+	lostAt := &ready.LastTransitionTime
+	stateChangedAt := d.status.LastTransitionTime
+	if stateChangedAt == nil || stateChangedAt.Before(lostAt) {
+		return lostAt
+	}
+	return stateChangedAt
 }

@@ -57,7 +57,10 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	}
 	var why []string
 	for _, cause := range causes {
-		if d.addCause(cause) || len(d.status.Hold.Causes) >= v1alpha1.MaxHoldCauses {
+		added := d.addCause(cause)
+		// The Event leaves out duplicates, but includes the causes for which the status has no room.
+		listFull := len(d.status.Hold.Causes) >= v1alpha1.MaxHoldCauses
+		if added || listFull {
 			why = append(why, cause.Message)
 		}
 	}
@@ -65,8 +68,10 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	d.setState(isa88.Holding)
 }
 
-// addCause adds a cause to the hold, and reports whether it is new. A known cause gets the new time, unless it is an interlock.
-// It keeps its first message, which explains the hold. Only a user's repeated HOLD replaces the message.
+// addCause adds a cause to the hold, and reports whether the list of causes has grown. A full list takes no further cause.
+//
+// If a listed cause occurs again, its entry gets the later time but keeps the first message, which explains why the hold began. There are
+// two exceptions: an interlock also keeps its first time, and a user's repeated HOLD also replaces the message.
 func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
@@ -178,8 +183,11 @@ func (d *draft) unknownHoldAfter() time.Duration {
 	return defaultUnknownHoldAfter
 }
 
-// elapsed reports whether a limit has passed, by the monotonic clock (seen) or by the stored time (since). Both count: users can set the
-// wall clock, and the monotonic clock starts with the process. If the limit has not passed, it asks for another decision at that time.
+// elapsed reports whether a situation has lasted for limit. If not, it asks for another decision when the limit will be reached.
+//
+// It uses the longer of two measurements, because each can be too short. seen is how long this process has observed the situation, and
+// begins again at 0 when the server restarts. since is the stored beginning, or nil. It survives a restart, but users can set the wall
+// clock back.
 func (d *draft) elapsed(limit, seen time.Duration, since *metav1.Time) bool {
 	passed := seen
 	if since != nil {
@@ -209,9 +217,10 @@ func (d *draft) overridden(m module) bool {
 	})
 }
 
-// overrideApplies reports whether the IOModule has not changed since the override. An override of an Online IOModule that has no time
-// covers a device that the runtime could not reach. It applies until the runtime reaches the device.
+// overrideApplies reports whether an override still covers a device. A user overrides one particular problem, so the override ends when
+// the IOModule changes its state, or when the failed connection works again. The next problem then holds the Unit.
 func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
+	// The IOModule stays Unknown while it has no probe. The problem is over nevertheless if the runtime finds that the device works.
 	if m.measuredByRuntime() && m.connection.connected {
 		return false
 	}
@@ -222,10 +231,16 @@ func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 		// Do not compare the times: a new IOModule gets its time with its first status, although it stays Unknown.
 		return true
 	}
-	if o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil {
+	if isForFailedConnection(o) {
 		return !m.connection.connected
 	}
 	return storedTime(o.LastTransitionTime).Equal(storedTime(m.since))
+}
+
+// isForFailedConnection reports whether an override was given while the IOModule was Online, but the runtime could not use the device.
+// The API has no field for this case, so draft.overrides marks it by storing the state Online without a time.
+func isForFailedConnection(o v1alpha1.OverriddenObject) bool {
+	return o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil
 }
 
 // dropOverridden removes the overrides of IOModules that have changed.

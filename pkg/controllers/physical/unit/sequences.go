@@ -36,6 +36,8 @@ func (d *draft) holdable() bool {
 		return false
 	}
 	ended := d.status.Sequence != nil && d.status.Sequence.Phase != v1alpha1.SequenceRunning
+	// After the last step, there is nothing left to interrupt. But if the runtime has already held the Unit by itself, for example because
+	// a step has failed, the status must follow.
 	return !ended || d.runtime.latch(d.unit).Holds()
 }
 
@@ -49,7 +51,8 @@ func awaitsSteps(unit *v1alpha1.Unit) bool {
 	return hasStartingSteps(unit, stateOf(unit)) && unit.Status.Sequence == nil
 }
 
-// stepPolicyOf returns the limits for the sequence of the stored state.
+// stepPolicyOf returns whether the runtime must skip the sequence of the stored state (StepsNone), or may no longer begin it
+// (StepsExpired). The empty policy sets no restriction.
 func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	state := stateOf(unit)
 	switch {
@@ -93,13 +96,18 @@ func (d *draft) declaredWaits() time.Duration {
 	}
 }
 
-// stepsDelayResult reports whether the safe state waits for a running sequence. A long one must not hide a missing hold value.
+// stepsDelayResult reports whether the condition SafeState stays pending because a sequence still runs. observed is the safe state that
+// the runtime sees now. "Not safe" is normal during a short sequence. A long sequence would hide a missing hold value for too long, so
+// then "not safe" is shown at once.
 func (d *draft) stepsDelayResult(observed metav1.ConditionStatus) bool {
 	sequence := d.runtime.reported.Sequence
 	if sequence == nil || sequence.Phase != v1alpha1.SequenceRunning {
 		return false
 	}
-	return observed != metav1.ConditionFalse || d.unit.Spec.Sequences.TotalWait(sequence.Name) <= physicalrules.MaxStopTime
+	if observed != metav1.ConditionFalse {
+		return true
+	}
+	return d.unit.Spec.Sequences.TotalWait(sequence.Name) <= physicalrules.MaxStopTime
 }
 
 // reportsOnSequence reports whether the report of the active runtime is about the sequence of the present state.
@@ -190,6 +198,7 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	if plantconfig.HasSteps(d.unit, next) && !d.runtime.mayExecuteSteps() {
 		return true
 	}
+	// Wait until the runtime has loaded the current hold values, and has evaluated each interlock that is not bypassed.
 	return d.awaitsPlan() || slices.ContainsFunc(d.runtime.reported.UndecidedInterlocks, d.inEffect)
 }
 

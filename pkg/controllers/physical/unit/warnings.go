@@ -15,16 +15,7 @@ const maxWarningList = 80
 
 // warnings returns the warnings of a START or RESTART that is about to be executed.
 func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
-	var alarms []string
-	reported := d.runtime.reported.Alarms
-	// The runtime lists the active alarms first, except those that follow from another problem. Only these first ones get a warning.
-	if end := slices.IndexFunc(reported, func(a runtimeapi.Alarm) bool { return !a.Active() || a.IsConsequence() }); end >= 0 {
-		reported = reported[:end]
-	}
-	// The limit in bytes also bounds the number of names that a warning can show, so the other alarms are only counted.
-	for _, a := range reported[:min(len(reported), maxWarningList)] {
-		alarms = append(alarms, notice.Printable(a.Summary, maxReportedText))
-	}
+	alarms, unlistedAlarms := d.activeAlarms()
 	var all []v1alpha1.CommandWarning
 	add := func(reason, problem string, names []string, unlisted int) {
 		if len(names) > 0 {
@@ -38,14 +29,31 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 			Reason: v1alpha1.ReasonStartUnfinished, Message: "the start sequence did not end, and RESTART does not continue it",
 		})
 	}
-	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, len(reported)-len(alarms))
+	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, unlistedAlarms)
 	add(v1alpha1.ReasonBypassed, "bypassed", d.unit.BypassedAt(d.now.Time), 0)
 	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",
 		qualifiedNames(d.writtenElsewhere), 0)
 	return all
 }
 
-// listNames returns the first names. It counts the other names and the unlisted ones.
+// activeAlarms returns the summaries of the first active alarms, and the number of further ones. It leaves out alarms that only follow
+// from another problem.
+func (d *draft) activeAlarms() (summaries []string, unlisted int) {
+	// The runtime sorts ended alarms and consequences to the end of its list, so cut the list at the first of them.
+	alarms := d.runtime.reported.Alarms
+	if end := slices.IndexFunc(alarms, func(a runtimeapi.Alarm) bool { return !a.Active() || a.IsConsequence() }); end >= 0 {
+		alarms = alarms[:end]
+	}
+	// Each summary takes at least one byte, so a warning can never show more summaries than it has bytes.
+	const maxSummaries = maxWarningList
+	for _, a := range alarms[:min(len(alarms), maxSummaries)] {
+		summaries = append(summaries, notice.Printable(a.Summary, maxReportedText))
+	}
+	return summaries, len(alarms) - len(summaries)
+}
+
+// listNames joins as many names as fit into maxWarningList, at least one, and appends the number of omitted names. unlisted is the number
+// of names that the caller has already omitted.
 func listNames(names []string, unlisted int) string {
 	shown := 1
 	for shown < len(names) && len(strings.Join(names[:shown+1], ", ")) <= maxWarningList {

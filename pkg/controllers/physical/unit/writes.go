@@ -21,7 +21,7 @@ import (
 func (d *draft) setWrites() {
 	writes := d.withSteps(d.status.Writes)
 	notOperating := isa88.Holds(d.state()) || d.state() == isa88.Idle
-	d.status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(writes, func(write v1alpha1.TagWriteRecord) bool {
+	obsolete := func(write v1alpha1.TagWriteRecord) bool {
 		switch tag := d.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.HoldValue) {
 		case v1alpha1.TagRoleSetpoint:
 			return false
@@ -34,11 +34,14 @@ func (d *draft) setWrites() {
 		default:
 			return write.Outcome != v1alpha1.WritePending
 		}
-	}))
+	}
+	d.status.Writes = plantconfig.KeptWrites(slices.DeleteFunc(writes, obsolete))
 }
 
-// withSteps returns the writes with those of the present sequence. A tag has no value until its last step has ended, because the runtime
-// may be ahead of status.sequence. Users cannot write during a sequence.
+// withSteps returns the writes, updated with the steps of the present sequence. Users cannot write during a sequence.
+//
+// status.sequence lags behind the runtime, so a step that has not ended there may or may not have written its tag. The value of such a tag
+// is unknown, and its entry is removed. The tag gets a new entry when the last step that writes it has ended.
 func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
 	name := d.status.State.Sequence()
 	sequence := d.status.Sequence
@@ -89,12 +92,14 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 	restart := d.unit.Spec.Sequences.Steps(v1alpha1.SequenceRestart)
 	var all []v1alpha1.UnitBlocker
 	for i, step := range start {
+		// Check each tag once, at its last step. Skip the tags that the restart sequence will write anyway.
 		if step.Write == nil || plantconfig.WritesTag(slices.Concat(start[i+1:], restart), step.Write.Tag) {
 			continue
 		}
 		path := step.Write.Tag
 		tag := d.tagOf(path)
 		policy := cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite)
+		// Only the policy Rewrite demands that the device keeps the written value.
 		mustStay := tag.Role == v1alpha1.TagRoleSetpoint && policy == v1alpha1.DifferenceRewrite
 		written := slices.ContainsFunc(d.status.Writes, func(write v1alpha1.TagWriteRecord) bool { return write.Tag == path })
 		excused := slices.ContainsFunc(d.modules, func(m module) bool { return m.name == tag.IOModuleRef.Name && d.outOfService(m) })

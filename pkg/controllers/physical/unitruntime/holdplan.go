@@ -23,6 +23,8 @@ import (
 
 // keepsPreviousPlan returns why the previous content stays in force, or no problem.
 func (c *Controller) keepsPreviousPlan(ctx context.Context, cached *v1alpha1.Unit, previous, wanted content) (deployProblem, error) {
+	// removed has the outputs that the edit takes away. unresolved has the tags that the new plan cannot use, for example because their
+	// IOModule is missing.
 	removed, unresolved := previous.holdPlan().Missing(wanted.holdPlan())
 	if previous.Unit.UID != string(cached.UID) || len(removed)+len(unresolved) == 0 {
 		return deployProblem{}, nil
@@ -59,7 +61,8 @@ func planNeedsOf(unit *v1alpha1.Unit) planNeeds {
 	return planNeeds{allOutputs: isa88.Active(state) && !triedOutputs(unit), completePlan: state != isa88.Idle}
 }
 
-// triedOutputs reports whether the runtime has tried to hold each output.
+// triedOutputs reports whether the runtime has tried to write the hold value of each output, with or without success. It infers that from
+// the condition SafeState, which normally stays Unknown until then.
 func triedOutputs(unit *v1alpha1.Unit) bool {
 	switch result := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState); {
 	case result == nil:
@@ -68,6 +71,7 @@ func triedOutputs(unit *v1alpha1.Unit) bool {
 		// The sensors can cause NotReached before all outputs were tried. Only the end of the transient state proves that they were.
 		return !isa88.Transient(isa88.State(unit.Status.State))
 	default:
+		// "Not supervised" has the status Unknown, but is a final result too: the runtime cannot observe some of the equipment.
 		return result.Status != metav1.ConditionUnknown || plantconfig.NotSupervised(result)
 	}
 }

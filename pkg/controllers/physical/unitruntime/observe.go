@@ -80,7 +80,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		s.pods[pod.UID] = observed
 		canSwitchOver := hostpods.Running(pod) && hostpods.SameOwner(pod, want)
 		alreadyReplaced := i < activeIndex
-		// One move follows the other: a pod grows only if it is the active runtime, and the previous one is gone.
+		// Begin no move to a larger pod during another move. That move has ended when the oldest pod is the active runtime.
 		lastMoveEnded := i == 0 && activeIndex == 0
 		mayGrowNow := lastMoveEnded && mayGrow(unit, pods[1:])
 		switch {
@@ -112,8 +112,10 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 	return s, nil
 }
 
-// waitsForSlot reports whether a runtime keeps its present spec for now, because others are being replaced.
+// waitsForSlot reports whether an outdated runtime keeps its present spec for now. Only a few pods are replaced at the same time, and each
+// needs a slot of the rollout. The function takes a slot for an outdated pod if one is free, and releases it when the pod is current.
 func (c *Controller) waitsForSlot(unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) bool {
+	// Without a pod there is nothing to replace. With several pods, the replacement has already begun.
 	if len(pods) != 1 {
 		return false
 	}
@@ -123,8 +125,11 @@ func (c *Controller) waitsForSlot(unit *v1alpha1.Unit, pods []*corev1.Pod, want 
 	return hostpods.Outdated(pods[0], want) && !c.Rollout.Begin(c.objects.Program, work.Key(unit))
 }
 
-// mayLeave reports whether a runtime leaves its drained node now. Without a destination no standby runtime starts: that one would only
-// wait, and make the runtime use the connections of its probes.
+// mayLeave reports whether a runtime leaves its drained node now. A move that has begun continues, and a new one needs a slot of the
+// rollout. If the runtime stays, mayLeave records in s when to check again.
+//
+// No standby runtime starts if no other node would take it. It would wait forever, but count as one more client of the devices. That can
+// force the active runtime to reach them through the probes.
 func (c *Controller) mayLeave(s *observedState, unit *v1alpha1.Unit, pod *corev1.Pod, standbys []*corev1.Pod) bool {
 	elsewhere := func(other *corev1.Pod) bool {
 		return other.Spec.NodeName != "" && other.Spec.NodeName != pod.Spec.NodeName

@@ -168,6 +168,8 @@ func (c *Controller) ensurePods(
 		want.Name = podspec.StandbyName(unit.Name, replaced.UID)
 		s.avoidSilentNodes(want)
 	}
+	// A move away from a drained node is pointless if it ends on a node in maintenance, so forbid these nodes. In all other cases they
+	// remain a last resort, because the Unit needs a runtime.
 	if s.Cause == failover.CauseMove && replaced.leavesDrainedNode() {
 		hostpods.ExcludeMaintenance(c.Nodes, want)
 	} else {
@@ -237,10 +239,12 @@ func (c *Controller) ensurePod(
 	if hostpods.LacksRoom(have) {
 		p.message = hostpods.NoRoom(have)
 	}
+	// Do not warn about a small pod that is about to be replaced by a larger one.
 	growsSoon := isIdle(unit) && c.room.Outgrown(have, want)
 	if warning := c.room.TooSmall(have, want); warning != "" && !growsSoon {
 		c.events.Warn(unitReference(unit), v1alpha1.ReasonPodTooSmall, warning)
 	}
+	// If the pod finds no node with enough room, Withdraw deletes it, so that the next reconcile can try a smaller size.
 	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, s.leastSize())
 }
 

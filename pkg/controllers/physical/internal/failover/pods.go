@@ -34,7 +34,7 @@ type Pod struct {
 	MustMove bool
 	// OfDeletedUnit is true if it belongs to an earlier Unit with the same name.
 	OfDeletedUnit bool
-	// Excluded is true if it finds no node, and must avoid that of a slow standby runtime.
+	// Excluded is true if the scheduler finds no node for the pod, and the pod is barred from the node of a slow standby runtime.
 	Excluded bool
 }
 
@@ -55,6 +55,14 @@ const (
 )
 
 // PodPlan is the part of a plan that concerns pods.
+//
+// For example, the active runtime A falls silent during a hold, and its standby runtime B is slow to start:
+//
+//	pods                       Next  Replaced  Slow  effect
+//	A overdue                  -     A         -     B is created
+//	A overdue, B starting      B     A         -     wait for B
+//	A and B overdue            -     B         B     C is created, for another node than B
+//	A and B overdue, C starts  C     B         B     B or C takes over, whichever answers first
 type PodPlan struct {
 	// Next is the pod that is or becomes the active runtime. If it is empty, a new pod starts.
 	Next types.UID
@@ -90,7 +98,8 @@ func (f facts) planPods(active types.UID) PodPlan {
 			plan.Next = pod.UID
 		}
 		if plan.Replaced != "" || pod.awaitsContact() {
-			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(earlyStandbyDelay(f.unit)-pod.silence))
+			untilOverdue := earlyStandbyDelay(f.unit) - pod.silence
+			plan.Recheck = hostpods.Earliest(plan.Recheck, f.nextCheck(untilOverdue))
 		}
 		if plan.Next != "" {
 			break
@@ -127,7 +136,8 @@ type candidate struct {
 // candidates adds to each pod of a chain what the server knows about it.
 func (f facts) candidates(chain []Pod, active types.UID) []candidate {
 	patience := earlyStandbyDelay(f.unit)
-	// urgent is true while no pod so far can do the work that the Unit needs at once.
+	// A pod can be overdue only while the Unit urgently needs it: the Unit cannot wait, and all older pods have ended or are overdue.
+	// During StartGrace, silence proves nothing, because a new leader is still connecting to the runtimes.
 	urgent := patience > 0 && f.uptime >= StartGrace
 	all := make([]candidate, len(chain))
 	for i, pod := range chain {
@@ -249,10 +259,16 @@ func (f facts) keeps(pod, active types.UID, plan PodPlan) bool {
 
 // nextCheck returns the time until the next decision about a pod that becomes overdue after a time.
 func (f facts) nextCheck(untilOverdue time.Duration) time.Duration {
-	if until := max(untilOverdue, StartGrace-f.uptime); until >= 0 && earlyStandbyDelay(f.unit) > 0 {
-		return min(until+minRecheck, PodCheck)
+	if earlyStandbyDelay(f.unit) == 0 {
+		return PodCheck // the pods of this Unit never become overdue
 	}
-	return PodCheck
+	// No pod is overdue before the end of StartGrace.
+	remaining := max(untilOverdue, StartGrace-f.uptime)
+	if remaining < 0 {
+		return PodCheck // the limit has already passed
+	}
+	// Add minRecheck, so that the decision comes just after the limit.
+	return min(remaining+minRecheck, PodCheck)
 }
 
 // silenceOf returns how long a pod has been silent. The wait for a node does not count.

@@ -38,7 +38,7 @@ const (
 type Program struct {
 	// Stopped is why the device is halted, or empty. Only a change of the heartbeat ends that.
 	Stopped string
-	// StoodStill is true if readings have shown that. Otherwise the heartbeat could not be read.
+	// StoodStill is true if the device was halted because its heartbeat kept the same value, and false if it only could not be read.
 	StoodStill bool
 	// Unproven is true until the heartbeat has changed once.
 	Unproven bool
@@ -89,18 +89,22 @@ type heartbeat struct {
 	invalid error
 
 	Program
-	// aliveAt is the start of the reading before the last change. wantedAt is the time for which a proof of life is wanted.
-	aliveAt, wantedAt time.Time
+	// aliveAt is the latest time at which the program is known to have run: the start of the reading before the last change.
+	aliveAt time.Time
+	// wantedAt is when a proof of life was last requested. The proof is complete once aliveAt has reached it.
+	wantedAt time.Time
 
 	// value is from the last usable reading, which began at readAt. values has the distinct values so far.
 	value  string
 	readAt time.Time
 	values []string
-	// changedAt is the end of the first reading with this value. A change that a gap has hidden would show again before coveredAt.
-	changedAt, coveredAt time.Time
+	// changedAt is the end of the first reading with the current value.
+	changedAt time.Time
+	// coveredAt is the time until which the value must be observed to make up for gaps. After a gap of 2 s, that is 2 s after its end.
+	coveredAt time.Time
 	// readings and gaps count from changedAt.
 	readings, gaps int
-	// unreadable is open while the readings fail.
+	// unreadable measures for how long the readings have failed. It is unrelated to the gaps between successful readings.
 	unreadable Gap
 
 	// The last attempt began at started and ended at ended. jitter is a random number from 0 to 1 for the pause after it.
@@ -127,6 +131,7 @@ func heartbeatOf(spec *v1alpha1.IOModuleSpec) *heartbeat {
 
 // inherit continues the heartbeat of the same device with previous settings. An edit does not end a halt.
 func (h *heartbeat) inherit(previous heartbeat) {
+	// The earlier readings stay valid only if they are from the same source. Then keep all of them, with the new settings.
 	if previous.source == h.source {
 		previous.timeout = h.timeout
 		previous.tolerance = h.tolerance
@@ -179,6 +184,7 @@ func (h *heartbeat) recordValue(value string) {
 	switch distance := h.ended.Sub(h.readAt); {
 	case first || value != h.value:
 		if !first {
+			// The value has changed, so the program runs: it is neither stopped nor unproven.
 			h.Program = Program{}
 			// The program ran at some time after the earlier of the two readings began. That can be either one, because a direct reading
 			// and one through the probe may overlap.
@@ -201,6 +207,11 @@ func (h *heartbeat) recordValue(value string) {
 	}
 	h.value = value
 	h.readAt = h.started
+	h.haltIfStill()
+}
+
+// haltIfStill halts the device if the value has not changed for the whole timeout, and neither chance nor gaps can explain that.
+func (h *heartbeat) haltIfStill() {
 	agreed := h.readings >= h.requiredReadings()
 	gapsMadeUpFor := !h.started.Before(h.coveredAt) || h.gaps >= h.requiredReadings()
 	certain := agreed && gapsMadeUpFor
@@ -241,6 +252,12 @@ func (h *heartbeat) hurried() bool {
 func (h *heartbeat) usualPause() time.Duration { return min(max(h.timeout/4, minPause), maxPause) }
 
 // due returns the time of the next reading. paced is the period of checks on an overloaded line, or 0.
+//
+// For example, for a bit with a timeout of 9 s on a fast line, the mean pause is:
+//
+//	1 s     usually
+//	150 ms  while a proof of life is wanted (hurried)
+//	100 ms  once the bit has stood still for 4.5 s (inDoubt), so that 30 readings take 3 s
 func (h *heartbeat) due(paced time.Duration) time.Time {
 	if h.Stopped == "" && h.unreadable.Open() {
 		// Retry a failed reading after the usual pause. With a longer one, two short outages could look like one long outage.
@@ -253,12 +270,14 @@ func (h *heartbeat) due(paced time.Duration) time.Time {
 	}
 	if h.inDoubt() {
 		// Shorten the pause, so that the required readings take a third of the timeout.
-		pause = min(pause, max(h.timeout/3/time.Duration(h.requiredReadings()), minPause, took))
-		// On a slow line, only a wide spread makes the readings independent of each other.
+		perReading := h.timeout / 3 / time.Duration(h.requiredReadings())
+		pause = min(pause, max(perReading, minPause, took))
+		// Vary the pause from 0 to 200 %, because on a slow line only such a wide spread makes the readings independent of each other.
 		return h.ended.Add(time.Duration(2 * h.jitter * float64(pause)))
 	}
+	// Vary the pause from 50 to 150 %.
 	due := h.ended.Add(time.Duration((0.5 + h.jitter) * float64(pause)))
-	if h.stillFor(0) {
+	if watchesValue := h.stillFor(0); watchesValue {
 		// Read at half of the timeout at the latest, where the frequent readings begin. Otherwise a halt would be detected late.
 		return times.Earlier(due, h.changedAt.Add(h.timeout/2))
 	}

@@ -63,6 +63,10 @@ type Options struct {
 // An exchange is a check or a read whose result the owner passes to Record. A gap is a time in which all exchanges fail. The line is the
 // connection to the device, which other devices behind the same gateway may share.
 //
+// A device is failing as soon as one exchange fails. It is lost (disconnected) once a gap has lasted for the fault time. An exchange that
+// ends with NotMeasured shows nothing about the device, for example because the line was busy. A call is stalled if the driver hangs in it.
+// This process is paused while it does not run, for example for lack of CPU time.
+//
 // Only one goroutine may call Call, Record and CheckAfter. All methods that only read are safe for concurrent use.
 type Monitor struct {
 	options Options
@@ -83,7 +87,8 @@ type Monitor struct {
 	pace driver.Pace
 	// lastCallStalled is true if the last call returned later than stalledAfter.
 	lastCallStalled bool
-	// concurrentTimeout is the end of a concurrent call that got no response: the first one after an exchange.
+	// concurrentTimeout is the time at which a concurrent call timed out, or zero. If several calls time out between two exchanges, it is
+	// the time of the first one. See RecordConcurrent.
 	concurrentTimeout time.Time
 
 	// finish stops the polling after the current exchange. cancel stops everything at once.
@@ -183,6 +188,7 @@ func (m *Monitor) stalled() bool {
 		return false
 	}
 	late := m.options.Clock.Since(m.callDeadline)
+	// Do not blame the driver for time in which this whole process was paused.
 	return late > stalledAfter && late-m.paused(m.callDeadline) > stalledAfter
 }
 
@@ -205,6 +211,7 @@ func (m *Monitor) interval() time.Duration {
 	period := m.settings.Period.Duration
 	switch {
 	case m.debounce.connectivity == undetermined, m.debounce.connectivity == connected && m.failing:
+		// The device is new, or has just begun to fail. Check often, so that its state is decided soon.
 		return min(period, maxUndecidedInterval)
 	case m.failing:
 		return max(lostBackoff*period, m.pace.Period)
@@ -243,8 +250,10 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 		m.lastMeasurement = now
 		return Change{Measured: true}
 	case limit == 0 || now.Sub(m.lastMeasurement) < limit+m.interval():
+		// Ignore the unmeasured exchange. The limit counts from when the next check was due, one interval after the last measurement.
 		return Change{}
 	default:
+		// The device has gone unmeasured for too long. Treat that as a failure.
 		err = &driver.Error{Reason: driver.ReasonTimeout, Err: fmt.Errorf("not measured for %s: %s", limit, driver.CauseOf(err))}
 	}
 	wasFailing := m.failing || m.lastCallStalled
@@ -255,6 +264,7 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	}
 	before := m.debounce.connectivity
 	if err == nil && !started.Before(m.concurrentTimeout) {
+		// The device has responded after the concurrent call timed out, so that timeout was not the beginning of a gap.
 		m.concurrentTimeout = time.Time{}
 	}
 	// Count at most one success per check interval, so that frequent reads do not reach the success threshold sooner than checks would. A
@@ -333,6 +343,8 @@ func (m *Monitor) Call(ctx context.Context, channels int, call func(context.Cont
 	defer cancel()
 	started := m.options.Clock.Now()
 	m.mu.Lock()
+	// A deadline is already set only if a call of the previous Monitor still hangs. Keep the earlier deadline, so that an edit of the
+	// IOModule does not hide the hanging driver.
 	if until := started.Add(bound); m.callDeadline.IsZero() || until.Before(m.callDeadline) {
 		m.callDeadline = until
 	}
@@ -386,7 +398,7 @@ func (m *Monitor) spread() {
 	spread := m.interval()
 	if m.debounce.connectivity != undetermined {
 		// Check within half a period, because an inherited measurement may be two periods old, and becomes stale after three.
-		spread = max(1, m.settings.Period.Duration/2)
+		spread = max(time.Nanosecond, m.settings.Period.Duration/2)
 	}
 	first := now.Add(time.Duration(m.options.Rand.Int64N(int64(spread))))
 	if m.nextCheck.IsZero() || first.Before(m.nextCheck) {
@@ -398,13 +410,17 @@ func (m *Monitor) spread() {
 }
 
 // Finish stops the polling of several Monitors and waits for their current exchanges, for at most EndWait longer than a check may take.
-// Otherwise, frequent edits of an IOModule would hide that its device is lost.
+//
+// It waits because an edit of an IOModule replaces its Monitor. If frequent edits interrupted each exchange before its timeout, no failure
+// would be recorded, and a lost device would go unnoticed.
 func Finish(c clock.Clock, monitors []*Monitor) {
 	wait := EndWait
 	for _, m := range monitors {
 		m.finish()
 		m.mu.Lock()
-		wait = max(wait, EndWait+min(m.callTime(0), m.callDeadline.Sub(c.Now())))
+		// remaining is negative if no call is running, and then does not extend the wait.
+		remaining := min(m.callTime(0), m.callDeadline.Sub(c.Now()))
+		wait = max(wait, EndWait+remaining)
 		m.mu.Unlock()
 	}
 	timer := c.NewTimer(wait)

@@ -18,7 +18,8 @@ type Scaling struct {
 	// on is false for the zero value.
 	on             bool
 	factor, offset number
-	// The value is also (raw × multiplier + addend) / divisor, with whole numbers. The divisor is 0 if they would be too large.
+	// The value is also (raw × multiplier + addend) / divisor, with whole numbers. For example, raw × 0.1 + 2.5 is (raw × 1 + 25) / 10. The
+	// divisor is 0 if these numbers would be too large. estimate then always returns false.
 	multiplier, addend, divisor doubleDouble
 }
 
@@ -35,7 +36,9 @@ func NewScaling(factor, offset float64) Scaling {
 	o := coefficientOf(offset)
 	s := Scaling{on: true, factor: f, offset: o}
 	// Multiplying with 10^shift and both denominators makes all three numbers whole.
-	if shift := max(0, -f.exponent, -o.exponent); shift+max(0, f.exponent, o.exponent) <= maxPower {
+	shift := max(0, -f.exponent, -o.exponent)
+	largestPower := shift + max(0, f.exponent, o.exponent)
+	if largestPower <= maxPower {
 		s.multiplier = doubleDoubleOf(f.numerator).times(doubleDoubleOf(o.denominator)).shifted(shift + f.exponent)
 		s.addend = doubleDoubleOf(o.numerator).times(doubleDoubleOf(f.denominator)).shifted(shift + o.exponent)
 		s.divisor = doubleDoubleOf(f.denominator).times(doubleDoubleOf(o.denominator)).shifted(shift)
@@ -67,6 +70,7 @@ func (s *Scaling) decimal() bool { return s.factor.short() && s.offset.short() }
 func (s Scaling) ScaleFloat(raw float64, bits, exponent int) float64 {
 	s.complete()
 	if !Finite(raw) {
+		// NaN stays NaN. For an infinity, only the sign of the factor matters.
 		return raw * float64(s.factor.numerator)
 	}
 	n := decimalOf(raw, bits)
@@ -107,6 +111,8 @@ const (
 // estimate scales digits × 10^exponent without allocations. It returns false if the value may not be the nearest float64, or may break the
 // rule.
 func (s *Scaling) estimate(digits int64, exponent int, rule digitRule) (value float64, ok bool) {
+	// Apply the exponent so that all numbers stay whole: a positive one enlarges the multiplier, and a negative one enlarges the addend and
+	// the divisor.
 	up := max(0, exponent)
 	down := max(0, -exponent)
 	if s.divisor.high == 0 || up+down > maxPower {
@@ -116,6 +122,7 @@ func (s *Scaling) estimate(digits int64, exponent int, rule digitRule) (value fl
 	addend := s.addend.shifted(down)
 	divisor := s.divisor.shifted(down)
 	product := float64(digits) * step.high
+	// size is an upper limit for the number that is divided.
 	size := math.Abs(product) + math.Abs(addend.high)
 	if size < safeLimit && divisor.high < safeLimit {
 		// Plain floats are enough: all operands are exact integers, so only the division rounds.
@@ -132,25 +139,30 @@ func (s *Scaling) estimate(digits int64, exponent int, rule digitRule) (value fl
 	result := doubleDoubleOf(digits).times(step).plus(addend).over(divisor)
 	// The result is certain if both ends of its margin of error round to the same float64.
 	margin := size / divisor.high * doubleDoubleError
-	return result.high, result.high+(result.low-margin) == result.high+(result.low+margin)
+	lowerEnd := result.high + (result.low - margin)
+	upperEnd := result.high + (result.low + margin)
+	return result.high, lowerEnd == upperEnd
 }
 
 // scaleLong scales an integer whose result may have more digits than a float64.
 func (s *Scaling) scaleLong(raw *big.Rat, exponent int) (value float64, text string) {
 	exact := s.toEngineering(shifted(raw, exponent))
 	value, _ = exact.Float64()
+	// No text is needed if the float has overflowed, or if it prints as the exact result.
 	if !Finite(value) || decimalOf(value, 64).rat().Cmp(exact) == 0 {
 		return value, ""
 	}
 	places, _ := exact.FloatPrec()
 	if !s.decimal() {
-		// The digits may never end. Keep enough to distinguish the next raw value, and at least as many as a float64.
-		step := math.Log10(math.Abs(float64(s.factor.numerator)/float64(s.factor.denominator))) + float64(s.factor.exponent+exponent)
-		floatIsEnough := value != 0 && math.Abs(value) < safeLimit*math.Pow(10, min(step, 0))
+		// With a factor such as 1/3, the digits never end. Keep two more decimal places than are needed to distinguish neighbouring raw
+		// values. stepPower is the power of ten of their distance: for a distance of 0.0036 it is -2.4, which gives 5 places.
+		fraction := float64(s.factor.numerator) / float64(s.factor.denominator)
+		stepPower := math.Log10(math.Abs(fraction)) + float64(s.factor.exponent+exponent)
+		floatIsEnough := value != 0 && math.Abs(value) < safeLimit*math.Pow(10, min(stepPower, 0))
 		if s.invalid() || floatIsEnough {
 			return value, ""
 		}
-		places = max(0, 2-int(math.Floor(step)))
+		places = max(0, 2-int(math.Floor(stepPower)))
 	}
 	text = exact.FloatString(places)
 	if places > 0 {

@@ -26,7 +26,8 @@ const (
 // responses, Read reads the value again, and checks that the related channels are the same before and after.
 func (b Batch) Read(ctx context.Context, read Read) ([]driver.Sample, error) {
 	samples, err := read(ctx, b.Channels)
-	if err != nil || len(b.Channels) == len(b.points) {
+	hasRelated := len(b.Channels) != len(b.points)
+	if err != nil || !hasRelated {
 		return samples, err
 	}
 	// Group the points that need a check by the response that had their value, so that one request can read a group again. During several
@@ -35,11 +36,13 @@ func (b Batch) Read(ctx context.Context, read Read) ([]driver.Sample, error) {
 	groupOfRequest := map[uint32]int{}
 	for i := range b.points {
 		if request := samples[i].Request; b.needsCheck(i, samples) {
-			if at, known := groupOfRequest[request]; !known || len(unchecked[at]) == maxChecked {
-				groupOfRequest[request] = len(unchecked)
+			group, known := groupOfRequest[request]
+			if !known || len(unchecked[group]) == maxChecked {
+				group = len(unchecked)
+				groupOfRequest[request] = group
 				unchecked = append(unchecked, nil)
 			}
-			unchecked[groupOfRequest[request]] = append(unchecked[groupOfRequest[request]], i)
+			unchecked[group] = append(unchecked[group], i)
 		}
 		samples[i] = b.combine(i, samples)
 	}
@@ -62,16 +65,21 @@ func (b Batch) readChecked(ctx context.Context, read Read, indices []int, result
 	}
 	part := NewBatch(points)
 	related := part.Channels[len(points):]
-	var reads [3][]driver.Sample
-	for n, channels := range [][]driver.Channel{related, part.Channels, related} {
-		if reads[n], err = read(ctx, channels); err != nil {
-			return nil, err
-		}
+	relatedBefore, err := read(ctx, related)
+	if err != nil {
+		return nil, err
 	}
-	samples := reads[1]
+	samples, err := read(ctx, part.Channels)
+	if err != nil {
+		return nil, err
+	}
+	relatedAfter, err := read(ctx, related)
+	if err != nil {
+		return nil, err
+	}
 	// Give the first and the last read the layout of samples, so that the same indices apply to all three.
-	before := slices.Concat(samples[:len(points)], reads[0])
-	after := slices.Concat(samples[:len(points)], reads[2])
+	before := slices.Concat(samples[:len(points)], relatedBefore)
+	after := slices.Concat(samples[:len(points)], relatedAfter)
 	for n, i := range indices {
 		results[i] = part.combine(n, samples)
 		unchanged := part.sameRelated(n, before, samples) && part.sameRelated(n, samples, after)
@@ -93,13 +101,15 @@ func (b Batch) needsCheck(i int, samples []driver.Sample) bool {
 	}
 	apart := func(at int32) bool {
 		hasRelated := at != noRelated && samples[at].Value != nil
+		// Request numbers the responses. It is 0 if the driver does not report from which response a sample is.
 		oneResponse := value.Request != 0 && value.Request == samples[at].Request
 		return hasRelated && !oneResponse
 	}
 	return apart(b.related[i].exponent) || apart(b.related[i].whole)
 }
 
-// sameRelated reports whether the related channels of point i mean the same for it in two reads.
+// sameRelated reports whether two reads agree on the related channels of point i. The Exponent must be equal. The Whole may differ, because
+// it only decides whether the point has a value at all.
 func (b Batch) sameRelated(i int, first, second []driver.Sample) bool {
 	at := b.related[i]
 	hasWhole := func(samples []driver.Sample) bool {
@@ -120,13 +130,18 @@ func (b Batch) combine(i int, samples []driver.Sample) driver.Sample {
 	value := samples[i]
 	switch {
 	case value.Value == nil:
+		// The point itself was not read, so there is nothing to combine.
 	case at.exponent != noRelated && samples[at.exponent].Pending():
+		// The point is pending until its Exponent has been read.
 		return samples[at.exponent]
 	case at.whole != noRelated && samples[at.whole].Value == nil:
+		// The Whole could not be read, so the point gets its error.
 		return samples[at.whole]
 	case at.whole != noRelated && driver.IsNoValue(samples[at.whole].Value, p.WholeNoValue):
+		// The Whole has the number with which the device marks "no value", such as 0xFFFF. Its bits then mean nothing.
 		value.Value = missingPart{}
 	case at.exponent != noRelated && !driver.IsNoValue(value.Value, p.NoValue):
+		// Only a real value is scaled. A marker for "no value" stays unchanged, so that it can be recognized later.
 		return p.applyExponent(value, samples[at.exponent])
 	}
 	return value

@@ -56,9 +56,10 @@ func (l *locatedValue) mayBeInBoolArray() bool {
 	return l.refused != nil && l.address.MayBeBool(l.dataType)
 }
 
-// isConfirmed reports whether the type in the response confirms the location. So a new program in the controller cannot make the location
-// wrong unnoticed.
+// isConfirmed reports whether the type in the response confirms the location. An element must have been read as a bit if its array has
+// packed BOOLs, and as a plain element otherwise. Each read checks this, because a new program in the controller can change the type.
 func (l *locatedValue) isConfirmed() bool {
+	// DWORDs count as packed BOOLs unless the device is known not to be a Logix controller.
 	packedBools := l.isWord() && l.kind != otherKind
 	return l.refused == nil && l.readAsBit() == packedBools
 }
@@ -88,11 +89,15 @@ func (d *device) locate(ctx context.Context, locations []*tagRead, trial time.Du
 	if err := d.locateElements(ctx, elements, trial); err != nil {
 		return err
 	}
-	return d.checkStrings(ctx, texts, 0, trial)
+	// Unlike a write, a read needs no room for a new text.
+	const neededCharacters = 0
+	return d.checkStrings(ctx, texts, neededCharacters, trial)
 }
 
-// locateElements applies the rules for elements that may be in a BOOL array. Errors concern the link.
+// locateElements finds the right location of elements that may be in a BOOL array. If a response does not confirm the location that was
+// read, it reads the other possible one. Errors concern the link.
 func (d *device) locateElements(ctx context.Context, values []*locatedValue, trial time.Duration) error {
+	// Only Logix controllers pack BOOLs, so ask the device for its kind if that is not known yet.
 	var k deviceKind
 	var err error
 	if slices.ContainsFunc(values, func(v *locatedValue) bool { return v.kind == unknownKind }) {
@@ -109,14 +114,18 @@ func (d *device) locateElements(ctx context.Context, values []*locatedValue, tri
 		case refusal != nil:
 			v.refuse(refusal)
 		case !v.address.MayBeBool(v.dataType):
+			// The element is a DWORD, and the channel does not ask for a BOOL. In a Logix controller, it would get 32 unrelated BOOLs.
 			if v.kind == logixKind {
 				v.refuse(mismatchError("element %d is one BOOL of an array: set dataType to bool", v.address.Element))
 			}
 		case v.isConfirmed():
+			// The first guess was right.
 		case v.readAsBit():
+			// Reading a packed bit has not worked, so try the plain element.
 			doubtful = append(doubtful, v)
 			others = append(others, &locatedValue{address: v.address, location: v.address, dataType: v.dataType})
 		case v.kind != otherKind:
+			// Reading the plain element has not worked, and the device may be a Logix controller. So try the packed bit.
 			doubtful = append(doubtful, v)
 			others = append(others, &locatedValue{address: v.address, location: v.address.BoolOfArray(), dataType: v.dataType})
 		}
@@ -163,6 +172,7 @@ func (d *device) checkStrings(ctx context.Context, values []*locatedValue, chara
 	var reads []*tagRead
 	for _, v := range values {
 		path := slices.Clip(v.location.Path)
+		// In a string, DATA fills the rest of the structure. Reading its last element proves that it is that long.
 		elements := max(1, characters, len(v.reading.data)-lengthSize-padding)
 		last := address.Logical(address.Symbol(path, "DATA"), address.SegmentElement, uint32(elements-1))
 		if len(last) > address.MaxPath {
@@ -180,6 +190,7 @@ func (d *device) checkStrings(ctx context.Context, values []*locatedValue, chara
 		length := reads[3*i+1].reading
 		again := reads[3*i+2].reading
 		hasMembers := len(last.data) == 1 && len(length.data) == lengthSize
+		// The text may change between the reads, so LEN may match the start of the structure in either the earlier or the later read.
 		lengthIsFirst := bytes.HasPrefix(v.reading.data, length.data) || bytes.HasPrefix(again.data, length.data)
 		sameType := again.handle == v.reading.handle && len(again.data) == len(v.reading.data)
 		stringLayout := hasMembers && lengthIsFirst

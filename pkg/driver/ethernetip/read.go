@@ -21,13 +21,15 @@ const (
 	maxMultiple = 200
 	// limitedFor is how long the number of services per packet stays reduced after a device has refused a packet.
 	limitedFor = 10 * time.Minute
-	// packetHead is the size of a packet without its services: the sequence count, the service with its path or the status of a reply, and
-	// the number of services. Each service has an offset of offsetSize bytes. requestHead and replyHead are the sizes of its own header;
-	// that of a request includes the number of elements.
-	packetHead  = 2 + 6 + 2
-	offsetSize  = 2
+	// packetHead is the size of a packet without its services: the sequence count (2), the service with its path or the status of a
+	// reply (6), and the number of services (2).
+	packetHead = 2 + 6 + 2
+	// offsetSize is the size of a service's entry in the packet's table of offsets.
+	offsetSize = 2
+	// requestHead is the size of one read without its path: its header (2) and the number of elements (2).
 	requestHead = 2 + 2
-	replyHead   = 4
+	// replyHead is the size of one reply without its data.
+	replyHead = 4
 	// usualReply and textReply are the assumed sizes of replies until they are known: a type with a number, or a type with a structure's
 	// handle and a STRING.
 	usualReply = 2 + 8
@@ -38,10 +40,12 @@ const (
 
 // tagRead reads one location in the controller, for all channels there.
 type tagRead struct {
-	path      []byte
-	text      bool
+	path []byte
+	// text is true if a string is expected, which needs more room in the reply.
+	text bool
+	// attribute is true if path names an attribute of a CIP object instead of a tag.
 	attribute bool
-	// spare is true if no value depends on the read, so it may be in a packet that the device ignores.
+	// spare is true for the extra reads of retryPackets. No value depends on them, so they may be in a packet that the device ignores.
 	spare   bool
 	values  []*locatedValue
 	reading reading
@@ -59,6 +63,7 @@ func (r *tagRead) request() request {
 	if r.attribute {
 		return request{service: gologix.CIPService_GetAttributeSingle, path: r.path}
 	}
+	// The data is the number of elements: 1, in two little-endian bytes.
 	return request{service: gologix.CIPService_Read, path: r.path, data: []byte{1, 0}}
 }
 
@@ -220,6 +225,7 @@ func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline
 	}
 	switch response.status.general {
 	case 0, gologix.CIPStatus_EmbeddedServiceError:
+		// The device has processed the packet (0 is success). Single reads in it may still have failed.
 		e.acceptsMultiple = true
 		e.ignoresPackets.Store(false)
 	case gologix.CIPStatus_PartialTransfer, gologix.CIPStatus_ReplyDataTooLarge, gologix.CIPStatus_ResourceUnavailable,
@@ -227,6 +233,7 @@ func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline
 		e.limitServices(n / 2)
 		return 0, nil, nil
 	default:
+		// Unless the status reports a failure of the link, assume that the device does not support packets.
 		if refused := response.status.requestError(); !refused.Answered {
 			return 0, nil, refused
 		}
@@ -266,6 +273,7 @@ func (e *endpoint) limitServices(n int) {
 func (e *endpoint) store(r *tagRead, response reply) (err error) {
 	r.refused = nil
 	r.kind = e.kind
+	// The sender context differs for each request, so it serves as the number of the response.
 	r.response = uint32(e.context)
 	r.sent = e.sent
 	switch {
@@ -311,7 +319,9 @@ func (e *endpoint) countFitting(remaining []*tagRead) int {
 			assumed = textReply
 		}
 		responseSize += offsetSize + replyHead + cmp.Or(e.replySizes[string(r.path)], assumed)
-		if n > 0 && max(requestSize, responseSize) > cmp.Or(e.messageSize, largeSize) {
+		// Assume the large message size while that of the connection is unknown. The first tag is always sent, even if it is too large.
+		messageSize := cmp.Or(e.messageSize, largeSize)
+		if n > 0 && max(requestSize, responseSize) > messageSize {
 			return n
 		}
 	}

@@ -41,7 +41,8 @@ type unit struct {
 	slow bool
 	// blockingTime is how long the unit blocked the line when it last did not respond. Gateways wait for a missing unit.
 	blockingTime time.Duration
-	// responsive is true if the unit responded to the last request. responsiveToHolds ignores requests with less than the default timeout.
+	// responsive is true if the unit responded to the last request. It is not the opposite of suspect: a unit that was never asked is
+	// neither. responsiveToHolds is like responsive, but stays true if the unit misses a timeout that is shorter than the default.
 	responsive, responsiveToHolds bool
 	// misses is the number of unanswered requests since the last response.
 	misses  int
@@ -202,7 +203,8 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 // mayWaitLonger reports whether a query has the time to wait one more listenPeriod for the late reply to an older request.
 func (d *device) mayWaitLonger(ctx context.Context, q query, started time.Time) bool {
 	deadline, limited := ctx.Deadline()
-	if limited && time.Until(deadline) < listenPeriod+min(d.timeout, defaultTimeout)/2 {
+	timeForRequest := min(d.timeout, defaultTimeout) / 2
+	if limited && time.Until(deadline) < listenPeriod+timeForRequest {
 		return false
 	}
 	if q.precaution && driver.OptionsOf(ctx).Hold {
@@ -252,7 +254,8 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 	cancel := context.CancelFunc(func() {})
 	if deadline, ok := ctx.Deadline(); ok {
 		// Stop waiting early enough to leave time for the request. Otherwise it could time out although the device works.
-		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(driver.RequestTimeout(ctx, d.timeout), time.Until(deadline)/2)))
+		timeForRequest := min(driver.RequestTimeout(ctx, d.timeout), time.Until(deadline)/2)
+		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-timeForRequest))
 	}
 	defer cancel()
 	// hopeless reports whether the whole endpoint has been silent for so long that the unit counts as silent without being asked.
@@ -264,7 +267,8 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 		if e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit) {
 			return false
 		}
-		return time.Since(e.listeningSince(waitingSince)) >= d.timeout*3/2 && e.nothingAnsweredSince(waitingSince, d.unit)
+		waitedLongEnough := time.Since(e.listeningSince(waitingSince)) >= d.timeout*3/2
+		return waitedLongEnough && e.nothingAnsweredSince(waitingSince, d.unit)
 	}
 	var err error
 	for {
@@ -339,7 +343,9 @@ func (e *endpoint) keepsMissing(d *device, err error) bool {
 	if missing && errors.Is(err, errMustWait) {
 		// Report the fault only after the longest tolerated delay. After a network outage, a healthy unit also waits that long for the
 		// replies to the lost requests.
-		u.ambiguousSince = cmp.Or(u.ambiguousSince, time.Now())
+		if u.ambiguousSince.IsZero() {
+			u.ambiguousSince = time.Now()
+		}
 		return time.Since(u.ambiguousSince) > toleratedDelay(d.timeout)
 	}
 	return missing
@@ -361,6 +367,7 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	}
 	mayBeIgnored := q.optional && !q.proven
 	risky := !d.unit.responsive || mayBeIgnored
+	respondsSlowly := d.cost-e.pause() > d.timeout/4
 	return line.Request{
 		Class:   line.ClassOf(ctx, q.writes, suspect),
 		Timeout: driver.RequestTimeout(ctx, d.timeout) + e.pause(),
@@ -368,11 +375,11 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 		Misses:  d.unit.misses,
 		AskedAt: d.unit.askedAt,
 		Risky:   risky,
-		Slow:    risky || d.cost-e.pause() > d.timeout/4,
+		Slow:    risky || respondsSlowly,
 	}
 }
 
-// slot returns how long d may use the line.
+// slot returns how long d may use the line for one request. trial is purpose.trial, which is zero for an ordinary request.
 func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -387,7 +394,7 @@ func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) tim
 	if !d.unit.suspect && !e.liveness.inDoubt {
 		return cmp.Or(trial, timeout)
 	}
-	// All devices that may be silent share one timeout.
+	// All devices that may be silent share one timeout. For example, four such devices with a timeout of 1 s get 250 ms each.
 	sharers := 0
 	for _, u := range e.units {
 		if u.suspect || e.liveness.inDoubt {

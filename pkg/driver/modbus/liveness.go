@@ -11,6 +11,9 @@ import (
 
 // liveness shows whether any unit behind an endpoint responds. A gateway handles one request at a time, so one dead unit can make all
 // others look silent. This file has the records that distinguish a dead unit from a dead gateway. endpoint.mu guards them.
+//
+// A unit is suspect if it has missed its last request. Its next requests may then get a shortened timeout, so that they block the line
+// less. A suspect unit is excusable if it has missed only shortened timeouts, because a busy gateway can explain that.
 type liveness struct {
 	// inDoubt is true if a unit has stopped responding, and no unit has responded since.
 	inDoubt   bool
@@ -18,9 +21,10 @@ type liveness struct {
 	// firstSilent is the first unit with a timeout since lastReply. severalSilent is true if another one has had a timeout too.
 	firstSilent   *unit
 	severalSilent bool
-	// repeatsID is true after the first reply with the transaction ID of a request.
+	// repeatsID is true once a reply has shown that the endpoint copies the transaction ID of a request into its reply.
 	repeatsID bool
-	// echoes is positive if the line returns each request before its reply. It counts down with each reply that has no echo.
+	// echoes is positive if the line sends each request back to us before its reply. An echo sets it to echoMemory, and each reply without
+	// an echo subtracts 1. So a single lost echo does not change the result.
 	echoes int
 	// noisy is true if a request has got only bytes that are no frame.
 	noisy bool
@@ -80,7 +84,8 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 	case driver.IsSilence(err) && !q.optional:
 		d.unit.responsive = false
 		d.unit.misses++
-		// Missing a very short timeout does not count for holds, because they wait longer.
+		// A hold, which writes safe values, waits longer than a request with a very short timeout. So a unit that has missed only such a
+		// timeout may still respond to a hold.
 		if driver.RequestTimeout(ctx, d.timeout) >= defaultTimeout {
 			d.unit.responsiveToHolds = false
 		}
@@ -90,7 +95,8 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 // gatewayMemory is the number of unanswered requests that one exception of the gateway explains.
 const gatewayMemory = 10
 
-// recordException records a frame with exception 10 or 11, also if it is late. body begins with the unit ID.
+// recordException records a frame in which the gateway reports that it cannot reach a unit (exception 10 or 11), even if the frame is late.
+// The first three bytes of body are the unit ID, the function and the exception code.
 func (e *endpoint) recordException(body []byte) {
 	isException := len(body) >= 3 && body[1]&functionException != 0
 	if !isException || exceptions[body[2]].reason != driver.ReasonUnitNotResponding {
@@ -109,7 +115,9 @@ func (e *endpoint) recordException(body []byte) {
 func (e *endpoint) silenceOf(u *unit) *driver.Error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if u.gatewayCode == 0 || u.misses-u.gatewayMisses > gatewayMemory {
+	missesSinceException := u.misses - u.gatewayMisses
+	explainedByGateway := u.gatewayCode != 0 && missesSinceException <= gatewayMemory
+	if !explainedByGateway {
 		return driver.LinkError(os.ErrDeadlineExceeded, "unit %d at %s", u.id, e.address)
 	}
 	return &driver.Error{
@@ -152,39 +160,46 @@ func (e *endpoint) recordResult(d *device, slot, elapsed time.Duration, failure 
 		d.unit.excusable = false
 		d.unit.blockingTime = 0
 	case failure.Reason == driver.ReasonUnitNotResponding:
+		// The gateway has given up on the unit, so elapsed shows how long it waits for a missing unit.
 		d.unit.suspect = true
 		d.unit.blockingTime = elapsed
 		e.gatewayWait = elapsed
 	case failure.Reason == driver.ReasonTimeout:
-		if e.liveness.firstSilent == nil {
-			e.liveness.firstSilent = d.unit
-		} else if e.liveness.firstSilent != d.unit {
-			e.liveness.severalSilent = true
-		}
-		if slot == d.timeout {
-			// If a unit that worked until now misses its full timeout, the whole gateway may have failed.
-			if !d.unit.suspect {
-				e.liveness.inDoubt = true
-			}
-			d.unit.slow = false
-		}
-		// A unit that has missed only shortened timeouts is excusable: recordReply clears the suspicion if the gateway was just busy.
-		provenSilent := d.unit.suspect && !d.unit.excusable
-		d.unit.excusable = slot < d.timeout && !provenSilent
-		d.unit.suspect = true
+		e.recordTimeout(d, slot)
 	}
+}
+
+// recordTimeout records that a request got no reply within slot, which may be shorter than the device's timeout. The caller holds mu.
+func (e *endpoint) recordTimeout(d *device, slot time.Duration) {
+	if e.liveness.firstSilent == nil {
+		e.liveness.firstSilent = d.unit
+	} else if e.liveness.firstSilent != d.unit {
+		e.liveness.severalSilent = true
+	}
+	if slot == d.timeout {
+		// If a unit that worked until now misses its full timeout, the whole gateway may have failed.
+		if !d.unit.suspect {
+			e.liveness.inDoubt = true
+		}
+		// A slow unit is exempt from shortened timeouts. End that exemption, because the full timeout has not helped either.
+		d.unit.slow = false
+	}
+	// A unit that has missed only shortened timeouts is excusable: recordReply clears the suspicion if the gateway was just busy.
+	provenSilent := d.unit.suspect && !d.unit.excusable
+	d.unit.excusable = slot < d.timeout && !provenSilent
+	d.unit.suspect = true
 }
 
 // maxBlocked limits how long a gateway is expected to wait for a missing unit.
 const maxBlocked = 5 * time.Second
 
-// recordReply records that something behind the endpoint responded, so the gateway has finished the earlier requests. waited means that it
-// was busy until now, which excuses units that were silent meanwhile. expected means that the reply belongs to a request.
-func (e *endpoint) recordReply(waited, expected bool) {
-	e.endBacklog(waited)
+// recordReply records that something behind the endpoint responded, so the gateway has finished the earlier requests. If the gateway was
+// busy until now, that explains the silence of the excusable units, and they are no longer suspect.
+func (e *endpoint) recordReply(gatewayWasBusy, matchesRequest bool) {
+	e.endBacklog(gatewayWasBusy)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.liveness.inDoubt && waited {
+	if e.liveness.inDoubt && gatewayWasBusy {
 		for _, u := range e.units {
 			if u.excusable {
 				u.suspect = false
@@ -196,19 +211,20 @@ func (e *endpoint) recordReply(waited, expected bool) {
 	e.liveness.firstSilent = nil
 	e.liveness.severalSilent = false
 	e.liveness.lastReply = time.Now()
-	e.liveness.repeatsID = e.liveness.repeatsID || expected
+	e.liveness.repeatsID = e.liveness.repeatsID || matchesRequest
 }
 
 // endBacklog records that a frame has come, and how long the first unanswered request has blocked the gateway.
-func (e *endpoint) endBacklog(waited bool) {
+func (e *endpoint) endBacklog(gatewayWasBusy bool) {
 	e.conn.silentSince = time.Time{}
 	e.conn.followsSilence = false
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.backlog.blocker != nil {
 		blocked := min(maxBlocked, time.Since(e.backlog.since))
-		if !waited {
-			// The gateway had already finished before this request.
+		if !gatewayWasBusy {
+			// The gateway had finished at some unknown time before this request. So blocked is only an upper limit, which may lower the
+			// previous estimate but must not raise it.
 			blocked = min(blocked, e.backlog.blocker.blockingTime)
 		}
 		e.backlog.blocker.blockingTime = blocked
@@ -220,6 +236,7 @@ func (e *endpoint) endBacklog(waited bool) {
 func (e *endpoint) recordSilence(u *unit, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	// gatewayWait was measured from an exception of the gateway. Forget it if no such exception has come for a long time.
 	if time.Since(e.exceptionAt) > slowFor {
 		e.gatewayWait = 0
 	}

@@ -39,7 +39,8 @@ type demand struct {
 	used bool
 }
 
-// slowdown has the factors by which checks are less frequent than desired.
+// slowdown has the factors by which checks are less frequent than desired: one for devices whose tags are used, and one for the others. The
+// factor 1 means no slowdown.
 type slowdown struct{ used, unused int }
 
 // load is the state of the load on a line. endpoint.mu guards it.
@@ -66,10 +67,14 @@ func loadOf(demands []demand, s slowdown) float64 {
 	return sum
 }
 
-// slowdownFor returns the smallest slowdown that keeps the load below its limit. It first slows down devices without tags. It reduces the
-// current slowdown only if that leaves some reserve.
+// slowdownFor returns the smallest slowdown that keeps the load below its limit. It slows down unused devices first, in these steps:
+//
+//	unused  1  2  4  8  8  8  8  16  32  64
+//	used    1  1  1  1  2  4  8  16  32  64
+//
+// A step below the current slowdown must meet a stricter limit, so that a load near the limit does not switch back and forth.
 func slowdownFor(demands []demand, current slowdown) slowdown {
-	for s := (slowdown{1, 1}); ; {
+	for s := (slowdown{used: 1, unused: 1}); ; {
 		limit := maxLoad
 		if s.used < current.used || s.unused < current.unused {
 			limit *= relief
@@ -92,15 +97,16 @@ func hasUnused(demands []demand) bool {
 
 // update measures the load, and changes the slowdown once minAgreements measurements agree.
 func (l *load) update(demands []demand, now time.Time) {
+	// The factors are still 0 before the first update.
 	if l.slowdown.used == 0 {
-		l.slowdown = slowdown{1, 1}
+		l.slowdown = slowdown{used: 1, unused: 1}
 	}
 	if now.Sub(l.at) < loadPeriod {
 		return
 	}
 	l.at = now
 	// Update the reported load only if it has changed by more than a quarter.
-	if wanted := loadOf(demands, slowdown{1, 1}); wanted > l.reported*5/4 || wanted < l.reported*3/4 {
+	if wanted := loadOf(demands, slowdown{used: 1, unused: 1}); wanted > l.reported*5/4 || wanted < l.reported*3/4 {
 		l.reported = wanted
 	}
 	next := slowdownFor(demands, l.slowdown)
@@ -108,7 +114,8 @@ func (l *load) update(demands []demand, now time.Time) {
 		l.next = next
 		l.agreements = 0
 	}
-	if l.agreements++; l.agreements >= minAgreements {
+	l.agreements++
+	if l.agreements >= minAgreements {
 		l.slowdown = next
 	}
 }
@@ -126,11 +133,13 @@ func (d *device) measure(elapsed time.Duration) {
 		d.cost = elapsed
 		return
 	}
+	// The cost is a moving average, in which a new measurement has a weight of 1/8. An outlier counts only as about twice the average.
 	elapsed = min(elapsed, 2*d.cost+10*time.Millisecond)
 	d.cost += (elapsed - d.cost) / 8
 }
 
-// Pace implements driver.Paced.
+// Pace implements driver.Paced. period is the desired time between two checks. lost is true if the caller regards the device as
+// disconnected. A suspect unit, in contrast, has only missed its last request.
 func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 	e := d.endpoint
 	e.mu.Lock()
@@ -142,26 +151,29 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 	if len(e.devices) < 2 {
 		return pace
 	}
+	// Count only the part of the line's pause between requests that exceeds this device's own delay, because the caller adds that delay.
 	pace.Wait = e.pause() - d.requestDelay
 	now := time.Now()
 	var (
-		demands       []demand
+		demands []demand
+		// silence is the time that one check of each silent device costs in total.
 		silence       time.Duration
 		anyResponsive bool
 	)
-	// blocked is true if the gateway waits for a missing unit for longer than our timeout.
-	blocked := e.gatewayWait > d.timeout
+	// gatewayWaitsLonger is true if the gateway waits for a missing unit for longer than our timeout.
+	gatewayWaitsLonger := e.gatewayWait > d.timeout
 	for other := range e.devices {
 		if other.unit.suspect {
 			// A missing unit costs its timeout, or the time that its gateway waits for it.
 			cost := max(other.unit.blockingTime, other.timeout)
 			silence += cost
-			blocked = blocked || cost > other.timeout
+			gatewayWaitsLonger = gatewayWaitsLonger || cost > other.timeout
 			if other.unit != d.unit {
 				pace.Wait = max(pace.Wait, cost)
 			}
 			continue
 		}
+		// A device that responds counts as blocking the line only if its check takes more than half of our timeout.
 		if other.cost > d.timeout/2 {
 			pace.Wait = max(pace.Wait, other.cost)
 		}
@@ -173,11 +185,12 @@ func (d *device) Pace(period time.Duration, lost bool) driver.Pace {
 	e.load.update(demands, now)
 	// While the gateway waits for a missing unit beyond the timeout, working units look silent too. So slow down a unit that the gateway
 	// has reported as missing, even if no other unit seems to respond.
-	hidesOthers := blocked && d.unit.gatewayCode != 0
+	hidesOthers := gatewayWaitsLonger && d.unit.gatewayCode != 0
 	dead := lost && d.unit.suspect
 	harmsOthers := anyResponsive || hidesOthers
 	switch factor := e.load.factor(now.Sub(d.usedAt) < usedFor); {
 	case dead && harmsOthers:
+		// For example, three silent devices that cost 1 s each are checked every 12 s, and so use a quarter of the time.
 		pace.Period = max(period, min(maxPeriod, silentShare*silence))
 	case factor > 1:
 		pace.Period = period * time.Duration(factor)
@@ -199,6 +212,7 @@ func (d *device) describeLoad(answer driver.Answer) driver.Answer {
 	defer e.mu.Unlock()
 	factor := e.load.factor(time.Since(d.usedAt) < usedFor)
 	slowedDown := factor > 1 && len(e.devices) > 1
+	// An answer has only one reason, so do not overwrite another one.
 	if !slowedDown || answer.Reason != "" {
 		return answer
 	}

@@ -125,7 +125,7 @@ type span struct {
 	channels []channelRead
 }
 
-// layout has the settings that decide where channels are. SunSpec channels have no cached plan: each device has them at another position.
+// layout has the settings that decide where channels are. It is part of the key under which the spans of a channel list are cached.
 type layout struct {
 	addressing Addressing
 	wordOrder  WordOrder
@@ -175,19 +175,22 @@ func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tra
 	began := time.Now()
 	samples := d.recycled.New(len(channels))
 	all, planned := d.plans.Get(channels, layout{d.addressing, d.wordOrder}, samples)
-	var ids []driver.Channel
+	var idChannels []driver.Channel
 	if !planned {
 		// The IDs of SunSpec models are read together with their values, because the device may have moved the models.
-		ids = headChannels(channels)
-		samples = append(samples, make([]driver.Sample, len(ids))...)
-		ignored, err := d.findModels(ctx, ids, tracker)
+		idChannels = headChannels(channels)
+		samples = append(samples, make([]driver.Sample, len(idChannels))...)
+		ignored, err := d.findModels(ctx, idChannels, tracker)
 		if err != nil {
 			return nil, err
 		}
-		if all, err = d.spans(ctx, append(channels[:len(channels):len(channels)], ids...), samples, ignored); err != nil {
+		// Clip the slice, so that append does not write into the caller's array.
+		withIDs := append(slices.Clip(channels), idChannels...)
+		if all, err = d.spans(ctx, withIDs, samples, ignored); err != nil {
 			return nil, err
 		}
-		if len(ids) == 0 {
+		// Equal devices share cached plans. So do not cache one with SunSpec channels, whose positions differ between devices.
+		if len(idChannels) == 0 {
 			d.plans.Put(channels, layout{d.addressing, d.wordOrder}, samples, all)
 		}
 	}
@@ -205,7 +208,7 @@ func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tra
 	if err != nil {
 		return nil, err
 	}
-	if len(ids) > 0 {
+	if len(idChannels) > 0 {
 		if err := d.confirmModels(ctx, all, samples, len(channels)); err != nil {
 			return nil, err
 		}
@@ -240,6 +243,7 @@ func (d *device) spans(ctx context.Context, channels []driver.Channel, samples [
 			samples[i] = driver.Refused(channel.Array())
 			continue
 		}
+		// Channels with the same range, such as the bits of one register, share one span.
 		at := rangeOf(r)
 		index, ok := indexes[at]
 		if !ok {
@@ -317,6 +321,7 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 		}
 		return nil
 	case refused == nil:
+		// The link has failed.
 		return err
 	case len(block) == 1 || driver.IsRefusal(err, driver.ReasonDeviceBusy, driver.ReasonNotSupported):
 		// Splitting cannot help: there is only one span, or the refusal does not depend on the addresses.
@@ -331,6 +336,7 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 	if err := d.readBlock(ctx, block[at:], samples, p); err != nil {
 		return err
 	}
+	// If all parts were readable, no address is wrong: the device has refused only to return them together.
 	if !slices.ContainsFunc(block, func(s span) bool { return samples[s.channels[0].index].Err != nil }) {
 		d.evidence.recordBlock(block, returnedInParts)
 	}

@@ -32,7 +32,8 @@ type rewriter struct {
 	reads int
 }
 
-// change is a write that the device may not show yet. Its values are only compared, and never sent again.
+// change is a recent write that reads of the device may not show yet. before and after have the values of the whole block. They only serve
+// to recognize when the device shows the write.
 type change struct {
 	block         address.Block
 	before, after []uint16
@@ -69,7 +70,8 @@ func (w *rewriter) readAndWrite(ctx context.Context, plan *address.Rewrite, r re
 	start := int(r.Offset) - plan.Offset
 	insert(after[start:], r, data)
 	if !slices.ContainsFunc(plan.Reads, r.Block().Overlaps) {
-		// The previous value is unknown, so each bit counts as changed.
+		// The registers of the value were not read, so their previous content is unknown. Record the inverse of the new content, so that
+		// shownIn regards each bit as changed and compares all of them.
 		for i := start; i < start+r.Size; i++ {
 			before[i] = ^after[i]
 		}
@@ -79,6 +81,7 @@ func (w *rewriter) readAndWrite(ctx context.Context, plan *address.Rewrite, r re
 	whole := readOf(address.Value{Table: plan.Table, Offset: uint16(plan.Offset)}, plan.Count, r.order)
 	switch {
 	case !plan.Declared:
+		// The block is not one of modbus.writeBlocks, but the single register that contains the bit.
 		err = d.writeRegister(ctx, whole, bigEndian(after[0]))
 	case plan.Table.Bits():
 		err = d.write(ctx, modbus.FuncCodeWriteMultipleCoils, whole, packCoils(after))
@@ -115,7 +118,8 @@ func (w *rewriter) readSettled(ctx context.Context, plan *address.Rewrite) ([]ui
 	}
 }
 
-// shownIn reports whether the ranges that were read have the changed bits.
+// shownIn reports whether each bit that the write has changed has its new state in values. values has the whole block, but only the ranges
+// in reads come from the device, so only those are compared.
 func (c change) shownIn(values []uint16, reads []address.Block) bool {
 	for _, read := range reads {
 		for n := range read.Count {
@@ -137,7 +141,10 @@ func (w *rewriter) read(ctx context.Context, plan *address.Rewrite) ([]uint16, e
 	}
 	for _, read := range plan.Reads {
 		first := address.Value{Table: read.Table, Offset: uint16(read.Offset)}
-		for rest := values[read.Offset-plan.Offset:][:read.Count]; len(rest) > 0; {
+		// A range may need several requests. rest is the section of values that they have not filled yet.
+		start := read.Offset - plan.Offset
+		rest := values[start : start+read.Count]
+		for len(rest) > 0 {
 			part := rest[:min(len(rest), w.readLength(first))]
 			rest = rest[len(part):]
 			raw, err := w.device.fetch(ctx, readOf(first, len(part), ABCD), purpose{more: true})
@@ -158,20 +165,22 @@ func (w *rewriter) read(ctx context.Context, plan *address.Rewrite) ([]uint16, e
 	return values, nil
 }
 
-// readLength returns the length of a read from first. It does not end inside a declared number, because devices may refuse that.
+// readLength returns the length of a read that begins at first. The read does not end inside a declared number, because devices may refuse
+// that. For example, with a limit of 10 registers and a Float32 in registers 9 and 10, a read from register 0 has the length 9.
 func (w *rewriter) readLength(first address.Value) int {
 	length := w.device.limits.of(first.Table)
 	end := int(first.Offset) + length
 	for _, c := range w.device.channels.parsed() {
 		value := c.request.Value
-		before := end - int(value.Offset)
+		// covered is how many registers lie between the start of the channel and the end of the read.
+		covered := end - int(value.Offset)
 		numberInTable := value.Table == first.Table && value.Size <= maxNumber
-		endsInChannel := before > 0 && before < value.Size*value.Count
+		endsInChannel := covered > 0 && covered < value.Size*value.Count
 		if !numberInTable || !endsInChannel {
 			continue
 		}
 		// cut is how many registers of the last number the read would have.
-		switch cut := before % value.Size; {
+		switch cut := covered % value.Size; {
 		case cut >= length:
 			// The number is longer than the limit. Exceed the limit, and read all of it.
 			return length - cut + value.Size

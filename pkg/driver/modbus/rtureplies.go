@@ -11,7 +11,14 @@ import (
 // to one read could pass for the reply to the next, and a tag would get the value of another register.
 //
 // For each request, mustWait delays it while a reply that looks like its own is still expected, add records it, and attribute judges each
-// frame that arrives. A request whose reply is no longer expected is called overdue.
+// frame that arrives. A request whose reply is no longer expected is called overdue. With a timeout of 1 s:
+//
+//	 0 s    the request is sent
+//	 1 s    the caller gets a timeout; a reply is now late, but still expected, so similar requests wait
+//	 2.5 s  the request is overdue; similar requests are sent again, but their replies are only likelyReply
+//	12.5 s  the request is forgotten
+//
+// In every frame, byte 0 is the unit ID, and byte 1 is the function. An optional request is one that the unit may ignore without a fault.
 
 const (
 	// A reply may take lateTimeouts times the timeout, and at least minLate. With the default period, the other values of its unit do not
@@ -144,8 +151,11 @@ func (u *serialUnit) recentDelay(now time.Time) time.Duration {
 	return u.longestDelay
 }
 
-// prefixOf returns the bytes with which a reply to a request must begin. For a read whose reply may have a wrong size, such as a new one,
-// these are only unit and function. They are bytes 0 and 1 of every frame.
+// prefixOf returns the bytes with which a reply to a request must begin.
+//
+// Some devices answer a read with another size than requested. So the prefix of a read has only the unit ID and the function, until a reply
+// has had the right size. Such a short prefix makes all reads with that function wait. A read that the unit has always ignored is unlikely
+// to get any reply, so it keeps the full prefix.
 func (u *serialUnit) prefixOf(request []byte) []byte {
 	rightSize, answered := u.rightSize[string(request)]
 	alwaysIgnored := !answered && u.ignored[string(request)]
@@ -195,10 +205,14 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 		u = &serialUnit{ignored: map[string]bool{}, rightSize: map[string]bool{}}
 		s.units[request[0]] = u
 	}
-	u.silent = u.silent || !q.optional
+	// The unit counts as silent from now until attribute sees its next frame.
+	if !q.optional {
+		u.silent = true
+	}
 	u.forgetOld(now)
 
 	prefix := u.prefixOf(request)
+	// Join a group of similar requests whose replies are still expected, or else begin a new group.
 	var own *lookalikes
 	for _, l := range u.unanswered {
 		if l.resembles(prefix) && now.Before(l.overdueAt) {
@@ -206,6 +220,7 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 		}
 		replacesValue := sameAddress(l.request, request) && !bytes.Equal(l.request, request)
 		if q.writes && replacesValue {
+			// The missing replies of this group confirm an older value, so they must not pass for a confirmation of the new one.
 			l.outdated = l.count
 		}
 	}
@@ -229,6 +244,7 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 
 // forgetOld removes answered and old requests, and remembers those that the unit has ignored.
 func (u *serialUnit) forgetOld(now time.Time) {
+	// Limit the memory of both maps. Their entries are learned again from later requests.
 	if len(u.ignored) >= maxRememberedRuns {
 		clear(u.ignored)
 	}
@@ -252,16 +268,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 		return otherReply
 	}
 	u.silent = false
-	var expected, overdue []*lookalikes
-	for _, l := range u.unanswered {
-		switch {
-		case l.count == 0 || !l.fits(frame):
-		case l == current || now.Before(l.overdueAt):
-			expected = append(expected, l)
-		default:
-			overdue = append(overdue, l)
-		}
-	}
+	expected, overdue := u.possibleCauses(frame, current, now)
 	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.hopeless })
 	fitsCurrent := slices.Contains(expected, current)
 	switch {
@@ -285,7 +292,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 	case len(overdue) > 0:
 		u.recordLate(overdue[len(overdue)-1], frame, earliest, now)
 	case current == nil:
-	// No request explains the frame.
+		// No request explains the frame, and none is in progress. Ignore the frame.
 	case isRead(frame[1]) && bytes.HasPrefix(current.request, frame[:rtuHead]):
 		// Unit and function match, but the size does not. Skip the frame, because it may be a stray one, but accept any size from now on.
 		u.rightSize[string(current.request)] = false
@@ -295,6 +302,21 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 		return u.attributeToCurrent(frame, current, ownReply, now)
 	}
 	return otherReply
+}
+
+// possibleCauses returns the groups of unanswered requests to which a frame can be the reply. The current group is never overdue.
+func (u *serialUnit) possibleCauses(frame []byte, current *lookalikes, now time.Time) (expected, overdue []*lookalikes) {
+	for _, l := range u.unanswered {
+		if l.count == 0 || !l.fits(frame) {
+			continue
+		}
+		if l == current || now.Before(l.overdueAt) {
+			expected = append(expected, l)
+		} else {
+			overdue = append(overdue, l)
+		}
+	}
+	return expected, overdue
 }
 
 // sameAddress reports whether two writes or their replies have the same unit, function and address.
@@ -318,11 +340,13 @@ func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, atBes
 		}
 		return atBest
 	}
+	// More replies of the group are missing, so this frame may belong to an earlier request. Data in it cannot be trusted.
 	current.overdueAt = now.Add(current.limit)
 	if read || current.request[1] == functionEncapsulated {
 		return ambiguousReply
 	}
-	// A hold repeats its write without waiting. Any reply to one of these writes shows what the unit does with the value.
+	// The request is a write. A hold, which writes safe values, repeats its write without waiting for late replies. The reply to any of
+	// these repetitions is good enough. But the replies to writes of an older value come first, and must be skipped.
 	if current.outdated == 0 {
 		return ownReply
 	}
@@ -335,11 +359,12 @@ func (u *serialUnit) recordReply(frame []byte, latency time.Duration) (mayBeCopy
 	mayBeCopy = bytes.Equal(frame, u.lastReply) && latency < u.lastLatency/2+time.Millisecond
 	u.lastReply = frame
 	u.lastLatency = latency
+	// Follow a longer latency at once, and a shorter one slowly: by an eighth with each reply.
 	u.latency = max(latency, u.latency*7/8)
 	return mayBeCopy
 }
 
-// recordLate records a reply to one of the requests. Only the last reply shows that the first request was not lost.
+// recordLate records a late reply to one of the requests in l, and how long that reply took at least.
 func (u *serialUnit) recordLate(l *lookalikes, frame []byte, earliest, now time.Time) {
 	// Do not count a duplicate of the last frame. Otherwise the next request would get the reply that is still on its way.
 	if !bytes.Equal(frame, l.lastReply) {
@@ -348,6 +373,8 @@ func (u *serialUnit) recordLate(l *lookalikes, frame []byte, earliest, now time.
 	l.lastReply = frame
 	delete(u.ignored, string(l.request))
 	l.outdated = min(l.outdated, l.count)
+	// While replies are missing, the first request may have been lost, so measure the delay from the last request. Once all replies have
+	// come, no request was lost, so measure from the first one.
 	sent := l.sent
 	if l.count == 0 {
 		sent = l.firstSent

@@ -129,6 +129,7 @@ func (t *transaction) awaitSerial(current *lookalikes) ([]byte, error) {
 		}
 		found := e.serial.attribute(frame, current, time.Now(), time.Now())
 		t.recordFrame(found != otherReply, true)
+		// The frame may be the late reply to an older request. If so, our own reply follows it, so listen for a second one.
 		if found == likelyReply && t.hasSecondReply(current) {
 			found = ambiguousReply
 		}
@@ -156,9 +157,10 @@ func (t *transaction) hasSecondReply(current *lookalikes) bool {
 		}
 		e.serial.attribute(frame, nil, time.Now(), time.Now())
 		if frame[0] == id && current.fits(frame) {
-			break
+			return true
 		}
 	}
+	// So many other frames have arrived that a second reply cannot be ruled out.
 	return true
 }
 
@@ -175,6 +177,8 @@ func (t *transaction) nextFrame() ([]byte, error) {
 			e.recordException(e.framer.body(frame))
 			return frame, nil
 		}
+		// The frame is a copy of the request. On a line that is known to echo, the first copy is the echo. Any other copy is the reply if
+		// this kind of request is confirmed with a copy. If it is not, the copy can only be an echo.
 		isEcho := !t.echoed && e.currentLiveness().echoes > 0
 		if !isEcho && e.framer.confirmsByCopy(frame) {
 			return frame, nil
@@ -192,6 +196,7 @@ func (t *transaction) recordFrame(own, expected bool) {
 	e := t.endpoint
 	t.received = own
 	e.hasHarmlessNoise = e.hasHarmlessNoise || t.frames.noise > 0
+	// Only a prompt reply to this very request shows that the gateway was idle.
 	gatewayWasBusy := !own || time.Since(t.sent) > minSlot
 	e.recordReply(gatewayWasBusy, expected)
 	if !own && t.ctx.Err() == nil {
@@ -210,10 +215,12 @@ func (t *transaction) explain(err error) error {
 	if e.serial == nil {
 		unread, _ := e.conn.reader.Peek(e.conn.reader.Buffered())
 		// If a frame has begun, set received, which closes the connection. Modbus TCP has no checksum, so the next reply would otherwise be
-		// taken for the rest of this frame.
+		// taken for the rest of this frame. Our reply begins with the two bytes of the transaction ID, of which only the first may have
+		// arrived.
 		id := t.frames.request[:2]
 		beginsReply := bytes.Contains(unread, id) || bytes.HasSuffix(unread, id[:1])
 		t.received = len(unread) >= headerSize || beginsReply
+		// The peer probably speaks another protocol if it has sent only noise, and no frame has ever followed its noise.
 		unexplainedNoise := t.frames.noise > 0 && !e.hasHarmlessNoise
 		if unexplainedNoise && !t.received {
 			t.received = true
@@ -252,6 +259,7 @@ func (e *endpoint) recordLateReply(reply []byte) bool {
 				e.gatewayWait = min(maxBlocked, time.Since(r.sent))
 			}
 			e.mu.Unlock()
+			// Free the entry of the ring buffer.
 			r.unit = nil
 			return true
 		}
@@ -281,6 +289,7 @@ func (e *endpoint) discardUnread() error {
 		}
 		e.serial.attribute(frame, nil, e.conn.listenedAt, time.Now())
 		e.recordException(frame)
-		e.endBacklog(true)
+		const gatewayWasBusy = true
+		e.endBacklog(gatewayWasBusy)
 	}
 }

@@ -64,7 +64,9 @@ func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSinc
 			return nil
 		}
 	}
-	if f.at.Before(waitingSince) && time.Since(f.at) > d.timeout/10 {
+	// A failure from before the wait is reused only for a tenth of a timeout, because the peer may have returned since.
+	outdated := f.at.Before(waitingSince) && time.Since(f.at) > d.timeout/10
+	if outdated {
 		return nil
 	}
 	return f.err
@@ -134,6 +136,7 @@ func (e *endpoint) prepareConnection(ctx context.Context, d *device, budget *tim
 		if err != nil {
 			return err
 		}
+		// The dial and the request share one timeout. So the request gets its slot, but no more than the dial has left.
 		budget.deadline = time.Now().Add(min(budget.slot, time.Until(connectDeadline)) + budget.backlog)
 	}
 	if time.Now().Before(e.conn.readyAt) {
@@ -157,6 +160,8 @@ func (e *endpoint) mayRepeat(q query) bool {
 // handleFailure records a failed request, closes the connection if necessary, and returns the error for the caller.
 func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot time.Duration, result outcome) error {
 	err := result.err
+	// With Modbus RTU, a reply may not be attributable to its request. A read then returns errMustWait, so that exchange repeats it. A
+	// write must not be repeated, so it fails below.
 	ambiguous := errors.Is(err, errAmbiguous) || errors.Is(err, errMayBeEcho)
 	ambiguousRead := ambiguous && !q.writes
 	if errors.Is(err, errMustWait) || ambiguousRead {
@@ -171,6 +176,7 @@ func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot t
 	}
 
 	failure := driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
+	// An exception, a wrong size and an ambiguous reply all show that the connection works. Only other failures may close it.
 	if exception, ok := errors.AsType[*modbus.ModbusError](err); ok {
 		failure = exceptionError(exception)
 	} else if size, ok := errors.AsType[*sizeError](err); ok {
@@ -211,6 +217,7 @@ func (e *endpoint) afterFailure(timeout time.Duration, result outcome) {
 		// Reconnecting has not helped, so keep this connection longer. A slow gateway can never reply if we close each connection early.
 		patience = max(patience, maxBlocked)
 	}
+	// Subtract the time that the gateway still needs for older requests, because it cannot reply before then.
 	if silent && time.Since(e.conn.silentSince)-e.busyFor() < patience {
 		return
 	}
@@ -298,7 +305,8 @@ func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, budget tim
 	return outcome{err: err, elapsed: time.Since(started), received: t.received}
 }
 
-// dataSize returns the wrong size to report for a rejected reply: the number of its data bytes or, if that is right, its byte count field.
+// dataSize returns the wrong size to report for a rejected reply. A reply has one byte with the byte count, and then the data. If the data
+// has the wanted length, the byte count must be what is wrong.
 func dataSize(reply []byte, want int) int {
 	if len(reply) == 1+want {
 		return int(reply[0])

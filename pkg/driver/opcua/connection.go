@@ -151,6 +151,8 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 		return a.session, true, a.err
 	case <-ctx.Done():
 	}
+	// The caller has run out of time. If the attempt has not even got a slot to connect, that shows nothing about the server. But a server
+	// that was already unreachable keeps its error.
 	if !a.connecting.Load() && !a.unreachable {
 		return nil, true, c.noFreeSlot(ctx, "connect to")
 	}
@@ -205,6 +207,7 @@ func (c *connection) startAttempt() *attempt {
 		cancel:      cancel,
 	}
 	c.attempt = a
+	// A lost session is resumed at most once, and only while the server may still keep it.
 	resumable := c.lost != nil && !c.lost.resumed
 	if !resumable || time.Now().After(c.lostUntil) {
 		c.lost = nil
@@ -235,6 +238,7 @@ func (c *connection) checkCredentials() {
 			c.release(c.current)
 		}
 	}
+	// End the backoff if the credentials are no longer those that the server has refused.
 	if err == nil && secrets.digest != c.refusedBy {
 		c.notBefore = time.Time{}
 		c.backoff = 0
@@ -250,6 +254,7 @@ func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
 	if err == nil {
 		s, err = c.connect(ctx, a, secrets, lost)
 	}
+	// If a hold has canceled the attempt (see connectForHold), report that instead of a failure of the server.
 	if interruption, ok := errors.AsType[*driver.Error](context.Cause(ctx)); ok && err != nil {
 		err = interruption
 	}
@@ -268,6 +273,7 @@ func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
 	if err != nil {
 		a.err = err
 		c.recordFailure(err, secrets)
+		// The server has answered the Hello, so it may only be slow. Give the next attempt the longest time for its handshake.
 		if a.timedOut() && a.acknowledged.Load() {
 			c.patience = slowHandshake
 		}
@@ -286,7 +292,9 @@ func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
 
 // connect waits for a slot and opens the session.
 func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, lost *session) (*session, error) {
-	slot, err := c.opener.driver.connects.Acquire(ctx, c.opener.hostPort, a.unreachable && !a.forHold, &c.connectPosition)
+	// Suspect servers get a slot last. A hold, which writes safe values, must not be delayed like that.
+	suspect := a.unreachable && !a.forHold
+	slot, err := c.opener.driver.connects.Acquire(ctx, c.opener.hostPort, suspect, &c.connectPosition)
 	if err != nil {
 		return nil, err
 	}
@@ -322,6 +330,7 @@ func (c *connection) recordCertificate(certificate []byte) {
 func (c *connection) recordFailure(err error, secrets secrets) {
 	switch reason := driver.ReasonOf(err); {
 	case reason == driver.ReasonNotMeasured || reason == driver.ReasonConfigurationError:
+		// These errors do not show whether the server is reachable.
 	case backedOff[reason]:
 		c.unreachable = false
 		c.backoff = min(max(firstBackoff, 2*c.backoff), maxBackoff)
@@ -329,6 +338,7 @@ func (c *connection) recordFailure(err error, secrets secrets) {
 		c.refusedBy = secrets.digest
 		c.notBefore = time.Now().Add(c.backoff)
 	default:
+		// The server is unreachable, unless our own shutdown has ended the attempt.
 		c.unreachable = c.ctx.Err() == nil
 	}
 }
@@ -372,12 +382,14 @@ func (c *connection) replace(s *session) {
 // seemsLost reports whether a connection should be closed after a timeout. A late reply is recognized by its ID, so one timeout is no
 // reason. After two without any reply, the peer may have lost the connection.
 func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Duration) bool {
-	limit := max(timeout*19/10, c.holdTimeout())
+	almostTwoTimeouts := timeout * 19 / 10
+	limit := max(almostTwoTimeouts, c.holdTimeout())
 	// Also allow the time of one handshake: a slow server may be busy with that of another client, and reconnecting would add one more.
 	busyLimit := max(limit, timeout+min(s.handshake, slowHandshake))
 	if !driver.OptionsOf(ctx).Hold {
 		return s.silentFor() >= busyLimit && !s.renewalBlocks()
 	}
+	// A hold is urgent, so it allows that extra time only while the server is known to compute a new security token.
 	if s.renewalBlocks() {
 		limit = busyLimit
 	}
@@ -451,6 +463,7 @@ func (c *connection) doDespiteRenewal(ctx context.Context, timeout time.Duration
 	for {
 		var blocked bool
 		err := c.do(ctx, timeout, repeatable, func(ctx context.Context, s *session) error {
+			// Ask before and after the call, because a renewal may end or begin during it.
 			renewing := s.renewalBlocks()
 			err := f(ctx, s)
 			renewing = renewing || s.renewalBlocks()

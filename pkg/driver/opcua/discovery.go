@@ -31,8 +31,19 @@ const (
 	maxPath = 1024
 )
 
-// Properties that describe a channel (OPC 10000-8).
-var describing = [...]string{"EURange", "InstrumentRange", "EngineeringUnits"}
+// Indexes into describing and variable.properties.
+const (
+	propertyEURange = iota
+	propertyInstrumentRange
+	propertyEngineeringUnits
+)
+
+// describing has the names of the properties that give the range and the unit of a variable (OPC 10000-8).
+var describing = [...]string{
+	propertyEURange:          "EURange",
+	propertyInstrumentRange:  "InstrumentRange",
+	propertyEngineeringUnits: "EngineeringUnits",
+}
 
 // Binary encodings of the structures in these properties.
 const (
@@ -46,7 +57,8 @@ type variable struct {
 	path string
 	// properties are the nodes of the describing properties, in the order of describing.
 	properties [len(describing)]nodeID
-	declared   *driver.Channel
+	// declared is the channel that the IOModule declares for this node, or nil.
+	declared *driver.Channel
 }
 
 // noVariable marks the visit of an object.
@@ -121,42 +133,10 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 	}
 	list.Truncated = truncated || b.incomplete > 0
 
-	// Drop variables that no address can name: their namespace has no URI, and its index is already bound to another namespace.
-	bound, table := d.observe(b.session)
-	all = slices.DeleteFunc(all, func(v variable) bool {
-		index := int(v.node.Namespace)
-		lostURI := address.URIAt(table.uris, index) == "" && address.URIAt(bound, index) != ""
-		return index > 0 && lostURI
-	})
-
-	// List all declared channels, even if they were not found.
-	index := make(map[nodeID]int, len(all))
-	for i := range all {
-		index[all[i].node] = i
-	}
-	for i := range d.channels {
-		channel := &d.channels[i]
-		a, err := parseAddress(channel.Address)
-		if err != nil {
-			return list, driver.ChannelError(*channel, err)
-		}
-		a, missing := d.resolve(b.session, a)
-		if missing != nil || a.Parts != nil {
-			item := driver.ChannelInfo{Name: channel.Name, Address: channel.Address, DataType: channel.DataType, Declared: true}
-			if missing != nil {
-				item.Problem = missing.Reason
-				item.Message = missing.Err.Error()
-			}
-			list.Items = append(list.Items, item)
-			continue
-		}
-		node := a.Node
-		if at, ok := index[node]; ok && all[at].declared == nil {
-			all[at].declared = channel
-			continue
-		}
-		index[node] = len(all)
-		all = append(all, variable{node: node, path: channel.Name, declared: channel})
+	all = d.dropUnaddressable(b.session, all)
+	all, list.Items, err = d.mergeDeclared(b.session, all)
+	if err != nil {
+		return list, err
 	}
 	items, err := describe(ctx, b, all)
 	if err != nil {
@@ -166,8 +146,62 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 	if err := d.verifyParts(ctx, list.Items); err != nil {
 		return list, err
 	}
+	return truncateAndSort(list, limit), nil
+}
+
+// dropUnaddressable removes the variables for which no address can be written.
+//
+// If the server has no URI for a namespace, an address must use its index, as in ns=3;i=5. But the device remembers which URI each index
+// had first (see Namespaced). If it remembers one for index 3, that address would name a node in the remembered namespace.
+func (d *device) dropUnaddressable(s *session, all []variable) []variable {
+	remembered, current := d.observe(s)
+	return slices.DeleteFunc(all, func(v variable) bool {
+		index := int(v.node.Namespace)
+		lostURI := address.URIAt(current.uris, index) == "" && address.URIAt(remembered, index) != ""
+		// Index 0 always means the standard namespace of OPC UA.
+		return index > 0 && lostURI
+	})
+}
+
+// mergeDeclared adds the channels that the IOModule declares to the variables, so that they are listed even if the search missed them.
+// A channel that names only a part of a node, or whose namespace is unknown, is not a variable. It is returned in others.
+func (d *device) mergeDeclared(s *session, all []variable) (merged []variable, others []driver.ChannelInfo, err error) {
+	index := make(map[nodeID]int, len(all))
+	for i := range all {
+		index[all[i].node] = i
+	}
+	for i := range d.channels {
+		channel := &d.channels[i]
+		a, err := parseAddress(channel.Address)
+		if err != nil {
+			return nil, others, driver.ChannelError(*channel, err)
+		}
+		a, namespaceErr := d.resolve(s, a)
+		if namespaceErr != nil || a.Parts != nil {
+			item := driver.ChannelInfo{Name: channel.Name, Address: channel.Address, DataType: channel.DataType, Declared: true}
+			if namespaceErr != nil {
+				item.Problem = namespaceErr.Reason
+				item.Message = namespaceErr.Err.Error()
+			}
+			others = append(others, item)
+			continue
+		}
+		node := a.Node
+		if at, ok := index[node]; ok && all[at].declared == nil {
+			all[at].declared = channel
+			continue
+		}
+		// The search has not found the node, or another declared channel already uses its variable.
+		index[node] = len(all)
+		all = append(all, variable{node: node, path: channel.Name, declared: channel})
+	}
+	return all, others, nil
+}
+
+// truncateAndSort keeps at most limit channels, and sorts them by name.
+func truncateAndSort(list driver.ChannelList, limit int) driver.ChannelList {
 	if len(list.Items) > limit {
-		// Only declared channels can exceed the limit. They go first.
+		// The search keeps to the limit, so the declared channels have made the list too long. Keep them, and drop discovered ones.
 		slices.SortStableFunc(list.Items, func(x, y driver.ChannelInfo) int { return cmp.Compare(rank(x), rank(y)) })
 		list.Items = list.Items[:limit]
 		list.Truncated = true
@@ -175,13 +209,16 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 	slices.SortFunc(list.Items, func(x, y driver.ChannelInfo) int {
 		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.Address, y.Address))
 	})
-	return list, nil
+	return list
 }
 
-// verifyParts reads the declared channels that are parts of a node, or may be because the server does not know the node.
+// verifyParts reads the declared channels that name a part of a node (an element, a member or a bit), to set their type or problem.
+//
+// It also reads channels with a problem whose address could name a part. For example, if the server has no node s=Motor.Speed, Speed may be
+// a member of the node s=Motor.
 func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) error {
 	var channels []driver.Channel
-	var owners []int
+	var itemIndexes []int
 	for i, item := range items {
 		a, err := parseAddress(item.Address)
 		if err != nil || !item.Declared {
@@ -190,7 +227,7 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 		mayBePart := item.Problem != "" && a.Shorter() != nil
 		if a.Parts != nil || mayBePart {
 			channels = append(channels, driver.Channel{Name: item.Name, Address: item.Address, DataType: item.DataType})
-			owners = append(owners, i)
+			itemIndexes = append(itemIndexes, i)
 		}
 	}
 	if len(channels) == 0 {
@@ -202,7 +239,7 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 		return err
 	}
 	for i, sample := range samples {
-		item := &items[owners[i]]
+		item := &items[itemIndexes[i]]
 		if sample.Err != nil {
 			// Unwrap the error to remove the channel's name, which the item already has.
 			item.Problem = sample.Err.Reason
@@ -228,6 +265,7 @@ func rank(c driver.ChannelInfo) int {
 // search searches the address space level by level for at most limit variables.
 func search(ctx context.Context, b *browser, limit int) (all []variable, truncated bool, err error) {
 	until := time.Now().Add(browsingTime)
+	// Mark the Server object as visited, so that the search skips the diagnostics of the server itself.
 	visited := map[nodeID]struct{}{numeric(nodeObjects): {}, numeric(nodeServer): {}}
 	level := []visit{{node: numeric(nodeObjects), variable: noVariable}}
 	for depth := 0; len(level) > 0; depth++ {
@@ -246,6 +284,7 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 			}
 			for i, from := range part {
 				for _, r := range references[i] {
+					// A property does not become a channel. Remember it only if it has the range or the unit of its variable.
 					if r.kind == numeric(referenceHasProperty) {
 						if property := slices.Index(describing[:], r.name); property >= 0 && from.variable != noVariable {
 							all[from.variable].properties[property] = r.target
@@ -276,9 +315,9 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 				}
 			}
 		}
-		if len(all) == limit {
+		if len(all) == limit && truncated {
 			// Once the list is known to be truncated, skip objects. Still browse the variables, to find their properties.
-			next = slices.DeleteFunc(next, func(v visit) bool { return v.variable == noVariable && truncated })
+			next = slices.DeleteFunc(next, func(v visit) bool { return v.variable == noVariable })
 		}
 		level = next
 	}
@@ -287,10 +326,10 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 
 // describe reads the attributes of variables and returns them as channels.
 func describe(ctx context.Context, b *browser, all []variable) ([]driver.ChannelInfo, error) {
-	const each = 3
-	attributes := make([]attribute, 0, each*len(all))
+	const perVariable = 3
+	attributes := make([]attribute, 0, perVariable*len(all))
 	for i := range all {
-		for _, id := range [each]ua.AttributeID{ua.AttributeIDDataType, ua.AttributeIDValueRank, ua.AttributeIDUserAccessLevel} {
+		for _, id := range [perVariable]ua.AttributeID{ua.AttributeIDDataType, ua.AttributeIDValueRank, ua.AttributeIDUserAccessLevel} {
 			attributes = append(attributes, attribute{node: all[i].node, id: id})
 		}
 	}
@@ -298,7 +337,7 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 	if err != nil {
 		return nil, err
 	}
-	types, err := b.types(ctx, samples, each)
+	types, err := b.types(ctx, samples, perVariable)
 	if err != nil {
 		return nil, err
 	}
@@ -310,9 +349,9 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 		item := &items[i]
 		item.Name = all[i].path
 		item.Address = all[i].node.Address(b.session.namespaces())
-		dataType := samples[each*i]
-		valueRank := samples[each*i+1]
-		access := samples[each*i+2]
+		dataType := samples[perVariable*i]
+		valueRank := samples[perVariable*i+1]
+		access := samples[perVariable*i+2]
 		if dataType.bad() {
 			m := statusError(dataType.status)
 			item.Problem = m.Reason
@@ -327,6 +366,7 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 			item.Name = declared.Name
 			item.DataType = cmp.Or(declared.DataType, item.DataType)
 		}
+		// A ValueRank of -1 means a single value, and 0 or more means an array. Other ranks allow both, so Count stays 0.
 		const scalar = -1
 		if rank, ok := valueRank.value.(int32); ok && rank == scalar {
 			item.Count = 1
@@ -335,7 +375,8 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 			dimensions = append(dimensions, attribute{node: all[i].node, id: ua.AttributeIDArrayDimensions})
 		}
 		if level, ok := access.value.(byte); ok {
-			item.Access = accessLevels[level&3]
+			const readAndWriteBits = 0b11
+			item.Access = accessLevels[level&readAndWriteBits]
 		}
 	}
 	if samples, err = b.attributes(ctx, dimensions); err != nil {
@@ -372,10 +413,10 @@ type dataType struct {
 	name        string
 }
 
-// types resolves the data types among the samples. Every each-th sample is a data type.
-func (b *browser) types(ctx context.Context, samples []sample, each int) (map[nodeID]dataType, error) {
+// types resolves the data types of variables. Each variable has perVariable samples in a row, and the first one is its data type.
+func (b *browser) types(ctx context.Context, samples []sample, perVariable int) (map[nodeID]dataType, error) {
 	types := map[nodeID]dataType{}
-	for group := range slices.Chunk(samples, each) {
+	for group := range slices.Chunk(samples, perVariable) {
 		if id, ok := group[0].value.(nodeID); ok {
 			types[id] = dataType{}
 		}
@@ -387,6 +428,7 @@ func (b *browser) types(ctx context.Context, samples []sample, each int) (map[no
 	}
 	var names []attribute
 	for _, id := range ids {
+		// The names of the built-in types are known. DiagnosticInfo is the last of them. Ask the server for the names of all other types.
 		if n, ok := builtinOf(id); ok && id.Number <= uint32(ua.TypeIDDiagnosticInfo) {
 			types[id] = dataType{channelType: builtinTypes[n].channelType, name: typeName(n)}
 		} else {
@@ -406,17 +448,17 @@ func (b *browser) types(ctx context.Context, samples []sample, each int) (map[no
 	return types, nil
 }
 
-// units reads the describing properties.
+// units reads the range and the unit of each variable, and stores them in the item with the same index.
 func (b *browser) units(ctx context.Context, all []variable, items []driver.ChannelInfo) error {
 	var attributes []attribute
-	var owners []int
+	var itemIndexes []int
 	for i := range all {
 		// Prefer the range of the values over the range of the instrument.
-		limits := cmp.Or(all[i].properties[0], all[i].properties[1])
-		for _, node := range [...]nodeID{limits, all[i].properties[2]} {
+		limits := cmp.Or(all[i].properties[propertyEURange], all[i].properties[propertyInstrumentRange])
+		for _, node := range [...]nodeID{limits, all[i].properties[propertyEngineeringUnits]} {
 			if node != (nodeID{}) {
 				attributes = append(attributes, attribute{node: node, id: ua.AttributeIDValue})
-				owners = append(owners, i)
+				itemIndexes = append(itemIndexes, i)
 			}
 		}
 	}
@@ -426,7 +468,7 @@ func (b *browser) units(ctx context.Context, all []variable, items []driver.Chan
 	}
 	for i, s := range samples {
 		if x, ok := s.value.(extensionObject); ok && !s.bad() {
-			applyProperty(&items[owners[i]], x)
+			applyProperty(&items[itemIndexes[i]], x)
 		}
 	}
 	return nil
@@ -455,6 +497,7 @@ func unitOf(code int32, name string) string {
 	if name = printable(name); name != "" || code <= 0 {
 		return name
 	}
+	// The ID has up to three ASCII characters, one in each byte. For example, 0x43454C is "CEL", the code of degrees Celsius.
 	var text []byte
 	for shift := 16; shift >= 0; shift -= 8 {
 		if c := byte(code >> shift); c > ' ' && c <= '~' {

@@ -13,11 +13,12 @@ import (
 // A hold brings equipment into its safe state, so its writes must reach the server even if ordinary calls fail. This file has the
 // exceptions for that: a hold has its own timeout, connects without a backoff, and writes nodes that it cannot read.
 
-// holdLasts is how long after the call of a hold its timeout applies to the open session. Otherwise the other calls of an IOModule with
-// a short timeout would close the session again and again.
+// holdLasts is how long the open session keeps using the timeout of a hold after the hold's last call. An IOModule may have a much shorter
+// timeout than the hold. Without this rule, its ordinary calls would time out and close the session again and again.
 const holdLasts = 15 * time.Second
 
-// holdTimeout returns the timeout of a recent hold, or zero.
+// holdTimeout returns the hold's timeout for use on the open session, or zero if there was no recent hold. The hold's call may itself take
+// one timeout, so holdLasts counts from then.
 func (c *connection) holdTimeout() time.Duration {
 	if h := c.hold.Load(); h != nil && time.Since(h.at) <= holdLasts+h.timeout {
 		return h.timeout
@@ -25,8 +26,10 @@ func (c *connection) holdTimeout() time.Duration {
 	return 0
 }
 
-// waitingHoldTimeout returns the timeout of a hold that may still wait for a session, or zero. Later attempts have their usual timeout
-// again: if a network outage swallows the first message of an attempt, the recovery is delayed by that attempt's timeout.
+// waitingHoldTimeout returns the hold's timeout for use in an attempt to connect, or zero if no hold is likely to wait for a session.
+//
+// It applies only for two timeouts after the hold's call, because a long timeout has a cost here. If a network outage swallows the first
+// message of an attempt, the next attempt cannot begin until that timeout has passed.
 func (c *connection) waitingHoldTimeout() time.Duration {
 	if h := c.hold.Load(); h != nil && time.Since(h.at) <= 2*h.timeout {
 		return h.timeout
@@ -52,6 +55,7 @@ func (c *connection) connectForHold(ctx context.Context, timeout time.Duration) 
 	other := c.attempt
 	c.mu.Unlock()
 
+	// An ordinary call is already connecting. Wait for its attempt, but only until the attempt is as old as the hold's timeout.
 	if other != nil && !other.forHold {
 		select {
 		case <-other.done:
@@ -74,7 +78,8 @@ func (c *connection) connectForHold(ctx context.Context, timeout time.Duration) 
 	return err
 }
 
-// unreadWrite returns the write of a whole node whose type could not be read. The server refuses a value with a wrong type.
+// unreadWrite returns the write of a whole node whose type could not be read. It uses the channel's declared type t, or the value's own
+// type if t is empty. A wrong guess does no harm, because the server refuses a value with a wrong type.
 func unreadWrite(t driver.DataType, value any) (request writeRequest, err error) {
 	if t != "" {
 		if value, err = convert(value, t); err != nil {

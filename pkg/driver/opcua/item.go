@@ -18,6 +18,13 @@ import (
 //
 // Real servers cause two problems. Some refresh a value only while it is monitored, so a read counts only after the item has had time to
 // settle. Others stop notifying, so notified values are compared with reads from time to time.
+//
+// An item is live once it has notified a value and has had its time to settle. It is readable if readers may get the result of a plain
+// read. A live item is always readable. Another item becomes readable when the driver stops waiting for it. With sampling every 0.1 s:
+//
+//	0 s    the server has created the item; reads are pending
+//	1.1 s  liveAt: from now on, the item is live if a notification has arrived
+//	4 s    readableAt: the item is readable even without a notification
 
 const (
 	// settleTime is how long a server gets to refresh a value after an item was created, besides one sampling interval. Its first
@@ -101,8 +108,11 @@ func (it *item) fallBack(from time.Time) {
 	}
 }
 
-// compare compares a read with the last notification, and reports whether that proves a missed change. All messages from before
-// completeAt have arrived.
+// compare compares a read with the last notification, and reports whether the server has failed to notify a change.
+//
+// One difference is no proof, because the notification may be on its way. So it only makes the item doubted, and sets a deadline. The
+// change counts as missed if a later read still differs, although all messages up to that deadline have arrived. completeAt is the time up
+// to which they have.
 func (it *item) compare(read sample, requestedAt, completeAt time.Time) (missed bool) {
 	notifiedBefore := it.latest != nil && it.changedAt.Before(requestedAt)
 	if !it.live(requestedAt) || !notifiedBefore {
@@ -185,6 +195,7 @@ func (e *entry) needsComparison(rounds uint32) bool {
 	}
 	// The handle spreads the items over the rounds.
 	hasTurn := (e.reads+e.item.handle)%rounds == 0
+	// Also compare once soon after the last notified change, because the notifications may have stopped rather than the value.
 	stoppedChanging := e.unchanged == minRounds
 	return hasTurn || stoppedChanging
 }
@@ -195,7 +206,7 @@ func (e *entry) changesAt(now time.Time) *driver.Changes {
 	for i, c := range e.changes {
 		e.changes[i].served = true
 		// The age is at least 1 ns, because 0 would mean that the value was read during this call.
-		c.sample.Age = max(now.Sub(c.after), 1)
+		c.sample.Age = max(now.Sub(c.after), time.Nanosecond)
 		changes.Samples = append(changes.Samples, c.sample)
 	}
 	return changes
@@ -224,6 +235,7 @@ func (e *entry) update(value sample) bool {
 
 // dropOneChange removes the oldest change that has neither the lowest nor the highest value. So a reader still sees a short peak.
 func (e *entry) dropOneChange() (removed change) {
+	// numbers has the value of each change. It is NaN for a change that is not a Good number, so that it never equals an extreme.
 	numbers := make([]float64, len(e.changes))
 	var good []float64
 	for i, c := range e.changes {
@@ -257,7 +269,9 @@ func numberOf(value any) (float64, bool) {
 		return v.Float(), !math.IsNaN(v.Float())
 	case value == true:
 		return 1, true
+	case value == false:
+		return 0, true
 	default:
-		return 0, value == false
+		return 0, false
 	}
 }

@@ -19,7 +19,8 @@ const (
 	maxPublishing = 200 * time.Millisecond
 	// unscheduledSampling is the sampling interval for a single read.
 	unscheduledSampling = 100 * time.Millisecond
-	// Some servers stop notifying. So a reader also reads comparedPerSecond values, but each once in minRounds to maxRounds periods.
+	// Some servers stop notifying. To detect that, a reader compares about comparedPerSecond notified values per second with a read. The
+	// time between two comparisons of the same value is kept between minRounds and maxRounds periods.
 	comparedPerSecond = 300
 	minRounds         = 3
 	maxRounds         = 30
@@ -39,6 +40,9 @@ const (
 // A read passes the monitor twice. First, serve answers as many channels as possible from notifications. The device reads the others, and
 // admit then adds items for them, and withholds the results that may be old. Meanwhile a worker (subscription.go) creates the items in the
 // server, and passes their notifications to notify.
+//
+// A reader is a caller of Read, usually one that repeats its read in each period. An entry is one channel of one reader. All entries for
+// the same value share one item. item.go explains when an item is live, and when it is readable.
 type monitor struct {
 	timeout time.Duration
 	// wake notifies the worker of new items.
@@ -71,6 +75,7 @@ type monitor struct {
 	written map[attribute]time.Time
 
 	failures failures
+	// evidence has what was observed about the server, such as a missed change, or a value that is frozen unless it is monitored.
 	evidence evidence
 }
 
@@ -93,6 +98,7 @@ type caller struct {
 
 // entriesOf returns the entry of each channel, or nil. The result is kept, because a reader repeats its list.
 func (r *caller) entriesOf(channels []driver.Channel) []*entry {
+	// A repeated list is recognized by its length and its address in memory, so that its channels need not be compared.
 	sameLength := len(r.listed) > 0 && len(channels) == len(r.listed)
 	if sameLength && &channels[0] == &r.lastList[0] {
 		return r.listed
@@ -128,6 +134,7 @@ func (m *monitor) attach(s *session) {
 	m.detach()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// A resumed session has the same authentication token as before. Any other session has no subscription yet.
 	if m.previous == nil || m.previous.authentication != s.authentication {
 		m.subscription.Store(nil)
 	}
@@ -210,8 +217,9 @@ func (m *monitor) serve(
 	}
 	now := time.Now()
 	usedUntil := now.Add(r.Period + keptFor)
-	// Each value is compared with a read once in this many rounds.
-	rounds := uint32(min(max(float64(len(r.entries))/(1+comparedPerSecond*r.Period.Seconds()), minRounds), maxRounds))
+	// Each value is compared with a read once in this many periods. For 3000 values with a period of 1 s, that is every ninth period.
+	comparedPerPeriod := 1 + comparedPerSecond*r.Period.Seconds()
+	rounds := uint32(min(max(float64(len(r.entries))/comparedPerPeriod, minRounds), maxRounds))
 	for i, e := range r.entriesOf(channels) {
 		if e == nil {
 			unread = append(unread, i)
@@ -263,7 +271,9 @@ func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, current boo
 	if !hasValue || !it.live(m.completeAt) {
 		return 0, false
 	}
-	age = max(now.Sub(m.completeAt)+it.sampling, 1)
+	// All notifications up to completeAt have arrived, and the server may have sampled the value one interval before that. The age is never
+	// 0, because 0 would mean that the value was read during this call.
+	age = max(now.Sub(m.completeAt)+it.sampling, time.Nanosecond)
 	// The usual age counts too, so that a reader does not change between notifications and reads all the time.
 	usualAge := 2*m.timing.keepAlive + it.sampling
 	// Accept an age of at most one and a half periods, so that the value is still Good when the next read ends.
@@ -281,7 +291,8 @@ func (m *monitor) recordWritten(written attribute) {
 	m.written[written] = time.Now()
 }
 
-// readsBack reports whether a hold reads a value that has just been written, and so is not old. The caller holds mu.
+// readsBack reports whether a hold, which writes safe values, reads a value that has just been written. Such a read need not wait for the
+// item, because the write has refreshed the value. The exception is a server that is known to need a subscription. The caller holds mu.
 func (m *monitor) readsBack(ctx context.Context, it *item) bool {
 	if !driver.OptionsOf(ctx).Hold || m.evidence.needsSubscription() {
 		return false
@@ -319,6 +330,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// A device that only polls gets no items.
 	if d.polls {
 		for _, result := range results {
 			// If the value that seemed frozen changes without an item, the server does not need a subscription after all.
@@ -329,6 +341,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 		}
 		return
 	}
+	// The session has been detached during the read. Its items no longer show whether the results are fresh, so withhold all results.
 	if s != m.session {
 		for _, result := range results {
 			samples[result.index] = driver.PendingSample()
@@ -351,7 +364,8 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 		}
 		e.usedUntil = now.Add(r.Period + keptFor)
 		it := e.item
-		if it.compare(result.reply, requestedAt, m.completeAt) && m.evidence.missed == "" {
+		missedChange := it.compare(result.reply, requestedAt, m.completeAt)
+		if missedChange && m.evidence.missed == "" {
 			m.evidence.missed = printable(result.channel.Address)
 		}
 		if it.state == itemAbsent {
@@ -359,9 +373,11 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 		}
 		switch {
 		case sample.Status.Bad():
+			// Report an error at once, because it cannot be mistaken for a fresh value.
 		case !it.readable(requestedAt) && !m.readsBack(ctx, it):
 			*sample = driver.PendingSample()
 		case !it.live(requestedAt) || it.sampling > max(2*r.Period, maxSampling):
+			// No item keeps the value fresh, or the server samples it too rarely.
 			m.evidence.markIfMayBeFrozen(sample)
 		}
 	}
@@ -450,8 +466,14 @@ func (m *monitor) queue(e *entry, c change) {
 	}
 }
 
-// forget records that the server no longer monitors an item. Plain reads of a live item stay valid, unless the value may freeze without the
-// item. Then reads are pending until there is a new item. The caller holds mu.
+// forget records that the server no longer monitors an item, and decides whether readers get the results of plain reads meanwhile:
+//
+//	the item was live, and the value stays fresh without it   yes
+//	the item was live, but the value may freeze without it    no, reads are pending
+//	the item was not live, but reads were already used        yes
+//	the item was neither live nor readable                    no, reads are pending
+//
+// The caller holds mu.
 func (m *monitor) forget(it *item, now time.Time) {
 	mayFreeze := m.evidence.needsSubscription() || now.Sub(m.completeAt) >= m.timing.lifetime
 	if it.live(now) && !mayFreeze {
@@ -469,7 +491,7 @@ func (m *monitor) forget(it *item, now time.Time) {
 
 // sweep removes the channels that are no longer read, and the items that must be created again. The caller holds mu.
 func (m *monitor) sweep(now time.Time) {
-	expired := func(e *entry) bool {
+	releaseIfExpired := func(e *entry) bool {
 		if now.Before(e.usedUntil) {
 			return false
 		}
@@ -482,9 +504,10 @@ func (m *monitor) sweep(now time.Time) {
 		return true
 	}
 	m.items = slices.DeleteFunc(m.items, func(it *item) bool {
-		it.entries = slices.DeleteFunc(it.entries, expired)
+		it.entries = slices.DeleteFunc(it.entries, releaseIfExpired)
 		unused := len(it.entries) == 0
-		obsolete := unused || it.wanted < it.asked
+		samplesTooSlowly := it.wanted < it.asked
+		obsolete := unused || samplesTooSlowly
 		if obsolete && it.state != itemAbsent {
 			m.obsolete = append(m.obsolete, it.serverID)
 			m.forget(it, now)

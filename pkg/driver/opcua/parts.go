@@ -1,7 +1,6 @@
 package opcua
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -29,9 +28,9 @@ type location struct {
 	parts []address.Part
 	// wholeArray is true if the server ignores index ranges, and so returns and overwrites the whole array.
 	wholeArray bool
-	// layout is nil unless the address names a member.
+	// layout describes how the node's structure is encoded. It is nil unless the address names a member of a structure.
 	layout *layout
-	// refused is the reason why the address has no value. It is valid until the time.
+	// refused is the reason why the address has no value, or nil. A refusal expires at until, and the session then searches again.
 	refused *driver.Error
 	until   time.Time
 }
@@ -68,7 +67,7 @@ func keyOf(text string, resolved address.Address) locationKey {
 type locations struct {
 	mu    sync.Mutex
 	known map[locationKey]*location
-	// digests has the first reply for each attribute that a layout depends on.
+	// digests has a hash of the first reply for each attribute that a layout depends on.
 	digests map[attribute][sha256.Size]byte
 }
 
@@ -76,9 +75,10 @@ func newLocations() *locations {
 	return &locations{known: map[locationKey]*location{}, digests: map[attribute][sha256.Size]byte{}}
 }
 
-// confirm returns errOutdated if a data type or its definition differs from the first reply. Another error means that the server has
-// refused to return it this time.
+// confirm compares a data type or its definition with the first reply in this session, because an old layout would decode wrong values. It
+// returns errOutdated after a change. Another error means that the server has refused to return the attribute this time.
 func (p *locations) confirm(a attribute, reply sample) *driver.Error {
+	// Hash the encoded bytes of a structure, or the printed form of any other value.
 	encoded, isStructure := reply.value.(extensionObject)
 	if !isStructure {
 		encoded.body = fmt.Append(nil, reply.value)
@@ -127,6 +127,7 @@ func (d *device) locate(ctx context.Context, s *session, addresses map[locationK
 	// Every server has at least two namespaces. If it returns both when only the second is requested, it ignores index ranges.
 	var list attributeList
 	list.add(attribute{node: numeric(nodeNamespaceArray), id: ua.AttributeIDValue, elements: "1"})
+	// Read the data type of each node that an address may refer to. The reply also shows whether that node exists.
 	candidates := map[locationKey][]address.Address{}
 	for id, a := range addresses {
 		if a.Parts != nil {
@@ -144,31 +145,38 @@ func (d *device) locate(ctx context.Context, s *session, addresses map[locationK
 		return err
 	}
 	namespaces, _ := samples[0].value.([]any)
+	ignoresRanges := len(namespaces) > 1
 	found := map[locationKey]*location{}
 	layouts := map[nodeID]*layout{}
 	for id := range addresses {
+		// The address counts as unknown unless one of its candidates exists.
 		found[id] = &location{refused: statusError(ua.StatusBadNodeIDUnknown), until: time.Now().Add(retryAfter)}
 		for _, candidate := range candidates[id] {
 			// The attribute is already in the list, so add only returns its index.
 			reply := samples[list.add(dataTypeOf(candidate.Node))]
 			if reply.unanswered != nil {
+				// This candidate may exist, so a shorter one must not be used in its place. Search again after one timeout.
 				found[id] = &location{refused: errNoResponse, until: time.Now().Add(d.timeout)}
 				break
 			}
 			unreadable := reply.bad() && !isUnknownNode(reply.status)
 			if unreadable && addresses[id].Parts != nil {
+				// The address names its node explicitly, so report why that node cannot be read.
 				found[id].refused = statusError(reply.status)
 			}
 			dataType, ok := reply.value.(nodeID)
 			if !ok || reply.bad() {
 				continue
 			}
-			found[id] = &location{node: candidate.Node, parts: candidate.Parts, wholeArray: len(namespaces) > 1}
+			found[id] = &location{node: candidate.Node, parts: candidate.Parts, wholeArray: ignoresRanges}
 			if slices.ContainsFunc(candidate.Parts, func(p address.Part) bool { return p.Member != "" }) {
 				if err := s.locations.confirm(dataTypeOf(candidate.Node), reply); err != nil {
 					return err
 				}
-				layouts[dataType] = cmp.Or(layouts[dataType], &layout{aliases: map[nodeID]ua.TypeID{}})
+				// Nodes of the same data type share one layout, which is filled in below.
+				if layouts[dataType] == nil {
+					layouts[dataType] = &layout{aliases: map[nodeID]ua.TypeID{}}
+				}
 				found[id].layout = layouts[dataType]
 			}
 			break
@@ -197,11 +205,13 @@ func (p *location) part(v variant) (_ variant, err error) {
 		return v, nil
 	}
 	for i := 0; i < len(p.parts) && err == nil; i++ {
+		// A value of the type Variant only wraps another value. Unwrap it.
 		if v.typeID == ua.TypeIDVariant && !v.array {
 			v, _ = v.value.(variant)
 		}
 		switch part := p.parts[i]; {
 		case part.Index != nil:
+			// Only the first part is sent to the server as an index range (see location.attribute).
 			selectedByServer := i == 0 && !p.wholeArray
 			v, err = elementAt(v, part, selectedByServer)
 		case part.Member != "":
@@ -213,17 +223,20 @@ func (p *location) part(v variant) (_ variant, err error) {
 	return v, err
 }
 
-// elementAt returns an element of an array. requested is true if the server should have returned only that element.
-func elementAt(v variant, part address.Part, requested bool) (variant, error) {
+// elementAt returns an element of an array. selectedByServer is true if the server should have returned only that element.
+func elementAt(v variant, part address.Part, selectedByServer bool) (variant, error) {
 	elements, isArray := v.value.([]any)
 	// Some servers return arrays of Byte as a ByteString, because both have the same structure (OPC 10000-4, 5.11.4).
 	bytes, isBytes := v.value.([]byte)
-	length := len(elements) + len(bytes)
+	length := len(elements)
+	if isBytes {
+		length = len(bytes)
+	}
 	index := int(part.Index[0])
 	switch {
 	case !isArray && !isBytes:
 		return v, deviceError(driver.ReasonConfigurationError, "the node has a single value and no elements: leave out %s", part)
-	case length == 1 && requested:
+	case length == 1 && selectedByServer:
 		index = 0
 	case len(part.Index) > 1:
 		return v, deviceError(driver.ReasonNotSupported, "the server does not return single elements of arrays with several dimensions")

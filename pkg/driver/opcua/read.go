@@ -51,6 +51,7 @@ func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (
 		samples = served
 		return nil
 	})
+	// If the server has refused the whole request, the link works. So return Bad samples instead of an error.
 	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Answered {
 		for _, channel := range channels {
 			samples = append(samples, refused(channel, failure))
@@ -76,7 +77,7 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 	return d.browse(ctx, requestsOfDiscoveryPerTimeout*d.timeout, func(ctx context.Context, b *browser) error {
 		s := b.session
 		var nodes []nodeID
-		var owners []int
+		var channelIndexes []int
 		for i, channel := range channels {
 			a, err := parseAddress(channel.Address)
 			if err != nil || !channel.WithProperties {
@@ -90,7 +91,7 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 			isElement := len(at.parts) == 1 && at.parts[0].Index != nil
 			if at.parts == nil || isElement {
 				nodes = append(nodes, at.node)
-				owners = append(owners, i)
+				channelIndexes = append(channelIndexes, i)
 			}
 		}
 		references, err := b.references(ctx, nodes)
@@ -101,7 +102,7 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 		for i := range all {
 			for _, r := range references[i] {
 				propertyIndex := slices.Index(describing[:], r.name)
-				wanted := propertyIndex >= 0 && r.name != "InstrumentRange"
+				wanted := propertyIndex >= 0 && propertyIndex != propertyInstrumentRange
 				if wanted && r.kind == numeric(referenceHasProperty) {
 					all[i].properties[propertyIndex] = r.target
 				}
@@ -111,11 +112,11 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 		if err := b.units(ctx, all, items); err != nil {
 			return err
 		}
-		for i, owner := range owners {
-			samples[owner].Unit = items[i].Unit
+		for i, channelIndex := range channelIndexes {
+			samples[channelIndex].Unit = items[i].Unit
 			// Servers without a configured range report 0 to 0.
 			if limits := items[i].Range; limits != nil && limits.Low < limits.High {
-				samples[owner].Range = limits
+				samples[channelIndex].Range = limits
 			}
 		}
 		return nil
@@ -173,24 +174,27 @@ func (d *device) readChannels(
 			samples[i] = driver.Refused(invalid)
 			continue
 		}
-		a, missing := d.resolve(s, a)
+		a, namespaceErr := d.resolve(s, a)
 		at := s.locations.get(keyOf(channels[i].Address, a))
 		position := len(values.all)
 		switch {
-		case missing != nil:
-			samples[i] = refused(channels[i], missing)
+		case namespaceErr != nil:
+			samples[i] = refused(channels[i], namespaceErr)
 			continue
 		case at == nil && a.Parts != nil:
+			// The address names a part of a node that is not located yet. The second pass replaces this provisional error.
 			samples[i] = refused(channels[i], statusError(ua.StatusBadNodeIDUnknown))
 			unlocated = append(unlocated, i)
 			addresses[keyOf(channels[i].Address, a)] = a
 			continue
 		case at == nil:
+			// This is the usual case: the address names a whole node.
 			values.all = append(values.all, attribute{node: a.Node, id: ua.AttributeIDValue})
 		case at.refused != nil:
 			samples[i] = refused(channels[i], at.refused)
 			continue
 		default:
+			// Several channels may be parts of the same value, which is then read only once.
 			position = values.add(at.attribute())
 		}
 		results = append(results, readResult{
@@ -229,6 +233,7 @@ func (d *device) readChannels(
 		}
 	}
 	d.connection.monitor.admit(ctx, d, s, started, known, samples)
+	// Restore the changes only now, because admit may replace whole samples.
 	for i, c := range changes {
 		samples[i].Changes = c
 	}
@@ -250,6 +255,7 @@ func (d *device) readChannels(
 // readChecked reads values, and then all that their meaning depends on: the namespaces, and the layouts of structures. It returns
 // errOutdated if these differ from what the session has stored. A structure is Bad if its layout cannot be read.
 func (d *device) readChecked(ctx context.Context, s *session, values []attribute, results []readResult) ([]sample, error) {
+	// members has the location of each structure of which a member is read, by its position in values.
 	members := map[int]*location{}
 	var checks attributeList
 	for _, r := range results {
@@ -260,7 +266,7 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 			}
 		}
 	}
-	namespaces := checks.add(namespaceArray())
+	namespacesIndex := checks.add(namespaceArray())
 	replies, ordered, err := d.readAttributes(ctx, s, append(values, checks.all...))
 	if err != nil {
 		return nil, err
@@ -272,11 +278,11 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 			return nil, err
 		}
 	}
-	if err := s.storeNamespaces(checked[namespaces]); err != nil || len(members) == 0 {
+	if err := s.storeNamespaces(checked[namespacesIndex]); err != nil || len(members) == 0 {
 		return replies, err
 	}
 	// All checks before that of the namespaces concern layouts.
-	failures := make([]*driver.Error, namespaces)
+	failures := make([]*driver.Error, namespacesIndex)
 	for i := range failures {
 		if failures[i] = s.locations.confirm(checks.all[i], checked[i]); failures[i] == errOutdated {
 			return nil, errOutdated
@@ -286,7 +292,9 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 	aliases := map[nodeID]ua.TypeID{}
 	for position, at := range members {
 		for _, source := range at.sources() {
-			if i := checks.add(source); failures[i] != nil && !replies[position].bad() {
+			// The source is already in the list, so add only returns its index. If it was unreadable, the structure gets its status.
+			i := checks.add(source)
+			if failures[i] != nil && !replies[position].bad() {
 				replies[position] = sample{status: checked[i].status, unanswered: checked[i].unanswered}
 			}
 		}
@@ -295,12 +303,15 @@ func (d *device) readChecked(ctx context.Context, s *session, values []attribute
 		}
 	}
 	current, err := newBrowser(s, d.timeout).builtins(ctx, slices.Collect(maps.Keys(aliases)))
+	if err != nil {
+		return replies, err
+	}
 	for alias, builtin := range aliases {
-		if err == nil && current[alias] != builtin {
+		if current[alias] != builtin {
 			return nil, errOutdated
 		}
 	}
-	return replies, err
+	return replies, nil
 }
 
 // failure returns the error of a Bad sample.

@@ -18,12 +18,13 @@ import (
 // reads leave them out until they respond again (stalls.go). readAttributes is the entry point.
 
 const (
-	// minReadLimit is the minimum of connection.readLimit. Small reads also fail when a large one closes their connection.
+	// minReadLimit is the size below which recordLoss does not shrink requests. The loss of a small request is no evidence against its
+	// size, because a large request may have closed the connection that both use.
 	minReadLimit = 25
 	// limitKept is how long a session keeps the size of its reads. A server may refuse a size only while it is busy.
 	limitKept = 10 * time.Minute
-	// Reads of single nodes are sent in waves of at most maxWave. After each wave, the server must answer a request for its state. That
-	// request waits for waveGap, so that the wave goes first.
+	// Reads of single nodes are sent in waves of 2, 4, 8 and so on, up to maxWave. After each wave, a request for the server's state tests
+	// whether the server still responds. That request is delayed by up to waveGap, so that it does not overtake the wave.
 	maxWave = 256
 	waveGap = 2 * time.Millisecond
 )
@@ -35,16 +36,21 @@ type readBatch struct {
 	batch     batch
 }
 
-// readSize returns the size of the next request for n attributes. It reads the server's limit unless every server accepts so few.
+// readSize returns how many of n attributes the next request may have. It reads the server's limit if that is unknown or too old. For one
+// or two attributes, an unknown limit is not read, because every server accepts so few.
 func (s *session) readSize(ctx context.Context, n int, timeout time.Duration) (int, error) {
 	s.reads.mu.Lock()
 	size := s.reads.batch.size
 	learned := time.Since(s.reads.learnedAt) < limitKept
 	// Unlock before asking the server, so that an urgent read does not wait for the request of another device.
 	s.reads.mu.Unlock()
-	alwaysAccepted := n <= 2 && size == 0
+	sizeUnknown := size == 0
+	alwaysAccepted := n <= 2 && sizeUnknown
 	if learned || alwaysAccepted {
-		return min(n, cmp.Or(size, n)), nil
+		if sizeUnknown {
+			return n, nil
+		}
+		return min(n, size), nil
 	}
 	limit, err := s.limit(ctx, nodeMaxNodesPerRead, timeout)
 	if err != nil && !isStatus(err) {
@@ -82,11 +88,11 @@ func timedOut(err error) bool { return linkError(err, "", "").Reason == driver.R
 type nodeReader struct {
 	*connection
 	session *session
-	// patience is the time after which a request is overdue.
+	// A request fails after timeout. It is overdue after patience, which is usually shorter: the search for stalled nodes then begins.
 	timeout, patience time.Duration
 	began             time.Time
-	// trial is true if the read must neither use nor change the stalls.
-	trial bool
+	// examining is true for a read of "device doctor". It also asks for stalled nodes, and does not make any node stall.
+	examining bool
 }
 
 // flight is a Read request that runs in the background. Its result is valid once ended is true. Then done is closed.
@@ -108,8 +114,8 @@ func (r *nodeReader) start(ctx context.Context, attributes []attribute) *flight 
 		defer f.ended.Store(true)
 		f.samples, f.err = r.session.read(ctx, attributes, r.timeout)
 		f.took = time.Since(f.started)
-		// A gateway that runs out of time may give up all remaining nodes. If even its own namespace array is Bad, which was readable
-		// before, the whole request has failed.
+		// A gateway that runs out of time may report all remaining nodes as Bad. This shows in a request that ends with the namespace
+		// array, which belongs to the gateway itself. If that array was readable before and is Bad now, treat the whole request as failed.
 		last := len(f.samples) - 1
 		if last < 1 || attributes[last] != namespaceArray() {
 			return
@@ -137,7 +143,8 @@ func (f *flight) end(within time.Duration) {
 	<-f.done
 }
 
-// lateAndBad reports whether a gateway may have waited for its own timeout because of the node with an index.
+// lateAndBad reports whether a response was slow and its i-th sample is Bad. A gateway has then probably waited for that node until its own
+// timeout. A configuration error, such as an unknown node, does not count.
 func (r *nodeReader) lateAndBad(f *flight, i int) bool {
 	late := f.took > quick+r.session.latency
 	if !late || !f.samples[i].bad() {
@@ -162,7 +169,7 @@ func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*
 	for wave := 2; len(order) > 0; wave = min(2*wave, maxWave) {
 		n := min(wave, len(order))
 		for _, i := range order[:n] {
-			flights[i] = r.start(r.ctx, attributes[i:][:1])
+			flights[i] = r.start(r.ctx, attributes[i:i+1])
 		}
 		flights[order[n-1]].succeeds(waveGap)
 		order = order[n:]
@@ -176,8 +183,8 @@ func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*
 	return flights
 }
 
-// readStuck sets the samples at some indexes from single reads. Nodes without a response stall. If a node is only slow, its late response
-// ends the stall.
+// readStuck reads each attribute with its own request, and stores the result for attributes[i] in samples[indexes[i]]. Nodes without a
+// response stall. If a node is only slow, its late response ends the stall.
 func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, indexes []int, samples []sample, badAt time.Time) {
 	singles := r.readSingly(ctx, attributes)
 	end := time.Now().Add(r.patience)
@@ -199,15 +206,14 @@ func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, inde
 func (d *device) readAttributes(ctx context.Context, s *session, all []attribute) (samples []sample, ordered bool, err error) {
 	options := driver.ReadOptionsOf(ctx)
 	r := &nodeReader{connection: d.connection, session: s, timeout: driver.RequestTimeout(ctx, d.timeout), began: time.Now()}
-	r.trial = options.Purpose == driver.ForExamination
-	// Wait only half a period or timeout, so that single reads can still deliver values before the previous ones are three periods old.
-	r.patience = min(r.timeout, cmp.Or(options.Schedule.Period, r.timeout)) / 2
-	// But a request is not overdue while it takes less than twice the slowest recent response.
-	r.patience = min(r.timeout, max(r.patience, 2*r.stalls.recordDuration(0)))
+	r.examining = options.Purpose == driver.ForExamination
+	r.patience = r.patienceFor(options.Schedule.Period)
 	samples = make([]sample, len(all))
 	attributes, indexes := r.leaveOut(all, samples)
 	for len(attributes) > 0 {
-		n, err := s.readSize(ctx, min(len(attributes), cmp.Or(int(r.readLimit.Load()), maxBatch)), r.timeout)
+		// readLimit is 0 until recordLoss sets it.
+		limit := cmp.Or(int(r.readLimit.Load()), maxBatch)
+		n, err := s.readSize(ctx, min(len(attributes), limit), r.timeout)
 		if err != nil {
 			return nil, false, err
 		}
@@ -228,11 +234,13 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 		case ctx.Err() != nil:
 			return nil, false, ctx.Err()
 		case s.failure() == nil && s.reads.record(n, whole):
+			// The request was too large, and the batch has shrunk. Read the same attributes again in smaller requests.
 			continue
 		case whole.err != nil:
+			// A request counts as lost if a server that responded until now has not even returned an error status for it.
 			var repeated bool
 			lost := respondedBefore && !isStatus(whole.err)
-			if lost && !r.trial {
+			if lost && !r.examining {
 				repeated = d.lostAgain(whole)
 			}
 			r.recordLoss(attributes[:n], repeated, errors.Is(whole.err, ua.StatusBadTCPMessageTooLarge))
@@ -246,8 +254,20 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 	return samples, true, nil
 }
 
-// lostAgain records a lost read, and reports whether it was sent after the previous one was lost. Concurrent reads share one gap of the
-// network, so their loss is no evidence against their nodes.
+// patienceFor returns the time after which a request is overdue. period is 0 for a read that is not repeated.
+// For example, with a period of 1 s and a timeout of 5 s it is 0.5 s, or 1.6 s if a recent response took 0.8 s.
+func (r *nodeReader) patienceFor(period time.Duration) time.Duration {
+	// Wait only half a period or timeout, so that single reads can still deliver values before the previous ones are three periods old.
+	usual := r.timeout / 2
+	if period != 0 {
+		usual = min(r.timeout, period) / 2
+	}
+	forSlowServer := 2 * r.stalls.slowestRecent()
+	return min(r.timeout, max(usual, forSlowServer))
+}
+
+// lostAgain records a lost read, and reports whether it was sent after the previous one was lost. Reads that ran at the same time do not
+// count as a repetition, because a single network outage explains the loss of all of them.
 func (d *device) lostAgain(f *flight) bool {
 	previous := d.lostAt.Swap(new(time.Now()))
 	return previous != nil && !f.started.Before(*previous)
@@ -262,6 +282,7 @@ func (r *nodeReader) recordLoss(attributes []attribute, repeated, oversized bool
 		r.readLimit.Store(int32(max(len(attributes)/2, minReadLimit)))
 	} else if repeated {
 		for _, a := range attributes {
+			// r.began is in the past, so the samples of the node are Bad at once, not pending.
 			r.stall(a, r.began)
 		}
 	}
@@ -279,6 +300,7 @@ func (r *nodeReader) isStuck(ctx context.Context, f *flight, n int, deadline tim
 	if !f.ended.Load() {
 		return true
 	}
+	// The request has ended. If the server has only refused its size, no node is at fault, and the caller repeats it with fewer nodes.
 	refusedForSize := tooLarge(f.err) && !timedOut(f.err)
 	mayShrink := n > 1 && refusedForSize
 	return f.err != nil && !mayShrink

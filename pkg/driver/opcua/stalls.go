@@ -31,27 +31,28 @@ var errNoResponse = &driver.Error{
 
 // stalls has the nodes that hold up each request that includes them, such as those of a dead PLC behind a gateway. Reads leave them out.
 type stalls struct {
-	// queueFilled is true if single reads have filled the server's queue. Trials then end with the first node that has no response.
+	// queueFilled is true if reads of single nodes have filled the server's queue, so that it stopped responding. To avoid that,
+	// retryOthers then tries one node after another.
 	queueFilled atomic.Bool
 
 	mu sync.Mutex
-	// nodes is nil unless retryStalled runs.
+	// nodes is nil while the goroutine retryStalled does not run. The first stalled node creates the map and starts the goroutine.
 	nodes map[nodeID]*stall
 	// slowest is the longest time of a usable response since about slowestAt.
 	slowest   time.Duration
 	slowestAt time.Time
 }
 
-// stall is a node without a usable response. Nodes that have stalled together are probably those of one PLC. They form a group with the
-// same badAt and turnAt.
+// stall is a node without a usable response. Nodes that have stalled in the same read probably belong to one PLC, and form a group. A group
+// is recognized by its badAt, which is the same for all its nodes.
 type stall struct {
 	attribute
 	// badAt is when the samples change from pending to Bad. Until then, the node may only be slow.
 	badAt time.Time
 	// wantedAt is when a read last asked for the node.
 	wantedAt time.Time
-	// turnAt is the time of the last trial of the group, and triedAt that of this node.
-	turnAt, triedAt time.Time
+	// groupTriedAt is the time of the last trial of the group, and triedAt that of this node.
+	groupTriedAt, triedAt time.Time
 }
 
 // unanswered returns the sample of a node without a response.
@@ -69,7 +70,7 @@ func (r *nodeReader) leaveOut(all []attribute, samples []sample) ([]attribute, [
 	others := make([]attribute, 0, len(all))
 	indexes := make([]int, 0, len(all))
 	for i, a := range all {
-		if stalled := r.stalls.nodes[a.node]; stalled != nil && !r.trial {
+		if stalled := r.stalls.nodes[a.node]; stalled != nil && !r.examining {
 			stalled.wantedAt = time.Now()
 			samples[i] = unanswered(stalled.badAt)
 		} else {
@@ -86,6 +87,9 @@ func (s *stalls) end(node nodeID) {
 	delete(s.nodes, node)
 }
 
+// slowestRecent returns the longest time that a usable response has recently taken.
+func (s *stalls) slowestRecent() time.Duration { return s.recordDuration(0) }
+
 // recordDuration records the time of a usable response, and returns the longest recent one.
 func (s *stalls) recordDuration(took time.Duration) time.Duration {
 	s.mu.Lock()
@@ -93,6 +97,7 @@ func (s *stalls) recordDuration(took time.Duration) time.Duration {
 	if time.Since(s.slowestAt) > slowestKept {
 		s.slowest = 0
 	}
+	// A response that takes more than half of the longest time shows that the server is still slow. So keep that time for longer.
 	if took > s.slowest/2 {
 		s.slowest = max(s.slowest, took)
 		s.slowestAt = time.Now()
@@ -100,9 +105,9 @@ func (s *stalls) recordDuration(took time.Duration) time.Duration {
 	return s.slowest
 }
 
-// inTurn returns the stalled nodes sorted by name, and the index of the next one to try. The groups take turns, and so do the nodes within
-// a group. If no node is left, it resets the state, and retryStalled ends.
-func (s *stalls) inTurn() (attributes []attribute, next int) {
+// nextTrial returns the stalled nodes sorted by name, and the index of the next one to try. The groups take turns, and so do the nodes
+// within a group. If no node is left, it resets the state, and retryStalled ends.
+func (s *stalls) nextTrial() (attributes []attribute, next int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.nodes, func(_ nodeID, n *stall) bool { return time.Since(n.wantedAt) > stallKept })
@@ -112,12 +117,15 @@ func (s *stalls) inTurn() (attributes []attribute, next int) {
 		return nil, 0
 	}
 	all := slices.Collect(maps.Values(s.nodes))
-	oldest := slices.MinFunc(all, func(a, b *stall) int { return cmp.Or(a.turnAt.Compare(b.turnAt), a.triedAt.Compare(b.triedAt)) })
+	// Choose the group that has waited longest for a trial, and within that group the node that has waited longest.
+	oldest := slices.MinFunc(all, func(a, b *stall) int {
+		return cmp.Or(a.groupTriedAt.Compare(b.groupTriedAt), a.triedAt.Compare(b.triedAt))
+	})
 	oldest.triedAt = time.Now()
 	for _, n := range all {
 		attributes = append(attributes, n.attribute)
-		if n.badAt.Equal(oldest.badAt) {
-			n.turnAt = oldest.triedAt
+		if sameGroup := n.badAt.Equal(oldest.badAt); sameGroup {
+			n.groupTriedAt = oldest.triedAt
 		}
 	}
 	slices.SortFunc(attributes, func(a, b attribute) int {
@@ -127,9 +135,9 @@ func (s *stalls) inTurn() (attributes []attribute, next int) {
 	return attributes, slices.Index(attributes, oldest.attribute)
 }
 
-// stall leaves a node out of later reads. The server's own nodes always stay.
+// stall leaves a node out of later reads. Nodes in namespace 0 never stall, because they belong to the server, not to a PLC behind it.
 func (r *nodeReader) stall(a attribute, badAt time.Time) {
-	if a.node.Namespace == 0 || r.trial {
+	if a.node.Namespace == 0 || r.examining {
 		return
 	}
 	s := &r.stalls
@@ -152,14 +160,14 @@ func (c *connection) retryStalled(timeout time.Duration) {
 			return
 		case <-time.After(trialPause):
 		}
-		all, next := c.stalls.inTurn()
+		all, next := c.stalls.nextTrial()
 		if len(all) == 0 {
 			return
 		}
 		// Ignore errors of the link here, because the device's regular checks report them.
 		_ = c.do(c.ctx, timeout, onlyOnce, func(_ context.Context, s *session) error {
 			r := &nodeReader{connection: c, session: s, timeout: timeout, patience: timeout}
-			if r.retry(all[next:][:1]) {
+			if r.retry(all[next : next+1]) {
 				r.retryOthers(all, next)
 			}
 			return nil
@@ -167,16 +175,18 @@ func (c *connection) retryStalled(timeout time.Duration) {
 	}
 }
 
-// retryOthers tries more nodes after one was answered. The nodes of one PLC usually have similar names.
+// retryOthers tries more nodes after the node all[answered] has responded, because its whole PLC has probably returned. It tries all nodes
+// together, unless that has filled the server's queue before.
 func (r *nodeReader) retryOthers(all []attribute, answered int) {
 	if !r.stalls.queueFilled.Load() {
 		r.retry(slices.Delete(all, answered, answered+1))
 		return
 	}
-	// Try the neighbours in both directions, each up to the first node without a response.
+	// The nodes of one PLC usually have similar names, so they are neighbours in the sorted list. Walk through the list in both directions,
+	// each time up to the first node without a response.
 	for _, step := range []int{1, -1} {
 		for i := answered + step; i >= 0 && i < len(all); i += step {
-			if !r.retry(all[i:][:1]) {
+			if !r.retry(all[i : i+1]) {
 				break
 			}
 		}
@@ -194,6 +204,7 @@ func (r *nodeReader) endStalls(singles []*flight, attributes []attribute) bool {
 	var waiting sync.WaitGroup
 	for i, f := range singles {
 		if f == nil {
+			// readSingly has stopped before it sent this request.
 			continue
 		}
 		waiting.Go(func() {

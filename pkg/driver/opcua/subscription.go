@@ -43,7 +43,7 @@ type failures struct {
 
 func (f *failures) paused(now time.Time) bool { return now.Before(f.notBefore) }
 
-// record records a failure. Only the first one is followed by a new attempt at once, unless it is a refusal.
+// record records a failure. After the first failure, the next attempt follows at once. Later failures and all refusals cause a pause.
 func (f *failures) record(now time.Time, refused bool) {
 	f.count++
 	if refused || f.count > 1 {
@@ -77,7 +77,8 @@ func (w *worker) run(ctx context.Context, afterFailure bool) {
 	for w.usable(ctx) {
 		w.unsubscribe(ctx)
 		if w.hasWork() {
-			w.end(ctx, w.subscribe(ctx))
+			cause := w.subscribe(ctx)
+			w.end(ctx, cause)
 		} else {
 			w.wait(ctx)
 		}
@@ -104,6 +105,7 @@ func (w *worker) unsubscribe(ctx context.Context) {
 		w.session.deleteSubscription(ctx, *id, w.timeout)
 	}
 	if w.usable(ctx) {
+		// Forget the ID only if the session still works. Otherwise the deletion may be lost, and a resumed session must repeat it.
 		w.subscription.Store(nil)
 	}
 }
@@ -138,6 +140,7 @@ func (w *worker) subscribe(ctx context.Context) error {
 		return err
 	}
 
+	// Receive notifications in the background, and maintain the items here. The first error of either ends both.
 	ctx, cancel := context.WithCancelCause(ctx)
 	var receiving sync.WaitGroup
 	receiving.Go(func() { cancel(w.receive(ctx, id)) })
@@ -158,6 +161,7 @@ func (w *worker) end(ctx context.Context, cause error) {
 	}
 	w.mu.Lock()
 	now := time.Now()
+	// The subscription has worked if the server has created it, it has delivered a message, and it has lasted longer than settleTime.
 	begun := !w.began.IsZero()
 	delivered := begun && w.completeAt.After(w.began)
 	worked := delivered && now.Sub(w.began) > settleTime
@@ -171,6 +175,7 @@ func (w *worker) end(ctx context.Context, cause error) {
 	}
 	w.mu.Unlock()
 
+	// Count no failure if we have ended the subscription ourselves, or if the whole link has failed.
 	if errors.Is(cause, errObsolete) || !w.causedBySubscription(ctx, fromServer, worked) {
 		return
 	}
@@ -179,6 +184,7 @@ func (w *worker) end(ctx context.Context, cause error) {
 	now = time.Now()
 	w.failures.record(now, refused)
 	if w.failures.paused(now) {
+		// There is no subscription during the pause, so readers must use plain reads instead of waiting.
 		w.evidence.recordRefusal(cause)
 		for _, it := range w.items {
 			it.fallBack(now)
@@ -223,6 +229,7 @@ func (w *worker) receive(ctx context.Context, id uint32) error {
 		case err != nil:
 			return err
 		case m.subscription != id:
+			// The message is from an earlier subscription whose deletion has failed.
 			w.session.deleteSubscription(ctx, m.subscription, w.timeout)
 		case m.ended != nil:
 			return m.ended
@@ -252,6 +259,7 @@ func (w *worker) apply(m message, requestedAt time.Time) error {
 			return err
 		}
 	}
+	// Subtract the time that the message has spent in the server's queue. If more notifications are waiting, nothing is complete yet.
 	if completeAt := requestedAt.Add(-m.waited); !m.more && completeAt.After(w.completeAt) {
 		w.completeAt = completeAt
 	}
@@ -288,7 +296,8 @@ func (w *worker) maintain(ctx context.Context, id uint32) error {
 	return nil
 }
 
-// takeDue gives handles to the next items to create. Those of conditions are first, because the server may not accept all.
+// takeDue gives handles to the next items to create. The server may not accept all items, so those with the shortest sampling interval go
+// first. These include the values of conditions, such as interlocks.
 func (w *worker) takeDue() (items []*item, requests []itemRequest) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -312,7 +321,7 @@ func (w *worker) takeDue() (items []*item, requests []itemRequest) {
 	return items, requests
 }
 
-// create creates items. Those that the server refuses are read.
+// create creates items. If the server refuses an item, its value is fetched with plain reads until the next attempt.
 func (w *worker) create(ctx context.Context, id uint32, items []*item, requests []itemRequest) error {
 	started := time.Now()
 	results, err := w.session.createItems(ctx, id, requests, createTimeouts*w.timeout)
@@ -338,6 +347,7 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 	}
 	for i, it := range items {
 		if !refused {
+			// The request has succeeded, so each item has its own status. Otherwise the status of the request applies to all.
 			status = results[i].status
 		}
 		if !driver.StatusCode(status).Bad() {

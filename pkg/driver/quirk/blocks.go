@@ -82,7 +82,9 @@ type request struct {
 	hasGap       bool
 }
 
-// firstRequest returns the request that begins with the first value.
+// firstRequest returns the request that begins with the first value. It adds values until the request would become too large.
+//
+// For example, with a Gap of 2, single registers at 10, 13 and 20 form the blocks 10-13 and 20. A request with both has the size 5.
 func (b Blocks) firstRequest(values []value) request {
 	var r request
 	end := 0
@@ -99,8 +101,11 @@ func (b Blocks) firstRequest(values []value) request {
 		if v.First > end && !v.Dense {
 			next.hasGap = true
 		}
+		// Add the addresses by which v extends the block. There are none if earlier values already cover v.
 		next.size += max(0, v.First+v.Count-end)
-		tooLarge := next.blocks > b.PerRequest || next.size > max(r.size, v.Limit.Value)
+		// The first value is always accepted, even above the limit. So is a value that needs no further addresses.
+		growsBeyondLimit := next.size > r.size && next.size > v.Limit.Value
+		tooLarge := next.blocks > b.PerRequest || growsBeyondLimit
 		if i > 0 && tooLarge {
 			break
 		}
@@ -114,7 +119,12 @@ func (b Blocks) firstRequest(values []value) request {
 func (b Blocks) rate(groups []locatedGroup) float64 {
 	var rate float64
 	for _, group := range groups {
-		for rest := group.values; len(rest) > 0 && group.period > 0; rest = rest[len(b.firstRequest(rest).values):] {
+		if group.period <= 0 {
+			continue
+		}
+		for rest := group.values; len(rest) > 0; {
+			next := b.firstRequest(rest)
+			rest = rest[len(next.values):]
 			rate += 1 / group.period.Seconds()
 		}
 	}
@@ -128,16 +138,17 @@ func (b Blocks) BetterGap(groups []Group, load float64) (Setting, bool) {
 }
 
 func (b Blocks) betterGap(groups []locatedGroup, load float64) (Setting, bool) {
-	present := b.rate(groups)
+	presentRate := b.rate(groups)
 	best := b.Gap
-	lowest := present
-	// The load is proportional to the rate of requests. Widen the gap until load × lowest / present is at most wantedLoad.
-	for b.Gap.Value < b.MaxGap && load*lowest > wantedLoad*present {
+	lowestRate := presentRate
+	// The load is proportional to the rate of requests. Widen the gap until load × lowestRate / presentRate is at most wantedLoad.
+	for b.Gap.Value < b.MaxGap && load*lowestRate > wantedLoad*presentRate {
+		// b is a copy, so this does not change the caller's setting.
 		b.Gap.Value++
-		if rate := b.rate(groups); rate < lowest {
+		if rate := b.rate(groups); rate < lowestRate {
 			best = b.Gap
-			lowest = rate
+			lowestRate = rate
 		}
 	}
-	return best, lowest < present
+	return best, lowestRate < presentRate
 }

@@ -52,8 +52,11 @@ func (e *examination) examinePause(ctx context.Context) {
 	if e.Blocks.PauseField == "" {
 		return
 	}
-	pause := time.Second
-	// One lost request is no evidence, so the first trial has two attempts.
+	// longestPause is proposed if none of the shorter pauses works.
+	const longestPause = time.Second
+	pause := longestPause
+	// Send two requests in a row with growing pauses, until both are answered. The pause 0 is tried twice, because one lost request is no
+	// evidence.
 	for _, milliseconds := range []time.Duration{0, 0, 20, 50, 100, 200, 500} {
 		trial := milliseconds * time.Millisecond
 		read := func(ctx context.Context) error {
@@ -74,7 +77,7 @@ func (e *examination) examinePause(ctx context.Context) {
 	if pause == 0 {
 		return
 	}
-	noTrialWorked := pause == time.Second
+	noTrialWorked := pause == longestPause
 	if noTrialWorked && e.sendTwice(ctx, e.witness) != nil {
 		// The device is dead, and no pause would help.
 		return
@@ -120,6 +123,7 @@ func (e *examination) examineResponse(ctx context.Context, r request) (changed b
 		return false
 	}
 	for i, v := range r.values {
+		// Read each value singly. If the request has only one value, that has just been done, and err is its result.
 		if len(r.values) > 1 {
 			err = e.failure(ctx, e.readOf(r.values[i:i+1], nil))
 		}
@@ -149,6 +153,7 @@ func (e *examination) examineResponse(ctx context.Context, r request) (changed b
 
 // examineValues compares the values of a request with single reads, from the last one down to an index.
 func (e *examination) examineValues(ctx context.Context, r request, downTo int) (changed bool) {
+	// A request that is no longer than its first value is already a single read, so there is nothing to compare.
 	if r.size == r.values[0].Count {
 		return false
 	}
@@ -162,6 +167,8 @@ func (e *examination) examineValues(ctx context.Context, r request, downTo int) 
 	}
 	whole := read(r.values)
 	for i := len(r.values) - 1; i >= downTo && e.ended == nil; i-- {
+		// One difference proves nothing, because the value may be changing. So repeat both kinds of read. The value is wrong only if their
+		// results never overlap, for example 0, 0, 0 in the block and 229, 231, 230 singly.
 		together := []any{whole[i].Value}
 		singly := read(r.values[i : i+1])[0].Value
 		alone := []any{singly}
@@ -178,6 +185,7 @@ func (e *examination) examineValues(ctx context.Context, r request, downTo int) 
 		if rangesDisjoint(together, alone) {
 			const wrong = "values are wrong: %s is %v in a block, but %v if it is read singly"
 			changed = e.shorten(r, 1, fmt.Sprintf(wrong, describe(r.values[i].channel), whole[i].Value, singly))
+			// shorten has just added this finding.
 			e.findings[len(e.findings)-1].Type = TypeWrongValues
 			return changed
 		}
@@ -212,9 +220,11 @@ func (e *examination) shorten(r request, size int, evidence string) (changed boo
 	switch {
 	case r.hasGap:
 		e.Blocks.Gap.Value = 0
+		// Keep examineLoad from proposing a gap again.
 		e.Blocks.MaxGap = 0
 		e.findings = append(e.findings, Set(evidence, e.Blocks.Gap.Field, 0))
 	case limit.Field == "" || size >= min(r.size, limit.Value):
+		// The driver has no setting for the size, or the new size would not shorten the request.
 		e.findings = append(e.findings, Finding{Evidence: evidence, Remedy: "Give these tags different periods"})
 		return false
 	default:
@@ -239,14 +249,14 @@ func (e *examination) examineLoad() {
 		return
 	}
 	slices.Sort(e.durations)
-	duration := e.durations[(len(e.durations)-1)/2]
+	median := e.durations[(len(e.durations)-1)/2]
 	rate := e.Blocks.rate(e.groups)
-	load := rate * duration.Seconds()
+	load := rate * median.Seconds()
 	if load <= 1 {
 		return
 	}
 	evidence := fmt.Sprintf("the tags do not fit into their periods: they need %.0f requests a second, and the line has time for %.1f",
-		rate, 1/duration.Seconds())
+		rate, 1/median.Seconds())
 	finding := Finding{Evidence: evidence, Remedy: "Give the tags longer periods. A larger " + e.Blocks.Gap.Field + " does not help"}
 	if gap, helps := e.Blocks.betterGap(e.groups, load); helps {
 		finding = Set(evidence, gap.Field, gap.Value)

@@ -27,7 +27,9 @@ type reading struct {
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 	r := reading{device: d, samples: d.driver.samples.New(len(channels))}
 	r.limits = limits{pdu: int(d.endpoint.pduSize.Load()), gap: d.maxGap}
-	requests := r.pack(d.refused.join(d.driver.valuesOf(channels, r.samples), r.limits))
+	values := d.driver.valuesOf(channels, r.samples)
+	blocks := d.refused.join(values, r.limits)
+	requests := r.pack(blocks)
 	began := time.Now()
 	err := d.reads.Read(ctx, backoff.Requests{
 		Count: len(requests),
@@ -47,7 +49,8 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 // Recycle implements driver.Recycler.
 func (d *device) Recycle(samples []driver.Sample) { d.driver.samples.Recycle(samples) }
 
-// read sends one request, and more for the halves of what the CPU refuses. It returns only errors of the link.
+// read sends one request. The CPU can refuse the whole request, or single blocks of it. read then halves the refused part and reads again,
+// until only the faulty values are Bad. It returns only errors of the link.
 func (r reading) read(ctx context.Context, blocks []block, trial time.Duration) error {
 	items, err := r.fetch(ctx, blocks, trial)
 	switch refused := driver.RefusalOf(err); {
@@ -61,6 +64,7 @@ func (r reading) read(ctx context.Context, blocks []block, trial time.Duration) 
 	case len(blocks) > 1:
 		return r.readAll(ctx, [][]block{blocks[:len(blocks)/2], blocks[len(blocks)/2:]}, trial)
 	default:
+		// The refused request has only one block, so treat that block as refused.
 		items = []item{{refused: refused}}
 	}
 	number := r.responses.Add(1)
@@ -75,6 +79,7 @@ func (r reading) read(ctx context.Context, blocks []block, trial time.Duration) 
 		case len(b.values) == 1:
 			r.refused.add(&b.values[0])
 			r.refuse(refused, b)
+		// Only the periodic reads of a Unit take this shortcut. Other reads always find out the present state.
 		case time.Since(b.refusedAt) < splitEvery && driver.ReadOptionsOf(ctx).Purpose == driver.ForUnit:
 			// Each of these values was refused recently, so splitting would only cost requests.
 			r.refuse(refused, b)
@@ -112,13 +117,16 @@ func (r reading) store(ctx context.Context, b block, data []byte, response uint3
 		raw = raw[:min(len(raw), v.Size)]
 		// Only a STRING can be longer than its block. It needs more requests if its current length (byte 1) goes beyond the block.
 		longText := len(raw) < v.Size && address.TextHeader+int(raw[1]) > len(raw)
-		if !longText {
-			r.samples[v.index] = decode(&v.Value, raw)
-			r.samples[v.index].Request = response
-			r.samples[v.index].Delay = r.delay
-		} else if r.samples[v.index], err = r.readLongText(ctx, &v.Value, trial); err != nil {
-			return err
+		if longText {
+			r.samples[v.index], err = r.readLongText(ctx, &v.Value, trial)
+			if err != nil {
+				return err
+			}
+			continue
 		}
+		r.samples[v.index] = decode(&v.Value, raw)
+		r.samples[v.index].Request = response
+		r.samples[v.index].Delay = r.delay
 	}
 	return nil
 }

@@ -31,12 +31,16 @@ const (
 	recheckAfter = 30 * time.Second
 )
 
+// usualCheck is the number of the check that Tracker.Ask sends unless the device ignores it.
+const usualCheck = 0
+
 var errNoResponse = errors.New("the device responds, but not to all requests: find the faulty address with device doctor")
 
 // Tracker reads and checks one device. It is safe for concurrent use.
 type Tracker struct {
 	Timeout time.Duration
-	// Ask sends the usual check if n is 0, and else the n-th alternative, modulo all checks. trial is as in Requests.Send.
+	// Ask sends a check, which is a small request that shows whether the device responds. The driver numbers its possible checks: 0 is the
+	// usual one, and the others are alternatives. An n beyond the last check wraps around. trial is as in Requests.Send.
 	Ask func(ctx context.Context, n int, trial time.Duration) (driver.Answer, error)
 
 	mu       sync.Mutex
@@ -58,13 +62,17 @@ type Requests struct {
 	Refuse func(i int, err *driver.Error)
 }
 
-// key has separate failures for holds, because they have their own timeout.
+// key identifies a request. The failures of holds, which write safe values, are counted separately, because holds have their own timeout.
 type key struct {
 	request string
 	hold    bool
 }
 
-// failure counts how often a request has failed in a row. A request that has failed only once is a suspect.
+// failure is the history of a request. count is how often it has failed in a row:
+//
+//	0          working: it is sent first
+//	1          suspect: the whole device may have been the cause, so it is tried again at once
+//	2 or more  failing: it is sent last, and not before retryAt
 type failure struct {
 	// index is that of the request in the current read.
 	index   int
@@ -74,6 +82,7 @@ type failure struct {
 
 // Read sends the requests. Those that failed last time go last, and pause between their trials.
 func (t *Tracker) Read(ctx context.Context, r Requests) error {
+	// An examination ("device doctor") looks for faulty requests. So it sends each one with the full timeout, and records nothing.
 	if driver.ReadOptionsOf(ctx).Purpose == driver.ForExamination {
 		for i := range r.Count {
 			if err := r.Send(ctx, i, t.Timeout); err != nil {
@@ -85,6 +94,7 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 	order, suspects, retryAt := t.plan(ctx, r)
 	timeout := driver.RequestTimeout(ctx, t.Timeout)
 	started := time.Now()
+	// Working requests are sorted first. So if the first request has failed before, all have.
 	allFailedBefore := r.Count > 0 && order[0].count > 0
 	// responds is true once the device has answered during this read.
 	responds := false
@@ -96,22 +106,17 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 		}
 		responds = true
 	}
+	// slowest is the longest response time in this read. It begins with that of the check, if there was one.
 	slowest := time.Since(started)
 	pausing := started.Before(retryAt)
-	// lost is the time that failed requests have cost this read.
-	var lost time.Duration
+	// wasted is the time that failed requests have cost this read.
+	var wasted time.Duration
 	for _, f := range order {
-		if lost >= 2*timeout || f.skipsTrial(lost, pausing) {
+		if wasted >= 2*timeout || f.skipsTrial(wasted, pausing) {
 			r.Refuse(f.index, &driver.Error{Reason: driver.ReasonTimeout, Err: errNoResponse})
 			continue
 		}
-		var trial time.Duration
-		switch {
-		case f.count%fullEvery == 1:
-			trial = timeout
-		case f.count > 0 || lost > 0:
-			trial = min(timeout, max(minWait, latencyFactor*slowest))
-		}
+		trial := f.trialTimeout(timeout, slowest, wasted)
 		sent := time.Now()
 		err := r.Send(ctx, f.index, trial)
 		took := time.Since(sent)
@@ -128,7 +133,7 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 			responds = true
 			slowest = max(slowest, took)
 		case f.count > 0 || expected:
-			lost += max(took, minWait)
+			wasted += max(took, minWait)
 			r.Refuse(f.index, &driver.Error{Reason: driver.ReasonTimeout, Err: errNoResponse})
 		default:
 			return err
@@ -137,10 +142,24 @@ func (t *Tracker) Read(ctx context.Context, r Requests) error {
 	return nil
 }
 
+// trialTimeout returns the timeout with which the request is sent as a trial, or 0 if it is sent as an ordinary request.
+func (f failure) trialTimeout(timeout, slowest, wasted time.Duration) time.Duration {
+	switch {
+	case f.count%fullEvery == 1:
+		// After 1, 5, 9, ... failures, allow the full timeout, so that a request that is only slow can recover.
+		return timeout
+	case f.count > 0 || wasted > 0:
+		// This request has failed before, or another one has already delayed this read. Wait only briefly.
+		return min(timeout, max(minWait, latencyFactor*slowest))
+	default:
+		return 0
+	}
+}
+
 // skipsTrial reports whether a request that has failed before is left out of a read. A read that has already lost time tries no such
 // request. A suspect is tried even during the pause.
-func (f failure) skipsTrial(lost time.Duration, pausing bool) bool {
-	if lost > 0 {
+func (f failure) skipsTrial(wasted time.Duration, pausing bool) bool {
+	if wasted > 0 {
 		return f.count > 0
 	}
 	return f.count > 1 && pausing
@@ -178,7 +197,9 @@ func (t *Tracker) record(k key, count int, took time.Duration, err error) {
 		t.failures = map[key]failure{}
 	}
 	if err != nil {
-		t.failures[k] = failure{count: count + 1, retryAt: time.Now().Add(time.Duration(min(count, maxRest)) * max(took, time.Second))}
+		// For a request that takes 2 s to fail, the pauses are 0, 2, 4, 6, 8, 10, 10, ... seconds.
+		pause := time.Duration(min(count, maxRest)) * max(took, time.Second)
+		t.failures[k] = failure{count: count + 1, retryAt: time.Now().Add(pause)}
 	}
 }
 
@@ -192,9 +213,10 @@ func (t *Tracker) Check(ctx context.Context) (driver.Answer, error) {
 	}
 	t.mu.Unlock()
 	answer, err := t.Ask(ctx, n, 0)
-	if t.recordCheck(ctx, n, err) {
-		if usual, err := t.Ask(ctx, 0, t.Timeout); err == nil {
-			t.recordCheck(ctx, 0, nil)
+	if recheck := t.recordCheck(ctx, n, err); recheck {
+		// An alternative has worked. Try whether the usual check works again, and return to it if so.
+		if usual, err := t.Ask(ctx, usualCheck, t.Timeout); err == nil {
+			t.recordCheck(ctx, usualCheck, nil)
 			return usual, nil
 		}
 	}
@@ -208,7 +230,7 @@ func (t *Tracker) recordCheck(ctx context.Context, n int, err error) (recheck bo
 	if err == nil {
 		t.working = n
 		t.misses = 0
-		recheckDue := n != 0 && time.Since(t.recheckedAt) > recheckAfter
+		recheckDue := n != usualCheck && time.Since(t.recheckedAt) > recheckAfter
 		recheck = recheckDue && !driver.OptionsOf(ctx).Hold
 	} else if driver.IsUnusable(err) {
 		t.misses++

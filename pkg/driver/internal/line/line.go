@@ -19,12 +19,16 @@ type Class int
 
 // Classes, from first to last. A suspect device did not respond last time.
 const (
+	// HoldWrite and HoldRead are the requests of a hold to a device that responds.
 	HoldWrite Class = iota
 	HoldRead
 	// delayed is a Condition or Healthy request that has waited for a HoldSuspect. So holds of dead devices cannot take all the time.
 	delayed
+	// HoldSuspect is a request of a hold to a suspect device.
 	HoldSuspect
+	// Condition is the read of a condition, such as an interlock.
 	Condition
+	// Healthy and Suspect are all other requests.
 	Healthy
 	Suspect
 )
@@ -59,8 +63,8 @@ const (
 	PollPeriod = 50 * time.Millisecond
 	// reservedFor is how long risky requests wait after a request of a hold. Otherwise one could start between any two outputs.
 	reservedFor = 200 * time.Millisecond
-	// After a request that took at least quickPeriod, quick requests go first for that long, if each follows the last within followUp.
-	// Otherwise each request of a read would wait for a slow neighbour.
+	// A request that takes at least quickPeriod is long. After a long request, slow requests wait for up to quickPeriod, as long as quick
+	// ones keep arriving within followUp of each other. Otherwise a read with ten requests would wait ten times for a slow device.
 	quickPeriod = 250 * time.Millisecond
 	followUp    = 10 * time.Millisecond
 )
@@ -211,6 +215,7 @@ func (l *Line) Release() {
 	} else if !l.current.Slow {
 		l.quickEndedAt = time.Now()
 	}
+	// Promote the ordinary requests that have waited for this hold, so that they go before the next hold of a suspect device.
 	if l.current.Class == HoldSuspect {
 		for _, w := range l.waiting {
 			ordinary := w.Class == Condition || w.Class == Healthy
@@ -265,17 +270,19 @@ func (l *Line) mostUrgent(now time.Time) int {
 	return next
 }
 
-// preventStarvation counts an overtake for the request at index next. It returns that index, or after maxOvertakes the index of the oldest
-// request of a later class. The caller holds mu.
+// preventStarvation returns the index of the request that gets the line. That is usually next, the most urgent one. But after maxOvertakes
+// overtakes in a row, next gives way: the oldest request of a less urgent class goes first. The caller holds mu.
 func (l *Line) preventStarvation(next int) int {
 	class := l.waiting[next].Class
 	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
 	suspectHoldWaits := slices.ContainsFunc(l.waiting, func(w *waiter) bool { return w.Class == HoldSuspect })
+	// The reads of a hold give way only if several of them follow each other.
 	firstHoldRead := class == HoldRead && l.previous != HoldRead
 	neverGivesWay := class == HoldWrite || firstHoldRead
 	otherStarves := overtaken >= 0 && l.overtakes >= maxOvertakes
 	switch {
 	case class == Suspect || neverGivesWay:
+		// Start counting again: either the least urgent class has its turn, or a hold must not be delayed.
 		l.overtakes = 0
 	case class == Condition && l.previous != Condition:
 		// The first read of a condition does not give way. The count stays, so that suspect devices still get the line.

@@ -33,8 +33,9 @@ func changesApplyRecords(stored, sent metav1.Object) bool {
 	return annotationChanged || entriesChanged
 }
 
-// keepApplyRecords gives the sent object the stored records of the spec, the finalizers and the owners. It warns that the user lacks the
-// verb approve. open has the fields that the user may change. Only direct members of the spec count, such as "spec.role".
+// keepApplyRecords undoes a user's changes to the records of guarded fields, and warns that such changes need the verb approve. The
+// guarded fields are the finalizers, the owners, and all direct members of the spec that are not in open. open lists the fields that the
+// user may change, such as "spec.role".
 func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []string) {
 	annotation, annotationChanged := keptAnnotation(stored, sent, open)
 	if annotationChanged {
@@ -84,6 +85,7 @@ func keptEntries(stored, sent metav1.Object, open []string) ([]metav1.ManagedFie
 		}
 		fields, changed := keptRecord(before, fieldsOf(entry), fieldPrefix, open)
 		anyChanged = anyChanged || changed
+		// Drop the entry of a manager that has no fields left.
 		if fields != "" && fields != "{}" {
 			entry.FieldsV1 = metav1.NewFieldsV1(fields)
 			kept = append(kept, entry)
@@ -108,7 +110,13 @@ func fieldsOf(entry metav1.ManagedFieldsEntry) string {
 	return entry.FieldsV1.GetRawString()
 }
 
-// keptRecord returns the sent JSON with the guarded parts of the stored JSON, and whether these differ. prefix begins each field's name.
+// keptRecord returns the sent JSON record after it has restored the guarded fields from the stored record. The second result reports
+// whether it had to restore anything. prefix begins each field's name: "f:" in managedFields, and "" in the annotation. For example, if
+// only spec.role is open:
+//
+//	stored  {"f:spec": {"f:patches": {}}}
+//	sent    {"f:spec": {"f:role": {}}}
+//	result  {"f:spec": {"f:patches": {}, "f:role": {}}}
 func keptRecord(storedText, sentText, prefix string, open []string) (string, bool) {
 	if storedText == sentText {
 		return sentText, false
@@ -118,10 +126,10 @@ func keptRecord(storedText, sentText, prefix string, open []string) (string, boo
 	maps.Copy(sent, decodeRecord(sentText))
 	changed := false
 	for _, path := range guardedPaths(prefix, open, stored, sent) {
-		before, had, _ := unstructured.NestedFieldNoCopy(stored, path...)
-		after, has, _ := unstructured.NestedFieldNoCopy(sent, path...)
-		if had != has || !reflect.DeepEqual(before, after) {
-			replaceInRecord(sent, path, before, had)
+		before, inStored, _ := unstructured.NestedFieldNoCopy(stored, path...)
+		after, inSent, _ := unstructured.NestedFieldNoCopy(sent, path...)
+		if inStored != inSent || !reflect.DeepEqual(before, after) {
+			replaceInRecord(sent, path, before, inStored)
 			changed = true
 		}
 	}
@@ -172,6 +180,7 @@ func replaceInRecord(record map[string]any, path []string, value any, exists boo
 			inner = map[string]any{}
 		}
 		replaceInRecord(inner, path[1:], value, exists)
+		// The code below stores the edited child in this record, or removes the child if it is now empty.
 		value = inner
 		exists = len(inner) > 0
 	}

@@ -40,6 +40,7 @@ func (r *IOModuleRules) validateReferences(ctx context.Context, a admission.Attr
 	if err != nil {
 		return err
 	}
+	// modules reads IOModules on demand. A lookup cannot return an error, so a failed read is kept in modules.err.
 	modules := r.newModuleReader(a.GetNamespace())
 	errs := slices.DeleteFunc(checkReferences(after, controlModules, modules.lookup(ctx)), isMissingObject)
 	if len(errs) > 0 {
@@ -76,9 +77,11 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 	return found, nil
 }
 
-// validateStop refuses a new ControlModule if its Unit already refers to it, and could not stop its equipment with the new tags. The Unit
-// was admitted without that check, because the ControlModule did not exist. Updates of a ControlModule are not checked, because the
-// user's next request may adapt the Unit.
+// validateStop refuses a new ControlModule if its Unit could start equipment with the new tags, but could not stop that equipment again.
+// For example, the start sequence sends a Command to a pump, and the stop sequences send none.
+//
+// validateReferences normally finds this mistake in the Unit. But it cannot if the Unit is applied first, because the tags are then
+// unknown. Updates of a ControlModule are not checked, because the user's next request may adapt the Unit.
 func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader, created *v1alpha1.ControlModule) error {
 	// If a read fails, admit the ControlModule. The Unit's condition ReferencesResolved still reports any errors.
 	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, created.Spec.UnitRef.Name, metav1.GetOptions{})
@@ -96,7 +99,10 @@ func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader,
 	}
 	before := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: others})
 	after := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: append(others, created)})
-	if unsafe := newErrors(before.CheckStop(modules.lookup(ctx)), after.CheckStop(modules.lookup(ctx))); len(unsafe) > 0 {
+	// Blame the new ControlModule only for errors that the Unit does not have without it.
+	errorsBefore := before.CheckStop(modules.lookup(ctx))
+	errorsAfter := after.CheckStop(modules.lookup(ctx))
+	if unsafe := newErrors(errorsBefore, errorsAfter); len(unsafe) > 0 {
 		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), created.Name, field.ErrorList{field.Invalid(
 			field.NewPath("spec", "unitRef", "name"), unit.Name,
 			"correct the tags, or first this Unit: "+shortlist.JoinWith(plantconfig.Messages(unsafe), 3, "; "))})
@@ -108,6 +114,7 @@ func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader,
 // numbers need no check here: the admission of the Unit has checked the minimum and the maximum of each parameter against the tags.
 func (r *IOModuleRules) validateParameters(ctx context.Context, a admission.Attributes) error {
 	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
+	// Skip HOLD, STOP and ABORT, because a failed read below must never block them.
 	if !ok || command.Spec.Command.Stops() {
 		return nil
 	}
@@ -165,9 +172,13 @@ func newErrors(before, after field.ErrorList) field.ErrorList {
 	for _, err := range before {
 		known[keyOf(err)]++
 	}
-	// Each error of before cancels one equal error of after.
+	// Each error of before cancels one equal error of after. If before has an error once and after has it twice, one of the two is new.
 	return slices.DeleteFunc(after, func(err *field.Error) bool {
-		known[keyOf(err)]--
-		return known[keyOf(err)] >= 0
+		key := keyOf(err)
+		if known[key] == 0 {
+			return false
+		}
+		known[key]--
+		return true
 	})
 }

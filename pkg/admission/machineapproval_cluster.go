@@ -20,6 +20,7 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosCluster, have %T", machineApprovalName, a.GetObject()))
 	}
+	// action describes the write for an error message, such as "change spec.paused of ". The name of the cluster is appended later.
 	action := "create "
 	stored := &talos.TalosCluster{}
 	if a.GetOperation() == admission.Update {
@@ -47,20 +48,28 @@ func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attri
 
 // requireIfMachinesApproved requires the verb approve if the cluster has an approved machine, or is getting its first one.
 // action begins the description of the write for the error message.
+//
+// An edit of the cluster can race with the approval of its first machine. The machine would then get settings that its approver has not
+// seen. So edits register in p.edits and approvals in p.approvals, and each side then looks for the other. For a user without the verb,
+// the result is:
+//
+//	a machine is approved      the edit is refused
+//	an approval is registered  the edit is refused
+//	neither                    the edit is allowed, and approvals are refused for the next seconds
 func (p *MachineApproval) requireIfMachinesApproved(
 	ctx context.Context, a admission.Attributes, cluster *talos.TalosCluster, action string,
 ) error {
 	// Record the edit before listing the approved machines, so that a simultaneous approval sees it.
 	key := a.GetNamespace() + "/" + cluster.Name
-	remove := func() {}
+	unregisterEdit := func() {}
 	isUserEdit := !a.IsDryRun() && !p.server.Is(a.GetUserInfo())
 	if isUserEdit {
-		remove = p.edits.add(key)
+		unregisterEdit = p.edits.add(key)
 	}
 	keepPendingEdit := false
 	defer func() {
 		if !keepPendingEdit {
-			remove()
+			unregisterEdit()
 		}
 	}()
 
@@ -76,11 +85,13 @@ func (p *MachineApproval) requireIfMachinesApproved(
 		reason = "is getting its first approved machine now"
 	}
 	action += fmt.Sprintf("TalosCluster %q, which %s", cluster.Name, reason)
+	// Ask for the verb even if no machine is approved, because the edit of a user who may approve must not block approvals.
 	refusal := p.requireForCluster(ctx, a, cluster, action)
 	if refusal == nil {
 		return nil
 	}
-	if len(approved) == 0 && !p.approvals.exist(key) {
+	affectsNoApproval := len(approved) == 0 && !p.approvals.exist(key)
+	if affectsNoApproval {
 		// The user may not approve, but no machine is approved or being approved, so allow the edit. It stays in p.edits, which blocks
 		// approvals until the edit is stored.
 		keepPendingEdit = true

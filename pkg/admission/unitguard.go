@@ -95,6 +95,7 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 		return nil
 	}
 	e, err := editOf(a)
+	// e is nil for a kind that this plugin does not guard.
 	if e == nil || err != nil {
 		return err
 	}
@@ -113,6 +114,7 @@ func (g *UnitGuard) validateEdit(ctx context.Context, a admission.Attributes, e 
 	if err := g.validateOutputs(ctx, a, e, conflicts); err != nil {
 		return err
 	}
+	// Allow the deletions that Kubernetes makes itself: those in a terminating namespace, and that of a Unit by the garbage collector.
 	deletedWithNamespace := e.after == nil && g.IsTerminatingCached(a.GetNamespace())
 	if deletedWithNamespace || e.collectsUnit() {
 		return nil
@@ -218,9 +220,10 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	if len(effects) == 0 {
 		return nil
 	}
-	// Read the pending restore before the Units. After a restore, the server first ends all unlocks and then clears the pending restore.
-	// In the other order, an unlock from the snapshot could look valid.
-	restore, err := g.pendingRestore(ctx)
+	// pendingRestoreID is not empty while the server cleans up after a restore of its store from a snapshot. The server first ends the
+	// unlocks of all Units, and then clears this ID. So read the ID before the Units. In the other order, this request could read a Unit
+	// with an old unlock, then find the ID cleared, and accept that unlock.
+	pendingRestoreID, err := g.pendingRestore(ctx)
 	if err != nil {
 		return readError(e, err)
 	}
@@ -228,11 +231,13 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	if err != nil {
 		return err
 	}
+	// Sort the Units by what the user still needs: an unlock (locked), or only the verb override (needVerb).
 	var locked, needVerb []affectedUnit
 	for _, u := range affected {
 		current := unitOf(u)
 		current.effects = guardedEffects(u, e, effects[u.Name])
 		if len(current.effects) == 0 {
+			// The edit needs no protection in this state. Only warn if the runtime stops writing the safe value of an output.
 			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && !plantconfig.SendsNoStop(u) {
 				e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
 			}
@@ -243,7 +248,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
 		}
 		// An unlock from a restored snapshot does not count, because a user may have ended it since.
-		fromSnapshot := restore != "" && u.Status.RestoreID != restore
+		fromSnapshot := pendingRestoreID != "" && u.Status.RestoreID != pendingRestoreID
 		switch {
 		case u.UnlockAt(e.user, time.Now()) != nil && !fromSnapshot:
 			// The user has an unlock.
@@ -257,10 +262,16 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	if refusal == nil {
 		refusal = g.require(ctx, a, e, needVerb)
 	}
-	if refusal == nil || e.after != nil {
-		return refusal
+	isDeletion := e.after == nil
+	if refusal != nil && isDeletion {
+		return g.refuseUnlessTerminating(ctx, a, refusal)
 	}
-	// The refused edit is a deletion. Allow it if the namespace is terminating, which otherwise would never end.
+	return refusal
+}
+
+// refuseUnlessTerminating returns the refusal of a deletion, or nil if the namespace is terminating. Such a deletion must pass, because
+// Kubernetes cannot remove a namespace that still has objects.
+func (g *UnitGuard) refuseUnlessTerminating(ctx context.Context, a admission.Attributes, refusal error) error {
 	terminating, err := g.IsTerminating(ctx, a.GetNamespace())
 	switch {
 	case terminating:

@@ -15,6 +15,12 @@ import (
 )
 
 // affectedUnit is a Unit that an edit affects in its current state.
+//
+// This file uses these terms:
+//   - A Unit is at rest in Idle, Stopped, Aborted and Complete. In the other states it is active.
+//   - A hold value is the safe value of an output. The Unit's runtime keeps writing it in Stopped, Aborted and Complete.
+//   - spec.safeWhen has conditions on measured values, which confirm that the equipment has really stopped.
+//   - An unlock allows one user to edit for a limited time. The RBAC verb override is a weaker protection, because it is permanent.
 type affectedUnit struct {
 	name    string
 	state   v1alpha1.UnitState
@@ -97,7 +103,8 @@ func needsUnlock(u *v1alpha1.Unit, effects *plantconfig.Effects) bool {
 	return mayStillRun(u) || len(effects.Rewrites(u)) > 0
 }
 
-// guardedEffects describes the effects that need an unlock or the verb override in the Unit's current state.
+// guardedEffects describes the effects that need an unlock or the verb override in the Unit's current state. If it returns none, the edit
+// needs neither. The texts become part of the refusal or the warning, and only the first case that applies is described.
 func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []string {
 	active := isa88.Active(isa88.State(u.Status.State))
 	deletedAtRest := e.deletesUnit() && !active
@@ -105,12 +112,19 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []s
 		return []string{"its equipment may still run, and the deletion ends the hold values, the stop commands and the alarm"}
 	}
 	if inUse(u) {
+		// Each change that is not known to be harmless counts. effects.Leaving has the tags whose output loses its hold value.
 		var held []string
 		if active && len(effects.Leaving) > 0 {
 			held = []string{"the Unit is held first, because it loses the output of tag " + shortlist.JoinWith(effects.Leaving, 3, ", ")}
 		}
 		return slices.Concat(held, effects.Active)
 	}
+	return effectsOnUnusedUnit(u, e, effects)
+}
+
+// effectsOnUnusedUnit is the part of guardedEffects for a Unit that is not in use. Most edits of such a Unit are harmless. The exceptions
+// exist mainly because its runtime can still write to devices.
+func effectsOnUnusedUnit(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []string {
 	if rewrites := effects.Rewrites(u); len(rewrites) > 0 {
 		effect := "without a command, its runtime writes another value or address for tag " + shortlist.JoinWith(rewrites, 3, ", ")
 		return append([]string{effect}, effects.Active...)
@@ -123,8 +137,8 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *plantconfig.Effects) []s
 	}
 	// The remaining effects concern how a Unit at rest keeps its equipment stopped. Skip them if its runtime sends no stop in this state,
 	// or if the object is deleted together with the Unit.
-	removedAfterAbort := u.DeletionTimestamp != nil && e.after == nil
-	if plantconfig.SendsNoStop(u) || removedAfterAbort {
+	deletedWithUnit := u.DeletionTimestamp != nil && e.after == nil
+	if plantconfig.SendsNoStop(u) || deletedWithUnit {
 		return nil
 	}
 	if len(effects.AtRest) > 0 {

@@ -29,7 +29,8 @@ const (
 	maxWarnings = 8
 	// maxLintTime limits the search for findings, because one edit can affect 100,000 tags.
 	maxLintTime = 500 * time.Millisecond
-	// maxRecent objects are remembered for informerLag, because the next object of an apply can arrive before the informers have them.
+	// kubectl apply sends objects faster than the informers receive them, so a check could miss the object that was applied just before.
+	// Therefore the plugin itself remembers the last maxRecent objects, each for the time informerLag.
 	maxRecent   = 32
 	informerLag = time.Second
 )
@@ -76,6 +77,7 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 	}
 	after, _ := a.GetObject().(metav1.Object)
 	before, _ := a.GetOldObject().(metav1.Object)
+	// Skip a write that does not change the spec.
 	if before != nil && before.GetGeneration() == after.GetGeneration() {
 		return nil
 	}
@@ -85,18 +87,7 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 	if err := panics.Try(func() { findings = plant.Edit(limited, before, after) }); err != nil {
 		klog.ErrorS(err, "Cannot check an object for mistakes", "object", klog.KObj(after), "stack", panics.Stack(err))
 	}
-	// A finding shows a part of its object, so users get only those that they may read.
-	hidden := map[string]bool{}
-	findings = slices.DeleteFunc(findings, func(f lint.Finding) bool {
-		if f.Object == after {
-			return false // The user has sent this object.
-		}
-		resource := strings.ToLower(f.Kind()) + "s"
-		if _, asked := hidden[resource]; !asked {
-			hidden[resource] = requirePermission(ctx, w.authorizer, a, permission{Verb: "list", Resource: resource}) != nil
-		}
-		return hidden[resource]
-	})
+	findings = w.readableFindings(ctx, a, after, findings)
 	// Errors come first.
 	slices.SortStableFunc(findings, func(a, b lint.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	for _, finding := range findings[:min(len(findings), maxWarnings)] {
@@ -110,6 +101,25 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 		w.remember(a.GetObject().DeepCopyObject().(metav1.Object))
 	}
 	return nil
+}
+
+// readableFindings removes the findings about kinds that the user may not list, because a finding shows a part of its object. sent is the
+// object of the request.
+func (w *Warnings) readableFindings(
+	ctx context.Context, a admission.Attributes, sent metav1.Object, findings []lint.Finding,
+) []lint.Finding {
+	// hidden caches the answer of the authorizer for each resource.
+	hidden := map[string]bool{}
+	return slices.DeleteFunc(findings, func(f lint.Finding) bool {
+		if f.Object == sent {
+			return false // The user has sent this object.
+		}
+		resource := strings.ToLower(f.Kind()) + "s"
+		if _, asked := hidden[resource]; !asked {
+			hidden[resource] = requirePermission(ctx, w.authorizer, a, permission{Verb: "list", Resource: resource}) != nil
+		}
+		return hidden[resource]
+	})
 }
 
 // remember adds an object to plant.Recent for the time informerLag. If the list is full, it drops the oldest object.

@@ -65,6 +65,13 @@ type Registration struct {
 }
 
 // apiServiceState is what this process remembers about an APIService.
+//
+// An APIService goes through these stages:
+//
+//	missing      the server creates it as unconfirmed
+//	unconfirmed  it becomes confirmed when it is Available or a Unit is active; otherwise it is withdrawn after confirmTimeout
+//	withdrawn    the server has deleted it, and creates it again after registerAgainAfter
+//	confirmed    it stays, even if it becomes unavailable
 type apiServiceState struct {
 	name string
 	// announced is true after this process has written readyAtAnnotation.
@@ -132,14 +139,7 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 		return nil
 	}
 
-	annotatedUnconfirmed := !missing && metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
-	stillUnconfirmed := annotatedUnconfirmed && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
-	unconfirmed := missing || stillUnconfirmed
-	if unconfirmed && r.hasActiveUnits(ctx) {
-		// Treat the APIService as confirmed, so that it is never withdrawn while Units are active. Users must be able to send HOLD as
-		// soon as the network allows it.
-		unconfirmed = false
-	}
+	unconfirmed := r.needsConfirmation(ctx, current, missing)
 	state.unreachable = unconfirmed && !missing
 	switch {
 	case !unconfirmed:
@@ -152,13 +152,22 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	case now.Sub(state.unconfirmedSince) >= confirmTimeout:
 		return r.withdraw(ctx, state, current)
 	}
+	// Skip the write if it would change nothing. But each process writes at least once, so that the aggregator checks it immediately.
+	annotatedUnconfirmed := !missing && metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
 	specUpToDate := !missing && r.upToDate(current, port, owner)
 	annotationsUpToDate := state.announced && annotatedUnconfirmed == unconfirmed
 	if specUpToDate && annotationsUpToDate {
 		return nil
 	}
 
-	desired := r.apiService(state.name, port, owner).WithAnnotations(map[string]string{
+	return r.applyAPIService(ctx, state, r.apiService(state.name, port, owner), unconfirmed, now)
+}
+
+// applyAPIService adds the annotations to an APIService, and creates or updates it.
+func (r Registration) applyAPIService(
+	ctx context.Context, state *apiServiceState, desired *applyv1.APIServiceApplyConfiguration, unconfirmed bool, now time.Time,
+) error {
+	desired.WithAnnotations(map[string]string{
 		readyAtAnnotation: now.UTC().Format(time.RFC3339Nano),
 	})
 	if unconfirmed {
@@ -170,6 +179,19 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	}
 	state.announced = true
 	return nil
+}
+
+// needsConfirmation reports whether an APIService must still become available in order to stay. If it is missing, current is ignored.
+func (r Registration) needsConfirmation(ctx context.Context, current *apiregistrationv1.APIService, missing bool) bool {
+	if !missing {
+		confirmedEarlier := !metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
+		if confirmedEarlier || helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available) {
+			return false
+		}
+	}
+	// While Units are active, treat the APIService as confirmed, so that it is never withdrawn. Users must be able to send HOLD as soon
+	// as the network allows it.
+	return !r.hasActiveUnits(ctx)
 }
 
 // hasActiveUnits reports whether a Unit may be active.

@@ -90,8 +90,9 @@ type feed struct {
 	problems map[string]error
 	// lostAt has the time at which each of them became out of date.
 	lostAt map[string]time.Time
-	// latest and dependencies are caches, which are emptied when their objects change. Equal permissions share an entry.
-	latest       []*snapshot
+	// latest caches the current snapshots, one for each set of permissions. Each change of an object empties it.
+	latest []*snapshot
+	// dependencies caches which devices and tags each Unit has. It is emptied when a spec changes from which it is computed.
 	dependencies map[string]*dependencies
 	// changed is closed and replaced at each change.
 	changed chan struct{}
@@ -226,12 +227,16 @@ func (f *feed) report(resource string, problem error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if problem == errNoReader {
+		// The follower has found no credentials to use. What that means depends on the readers that the feed has now. If all permitted
+		// readers are frozen (their permissions cannot be confirmed), the problem stays, and the kind is out of date.
+		permitted := func(r *reader) bool { return r.reads(resource) }
+		usable := func(r *reader) bool { return permitted(r) && !r.frozen }
 		switch {
-		// Without any user who may read a kind, the feed keeps none of its objects.
-		case !slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) }):
+		case !slices.ContainsFunc(f.readers, permitted):
+			// No user may read the kind. Return to the initial state, in which the feed has none of its objects.
 			problem = errNotReadYet
-		// Ignore the problem, because a reader with confirmed permissions has joined since the attempt.
-		case slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) && !r.frozen }):
+		case slices.ContainsFunc(f.readers, usable):
+			// Ignore the problem, because a reader with confirmed permissions has joined since the attempt.
 			return
 		}
 	}
@@ -252,6 +257,7 @@ func (f *feed) report(resource string, problem error) {
 	if revoked || state != kindStateOf(before) {
 		f.announce()
 	}
+	// Keep the time of the first failure, because pages show since when their content is out of date.
 	if state != kindOutOfDate {
 		delete(f.lostAt, resource)
 	} else if f.lostAt[resource].IsZero() {

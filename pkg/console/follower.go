@@ -66,6 +66,7 @@ func (f *follower) run(ctx context.Context) {
 		if err != nil {
 			f.report(f.resource, err)
 		}
+		// Count the pause from the start of the attempt. After a watch that has lasted longer than retryEvery, there is no pause.
 		pause := retryEvery - f.Clock.Since(began)
 		if denied(err) || err == errNoReader {
 			pause = deniedRetry
@@ -75,7 +76,9 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// tryReaders lists and watches with the credentials of one reader after the other. It returns an error only if none gets a watch.
+// tryReaders lists and watches with the credentials of one reader after the other. It blocks while a watch runs. It returns nil if run
+// can simply begin again: a watch has worked, its resourceVersion has expired, or the reader's credentials were withdrawn. It returns an
+// error for the pages if all readers have failed, and errNoReader if there was none to try.
 func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) error {
 	f.endGap = f.beginGap()
 	defer f.endGap()
@@ -92,13 +95,16 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 		if endedNormally || withdrawn {
 			return nil
 		}
+		// These credentials have failed, so the next attempt begins with those of the other readers.
 		user.reader.moveToEnd()
 		// A watch has worked before it failed. Report no problem yet, and let run begin a new attempt.
 		if f.watched {
 			return nil
 		}
-		// The kind counts as denied only if the cluster refuses all readers.
-		if problem == errNoReader || denied(problem) {
+		// Keep the first error that is not a refusal, such as a timeout, because the kind counts as denied only if the cluster refuses
+		// all readers.
+		onlyRefusalsSoFar := problem == errNoReader || denied(problem)
+		if onlyRefusalsSoFar {
 			problem = err
 		}
 	}
@@ -120,6 +126,7 @@ func (f *follower) beginGap() (end func()) {
 	})
 	return sync.OnceFunc(func() {
 		if !timer.Stop() {
+			// The timer has already fired. Wait for its report, so that it cannot overwrite the caller's newer report.
 			<-done
 		}
 	})
@@ -129,7 +136,8 @@ func (f *follower) beginGap() (end func()) {
 func untilEitherEnds(ctx, other context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(other, cancel)()
+	unregister := context.AfterFunc(other, cancel)
+	defer unregister()
 	return call(ctx)
 }
 

@@ -108,6 +108,7 @@ func journalOf(listed, run records, zone *time.Location) (JournalHead, []Entry) 
 		for _, fact := range report.Facts(zone) {
 			head.Report = append(head.Report, RunFact(fact))
 		}
+		// Leave out the records that the report excludes, and list the others with the newest first.
 		listed.items = slices.DeleteFunc(listed.oldestFirst(), report.Excludes)
 		slices.Reverse(listed.items)
 	}
@@ -118,42 +119,59 @@ func journalOf(listed, run records, zone *time.Location) (JournalHead, []Entry) 
 // historyOf returns the history of a Unit from its newest records, and from those of its states and its writes.
 // Times in texts have the zone of now.
 func historyOf(unit *physical.Unit, recent, states, writes records, now time.Time) History {
-	// A start that moves only each minute keeps the updates of the page rare.
+	// The timeline covers timelineLength, but no time before the creation of the Unit. Its start is rounded to a minute, because each new
+	// start causes an update of the page.
 	start := max(now.Add(-timelineLength).Truncate(time.Minute).UnixMilli(), milliseconds(&unit.CreationTimestamp))
 	history := History{
 		JournalHead: recent.head(), Entries: recent.entries(now.Location()), Start: start, States: statesOf(unit, states, start),
 	}
 	history.Problem = cmp.Or(recent.problem, states.problem, writes.problem)
+	history.addGaps(states)
+	history.addHoldEvents()
+	history.addWriteEvents(writes, now.Location())
+	return history
+}
+
+// addGaps adds the periods of the timeline in which the journal may have lost records.
+func (h *History) addGaps(states records) {
 	for i := range states.items {
 		record := &states.items[i]
 		isGap := record.Type == physical.RecordGap && record.Until != nil
-		if isGap && record.Until.UnixMilli() > start {
-			history.Gaps = append(history.Gaps, Span{From: max(start, record.OccurredAt.UnixMilli()), To: record.Until.UnixMilli()})
+		if isGap && record.Until.UnixMilli() > h.Start {
+			h.Gaps = append(h.Gaps, Span{From: max(h.Start, record.OccurredAt.UnixMilli()), To: record.Until.UnixMilli()})
 		}
 	}
+}
+
+// addHoldEvents adds an event for each hold that has begun within the timeline.
+func (h *History) addHoldEvents() {
 	// Mark each hold once: at Holding, or at Held if no Holding precedes it.
-	for i, span := range history.States {
-		afterHolding := i > 0 && history.States[i-1].State == string(physical.UnitHolding)
+	for i, span := range h.States {
+		afterHolding := i > 0 && h.States[i-1].State == string(physical.UnitHolding)
 		heldAtOnce := span.State == string(physical.UnitHeld) && !afterHolding
 		holdBegins := span.State == string(physical.UnitHolding) || heldAtOnce
-		if holdBegins && span.From > start {
-			history.Events = append(history.Events, TrendEvent{At: span.From, Text: "The Unit was held"})
+		if holdBegins && span.From > h.Start {
+			h.Events = append(h.Events, TrendEvent{At: span.From, Text: "The Unit was held"})
 		}
 	}
+}
+
+// addWriteEvents adds an event for each write that may have reached its device.
+func (h *History) addWriteEvents(writes records, zone *time.Location) {
 	for i := range writes.items {
 		if record := &writes.items[i]; record.Type == physical.RecordWrite && record.Outcome != string(physical.WriteRefused) {
-			history.Events = append(history.Events, TrendEvent{
+			h.Events = append(h.Events, TrendEvent{
 				At: record.OccurredAt.UnixMilli(), Tag: record.Subject,
-				Text: frontend.DescribeRecord(record, now.Location()) + " (" + userLabel(record.Actor) + ")",
+				Text: frontend.DescribeRecord(record, zone) + " (" + userLabel(record.Actor) + ")",
 			})
 		}
 	}
-	return history
 }
 
 // statesOf returns the states of a Unit since a time, oldest first. A time with an unknown state has no span.
 func statesOf(unit *physical.Unit, states records, start int64) []Span {
 	var spans []Span
+	// begin ends the previous span and opens one for the new state. A time before the timeline counts as its start.
 	begin := func(state string, at int64) {
 		at = max(at, start)
 		if len(spans) > 0 {
@@ -171,7 +189,8 @@ func statesOf(unit *physical.Unit, states records, start int64) []Span {
 		if record.Type != physical.RecordState {
 			continue
 		}
-		// If this is the oldest change in the timeline, the state that it left has lasted since the start of the timeline.
+		// If this is the oldest change in the timeline, the state that it left has lasted since the start of the timeline. That is not
+		// known if the list was cut off (states.older).
 		firstChange := len(spans) == 0 && !states.older
 		namesPreviousState := len(record.Changes) > 0 && record.Changes[0].From != ""
 		if firstChange && namesPreviousState {

@@ -21,7 +21,8 @@ type Limit struct {
 	Upper     bool    `json:"upper,omitempty"`
 	Interlock bool    `json:"interlock,omitempty"`
 
-	// applies is false if the limit is not armed now, or is one of several comparisons. For example, a flow of 0 is normal at rest.
+	// applies is true if a value beyond this limit is abnormal now. It is false for a limit that is not armed, such as a minimum flow
+	// while the Unit is at rest. It is also false if the interlock trips only when further comparisons are true as well.
 	applies bool
 }
 
@@ -50,6 +51,7 @@ func interlockLimits(interlocks []frontend.Interlock, tags map[physical.TagRefer
 	for _, interlock := range interlocks {
 		tripsAlone := interlock.State != frontend.InterlockNotArmed && len(interlock.And) == 0
 		for _, c := range interlock.Comparisons() {
+			// The limit is either a constant (Above or Below), or the current value of another tag.
 			value := cmp.Or(c.Above, c.Below)
 			if other := tags[tagReference(c.LimitTag())]; other.Quality == physical.QualityGood {
 				value = numberIn(ptr.Deref(other.Value, ""))
@@ -81,11 +83,15 @@ func alarmLimits(alarm *physical.TagAlarm, state physical.UnitState) (limits []L
 	return limits
 }
 
-// markOutside sets v.Outside to the first of these that applies: a tripped interlock, an exceeded interlock limit, the limit of an active
-// alarm, an exceeded alarm limit, an exceeded end of the tag's range. markTags has already set v.Outside for an active alarm. That mark
-// is kept, because the alarm lasts until the value has left its deadband.
+// markOutside sets v.Outside, the name of the limit that the page shows next to the value. The first of these that applies wins:
+//  1. A tripped interlock.
+//  2. An exceeded limit of an interlock.
+//  3. The limit of an active alarm, which markTags has already put into v.Outside.
+//  4. An exceeded limit of an alarm.
+//  5. An exceeded end of the tag's range.
 func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 	for _, interlock := range interlocks {
+		// BlindTag is set if a missing value has tripped the interlock. No limit was exceeded in that case.
 		trippedByValue := interlock.Trip != nil && interlock.Trip.BlindTag == ""
 		if interlock.Tag == v.Name && trippedByValue {
 			v.Outside = interlock.Name
@@ -103,15 +109,18 @@ func (v *TagValue) markOutside(interlocks []frontend.Interlock) {
 		}
 		return limit.applies && *number < limit.Value
 	}
+	// v.Limits begins with the interlocks, and has "very high" before "high". So the first match is the most severe one.
 	switch i := slices.IndexFunc(v.Limits, beyond); {
 	case i >= 0 && v.Limits[i].Interlock:
 		v.Outside = v.Limits[i].Name
+	case v.Outside != "":
+		// Keep the limit of the active alarm, because the alarm lasts until the value has left its deadband.
 	case i >= 0:
-		v.Outside = cmp.Or(v.Outside, v.Limits[i].Name)
+		v.Outside = v.Limits[i].Name
 	case v.Low != nil && *number < *v.Low:
-		v.Outside = cmp.Or(v.Outside, "low")
+		v.Outside = "low"
 	case v.High != nil && *number > *v.High:
-		v.Outside = cmp.Or(v.Outside, "high")
+		v.Outside = "high"
 	}
 }
 

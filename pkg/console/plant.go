@@ -93,6 +93,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 			row.Returned++
 		}
 	}
+	// If the Unit has active alarms, the row shows the most urgent one, which is the first.
 	if active := a.active(unit.Name); len(active) > 0 {
 		row.What = prose.WithFullStop(active[0].Summary)
 		row.Todo = active[0].Instruction
@@ -163,9 +164,11 @@ func unavailableDevice(s *snapshot, unit *physical.Unit, now time.Time) (subject
 			return name, "is out of service: " + prose.Sentence(out.Reason)
 		case module.Status.State != physical.ModuleOnline:
 			text := explain.Module(module).What + "."
-			canHold := slices.Contains(plantconfig.RequiredBy(unit, s.parts[unit.Name]), name)
-			waits := canHold && module.Status.State != physical.ModuleFault
-			if after := unknownHoldAfter(unit); waits && after > 0 {
+			// Announce a coming hold only for a device that the Unit requires. Do not announce it for a Fault, because the delay
+			// unknownHoldAfter does not apply to that state.
+			required := slices.Contains(plantconfig.RequiredBy(unit, s.parts[unit.Name]), name)
+			holdIsDelayed := required && module.Status.State != physical.ModuleFault
+			if after := unknownHoldAfter(unit); holdIsDelayed && after > 0 {
 				text += fmt.Sprintf(" The Unit is held if this lasts longer than %s.", formatDuration(after))
 			}
 			return name, text
@@ -227,6 +230,7 @@ func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
 
 // unknownHoldAfter returns how long a device may be Unknown before the Unit is held. It returns 0 if no such hold will occur.
 func unknownHoldAfter(unit *physical.Unit) time.Duration {
+	// No hold is due while the Unit's own runtime still reads the equipment, or while the Unit is at rest.
 	runtimeReads := meta.IsStatusConditionTrue(unit.Status.Conditions, physical.ConditionEquipmentHealthy)
 	if runtimeReads || !isa88.Active(isa88.State(unit.Status.State)) {
 		return 0
@@ -263,13 +267,17 @@ func nextCommand(unit *physical.Unit) (_ physical.UnitCommandName, manual bool) 
 	state := unit.Status.State
 	advised := unit.Status.Advice.Next()
 	endsRun := state == physical.UnitCompleting || state == physical.UnitResetting
+	runsFinalSteps := endsRun && plantconfig.HasSteps(unit, state)
+	mayMove := isa88.Holdable(isa88.State(state)) || runsFinalSteps
 	switch unsafe := frontend.Unsafe(unit); {
-	case isa88.Holdable(isa88.State(state)), endsRun && plantconfig.HasSteps(unit, state):
+	case mayMove:
 		return physical.CommandHold, false
 	case unsafe == nil, advised.Command == physical.CommandClear:
+		// Follow the server's advice. For unsafe equipment, do so only if the advice is to CLEAR a failed stop.
 		return advised.Command, advised.Manual
 	case unsafe.Reason == physical.ReasonHoldPlanOutdated, unsafe.Reason == physical.ReasonHoldValuesSkipped:
-		return "", false // only an edit helps
+		// Offer no command, because only an edit of the configuration solves these problems.
+		return "", false
 	default:
 		// The equipment is not safe, so offer to repeat the command that should have stopped it.
 		return plantconfig.RepeatedStop(state), false

@@ -18,6 +18,11 @@ type feeds struct {
 
 // reader is a user who looks at a site. A feed, the cache of the site's objects, borrows the credentials of its readers.
 // A reader gets only the kinds that the cluster has recently confirmed for its own credentials.
+//
+// A reader is in one of two states:
+//   - Frozen: its permissions are not known. It keeps its last snapshot, and the feed does not use its credentials. A new reader
+//     begins in this state, and freeze returns to it.
+//   - Confirmed, after permit: it gets each change, and the feed may use its credentials.
 type reader struct {
 	feed *feed
 	// kinds have the credentials of the user.
@@ -41,6 +46,7 @@ func (f *feed) newReader(kinds []kind) *reader {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r := &reader{feed: f, kinds: kinds, frozen: true, withdraw: func() {}}
+	// Show an empty site until the permissions are confirmed.
 	r.shown = snapshot{site: f.namespace, dependencies: newDependencies(nil, nil, nil)}.withPermissions(nil)
 	f.readers = append(f.readers, r)
 	return r
@@ -82,6 +88,7 @@ func (all *feeds) leave(r *reader) {
 // endCredentials ends the requests that the feed sends as this reader, and makes it choose readers again. The caller has the lock.
 func (r *reader) endCredentials() {
 	r.withdraw()
+	// The goroutines of the feed wait on the context sameReaders between retries. Cancel it to wake them, and create the next one.
 	r.feed.changeReaders()
 	r.feed.sameReaders, r.feed.changeReaders = context.WithCancel(context.Background())
 }
@@ -93,6 +100,8 @@ func (r *reader) permit(granted access) {
 	if !r.frozen && reflect.DeepEqual(r.access, granted) {
 		return
 	}
+	// Restart the requests of the feed only if this reader can now serve other kinds than before. A new permission for an action, such as
+	// START, changes only the buttons.
 	if r.frozen || !slices.Equal(r.readable, granted.readable) {
 		r.endCredentials()
 		r.confirmed, r.withdraw = context.WithCancel(context.Background())
@@ -106,6 +115,7 @@ func (r *reader) permit(granted access) {
 func (r *reader) freeze(cause error) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
+	// Mark a copy of the snapshot as out of date, because other readers may share the original.
 	last := *r.shown
 	// Keep the first reason. A new reader is also frozen, but has no reason to show yet.
 	if r.frozen && last.lostReason != "" {

@@ -84,9 +84,11 @@ type session struct {
 	all  *clusters
 	page *websocket.Conn
 	sent pageState
-	// visitors is nil in the plugin.
+	// visitors has the station and the person who use this page of the shared console. It is nil in the local console of the kubectl
+	// plugin, and its methods accept that.
 	visitors *visitors
-	// stops and others count the actions that wait for the cluster.
+	// stops counts the HOLD, STOP and ABORT commands that wait for the cluster, and others all other actions. They are separate, so that
+	// a flood of other actions cannot block a HOLD.
 	stops, others atomic.Int32
 	actions       sync.WaitGroup
 
@@ -114,6 +116,7 @@ func (s *session) run(ctx context.Context) error {
 	go func() { ended <- s.receive(ctx, requests) }()
 	s.streams = map[string]*stream{}
 	s.wake = make(chan struct{}, 1)
+	// Wait for the first request, which selects the view.
 	select {
 	case first := <-requests:
 		if err := s.show(ptr.Deref(first.Show, Place{})); err != nil {
@@ -165,8 +168,11 @@ func (s *session) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// Each event schedules an update: after delay, and at least minInterval after the last one. It never postpones an update.
-		at := time.Now().Add(max(delay, minInterval-time.Since(lastUpdate)))
+		// Each event schedules an update. For example, after an update at 0 ms, a change at 10 ms is sent at 200 ms (updateEvery), and a
+		// change at 190 ms is sent at 240 ms (collectFor). An update that is already scheduled is never postponed, because constant
+		// changes would otherwise delay it forever.
+		restOfInterval := minInterval - time.Since(lastUpdate)
+		at := time.Now().Add(max(delay, restOfInterval))
 		if nextUpdate.IsZero() || at.Before(nextUpdate) {
 			nextUpdate = at
 			due.Reset(time.Until(nextUpdate))
@@ -309,7 +315,7 @@ func (s *session) send(message any) error {
 	return s.page.WriteJSON(message)
 }
 
-// followTags starts and stops streams, so that there is one for each visible Unit. The plant follows only the key values of large Units.
+// followTags starts and stops streams of tag values, so that there is one for each visible Unit.
 func (s *session) followTags(current *snapshot) {
 	wanted := s.visibleUnits[:min(len(s.visibleUnits), maxStreams)]
 	if s.place.View == PageUnit {
@@ -323,6 +329,7 @@ func (s *session) followTags(current *snapshot) {
 		}
 	}
 	for _, unit := range wanted {
+		// only selects the tags to follow, and nil selects all. The overview needs just a few tags of a large Unit.
 		var only []physical.TagReference
 		if found := current.units[unit]; found != nil && s.place.View != PageUnit {
 			only = current.excerpt(found, keyValues)

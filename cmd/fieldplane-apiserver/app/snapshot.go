@@ -88,8 +88,13 @@ func newSaveCommand() *cobra.Command {
 				return err
 			}
 			out := command.OutOrStdout()
-			if err := errors.Join(save(ctx, stream, args[0], out), closeStream()); err != nil || args[0] == "-" {
+			saveErr := save(ctx, stream, args[0], out)
+			if err := errors.Join(saveErr, closeStream()); err != nil {
 				return err
+			}
+			// Skip the journal for the standard output, because the journal needs a second file.
+			if args[0] == "-" {
+				return nil
 			}
 			if err := flags.saveJournal(ctx, args[0]+journalSuffix, out); err != nil {
 				return fmt.Errorf("the store is saved, but not the journal: %w", err)
@@ -106,34 +111,41 @@ func newSaveCommand() *cobra.Command {
 	return command
 }
 
-// stream connects to the store, or opens it if offline. It returns a function that closes it.
+// stream returns the source of a snapshot, and a function that closes it. The source is an external etcd cluster, the embedded etcd of a
+// running server, or, if offline is true, the data directory of a stopped server.
 func (f *storeFlags) stream(ctx context.Context, offline bool) (etcd.Stream, func() error, error) {
-	dial := func(endpoints etcd.Endpoints, afterClose func()) (etcd.Stream, func() error, error) {
-		client, err := endpoints.Dial()
-		if err != nil {
-			return nil, nil, err
-		}
-		return etcd.StreamFrom(client), func() error { defer afterClose(); return client.Close() }, nil
-	}
 	if len(f.endpoints.Servers) > 0 {
 		if offline {
 			return nil, nil, errors.New("--offline is only for the embedded etcd: remove it, or remove --etcd-servers")
 		}
-		return dial(f.endpoints, func() {})
+		return dialSnapshotStream(f.endpoints, func() {})
 	}
 	if !offline {
-		endpoint, running, closed := etcd.RunningStore(f.dataDir)
+		endpoint, running, releaseEndpoint := etcd.RunningStore(f.dataDir)
 		if !running {
 			return nil, nil, fmt.Errorf(
 				"no server is running with --data-dir %q: set its directory, or add --offline if the server is stopped", f.dataDir)
 		}
-		return dial(etcd.Endpoints{Servers: []string{endpoint}}, closed)
+		return dialSnapshotStream(etcd.Endpoints{Servers: []string{endpoint}}, releaseEndpoint)
 	}
 	store, stop, err := f.open(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	return store.Snapshot, stop, nil
+}
+
+// dialSnapshotStream connects to a running etcd. The returned function closes the connection, and then calls afterClose.
+func dialSnapshotStream(endpoints etcd.Endpoints, afterClose func()) (etcd.Stream, func() error, error) {
+	client, err := endpoints.Dial()
+	if err != nil {
+		return nil, nil, err
+	}
+	closeStream := func() error {
+		defer afterClose()
+		return client.Close()
+	}
+	return etcd.StreamFrom(client), closeStream, nil
 }
 
 // open opens the embedded store of a stopped server. It returns a function that closes it.
@@ -184,6 +196,7 @@ func newCheckCommand() *cobra.Command {
 			if !exists(args[0] + journalSuffix) {
 				return nil
 			}
+			// readJournalFile verifies the checksum before it calls the function, so the function only reports the success.
 			return readJournalFile(command.Context(), args[0]+journalSuffix, func(io.Reader) error {
 				fmt.Fprintf(command.OutOrStdout(), "Complete: %s\n", args[0]+journalSuffix)
 				return nil

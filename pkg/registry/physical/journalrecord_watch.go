@@ -40,6 +40,10 @@ func (r *JournalRecords) Watch(ctx context.Context, options *internalversion.Lis
 	}
 	// cursor is the number of the last record that the client already has.
 	noResourceVersion := cursor == 0
+	// The watch begins in one of three ways:
+	//   - With initial events, it first sends the existing records. This is the default without a resourceVersion.
+	//   - Without initial events and without a resourceVersion, it begins at the current end of the journal.
+	//   - Otherwise it begins after the resourceVersion, so cursor is already correct.
 	withInitial := ptr.Deref(options.SendInitialEvents, noResourceVersion)
 	var initial []journal.Entry
 	if withInitial || noResourceVersion {
@@ -56,6 +60,7 @@ func (r *JournalRecords) Watch(ctx context.Context, options *internalversion.Lis
 	w := &journalWatcher{events: make(chan watch.Event), stop: stop, bookmarks: options.AllowWatchBookmarks, now: r.clock.Now}
 	go w.run(ctx, func() error {
 		w.sendRecords(ctx, initial)
+		// This bookmark shows an informer that it has received all existing records.
 		if withInitial && w.bookmarks {
 			w.sendBookmark(ctx, cursor, map[string]string{metav1.InitialEventsAnnotationKey: "true"})
 		}

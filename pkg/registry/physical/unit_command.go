@@ -47,6 +47,9 @@ var _ statusChanger = &object.Subresource{}
 
 // Command serves units/command. POST records a command, which the controller executes, and waits a few seconds for its
 // outcome.
+//
+// The server stores the command in status.lastCommand with the outcome Accepted, which means "in progress". A final outcome replaces it
+// later: Done, Refused, Expired or Superseded.
 type Command struct {
 	units   rest.Getter
 	status  statusChanger
@@ -109,6 +112,7 @@ func (c *Command) submit(
 		return nil, err
 	}
 	if command.Spec.Command.Stops() {
+		// Let HOLD, STOP and ABORT go before the other writes to this Unit.
 		ctx = precedence.Urgent(ctx)
 	}
 	changed, err := c.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
@@ -130,6 +134,7 @@ func checkUnchanged(unit *physical.Unit, command *physical.UnitCommand) error {
 		return nil
 	}
 	changed := command.ResourceVersion != "" && command.ResourceVersion != unit.ResourceVersion
+	// Do not refuse a request that a client repeats, because its first attempt has itself changed the resourceVersion.
 	repeated := findRecord(unit, command.Spec.ID) != nil
 	if !changed || repeated {
 		return nil
@@ -258,17 +263,23 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 	}
 
 	if last != nil {
-		earlier := remembered(last)
-		if earlier.Outcome == physical.CommandAccepted {
-			earlier.Outcome = physical.CommandSuperseded
-			earlier.Message = fmt.Sprintf("%s by %s came before it was executed", spec.Command, userName(actor))
-		}
-		status.RecentCommands = append([]physical.UnitCommandRecord{earlier}, status.RecentCommands...)
-		status.RecentCommands = status.RecentCommands[:min(len(status.RecentCommands), maxRecentCommands)]
+		archiveLastCommand(status, command)
 	}
 	command.RequestedAt = &metav1.Time{Time: now}
 	status.LastCommand = command
 	return nil
+}
+
+// archiveLastCommand copies status.lastCommand to the front of status.recentCommands, before next replaces it. If the last command is
+// still in progress, its copy gets the outcome Superseded.
+func archiveLastCommand(status *physical.UnitStatus, next *physical.UnitCommandRecord) {
+	earlier := remembered(status.LastCommand)
+	if earlier.Outcome == physical.CommandAccepted {
+		earlier.Outcome = physical.CommandSuperseded
+		earlier.Message = fmt.Sprintf("%s by %s came before it was executed", next.Command, userName(next.Actor))
+	}
+	status.RecentCommands = append([]physical.UnitCommandRecord{earlier}, status.RecentCommands...)
+	status.RecentCommands = status.RecentCommands[:min(len(status.RecentCommands), maxRecentCommands)]
 }
 
 // checkCommand returns why a Unit refuses a command, or nil. It is enough if one of the states allows the command, because the controller
@@ -299,6 +310,7 @@ func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitComman
 		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override, BatchID: spec.BatchID,
 		Parameters: spec.Parameters, Manual: spec.Manual, Outcome: physical.CommandAccepted,
 	}
+	// A manual START or RESTART begins a manual run, which has a time limit. A manual RESET begins no run, so it gets no limit.
 	if spec.Manual && spec.Command != physical.CommandReset {
 		command.ManualFor = cmp.Or(spec.ManualFor, &metav1.Duration{Duration: physical.DefaultManualFor})
 	}
@@ -391,6 +403,7 @@ func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) s
 	isHeld := state == physical.UnitHolding || state == physical.UnitHeld
 	if hold := unit.Status.Hold; hold != nil && isHeld {
 		text += fmt.Sprintf("; held by %s", firstCause(hold))
+		// Also name the other devices among the causes of the hold, but do not repeat the one that the text already has.
 		isFirst := func(module string) bool {
 			return hold.Cause() == physical.HoldCauseDevice && module == firstObject(hold)
 		}

@@ -54,6 +54,7 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 	if err == nil {
 		outcomes, err = t.write(ctx, unit, request, declared, options.DryRun)
 	}
+	// The journal also records a refused request. outcomes is then nil, and err has the reason.
 	if !dryrun.IsDryRun(options.DryRun) {
 		t.recordWrites(ctx, unit, request, outcomes, err)
 	}
@@ -95,19 +96,9 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 	for i, write := range request.Writes {
 		path := field.NewPath("writes").Index(i)
 		key := runtimeapi.ParseTagKey(write.Tag)
-		module, known := modules[key.ControlModule]
-		if !known {
-			obj, err := t.plant.ControlModules.Get(ctx, key.ControlModule, &metav1.GetOptions{})
-			switch {
-			case err == nil:
-				module = obj.(*physical.ControlModule)
-			case !apierrors.IsNotFound(err):
-				return nil, err
-			}
-			if module != nil && module.Spec.UnitRef.Name != unit.Name {
-				module = nil
-			}
-			modules[key.ControlModule] = module
+		module, err := t.controlModuleOf(ctx, unit, key.ControlModule, modules)
+		if err != nil {
+			return nil, err
 		}
 		if module == nil {
 			missing := field.NotFound(path.Child("tag"), write.Tag)
@@ -154,6 +145,29 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 		return nil, apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
 	}
 	return writes, nil
+}
+
+// controlModuleOf reads a ControlModule, and caches the result in known. It returns nil if the ControlModule does not exist, or if it
+// belongs to another Unit.
+func (t *Tags) controlModuleOf(
+	ctx context.Context, unit *physical.Unit, name string, known map[string]*physical.ControlModule,
+) (*physical.ControlModule, error) {
+	if module, ok := known[name]; ok {
+		return module, nil
+	}
+	var module *physical.ControlModule
+	obj, err := t.plant.ControlModules.Get(ctx, name, &metav1.GetOptions{})
+	switch {
+	case err == nil:
+		module = obj.(*physical.ControlModule)
+	case !apierrors.IsNotFound(err):
+		return nil, err
+	}
+	if module != nil && module.Spec.UnitRef.Name != unit.Name {
+		module = nil
+	}
+	known[name] = module
+	return module, nil
 }
 
 // writtenDevice is what a write needs to know about its IOModule.
@@ -214,6 +228,7 @@ func (t *Tags) write(
 		if stored.UID != uid {
 			return refuseCommand(stored, "the Unit was deleted and created again")
 		}
+		// Check the state again, because the Unit may have been held or stopped since the first check.
 		if err := checkAllowed(stored, declared, t.clock.Now()); err != nil {
 			return err
 		}
@@ -244,6 +259,7 @@ func (t *Tags) write(
 		recordParameters(obj.(*physical.Unit), changed.(*physical.Unit), at)
 		return nil
 	})
+	// If both a write and its recording have failed, report the write, because that concerns the equipment.
 	if failure := failureOf(unit, outcomes); failure != nil {
 		return outcomes, failure
 	}
@@ -257,17 +273,10 @@ func (t *Tags) write(
 // recordPending adds writes to status.writes before they are sent. It returns their timestamp, which differs from those of
 // all other requests.
 func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Time) (metav1.MicroTime, error) {
-	at := now.Truncate(time.Microsecond)
 	earlier := slices.Clone(unit.Status.Writes)
 	pending := 0
 	for i := range earlier {
 		write := &earlier[i]
-		// The timestamp identifies the request, so move it past those of the other writes. Ignore timestamps far in the future: they are
-		// from before the clock was set back.
-		notEarlier := write.RequestedAt != nil && !write.RequestedAt.Time.Before(at)
-		if notEarlier && write.RequestedAt.Sub(at) < pendingTimeout {
-			at = write.RequestedAt.Add(time.Microsecond)
-		}
 		switch {
 		case write.Outcome != physical.WritePending:
 			continue
@@ -283,7 +292,7 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Tim
 			fmt.Sprintf("%d writes to the Unit are in progress, and the limit is %d: try again in a second", pending, maxWrites), 1)
 	}
 
-	stamp := metav1.MicroTime{Time: at}
+	stamp := metav1.MicroTime{Time: uniqueRequestTime(earlier, now)}
 	var added []physical.TagWriteRecord
 	for _, write := range request.Writes {
 		added = append(added, physical.TagWriteRecord{
@@ -292,6 +301,22 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Tim
 	}
 	unit.Status.Writes = plantconfig.KeptWrites(append(added, earlier...))
 	return stamp, nil
+}
+
+// uniqueRequestTime returns the timestamp for a new request. Entries of status.writes have no ID, so recordOutcomes finds them by this
+// timestamp. It is normally now. If a recorded write has the same or a later time, it is one microsecond after that write.
+func uniqueRequestTime(recorded []physical.TagWriteRecord, now time.Time) time.Time {
+	at := now.Truncate(time.Microsecond)
+	for _, write := range recorded {
+		if write.RequestedAt == nil || write.RequestedAt.Time.Before(at) {
+			continue
+		}
+		// Ignore a timestamp far in the future, because it is from before the clock was set back.
+		if write.RequestedAt.Sub(at) < pendingTimeout {
+			at = write.RequestedAt.Add(time.Microsecond)
+		}
+	}
+	return at
 }
 
 // tagOutcome is the outcome of the write to one tag.
@@ -361,9 +386,12 @@ func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutc
 	unit.Status.Writes = plantconfig.KeptWrites(unit.Status.Writes)
 }
 
-// recordParameters updates the parameters of the current run after a write to Setpoints that carry them. at identifies the request, and
-// before is the Unit when the request was accepted. Call it after recordOutcomes, which drops the writes that were refused or replaced by
-// later ones.
+// recordParameters keeps the parameters of the current run in line with a user's writes. For example, the start sequence has written the
+// parameter speed = 40 to a Setpoint, and a user now writes 50 to that Setpoint. The parameter becomes 50, because a RESTART would
+// otherwise write 40 again.
+//
+// at is the timestamp of the request, and before is the Unit when the request was accepted. Call recordOutcomes first, because it drops
+// the writes that were refused or replaced by later ones.
 func recordParameters(unit, before *physical.Unit, at metav1.MicroTime) {
 	run := unit.Status.Run
 	if run == nil {

@@ -58,9 +58,11 @@ type Order struct {
 
 // reservation keeps users from writing an object.
 type reservation struct {
+	// pause is the length of the latest pause: 50 ms, 100 ms, 200 ms and so on. until is its end. After that time users may write again,
+	// but the entry stays, so that a further urgent attempt can double the pause.
 	pause time.Duration
 	until time.Time
-	// released is closed when the reservation ends. expiry ends it after forgetAfter.
+	// released is closed when the entry is removed. The timer expiry removes it after forgetAfter without an attempt.
 	released chan struct{}
 	expiry   *time.Timer
 }
@@ -69,7 +71,9 @@ type queueKey struct{ object, user string }
 
 // queue lets the writes of one user to one object run one at a time. Otherwise each stored write would make all others start again.
 type queue struct {
-	turn   chan struct{}
+	// turn is a lock whose wait can be cancelled: a send locks it, and a receive unlocks it.
+	turn chan struct{}
+	// length counts the running write and the waiting ones. The queue is deleted when it is empty.
 	length int
 }
 
@@ -118,6 +122,13 @@ type store struct {
 
 // GuaranteedUpdate implements storage.Interface. An urgent write never waits for a user's write, which may hang in a webhook.
 // If writes of users are already in progress, at most one of them is stored. The others get a conflict, start again, and then wait.
+//
+// There are three kinds of writes. The first two are urgent.
+//
+//	write                   waits  reserves the object  releases the object
+//	by the server           no     at each attempt      at its end, except after a conflict
+//	by a user, with Urgent  no     if it is accepted    no, so that the controller goes next
+//	by a user, otherwise    yes    no                   no
 func (s store) GuaranteedUpdate(ctx context.Context, key string, destination runtime.Object, ignoreNotFound bool,
 	preconditions *storage.Preconditions, tryUpdate storage.UpdateFunc, cached runtime.Object,
 ) error {
@@ -138,8 +149,8 @@ func (s store) GuaranteedUpdate(ctx context.Context, key string, destination run
 		}
 		updated, ttl, err := tryUpdate(stored, meta)
 		// Each attempt of the server reserves the object. A user's urgent write reserves it only if the write was accepted.
-		acceptedCommand := urgent && err == nil
-		if isServer || acceptedCommand {
+		acceptedUrgentWrite := urgent && err == nil
+		if isServer || acceptedUrgentWrite {
 			pause := s.order.reserve(key)
 			s.order.announce(ctx, key, pause)
 		}
@@ -185,6 +196,7 @@ func (o *Order) enqueue(ctx context.Context, key queueKey) (leave func(), err er
 func (o *Order) await(ctx context.Context, key string) {
 	limit := time.Now().Add(maxWait)
 	for ctx.Err() == nil {
+		// Read the reservation in each round, because it may have been extended. Without one, r.until is zero, which ends the wait.
 		r := o.reservationOf(key)
 		left := min(time.Until(r.until), time.Until(limit))
 		if left <= 0 {

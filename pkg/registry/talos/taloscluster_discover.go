@@ -70,22 +70,35 @@ func requestSweep(cluster *talos.TalosCluster, now time.Time) error {
 	}
 	cluster.Status.Discovery = cmp.Or(cluster.Status.Discovery, &talos.DiscoveryStatus{})
 
-	// Round up, because times are stored in whole seconds. Otherwise a sweep that began just before the request would seem to fulfil it.
+	at, err := sweepRequestTime(cluster.Status.Discovery.RequestedAt, now)
+	if err != nil {
+		return err
+	}
+	cluster.Status.Discovery.RequestedAt = &metav1.Time{Time: at}
+	return nil
+}
+
+// sweepRequestTime returns the time to store for a new request. last is that of the previous request, or nil. The two must differ,
+// because the time is all that identifies a request. But times are stored in whole seconds. For example:
+//
+//	a request at 12:00:00.2 gets 12:00:01
+//	a request at 12:00:00.5 gets 12:00:02
+//	a request at 12:00:00.8 is refused, because each further one would move the time further into the future
+func sweepRequestTime(last *metav1.Time, now time.Time) (time.Time, error) {
+	// Round up. Otherwise a sweep that began just before the request would seem to fulfil it.
 	at := now.Truncate(time.Second)
 	if at.Before(now) {
 		at = at.Add(time.Second)
 	}
-	// Each request needs a later time than the last one, so a second request within one second gets the next second. The exception is a
-	// last request that is a minute or more ahead. Then the clock was set back, and the new time just replaces it.
-	last := cluster.Status.Discovery.RequestedAt
-	collides := last != nil && !at.After(last.Time)
-	if collides && last.Sub(at) < time.Minute {
-		if last.Time.After(at) {
-			// Refuse a third request within one second, because each would move the time further into the future.
-			return apierrors.NewTooManyRequests("two sweeps were requested within this second; try again in a second", 1)
-		}
-		at = last.Add(time.Second)
+	switch {
+	case last == nil || at.After(last.Time):
+		return at, nil
+	case at.Equal(last.Time):
+		return last.Add(time.Second), nil
+	case last.Sub(at) >= time.Minute:
+		// The previous request is so far in the future that the clock must have been set back. Ignore that request.
+		return at, nil
+	default:
+		return time.Time{}, apierrors.NewTooManyRequests("two sweeps were requested within this second; try again in a second", 1)
 	}
-	cluster.Status.Discovery.RequestedAt = &metav1.Time{Time: at}
-	return nil
 }

@@ -73,17 +73,17 @@ func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSp
 	if err := checkManaged(machine); err != nil {
 		return err
 	}
-	hash, err := changeOfReboot(machine, spec.Hash)
+	newConfigHash, err := changeOfReboot(machine, spec.Hash)
 	if err != nil {
 		return err
 	}
-	if !repeatsReboot(machine, spec.Hash, hash) {
+	if !repeatsReboot(machine, spec.Hash, newConfigHash) {
 		if err := checkRebootable(machine); err != nil {
 			return err
 		}
 		r.setOperation(machine, talos.OperationReboot, user)
-		if hash != "" {
-			machine.Status.Operation.Change = &talos.MachineChange{ConfigHash: hash}
+		if newConfigHash != "" {
+			machine.Status.Operation.Change = &talos.MachineChange{ConfigHash: newConfigHash}
 		}
 	}
 	if spec.AcceptQuorumLoss {
@@ -92,31 +92,40 @@ func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSp
 	return nil
 }
 
-// repeatsReboot reports whether the machine's operation already is the requested reboot. requested is the configuration hash in the
-// request, and hash is the result of changeOfReboot.
-func repeatsReboot(machine *talos.TalosMachine, requested, hash string) bool {
+// repeatsReboot reports whether the machine's operation already is the requested reboot, so that a repeated request does not reboot the
+// machine twice. requestedHash is spec.hash of the request, and newConfigHash is the result of changeOfReboot.
+func repeatsReboot(machine *talos.TalosMachine, requestedHash, newConfigHash string) bool {
 	if !hasOperation(machine, talos.OperationReboot) {
 		return false
 	}
-	// Once the machine has booted into the new configuration, none is pending and hash is "". But the operation lasts until the machine
-	// is healthy. In that time, compare the requested hash with the configuration of the running reboot.
+	// Once the machine has booted into the new configuration, none is pending and newConfigHash is "". But the operation lasts until the
+	// machine is healthy. In that time, compare the requested hash with the configuration of the running reboot.
 	operation := machine.Status.Operation
-	if hash == "" && operation.In(talos.StepRebooting) {
-		return requested == "" || requested == cmp.Or(operation.ConfigHash(), machine.Status.ConfigHash)
+	if newConfigHash == "" && operation.In(talos.StepRebooting) {
+		// A reboot that changes no configuration has no hash of its own.
+		hashAfterReboot := cmp.Or(operation.ConfigHash(), machine.Status.ConfigHash)
+		return requestedHash == "" || requestedHash == hashAfterReboot
 	}
-	return operation.ConfigHash() == hash
+	return operation.ConfigHash() == newConfigHash
 }
 
 // changeOfReboot returns the hash of the configuration that a reboot gives a machine, or "" if it keeps its configuration.
-func changeOfReboot(machine *talos.TalosMachine, requested string) (string, error) {
+//
+// requestedHash names the configuration that the user expects after the reboot:
+//
+//	empty                     the pending configuration if there is one, otherwise no change
+//	status.pendingConfigHash  the pending configuration
+//	status.configHash         no change
+//	any other hash            the request is refused
+func changeOfReboot(machine *talos.TalosMachine, requestedHash string) (string, error) {
 	status := &machine.Status
-	acceptsPending := requested == "" || requested == status.PendingConfigHash
+	acceptsPending := requestedHash == "" || requestedHash == status.PendingConfigHash
 	switch {
 	case status.PendingConfigHash != "" && acceptsPending:
 		return status.PendingConfigHash, nil
-	case requested != "" && requested != status.ConfigHash:
+	case requestedHash != "" && requestedHash != status.ConfigHash:
 		return "", conflict(machine, "the configuration %s neither runs nor waits for a reboot (waiting: %s): request the reboot again",
-			requested, cmp.Or(status.PendingConfigHash, "none"))
+			requestedHash, cmp.Or(status.PendingConfigHash, "none"))
 	case !talos.IsConfigured(machine):
 		return "", conflict(machine, "the machine has no configuration yet")
 	}

@@ -34,6 +34,10 @@ const (
 
 // table has the latest values of the tags of one watch, and remembers which of them the client has. The runtime sends most changes only
 // as an index and a number. The table supplies the other fields of those tags.
+//
+// The runtime first sends a snapshot with all tags (extend), and then changes (update). The client receives them in passes (takeUnsent).
+// A pass walks the table once, and sends each tag that is not upToDate. For example, 2,500 changed tags make one pass with events of
+// 1,000, 1,000 and 500 tags. If a tag changes twice before a pass reaches it, the client gets only the latest value.
 type table struct {
 	// tags are sorted by key. Events share the pointers in them, so the targets of the pointers must never change.
 	tags []physical.TagValue
@@ -43,12 +47,15 @@ type table struct {
 	observedAt time.Time
 
 	// deliveries has one element for each tag.
-	deliveries     []delivery
+	deliveries []delivery
+	// neverSentCount is the number of tags that the client does not have at all. Events report it as RemainingItemCount.
 	neverSentCount int
 	// removed are the tags that the client still has, but that no longer exist.
 	removed []physical.TagReference
-	// A pass sends all changed tags, in one or more events. nextIndex is where it continues, and passObservedAt is observedAt at its start.
-	nextIndex      int
+	// nextIndex is the tag at which the current pass continues. It is 0 between passes.
+	nextIndex int
+	// passObservedAt is observedAt at the start of the pass. The client gets this older time, because tags that the pass has already
+	// visited may have changed since.
 	passObservedAt time.Time
 }
 
@@ -62,7 +69,7 @@ func (t *table) find(key runtimeapi.TagKey) (index int, exists bool) {
 // extend adds a part of a snapshot.
 func (t *table) extend(values []runtimeapi.TagValue) error {
 	for i := range values {
-		values[i].Trend = nil
+		values[i].Trend = nil // A watch carries no history of values.
 		tag := TagOf(&values[i])
 		if n := len(t.tags); n > 0 && t.key(n-1).Compare(keyOf(&tag)) >= 0 {
 			return errors.New("the tags of its snapshot are not sorted")
@@ -95,13 +102,15 @@ func (t *table) inherit(previous *table) {
 	}
 }
 
+// markChanged notes that the client needs a tag again. A tag that was never sent keeps that state, so neverSentCount stays correct.
 func (t *table) markChanged(index int) {
 	if t.deliveries[index] == upToDate {
 		t.deliveries[index] = outdated
 	}
 }
 
-// update applies the changes of an event.
+// update applies the changes of an event. event.Tags has complete tags. event.Numbers is the short form: only the index of a tag in the
+// snapshot, and its new value.
 func (t *table) update(event *runtimeapi.TagEvent) error {
 	for i := range event.Tags {
 		event.Tags[i].Trend = nil
@@ -160,7 +169,7 @@ func (t *table) takeUnsent() *physical.UnitTags {
 	}
 	event.RemainingItemCount = int64(t.neverSentCount)
 	t.nextIndex = end
-	if end == len(t.tags) {
+	if passComplete := end == len(t.tags); passComplete {
 		t.nextIndex = 0
 		event.ObservedAt = &metav1.MicroTime{Time: t.passObservedAt}
 	}

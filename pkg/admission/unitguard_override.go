@@ -14,6 +14,7 @@ import (
 // validateOverride requires the verb override to begin or replace a timed override: an unlock, a bypass, or a time out of service.
 // The state of the Unit does not matter, because the override also applies to later runs.
 func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes, spec *physical.OverrideRequestSpec) error {
+	// The end of an override needs no further verb, because it restores a protection.
 	if spec.End {
 		return nil
 	}
@@ -36,7 +37,7 @@ func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes
 // requireForDevice requires the verb on each Unit that uses a device. If none does, it requires it on all Units: any may use it later.
 func (g *UnitGuard) requireForDevice(ctx context.Context, a admission.Attributes, required permission) error {
 	required.To = fmt.Sprintf("take IOModule %q out of service", a.GetName())
-	// First ask for all Units of the namespace: required.Name is still empty. This refusal stays the result if no Unit uses the device.
+	// First ask for all Units of the namespace, which an empty required.Name selects. Continue only if that is denied.
 	refusal := requirePermission(ctx, g.authorizer, a, required)
 	if !apierrors.IsForbidden(refusal) {
 		return refusal
@@ -44,12 +45,16 @@ func (g *UnitGuard) requireForDevice(ctx context.Context, a admission.Attributes
 	if !g.WaitForReady() {
 		return notReady()
 	}
-	for _, unit := range g.index.UnitsOf(types.NamespacedName{Namespace: a.GetNamespace(), Name: a.GetName()}) {
+	units := g.index.UnitsOf(types.NamespacedName{Namespace: a.GetNamespace(), Name: a.GetName()})
+	if len(units) == 0 {
+		return refusal
+	}
+	for _, unit := range units {
 		required.Name = unit.Name
 		required.To = fmt.Sprintf("take IOModule %q out of service, which Unit %q requires", a.GetName(), unit.Name)
-		if refusal = requirePermission(ctx, g.authorizer, a, required); refusal != nil {
-			break
+		if err := requirePermission(ctx, g.authorizer, a, required); err != nil {
+			return err
 		}
 	}
-	return refusal
+	return nil
 }

@@ -92,6 +92,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 	settings.Metrics.MustRegister(plant)
 	failures := failure.NewMetrics(settings.Metrics)
 
+	// A function creates the controllers, because runControllers needs a new set after each failure.
 	newControllers := func() map[string]controllers.Controller {
 		tracker := failure.NewTracker(failures, controllers.Names(controllers.Supervisor)...)
 		return settings.Controllers.apply(tracker, controllers.New(deps, tracker, controllers.Optional, controllers.Mandatory))
@@ -114,14 +115,18 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 		if err != nil {
 			return err
 		}
-		term := lead
-		lead = func(ctx context.Context) { election.run(ctx, term) }
+		whileLeader := lead
+		lead = func(ctx context.Context) { election.run(ctx, whileLeader) }
 	}
 
 	// Stop the controllers with a channel of their own. They must stop before requests drain, and the context of the hook ends later.
 	running := controllerRun{stop: make(chan struct{})}
 	if err := s.Generic.AddPostStartHook("start-fieldplane-controllers", func(hook genericapiserver.PostStartHookContext) error {
 		broadcaster.StartRecordingToSink(&typedcorev1.EventSinkImpl{Interface: s.HostClient.CoreV1().Events("")})
+		// The controllers start after these steps:
+		//  1. Installation.Run waits until the store is known to belong to this host cluster.
+		//  2. Claim takes over the pods of a lost installation, if this one replaces it.
+		//  3. lead wins the election if there is one, and cleans up after a restore from a snapshot.
 		running.start(hook.Context, func(ctx context.Context) {
 			settings.Installation.Run(ctx, func(ctx context.Context) {
 				// Label the pods of replaced installations before the informers start. The informers see only objects with this

@@ -142,6 +142,7 @@ func (i *Installation) recognize(ctx context.Context) bool {
 			i.pause(ctx, racePause)
 			continue
 		}
+		// Log a new problem at once, and repeat an unchanged one only after recordPeriod.
 		if err.Error() != previous.Error() || i.Clock.Since(reported) >= recordPeriod {
 			klog.ErrorS(err, "Not ready: the controllers do not start, and the server does not change the host cluster")
 			reported = i.Clock.Now()
@@ -214,33 +215,10 @@ func (i *Installation) compare(ctx context.Context, phase serverPhase) (err erro
 		}
 	}()
 
-	var current evidence
-	// Read the record before the store, so that its revision cannot be newer than that of the right store.
-	configMap, err := i.Host.CoreV1().ConfigMaps(i.Namespace).Get(ctx, InstallationRecord, metav1.GetOptions{})
-	switch {
-	case apierrors.IsNotFound(err):
-		configMap = nil
-	case err != nil:
-		return fmt.Errorf("read the record of the installation: %w", err)
-	default:
-		if current.record, err = parseRecord(configMap); err != nil {
-			return err
-		}
-	}
-	if start {
-		current.replace = i.Replace
-		objects, err := i.objects(ctx)
-		if err != nil {
-			return err
-		}
-		for _, object := range objects {
-			current.labels = append(current.labels, object.GetLabels()[podspec.InstallationLabel])
-		}
-	}
-	if current.store, err = i.Store.Summary(ctx); err != nil {
+	current, configMap, err := i.readEvidence(ctx, phase)
+	if err != nil {
 		return err
 	}
-
 	result := matchStore(current)
 	if result.refusal != "" {
 		return refusedError(result.refusal)
@@ -259,15 +237,16 @@ func (i *Installation) compare(ctx context.Context, phase serverPhase) (err erro
 		// active Units.
 		mark = &etcd.Mark{ID: i.NewID(), RestoredAt: i.Clock.Now().UTC()}
 	}
-	changed := identity.ID != current.store.Identity.ID || result.replaces
+	identityChanges := identity.ID != current.store.Identity.ID || result.replaces
 	revision, err := i.advance(ctx, current.store, identity, mark, start)
 	switch {
-	case err == nil && changed:
+	case err == nil && identityChanges:
 		klog.InfoS("The store has a new identity", "installation", identity.ID, "replaces", identity.Replaced, "new",
 			!current.store.HasObjects)
 	case err == nil:
 		// The store keeps its identity.
-	case changed || lostRace(err):
+	case identityChanges || lostRace(err):
+		// Do not write the record, because it could name an identity that the store does not have.
 		return err
 	default:
 		// Only the revision could not be written, for example because the store is full. It is still the right store, so continue with
@@ -284,9 +263,44 @@ func (i *Installation) compare(ctx context.Context, phase serverPhase) (err erro
 	return nil
 }
 
+// readEvidence reads what the host cluster and the store know about the installation. It also returns the ConfigMap of the record, or nil
+// if that does not exist.
+func (i *Installation) readEvidence(ctx context.Context, phase serverPhase) (evidence, *corev1.ConfigMap, error) {
+	var current evidence
+	// Read the record before the store, so that its revision cannot be newer than that of the right store.
+	configMap, err := i.Host.CoreV1().ConfigMaps(i.Namespace).Get(ctx, InstallationRecord, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		configMap = nil
+	case err != nil:
+		return evidence{}, nil, fmt.Errorf("read the record of the installation: %w", err)
+	default:
+		if current.record, err = parseRecord(configMap); err != nil {
+			return evidence{}, nil, err
+		}
+	}
+	if phase == atStart {
+		current.replace = i.Replace
+		objects, err := i.objects(ctx)
+		if err != nil {
+			return evidence{}, nil, err
+		}
+		for _, object := range objects {
+			current.labels = append(current.labels, object.GetLabels()[podspec.InstallationLabel])
+		}
+	}
+	if current.store, err = i.Store.Summary(ctx); err != nil {
+		return evidence{}, nil, err
+	}
+	return current, configMap, nil
+}
+
 // advance writes the identity to the store, and returns the revision of that write. The record keeps this revision, so that a later
 // comparison detects an old copy of the store. After the start, advance skips the write if no object has changed, because a copy with the
 // same objects does no harm.
+//
+// For example, the record has revision 900. If an administrator later mounts a copy of the volume from revision 700, the server refuses
+// that copy.
 func (i *Installation) advance(ctx context.Context, seen etcd.Summary, identity etcd.Identity, mark *etcd.Mark, start bool) (int64, error) {
 	objectsChanged := i.objectsChanged.Swap(false)
 	if !objectsChanged && !start {
@@ -294,6 +308,7 @@ func (i *Installation) advance(ctx context.Context, seen etcd.Summary, identity 
 	}
 	revision, err := i.Store.SetIdentity(ctx, seen, identity, mark)
 	if err != nil {
+		// Set the flag again, so that the next comparison repeats the write.
 		i.objectsChanged.Store(true)
 	}
 	return revision, err

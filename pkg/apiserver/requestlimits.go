@@ -65,6 +65,7 @@ func (t bodyTypes) of(r *http.Request) reflect.Type {
 func checkRequests(
 	handler http.Handler, scheme *runtime.Scheme, bodies bodyTypes, codecs runtime.NegotiatedSerializer, maxBytes int64,
 ) http.Handler {
+	// A large request first takes a slot in queued, and is refused if none is free. It then waits for the only slot in running.
 	queued := semaphore.NewWeighted(maxLargeRequests)
 	running := semaphore.NewWeighted(1)
 	serve := func(w http.ResponseWriter, r *http.Request) error {
@@ -124,6 +125,7 @@ func readBody(r *http.Request, maxBytes int64) ([]byte, error) {
 	case http.MethodDelete:
 		maxBytes = maxDeleteBytes
 	}
+	// Read one byte more than the limit, to detect a body that is too long.
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBytes+1))
 	if err != nil {
 		return nil, apierrors.NewBadRequest("the body is incomplete: " + err.Error())
@@ -136,6 +138,8 @@ func readBody(r *http.Request, maxBytes int64) ([]byte, error) {
 }
 
 // checkBody checks the shape of a body and the types of its values. bodyType is nil if the request writes no object.
+//
+// The shape is the structure of the document. Package shape refuses structures that would be too expensive to decode or to merge.
 func checkBody(media string, body []byte, scheme *runtime.Scheme, bodyType reflect.Type) error {
 	content, err := readContent(media, body, scheme)
 	if err != nil {
@@ -177,7 +181,7 @@ func readContent(media string, body []byte, scheme *runtime.Scheme) (any, error)
 	case media == string(types.JSONPatchType):
 		return nil, shape.CheckJSONPatch(body)
 	default:
-		// kubectl also sends JSON as YAML.
+		// Read valid JSON as JSON whatever its media type, because kubectl also sends JSON with the media type of YAML.
 		return shape.ReadJSON(body)
 	}
 }

@@ -66,6 +66,19 @@ func newSnapshot(f *feed, user access) *snapshot {
 		talosClusters:  typed[*talos.TalosCluster](objects[resourceClusters]),
 		alarms:         typed[*physical.Alarm](objects[resourceAlarms]),
 	}
+	s.setProblems(problems, f.lostAt)
+	// Users who may read the same kinds share one cached index of dependencies.
+	kinds := strings.Join(user.readable, " ")
+	if f.dependencies[kinds] == nil {
+		f.dependencies[kinds] = newDependencies(s.controlModules, s.modules, typed[*physical.DeviceProfile](objects[resourceProfiles]))
+	}
+	s.dependencies = f.dependencies[kinds]
+	return s.withPermissions(user.permissions)
+}
+
+// setProblems records which kinds are denied, not read yet or out of date. Both maps have resources as keys.
+func (s *snapshot) setProblems(problems map[string]error, lostAt map[string]time.Time) {
+	// Alarms get a message of their own, because an empty list of alarms would look like a healthy plant.
 	switch problem := problems[resourceAlarms]; {
 	case apierrors.IsForbidden(problem):
 		s.alarmsProblem = "You do not have permission to list and watch alarms in " + s.site + "."
@@ -81,24 +94,20 @@ func newSnapshot(f *feed, user access) *snapshot {
 		case problem == errNotReadYet:
 			s.synced = false
 		case problem != nil && !apierrors.IsNotFound(problem):
+			// The kind is out of date. NotFound does not count, because it means that the server has no such kind. If several kinds are
+			// out of date, show the first reason and the earliest time.
 			s.lostReason = cmp.Or(s.lostReason, explainError(problem))
-			if at := f.lostAt[resource]; s.lostAt.IsZero() || at.Before(s.lostAt) {
+			if at := lostAt[resource]; s.lostAt.IsZero() || at.Before(s.lostAt) {
 				s.lostAt = at
 			}
 		}
 	}
-	// Users who may read the same kinds share one cached index of dependencies.
-	kinds := strings.Join(user.readable, " ")
-	if f.dependencies[kinds] == nil {
-		f.dependencies[kinds] = newDependencies(s.controlModules, s.modules, typed[*physical.DeviceProfile](objects[resourceProfiles]))
-	}
-	s.dependencies = f.dependencies[kinds]
-	return s.withPermissions(user.permissions)
 }
 
 // withPermissions returns a snapshot with the same objects and these permissions.
 func (s snapshot) withPermissions(p permissions) *snapshot {
 	s.permissions = p
+	// Begin a new cache of the alarms, because their buttons depend on the permissions.
 	s.sortedAlarms = sync.OnceValue(func() *alarms { return alarmsOf(&s) })
 	return &s
 }

@@ -46,7 +46,10 @@ func standingOf(s *snapshot, a *alarms, unit *physical.Unit) Standing {
 		standing.NotSafe = safe.Status == metav1.ConditionFalse
 	}
 	for _, alarm := range a.active(unit.Name) {
-		standing.Priority = cmp.Or(standing.Priority, alarm.Priority)
+		// Keep the priority of the first alarm, because the most urgent one comes first.
+		if standing.Priority == 0 {
+			standing.Priority = alarm.Priority
+		}
 		standing.Unacknowledged = standing.Unacknowledged || alarm.State == physical.AlarmUnacknowledged
 		standing.NotSafe = standing.NotSafe || alarm.NotSafe
 	}
@@ -57,8 +60,9 @@ func standingOf(s *snapshot, a *alarms, unit *physical.Unit) Standing {
 	case physical.UnitHolding, physical.UnitHeld, physical.UnitAborting, physical.UnitAborted:
 		standing.Abnormal = true
 	default:
-		// Each field other than the name and the state shows something abnormal.
-		standing.Abnormal = standing != Standing{Name: standing.Name, State: standing.State}
+		// A normal Unit has only a name and a state: no alarm, no unsafe equipment, no manual run and no mark.
+		normal := Standing{Name: standing.Name, State: standing.State}
+		standing.Abnormal = standing != normal
 	}
 	return standing
 }
@@ -68,6 +72,7 @@ func markOfUnit(s *snapshot, unit *physical.Unit) Mark {
 	var marks []Mark
 	for _, name := range s.needs[unit.Name] {
 		if module := s.modules[name]; module != nil {
+			// OutOfService is the only type of timed override that an IOModule can have.
 			outOfService := len(module.Status.TimedOverrides) > 0
 			marks = append(marks, markOf(module, outOfService))
 		}

@@ -112,6 +112,7 @@ type DeviceChain struct {
 func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	unit := s.units[name]
 	if unit == nil {
+		// Report the Unit as missing only after all objects were read. Before that, it may just not have arrived yet.
 		return UnitHead{UnitRow: UnitRow{Standing: Standing{Name: name}}, Missing: s.synced}
 	}
 	labeled := s.labeled(unit)
@@ -175,12 +176,14 @@ func parametersOf(unit *physical.Unit) []Parameter {
 // commandsOf returns the commands that a Unit allows, the safest first. A command that keeps the state, such as HOLD in Held, is offered
 // only if the equipment has failed to confirm its safe state.
 func commandsOf(unit *physical.Unit) []AllowedCommand {
+	// A Unit that only monitors its equipment has no buttons for commands.
 	if plantconfig.Monitoring(unit) {
 		return nil
 	}
 	state := unit.Status.State
 	safe := frontend.SafeState(unit)
 	notSafeYet := safe != nil && safe.Status != metav1.ConditionTrue
+	// Pending means that the stop is still in progress, so it is too early to repeat the command.
 	repeatCanHelp := notSafeYet && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
 	if plantconfig.StopOf(unit).Clear == physical.ClearAllowed {
@@ -223,6 +226,7 @@ func manualCommandsOf(unit *physical.Unit) []AllowedCommand {
 	var all []AllowedCommand
 	for _, available := range ptr.Deref(unit.Status.Advice, physical.UnitAdvice{}).Commands {
 		resets := available.Command == physical.CommandReset
+		// A manual RESET only skips the reset sequence. Without such a sequence, it needs no button of its own.
 		sameAsAutomatic := resets && !plantconfig.HasSteps(unit, isa88.Resetting)
 		if !available.Manual || sameAsAutomatic {
 			continue
@@ -253,7 +257,8 @@ func blockerOf(s *snapshot, blocker physical.UnitBlocker) Blocker {
 	shown.Subject = module.Name
 	shown.What = explanation.What + reasonIn(module) + "."
 	shown.Todo = explanation.Todo
-	shown.Mark = markOf(module, false)
+	const outOfService = false
+	shown.Mark = markOf(module, outOfService)
 	return shown
 }
 
@@ -269,6 +274,7 @@ func chainOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceChain 
 			c.Machine = controller.Spec.MachineRef.Name
 		}
 	}
+	// The Controller names no machine, so find the machine by its Node.
 	if c.Machine == "" && c.Node != "" {
 		for name, machine := range s.machines {
 			if machine.Status.NodeName == c.Node {

@@ -27,25 +27,7 @@ const (
 func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	switch s.place.View {
 	case PageUnit:
-		head := unitHeadOf(current, a, s.place.Item, now)
-		stream := s.streams[s.place.Site+"/"+s.place.Item]
-		unit := cmp.Or(current.units[s.place.Item], &physical.Unit{})
-		head.History = historyOf(unit, s.journal.listed.records(), s.journal.states.records(), s.journal.writes.records(), now)
-		declared := current.declarations(s.place.Item)
-		excerpt := current.excerpt(unit, maxTagRows)
-		tags, live, problem := stream.tags(excerpt...)
-		head.TagsCurrent = live
-		head.TagsProblem = problem
-		if excerpt != nil && head.TagsProblem == "" {
-			head.TagsProblem = fmt.Sprintf("This page shows and searches only %d of %d tags. To see all: kubectl fieldplane -n %s tags %s",
-				len(tags), len(declared), s.place.Site, unit.Name)
-		}
-		for _, tag := range keyValuesOf(unit, tags, declared) {
-			head.KeyValues = append(head.KeyValues, tag.Name)
-		}
-		rows := current.annotate(a, unit, tags, tagRows(tags, declared), now)
-		head.LostDevices = lostDevicesOf(rows)
-		return viewOf(head, rows, func(tag TagValue) string { return tag.Name })
+		return s.unitView(current, a, now)
 	case PageAlarms:
 		return viewOf(AlarmsHead{Suppressed: suppressed(current, now)}, a.list, func(alarm *Alarm) string { return alarm.Name })
 	case PageJournal:
@@ -59,6 +41,31 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	default:
 		return viewOf(plantHeadOf(current, a), s.plantRows(current, a, now), func(row UnitRow) string { return row.Name })
 	}
+}
+
+// unitView returns the page of one Unit. Its rows are the tags, and its head has everything else.
+func (s *session) unitView(current *snapshot, a *alarms, now time.Time) view {
+	head := unitHeadOf(current, a, s.place.Item, now)
+	stream := s.streams[s.place.Site+"/"+s.place.Item]
+	// Continue with an empty Unit if it does not exist. head.Missing reports that to the page.
+	unit := cmp.Or(current.units[s.place.Item], &physical.Unit{})
+	head.History = historyOf(unit, s.journal.listed.records(), s.journal.states.records(), s.journal.writes.records(), now)
+	declared := current.declarations(s.place.Item)
+	// A Unit with more than maxTagRows tags shows only an excerpt. For other Units, excerpt is nil, which selects all tags.
+	excerpt := current.excerpt(unit, maxTagRows)
+	tags, live, problem := stream.tags(excerpt...)
+	head.TagsCurrent = live
+	head.TagsProblem = problem
+	if excerpt != nil && head.TagsProblem == "" {
+		head.TagsProblem = fmt.Sprintf("This page shows and searches only %d of %d tags. To see all: kubectl fieldplane -n %s tags %s",
+			len(tags), len(declared), s.place.Site, unit.Name)
+	}
+	for _, tag := range keyValuesOf(unit, tags, declared) {
+		head.KeyValues = append(head.KeyValues, tag.Name)
+	}
+	rows := current.annotate(a, unit, tags, tagRows(tags, declared), now)
+	head.LostDevices = lostDevicesOf(rows)
+	return viewOf(head, rows, func(tag TagValue) string { return tag.Name })
 }
 
 // plantRows returns all Units, sorted by name: operators learn where each one is.

@@ -59,11 +59,15 @@ func (replica *Replica) Serve(ctx context.Context, v Visit, w http.ResponseWrite
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all := &visitors{Visit: v}
+	// The viewer is the user whose permissions decide what the page shows.
 	viewer := v.Station
 	if v.Station == nil {
 		viewer = v.Person
-		defer context.AfterFunc(v.Login.Context(), cancel)()
+		// Without a station, the page closes when the login ends.
+		unregister := context.AfterFunc(v.Login.Context(), cancel)
+		defer unregister()
 	} else if v.Person != nil {
+		// At a station, the page stays open after the login has ended. Only the lookups of the person's permissions stop.
 		personCtx, stop := context.WithCancel(v.Login.Context())
 		defer stop()
 		all.person = newCluster(personCtx, replica.Timers, v.Person.Target)
@@ -111,6 +115,7 @@ func (v *visitors) account() *Account {
 	return account
 }
 
+// handle ends the login for the request LogOut, and restarts its idle timeout for the request Touched.
 func (v *visitors) handle(request Request) {
 	switch {
 	case !v.loggedIn():
@@ -121,7 +126,8 @@ func (v *visitors) handle(request Request) {
 	}
 }
 
-// move ends the readers of the site that the page leaves. Otherwise a page could start any number of feeds.
+// move stops following the site (namespace) that the page leaves. Each followed site needs watches and a cache, so a page could otherwise
+// exhaust the console by visiting many sites.
 func (v *visitors) move(shown *cluster, from, to string) {
 	if v == nil || from == to {
 		return

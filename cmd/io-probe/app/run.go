@@ -34,11 +34,14 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	}
 	defer server.Close()
 
-	// These bytes make the boot ID, the serial numbers of connections and the jitter of checks differ after each start.
+	// Three values must differ after each start, so they come from random bytes.
 	var random [16]byte
 	if _, err := crand.Read(random[:]); err != nil {
 		return err
 	}
+	bootID := hex.EncodeToString(random[:8])            // Shows clients that the process has restarted.
+	serialNumber := binary.BigEndian.Uint32(random[4:]) // The drivers show it to devices when they connect.
+	jitterSeed := binary.BigEndian.Uint64(random[8:])   // Spreads the requests to devices over time.
 	registry := prometheus.NewRegistry()
 	connects := driver.NewConnectLimit(maxConnects)
 	dials := prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -48,7 +51,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	dial := func(protocol v1alpha1.Protocol) func(context.Context, string, string) (net.Conn, error) {
 		return counted(driver.Dial, dials.MustCurryWith(prometheus.Labels{"protocol": string(protocol)}))
 	}
-	devices := device.NewDrivers(dial, connects, o.CredentialsDir, binary.BigEndian.Uint32(random[4:]))
+	devices := device.NewDrivers(dial, connects, o.CredentialsDir, serialNumber)
 	registry.MustRegister(
 		dials,
 		buildinfo.NewMetric(),
@@ -70,8 +73,8 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	p := ioprobe.New(ioprobe.Options{
 		Open:     devices.Open,
 		Clock:    clock.RealClock{},
-		Seed:     binary.BigEndian.Uint64(random[8:]),
-		BootID:   hex.EncodeToString(random[:8]),
+		Seed:     jitterSeed,
+		BootID:   bootID,
 		Log:      log,
 		Registry: registry,
 		Stalls:   pod.NewStallDetector(clock.RealClock{}),

@@ -39,11 +39,14 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	}
 	defer server.Close()
 
-	// These bytes give the boot ID, the serial number that the drivers show to devices, and the seed of the jitter.
+	// Three values must differ after each start, so they come from random bytes.
 	var random [16]byte
 	if _, err := crand.Read(random[:]); err != nil {
 		return err
 	}
+	bootID := hex.EncodeToString(random[:8])            // Shows clients that the process has restarted.
+	serialNumber := binary.BigEndian.Uint32(random[4:]) // The drivers show it to devices when they connect.
+	jitterSeed := binary.BigEndian.Uint64(random[8:])   // Spreads the requests to devices over time.
 	credentials := wire.FileCredentials(o.TLSDir, func(err error) {
 		log.Error(err, "New certificate files are invalid; the previous ones stay in use")
 	})
@@ -51,8 +54,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	registry.MustRegister(buildinfo.NewMetric(), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), pod.NewExpirationMetric(credentials))
 	connects := driver.NewConnectLimit(maxConnects)
-	drivers := device.NewDrivers(device.DialAll(driver.Dial), connects, o.CredentialsDir, binary.BigEndian.Uint32(random[4:]))
-	bootID := hex.EncodeToString(random[:8])
+	drivers := device.NewDrivers(device.DialAll(driver.Dial), connects, o.CredentialsDir, serialNumber)
 	viaProbes := &probes{
 		client: func(address string) *probeclient.Client {
 			return probeclient.New(address, o.Namespace, credentials, (&net.Dialer{}).DialContext, clock.RealClock{})
@@ -62,13 +64,14 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	}
 	r := unitruntime.New(unitruntime.Options{
 		Open: func(m config.Module) (driver.Device, error) {
+			// For a shared device, send the requests through its io-probe pod, and open no connection to the device itself.
 			if m.Shared {
 				return viaProbes.open(m.Probe, m.UID, &m.Spec), nil
 			}
 			return drivers.OpenModule(m.Module)
 		},
 		Clock:     clock.RealClock{},
-		Seed:      binary.BigEndian.Uint64(random[8:]),
+		Seed:      jitterSeed,
 		BootID:    bootID,
 		PodUID:    o.PodUID,
 		NewID:     func() string { return string(uuid.NewUUID()) },
@@ -81,7 +84,8 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	})
 
 	defer r.Stop()
-	// The API outlives ctx, because the controllers need it to move a running Unit to the next runtime.
+	// Keep serving after ctx has ended, because the controllers need the API to move a running Unit to the next runtime. The goroutine
+	// waits for the end of ctx, then waits until the Unit no longer needs this runtime (AwaitEnd), and only then stops the server.
 	serving, end := context.WithCancel(context.WithoutCancel(ctx))
 	var ending sync.WaitGroup
 	defer ending.Wait()

@@ -53,10 +53,12 @@ func (l *login) run(current tokens, renew func(context.Context, tokens) (tokens,
 	expiry := time.AfterFunc(time.Until(current.expiry), l.end)
 	defer expiry.Stop()
 	for current.refresh != "" {
+		// Renew after half of the remaining lifetime, so that a failure leaves time for further attempts.
+		renewAfter := max(time.Until(current.expiry)/2, minRenewal)
 		select {
 		case <-l.ctx.Done():
 			return
-		case <-time.After(max(time.Until(current.expiry)/2, minRenewal)):
+		case <-time.After(renewAfter):
 		}
 		renewed, err := renew(l.ctx, current)
 		switch {
@@ -70,5 +72,6 @@ func (l *login) run(current tokens, renew func(context.Context, tokens) (tokens,
 			expiry.Reset(time.Until(current.expiry))
 		}
 	}
+	// Without a refresh token, the login lasts at most until its ID token expires.
 	<-l.ctx.Done()
 }

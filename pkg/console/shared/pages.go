@@ -14,7 +14,8 @@ import (
 // recheckEvery is the time between two checks of a station that the cluster has refused, while a person uses its page.
 const recheckEvery = 5 * time.Second
 
-// serveLive serves the WebSocket of a page.
+// serveLive serves the WebSocket of a page. The page belongs to a station (an enrolled screen with its own token), to a person who has
+// logged in, or to both.
 func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	// Serve takes the write lock at shutdown, to wait for all pages.
 	s.serving.RLock()
@@ -27,11 +28,10 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	if station != nil {
-		// join counts the page against a limit. Its result, which runs when the page ends, removes the page again.
-		context.AfterFunc(ctx, s.pages.join("station "+station.namespace+"/"+station.name, cancel))
-		context.AfterFunc(ctx, s.stationPages.join(station.namespace, cancel))
+		s.pages.joinUntilDone(ctx, "station "+station.namespace+"/"+station.name, cancel)
+		s.stationPages.joinUntilDone(ctx, station.namespace, cancel)
 	} else {
-		context.AfterFunc(ctx, s.pages.join("person "+person.name, cancel))
+		s.pages.joinUntilDone(ctx, "person "+person.name, cancel)
 		// The browser has the token of a station, but the cluster has refused it. That can be temporary, so keep checking.
 		if token := cookie(r, stationCookie); token != "" {
 			go s.awaitStation(r.WithContext(ctx), token, cancel)
@@ -40,6 +40,13 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	if err := panics.Catch(func() error { return s.servePage(ctx, w, r, station, person) }); err != nil {
 		klog.FromContext(ctx).Error(err, "A page has failed", "stack", panics.Stack(err))
 	}
+}
+
+// joinUntilDone counts a page against the limit of its owner until ctx ends. If the owner exceeds the limit, the roster closes the oldest
+// page by calling its endPage.
+func (r *roster) joinUntilDone(ctx context.Context, owner string, endPage func()) {
+	leave := r.join(owner, endPage)
+	context.AfterFunc(ctx, leave)
 }
 
 // servePage gives a page its own connections to the cluster. One of station and person may be nil.

@@ -28,10 +28,14 @@ type gaps struct {
 type span struct{ from, until time.Time }
 
 // open returns a new gap that covers the missing span. It returns false if the last gap of the namespace already covers it.
+//
+// For example, an unconfirmed write at 12:00:00 opens a gap until 12:00:30. Another one at 12:00:10 then needs no record.
 func (g *gaps) open(namespace string, missing span) (span, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if last := g.last[namespace]; !missing.from.Before(last.from) && !missing.until.After(last.until) {
+	last := g.last[namespace]
+	exceedsLastGap := missing.from.Before(last.from) || missing.until.After(last.until)
+	if !exceedsLastGap {
 		return span{}, false
 	}
 	if g.last == nil {
@@ -45,6 +49,7 @@ func (g *gaps) open(namespace string, missing span) (span, bool) {
 // duplicates if the client repeats it.
 func (s *Stores) recordGap(change records.Change, missing []*physical.JournalRecord, why string) {
 	common := records.For(change.Object())
+	// The gap reaches from the oldest missing record to the time of the write. A record can describe an event before the write.
 	gap := span{change.Time, change.Time}
 	var names []string
 	for _, r := range missing {

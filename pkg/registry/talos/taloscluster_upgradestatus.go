@@ -37,6 +37,9 @@ func resumeUpgrades(cluster, stored *talos.TalosCluster) {
 // holdComponents pins the Kubernetes components of a running cluster to their current versions when spec.kubernetesVersion changes. The
 // upgrade then raises them step by step. The pins must be stored in the same write as the spec. Otherwise machines would get all new
 // components at once, before any check.
+//
+// For example, a user changes 1.34 to 1.35, and all components are pinned to 1.34. The upgrade first raises the pin of the API server to
+// 1.35. If the user now returns to 1.34, that pin also returns to 1.34.
 func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
 	if stored == nil || stored.Spec.KubernetesVersion == cluster.Spec.KubernetesVersion {
 		return
@@ -48,14 +51,14 @@ func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
 	cluster.Status.Upgrade = cmp.Or(cluster.Status.Upgrade, &talos.ClusterUpgradeStatus{})
 	previous := stored.Spec.KubernetesVersion
 	target := cluster.Spec.KubernetesVersion
-	switch held := cluster.Status.Upgrade.Components; {
-	case held == nil:
+	switch pinned := cluster.Status.Upgrade.Components; {
+	case pinned == nil:
 		cluster.Status.Upgrade.Components = &talos.KubernetesComponents{
 			APIServer: previous, ControllerManager: previous, Scheduler: previous, Proxy: previous, Kubelet: previous,
 		}
-	case target == held.ControllerManager || render.MinorOf(target) < render.MinorOf(held.APIServer):
+	case target == pinned.ControllerManager || render.MinorOf(target) < render.MinorOf(pinned.APIServer):
 		// The user reverts an unfinished upgrade. The API server is upgraded first, so set its pin back to the version of the controller
 		// manager. Then no further machine gets the new API server.
-		held.APIServer = held.ControllerManager
+		pinned.APIServer = pinned.ControllerManager
 	}
 }

@@ -26,6 +26,12 @@ linters:
       - {path: '(_test\.go$|^test/)', linters: [errcheck]}
       # Tests and tools get no hostile input, and simulators follow long tables of their protocols.
       - {path: '(_test\.go$|test/|^hack/|^pkg/testkit/)', linters: [gocyclo, gosec]}
+      # Fixtures are no API, and the cases of a table are easier to compare if all name their parameters.
+      - {path: '(_test\.go$|test/)', linters: [revive], text: '^(exported|unused-parameter):'}
+      # The comments of enum values have the form "Name: meaning". They become the lists in the API reference.
+      - {path: '^apis/', linters: [revive], text: '^exported: comment on exported const', source: '^\s*// \w+: '}
+      - {path: '^apis/', linters: [revive], text: '^var-naming: .* SetDefaults_'} # defaulter-gen finds functions by this prefix
+      - {path: '^generated/', linters: [revive], text: '^package-comments:'} # revive skips the generated doc.go
       - {linters: [staticcheck], text: 'SA1019: .*siderolabs/talos/pkg/machinery'} # Talos 1.13 needs what 1.14 deprecates
       - {path: '^test/demo/plant/', text: SA1019} # the simulated machine also reads old configurations
       - {source: '^\s*<-', linters: [errcheck]} # waits for a goroutine whose error does not matter

@@ -100,9 +100,9 @@ func TestEveryKindSurvivesYAML(t *testing.T) {
 				require.NoError(t, err)
 				back, err := runtime.Decode(codec, text)
 				require.NoError(t, err, "%s", text)
-				clear := func(obj runtime.Object) { obj.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{}) }
-				clear(obj)
-				clear(back)
+				clearKind := func(obj runtime.Object) { obj.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{}) }
+				clearKind(obj)
+				clearKind(back)
 				require.True(t, testkit.Equal(t, obj, back))
 			}
 		})

@@ -11,8 +11,14 @@ if [ "$1" = fmt ]; then
 	golangci fmt
 	exit
 fi
-golangci run ./...
+# .golangci.yml ignores what these two linters find in tests and tools, so they need not run there.
+lint_tools() { golangci run --disable gocyclo,gosec "$@"; }
+
+status=0
+golangci run ./... || status=1
 # The omitted packages only start programs of Kubernetes. The linters would analyze all of it.
-(cd test && golangci run $(go list -tags extended,robustness -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$'))
-(cd hack/release && golangci run ./...)
-(cd test/interop/gitops/argo && golangci run ./...)
+packages=$(go -C test list -tags extended,robustness -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$')
+(cd test && lint_tools $packages) || status=1
+(cd hack/release && lint_tools ./...) || status=1
+(cd test/interop/gitops/argo && lint_tools ./...) || status=1
+exit $status

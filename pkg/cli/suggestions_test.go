@@ -19,7 +19,7 @@ func TestWrongCommandSuggestsTheRightOne(t *testing.T) {
 		"profiles":                        "profile list",
 		"pending -A":                      "machine list",
 		"aprove":                          "machine approve",
-		"strat mixing":                    "start",
+		"strat mixing":                    "start", //nolint:misspell // The mistake is the test case.
 		"machine bogus":                   "machine list",
 		"machine reset mixer-1":           "machine erase",
 		"-n site-a reset machine mixer-1": "machine erase",

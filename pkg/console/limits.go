@@ -33,7 +33,7 @@ func (s *snapshot) annotate(
 	interlocks := frontend.Interlocks(frontend.WithParameters(unit, frontend.Parameters(unit)), now)
 	limits := interlockLimits(interlocks, tags)
 	declared := s.declarations(unit.Name)
-	values = a.markTags(unit.Name, values)
+	a.markTags(unit.Name, values)
 	for i := range values {
 		v := &values[i]
 		v.Limits = slices.Concat(limits[v.Name], alarmLimits(declared[tagReference(v.Name)].Alarm, unit.Status.State))

@@ -105,7 +105,7 @@ func ServeFile(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/":
 		http.ServeFileFS(w, r, page, pageHTML)
 	default:
-		http.ServeFileFS(w, r, page, "page"+r.URL.Path)
+		http.ServeFileFS(w, r, page, "page"+r.URL.Path) //nolint:gosec // The files are embedded and public, and ServeFileFS refuses "..".
 	}
 }
 

@@ -93,16 +93,16 @@ func FuzzRawValues(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			if real, ok := raw.(float64); ok && !Finite(real) {
+			if float, ok := raw.(float64); ok && !Finite(float) {
 				t.Fatalf("%q is written as %v", text, raw)
 			}
 			if as != "" {
 				require.Equal(t, as, TypeOf(raw), "%q", text)
 			}
 			if n, ok := raw.(int16); ok && !s.on {
-				real, err := strconv.ParseFloat(text, 64)
+				float, err := strconv.ParseFloat(text, 64)
 				require.NoError(t, err, "%q: want the same number", text)
-				require.Equal(t, float64(n), real, "%q", text)
+				require.Equal(t, float64(n), float, "%q", text)
 			}
 		}
 	})

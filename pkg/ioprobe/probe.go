@@ -249,9 +249,10 @@ func (p *Probe) startSupervisor(next replacement) {
 		catalogue = newCatalogue(p.options.BootID)
 	}
 	precedence := newPrecedence()
+	jitter := rand.New(rand.NewPCG(p.options.Seed, p.started)) //nolint:gosec // Delays are no secret.
 	s := &supervisor{
 		Monitor: device.NewMonitor(m, device.Options{
-			Clock: p.options.Clock, Rand: rand.New(rand.NewPCG(p.options.Seed, p.started)), Log: p.options.Log, Stalls: p.options.Stalls,
+			Clock: p.options.Clock, Rand: jitter, Log: p.options.Log, Stalls: p.options.Stalls,
 			Pace:           func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(next.device, period, lost) },
 			ProgramChanged: func() { wakeup.Send(precedence.checkNow) },
 		}),

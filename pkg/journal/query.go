@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// DefaultLimit is the size of a page if the query has no limit. MaxLimit is the largest size.
+	// DefaultLimit is the size of a page if the query has no limit.
 	DefaultLimit = 500
-	MaxLimit     = 5000
+	// MaxLimit is the largest size of a page.
+	MaxLimit = 5000
 
 	maxConditions = 32
 )

@@ -2,7 +2,7 @@ package devices
 
 import (
 	"context"
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // Many OPC UA servers show only the SHA-1 of a certificate.
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/pem"
@@ -98,7 +98,7 @@ func printClientCertificate(env connection.Environment, certificate *x509.Certif
 		Subject:        certificate.Subject.String(),
 		ApplicationURI: certificate.URIs[0].String(),
 		ExpiresAt:      certificate.NotAfter.UTC(),
-		SHA1:           fmt.Sprintf("%x", sha1.Sum(certificate.Raw)),
+		SHA1:           fmt.Sprintf("%x", sha1.Sum(certificate.Raw)), //nolint:gosec // Users compare it with what the server shows.
 		SHA256:         fmt.Sprintf("%x", sha256.Sum256(certificate.Raw)),
 		PEM:            string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})),
 	}

@@ -140,13 +140,14 @@ func CutLast(text, separator string) (before, after string, found bool) {
 	return text, "", false
 }
 
-// window is a terminal that can change its size.
-type window struct {
+// Window is a terminal that can change its size.
+type Window struct {
 	mu            sync.Mutex
 	width, height int
 }
 
-func (w *window) Resize(width, height int) {
+// Resize changes the number of columns and rows.
+func (w *Window) Resize(width, height int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.width = width
@@ -154,8 +155,8 @@ func (w *window) Resize(width, height int) {
 }
 
 // UseTerminal makes Out a terminal of this size.
-func (s *Session) UseTerminal(width, height int) *window {
-	w := &window{width: width, height: height}
+func (s *Session) UseTerminal(width, height int) *Window {
+	w := &Window{width: width, height: height}
 	s.Display = terminal.Display{Draws: true, Size: func() (int, int) {
 		w.mu.Lock()
 		defer w.mu.Unlock()

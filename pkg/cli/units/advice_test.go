@@ -16,6 +16,7 @@ import (
 // Req: E-13
 func TestErrorsEndWithTheNextStep(t *testing.T) {
 	held := plugintest.HeldByInterlock("overfill")
+	//nolint:revive // The advice of the server is a full sentence.
 	refusal := apierrors.NewConflict(v1alpha1.Resource("units"), "mixer", errors.New("RESTART is refused: overfill; next: Close the hose."))
 	refused := newSession(plugintest.Mixer(held, plugintest.NeedsDraining))
 	refused.AnswerUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, refusal }, nil, nil)

@@ -48,6 +48,7 @@ func (a attempt) home() string {
 func (a attempt) fail(w http.ResponseWriter, status int, format string, args ...any) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
+	//nolint:gosec // The message is escaped, and home returns a constant.
 	fmt.Fprintf(w, failurePage, html.EscapeString(fmt.Sprintf(format, args...)), a.home())
 }
 
@@ -114,7 +115,7 @@ func (s *Server) serveCallback(w http.ResponseWriter, r *http.Request) {
 		}
 		// Without an age, the cookie ends with the browser.
 		setCookie(w, loginCookie, s.logIn(context.WithoutCancel(r.Context()), person, issued), 0)
-		http.Redirect(w, r, a.home(), http.StatusFound)
+		http.Redirect(w, r, a.home(), http.StatusFound) //nolint:gosec // home returns a constant.
 	}
 }
 

@@ -14,20 +14,34 @@ import (
 
 // The caches that controllers read.
 type (
-	Budgets        = Cache[*policyv1.PodDisruptionBudget]
-	ConfigMaps     = Cache[*corev1.ConfigMap]
-	Namespaces     = Cache[*corev1.Namespace]
-	Nodes          = Cache[*corev1.Node]
-	Pods           = Cache[*corev1.Pod]
-	Alarms         = Cache[*physical.Alarm]
-	Controllers    = Cache[*physical.Controller]
+	// Budgets is the cache of PodDisruptionBudget objects.
+	Budgets = Cache[*policyv1.PodDisruptionBudget]
+	// ConfigMaps is the cache of ConfigMap objects.
+	ConfigMaps = Cache[*corev1.ConfigMap]
+	// Namespaces is the cache of Namespace objects.
+	Namespaces = Cache[*corev1.Namespace]
+	// Nodes is the cache of Node objects.
+	Nodes = Cache[*corev1.Node]
+	// Pods is the cache of Pod objects.
+	Pods = Cache[*corev1.Pod]
+	// Alarms is the cache of Alarm objects.
+	Alarms = Cache[*physical.Alarm]
+	// Controllers is the cache of Controller objects.
+	Controllers = Cache[*physical.Controller]
+	// ControlModules is the cache of ControlModule objects.
 	ControlModules = Cache[*physical.ControlModule]
+	// DeviceProfiles is the cache of DeviceProfile objects.
 	DeviceProfiles = Cache[*physical.DeviceProfile]
-	DeviceScans    = Cache[*physical.DeviceScan]
-	IOModules      = Cache[*physical.IOModule]
-	Units          = Cache[*physical.Unit]
-	TalosClusters  = Cache[*talos.TalosCluster]
-	TalosMachines  = Cache[*talos.TalosMachine]
+	// DeviceScans is the cache of DeviceScan objects.
+	DeviceScans = Cache[*physical.DeviceScan]
+	// IOModules is the cache of IOModule objects.
+	IOModules = Cache[*physical.IOModule]
+	// Units is the cache of Unit objects.
+	Units = Cache[*physical.Unit]
+	// TalosClusters is the cache of TalosCluster objects.
+	TalosClusters = Cache[*talos.TalosCluster]
+	// TalosMachines is the cache of TalosMachine objects.
+	TalosMachines = Cache[*talos.TalosMachine]
 )
 
 // Cache is the informer of one kind. All controllers share its objects, so copy an object before you change it.

@@ -139,7 +139,7 @@ func confirmsByCopy(pdu []byte) bool {
 	case modbus.FuncCodeReadCoils, modbus.FuncCodeReadDiscreteInputs:
 		// Such a request has four bytes after its function, and so has a reply with a byte count and three data bytes. They can be equal if
 		// the high byte of the address, which is in the position of the byte count, is 3.
-		return pdu[1] == 3 && replySize(pdu) == 3
+		return pdu[1] == 3 && replySize(pdu) == 3 //nolint:gosec // The request of a read always has an address.
 	default:
 		return false
 	}

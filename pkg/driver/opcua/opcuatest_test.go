@@ -70,7 +70,7 @@ func TestEncryptedServers(t *testing.T) {
 	}
 	passwords := start(opcuatest.Options{EncryptPasswords: true})
 	everything := start(opcuatest.Options{WithoutNone: true})
-	clear := start(opcuatest.Options{})
+	unencrypted := start(opcuatest.Options{})
 	for _, c := range []struct {
 		name        string
 		server      *opcuatest.Server
@@ -86,7 +86,7 @@ func TestEncryptedServers(t *testing.T) {
 		{"an encrypted password for any server", passwords, opcua.PolicyNone, "", "", true, "", ""},
 		{"an encrypted password for another server", passwords, opcua.PolicyNone, strings.Repeat("0", 64), "", false,
 			driver.ReasonCertificateUntrusted, "not the pinned one"},
-		{"a password in clear text for a trusted server", clear, opcua.PolicyNone, opcuatest.Thumbprint, "", false,
+		{"a password in clear text for a trusted server", unencrypted, opcua.PolicyNone, opcuatest.Thumbprint, "", false,
 			driver.ReasonInsecureAuthentication, "clear text"},
 		{"without policy None, the certificate known", everything, opcua.PolicyBasic256Sha256, "", "server.pem", false, "", ""},
 		{"without policy None, the thumbprint known", everything, opcua.PolicyBasic256Sha256, opcuatest.Thumbprint, "", false,

@@ -631,8 +631,8 @@ func (s *session) read(ctx context.Context, attributes []attribute, timeout time
 		return nil, fmt.Errorf("%w: %d values for %d attributes", errNoReadResults, n, len(attributes))
 	}
 	samples := make([]sample, len(attributes))
-	for i := range samples {
-		if i == len(samples)-1 && attributes[i] == namespaceArray() {
+	for i, requested := range attributes {
+		if i == len(attributes)-1 && requested == namespaceArray() {
 			// The decoder keeps a limited number of elements. Long arrays among the values must not cut off the namespace array.
 			d.elements = 0
 		}

@@ -139,7 +139,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader, now time.Time) error {
 		return err
 	}
 	// Read to the end, because gzip verifies its checksum only there.
-	if _, err := io.Copy(io.Discard, plain); err != nil {
+	if _, err := io.Copy(io.Discard, plain); err != nil { //nolint:gosec // The data is not kept, and an administrator supplies the dump.
 		return unreadable(err)
 	}
 	return s.restoreStep(ctx, now, func(in *inserter) error { return in.completeRestore(ctx, header, line.Scopes) })

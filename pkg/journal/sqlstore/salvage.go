@@ -74,6 +74,7 @@ func readableRecords(ctx context.Context, db *sql.DB) iter.Seq2[journal.Entry, e
 		scopes, _ := readScopes(ctx, db, `TRUE`)
 		// A scan ends at a damaged page, so scan from both ends. Errors are expected, and are ignored.
 		for _, order := range []string{"ASC", "DESC"} {
+			//nolint:gosec // The order is a constant.
 			rows, err := db.QueryContext(ctx, `SELECT scope, body FROM journal_records ORDER BY number `+order)
 			if err != nil {
 				continue

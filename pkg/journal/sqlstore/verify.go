@@ -40,7 +40,7 @@ func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err
 		if err == nil && len(changed) > 0 {
 			// Correct the sums, so that this loss is reported only once. It is unknown which records are missing, so the gap record
 			// covers the whole time since the journal began.
-			_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = `+sum)
+			_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = `+sum) //nolint:gosec // sum consists of constants.
 			err = errors.Join(err, in.recordLoss(ctx, 0, known.Began, "Records were deleted from the database of the journal."))
 		}
 		era = in.state.era

@@ -12,9 +12,10 @@ import (
 const (
 	// MaxAlarms is the maximum number of alarms that a runtime sends in a ReportedState.
 	MaxAlarms = 32
-	// MaxListedAlarms and MaxAlarmListBytes limit an AlarmList. They protect the server, which all namespaces share, from a runtime that
+	// MaxListedAlarms limits the entries of an AlarmList. It protects the server, which all namespaces share, from a runtime that
 	// a user of one namespace has manipulated.
-	MaxListedAlarms   = 20_000
+	MaxListedAlarms = 20_000
+	// MaxAlarmListBytes limits the size of an encoded AlarmList, for the same reason.
 	MaxAlarmListBytes = 8 << 20
 	// MaxStoredAlarmsBytes limits StoredAlarms, which can contain an AlarmList.
 	MaxStoredAlarmsBytes = 2 * MaxAlarmListBytes

@@ -10,8 +10,9 @@ const (
 	// EventsPath accepts a PUT of an EventCursor from the controllers, and returns the EventList after it.
 	// Events have their own requests, so that they delay no hold.
 	EventsPath = "/v1/events"
-	// MaxEvents and MaxEventListBytes limit an EventList.
-	MaxEvents         = 128
+	// MaxEvents limits the entries of an EventList.
+	MaxEvents = 128
+	// MaxEventListBytes limits the size of an encoded EventList.
 	MaxEventListBytes = 1 << 20
 )
 

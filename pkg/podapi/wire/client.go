@@ -91,7 +91,7 @@ func (c Client) Do(request *http.Request) (io.ReadCloser, error) {
 		maxError = 4 << 10
 		maxShown = 256
 	)
-	response, err := c.HTTP.Do(request)
+	response, err := c.HTTP.Do(request) //nolint:gosec // The host is that of c.URL, and the client follows no redirect.
 	if err != nil {
 		return nil, err
 	}

@@ -418,7 +418,7 @@ func TestRefusalExplainsHold(t *testing.T) {
 
 // post sends a command with a fake clock and returns how long the response took.
 func post(
-	t *testing.T, store *memory, ctx context.Context, spec physical.UnitCommandSpec, dryRun ...string,
+	ctx context.Context, t *testing.T, store *memory, spec physical.UnitCommandSpec, dryRun ...string,
 ) (have *physical.UnitCommand, took time.Duration, err error) {
 	t.Helper()
 	synctest.Test(t, func(*testing.T) {
@@ -497,7 +497,7 @@ func TestRequestWaitsForOutcomeOfCommand(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			store := &memory{unit: in(physical.UnitIdle), onRead: test.onRead}
-			have, took, err := post(t, store, as("ada"), physical.UnitCommandSpec{ID: "i", Command: physical.CommandStart, Reason: "r"})
+			have, took, err := post(as("ada"), t, store, physical.UnitCommandSpec{ID: "i", Command: physical.CommandStart, Reason: "r"})
 			if test.refused != nil {
 				require.True(t, apierrors.IsConflict(err), "have %v", err)
 				for _, text := range test.refused {
@@ -526,15 +526,15 @@ func TestInterruptedRequestKeepsCommand(t *testing.T) {
 	gone, cancel := context.WithCancel(as("ada"))
 	cancel()
 	store := &memory{unit: in(physical.UnitIdle)}
-	have, _, err := post(t, store, gone, physical.UnitCommandSpec{Command: physical.CommandStart})
+	have, _, err := post(gone, t, store, physical.UnitCommandSpec{Command: physical.CommandStart})
 	require.NoError(t, err)
 	assert.Equal(t, physical.CommandAccepted, have.Status.Record.Outcome)
 	away := errors.New("the store is away")
 	store = &memory{unit: in(physical.UnitIdle), readErr: away}
-	_, _, err = post(t, store, as("ada"), physical.UnitCommandSpec{Command: physical.CommandStart})
+	_, _, err = post(as("ada"), t, store, physical.UnitCommandSpec{Command: physical.CommandStart})
 	assert.ErrorIs(t, err, away)
 	store = &memory{unit: in(physical.UnitIdle), readErr: apierrors.NewNotFound(physical.Resource("units"), "mixer")}
-	_, _, err = post(t, store, as("ada"), physical.UnitCommandSpec{Command: physical.CommandStart})
+	_, _, err = post(as("ada"), t, store, physical.UnitCommandSpec{Command: physical.CommandStart})
 	require.True(t, apierrors.IsConflict(err), err)
 	assert.ErrorContains(t, err, "but then the Unit was deleted")
 }
@@ -542,7 +542,7 @@ func TestInterruptedRequestKeepsCommand(t *testing.T) {
 // Req: P-16c. An older version of the Unit cannot contain the outcome.
 func TestRequestWaitsForOutdatedCache(t *testing.T) {
 	store := &memory{unit: in(physical.UnitIdle), behind: 3, onRead: becomes(physical.CommandDone, "", physical.UnitRunning)}
-	have, _, err := post(t, store, as("ada"), physical.UnitCommandSpec{Command: physical.CommandStart})
+	have, _, err := post(as("ada"), t, store, physical.UnitCommandSpec{Command: physical.CommandStart})
 	require.NoError(t, err)
 	assert.Equal(t, physical.CommandDone, have.Status.Record.Outcome)
 	assert.Equal(t, "1+", store.asked)
@@ -557,7 +557,7 @@ func TestRepeatedCommandIsWrittenOnce(t *testing.T) {
 		physical.CommandAccepted:   http.StatusOK,
 	} {
 		store := &memory{unit: in(physical.UnitRunning, last("old", physical.CommandStart, outcome))}
-		_, _, err := post(t, store, as("bo"), physical.UnitCommandSpec{ID: "old", Command: physical.CommandStart})
+		_, _, err := post(as("bo"), t, store, physical.UnitCommandSpec{ID: "old", Command: physical.CommandStart})
 		assert.Equal(t, code, code200(err), "%s: %v", outcome, err)
 		assert.Zero(t, store.writes, outcome)
 	}
@@ -588,7 +588,7 @@ func TestCommandIsCheckedAgainAfterConflict(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := &memory{unit: in(physical.UnitHeld), meanwhile: test.meanwhile}
-			_, _, err := post(t, store, as("ada"), physical.UnitCommandSpec{ID: "i", Command: physical.CommandRestart})
+			_, _, err := post(as("ada"), t, store, physical.UnitCommandSpec{ID: "i", Command: physical.CommandRestart})
 			assert.Equal(t, test.code, code200(err), err)
 		})
 	}
@@ -597,13 +597,13 @@ func TestCommandIsCheckedAgainAfterConflict(t *testing.T) {
 // Req: A-05. A dry run checks the command, but neither stores it nor waits.
 func TestDryRunOfCommandStoresNothing(t *testing.T) {
 	store := &memory{unit: in(physical.UnitIdle)}
-	have, took, err := post(t, store, as("ada"), physical.UnitCommandSpec{Command: physical.CommandStart}, metav1.DryRunAll)
+	have, took, err := post(as("ada"), t, store, physical.UnitCommandSpec{Command: physical.CommandStart}, metav1.DryRunAll)
 	require.NoError(t, err)
 	assert.Equal(t, physical.CommandAccepted, have.Status.Record.Outcome)
 	assert.Zero(t, took)
 	assert.Zero(t, store.writes)
 	assert.Nil(t, store.unit.Status.LastCommand)
-	_, _, err = post(t, store, as("ada"), physical.UnitCommandSpec{Command: physical.CommandHold}, metav1.DryRunAll)
+	_, _, err = post(as("ada"), t, store, physical.UnitCommandSpec{Command: physical.CommandHold}, metav1.DryRunAll)
 	assert.True(t, apierrors.IsConflict(err), "have %v", err)
 }
 

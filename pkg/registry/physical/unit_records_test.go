@@ -33,7 +33,7 @@ func TestOnlyUnstoredCommandsAreRecordedHere(t *testing.T) {
 	} {
 		store.records = nil
 		step.spec.Reason = "leak"
-		_, _, err := post(t, store, as("ada"), step.spec, step.dryRun...)
+		_, _, err := post(as("ada"), t, store, step.spec, step.dryRun...)
 		if step.want == "" {
 			assert.Empty(t, store.records, "%+v", step.spec)
 			continue
@@ -46,7 +46,7 @@ func TestOnlyUnstoredCommandsAreRecordedHere(t *testing.T) {
 	}
 
 	missing := &memory{}
-	_, _, err := post(t, missing, as("ada"), physical.UnitCommandSpec{Command: physical.CommandHold})
+	_, _, err := post(as("ada"), t, missing, physical.UnitCommandSpec{Command: physical.CommandHold})
 	require.Error(t, err)
 	assert.Empty(t, missing.records)
 }
@@ -81,7 +81,7 @@ func TestRefusedRequestsAreNotInAFinishedRun(t *testing.T) {
 		})
 		tags, store := serve(finished, &runtimes{})
 		require.Error(t, put(t, tags, "ada", writing("drive/speed", "55")))
-		_, _, err := post(t, store, as("ada"), physical.UnitCommandSpec{Command: physical.CommandStart, BatchID: "R-1"})
+		_, _, err := post(as("ada"), t, store, physical.UnitCommandSpec{Command: physical.CommandStart, BatchID: "R-1"})
 		require.Error(t, err)
 		require.Len(t, store.records, 2)
 		for _, r := range store.records {

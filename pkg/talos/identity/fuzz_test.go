@@ -13,7 +13,7 @@ import (
 )
 
 // known returns placeholders of vendors, and real values that look similar.
-func known() (placeholders, real []string) {
+func known() (placeholders, genuine []string) {
 	return []string{
 			"00000000-0000-0000-0000-000000000000", "ffffffff-ffff-ffff-ffff-ffffffffffff", "6f7a1c52-ffff-ffff-ffff-ffffffffffff",
 			"03000200-0400-0500-0006-000700080009", "00020003-0004-0005-0006-000700080009", "00010203-0405-0607-0809-0a0b0c0d0e0f",
@@ -41,8 +41,8 @@ func disguise(text string, how uint64) string {
 
 // Req: T-04
 func FuzzUUID(f *testing.F) {
-	placeholders, real := known()
-	for _, uuid := range append(placeholders, real...) {
+	placeholders, genuine := known()
+	for _, uuid := range append(placeholders, genuine...) {
 		f.Add(uuid, uint64(0x5555))
 	}
 	f.Add("rack 3 node 7", uint64(0))
@@ -66,7 +66,7 @@ func FuzzUUID(f *testing.F) {
 		id := New(disguise(placeholder, how), text, nic(text))
 		assert.Empty(t, id.UUID)
 		assert.False(t, id.Strong())
-		one := real[how%uint64(len(real))]
+		one := genuine[how%uint64(len(genuine))]
 		assert.Equal(t, one, UUID(disguise(one, how)))
 	})
 }

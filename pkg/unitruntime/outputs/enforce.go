@@ -36,7 +36,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 	}
 	errs := map[route]error{}
 	for _, a.route = range routes {
-		errs[a.route] = w.onRoute(ctx, a.route, func(path driver.Device) error {
+		errs[a.route] = w.onRoute(a.route, func(path driver.Device) error {
 			a.path = path
 			return a.run(ctx)
 		})

@@ -8,8 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// safeMinute is how long equipment must stand still until its earlier movements no longer count.
-const safeMinute = time.Minute
+// settlingTime is how long equipment must stand still until its earlier movements no longer count.
+const settlingTime = time.Minute
 
 // stopPhase is how far a stop has come. safeWithin is the time that the equipment has to stop. After it, the watchdogs
 // get no values, so that the devices stop by themselves. Only Good readings of a movement can fail the stop, which is latched until CLEAR.
@@ -137,7 +137,7 @@ func (s *stopState) observe(in stopInputs) (restartTime bool) {
 	if s.phase == stopFailed {
 		return false
 	}
-	if s.standsStill() && in.now.Sub(s.stillSince) >= safeMinute {
+	if s.standsStill() && in.now.Sub(s.stillSince) >= settlingTime {
 		s.moved = movingTime{}
 	}
 	if in.motion == motionSeen {

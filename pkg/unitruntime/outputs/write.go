@@ -309,7 +309,7 @@ func (p *point) hasShown(l *level, since time.Time) bool {
 func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
 	for _, route := range routesOf(w.device, r.forHold) {
 		result = writeResult{response: notSent}
-		result.err = w.onRoute(ctx, route, func(path driver.Device) error {
+		result.err = w.onRoute(route, func(path driver.Device) error {
 			// If the epoch has ended, that may have canceled the verification. Go on to send, which refuses the write as superseded.
 			if err := verify(ctx, w.device, route, path); err != nil && !r.epoch.ended() {
 				return err
@@ -325,7 +325,7 @@ func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
 }
 
 // onRoute calls use with the path of a route.
-func (w *writer) onRoute(ctx context.Context, r route, use func(path driver.Device) error) error {
+func (w *writer) onRoute(r route, use func(path driver.Device) error) error {
 	switch d := w.device; {
 	case r == usualRoute && d.Stalled():
 		// Do not call a driver that hangs, because each call would leave another goroutine in it.

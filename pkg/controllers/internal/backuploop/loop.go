@@ -22,7 +22,8 @@ const (
 	Timeout = 30 * time.Minute
 	// FirstRetry is the first delay after a failed attempt. The delay grows to LastRetry.
 	FirstRetry = 30 * time.Second
-	LastRetry  = 15 * time.Minute
+	// LastRetry is the longest delay after a failed attempt.
+	LastRetry = 15 * time.Minute
 
 	// checkPeriod is the longest sleep before the due time is checked again, because timers do not notice that the clock was set.
 	checkPeriod = time.Minute

@@ -293,11 +293,11 @@ func (w *life) check(t *testing.T) map[string]int {
 
 // haveCommonPart reports whether two machines share hardware. It does not use the product code.
 func haveCommonPart(a, b v1alpha1.MachineIdentity) bool {
-	real := map[string]bool{}
+	genuine := map[string]bool{}
 	for n := range 9 {
-		real[fmt.Sprintf("SN-%d", n)] = true
+		genuine[fmt.Sprintf("SN-%d", n)] = true
 	}
-	return (real[a.Serial] && a.Serial == b.Serial) ||
+	return (genuine[a.Serial] && a.Serial == b.Serial) ||
 		slices.ContainsFunc(a.MACAddresses, func(mac string) bool { return slices.Contains(b.MACAddresses, mac) }) ||
 		(a.UUID == uuidA && b.UUID == swappedA) || (a.UUID == swappedA && b.UUID == uuidA)
 }

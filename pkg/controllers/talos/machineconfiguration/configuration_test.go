@@ -66,7 +66,7 @@ func TestApprovedMachineIsConfiguredOnce(t *testing.T) {
 				n.warnings = []string{"mind the gap"}
 				w := start(t, n, cluster(), secret(data), machine(func(m *v1alpha1.TalosMachine) {
 					m.Spec.Role = role
-					m.Spec.Trust = v1alpha1.NewFingerprintTrust(print)
+					m.Spec.Trust = v1alpha1.NewFingerprintTrust(consoleFingerprint)
 				}))
 				var recorded v1alpha1.TalosMachineStatus
 				n.set(func(n *node) { n.onApply = func() { recorded = w.machine().Status } })
@@ -117,7 +117,7 @@ func TestFirstConfigurationRecordsTaintsOfWorkers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := start(t, newNode(), cluster(), secret(data), machine(func(m *v1alpha1.TalosMachine) {
 					m.Spec.Role = test.role
-					m.Spec.Trust = v1alpha1.NewFingerprintTrust(print)
+					m.Spec.Trust = v1alpha1.NewFingerprintTrust(consoleFingerprint)
 					m.Spec.NodeTaints = []v1alpha1.NodeTaint{{Key: "line", Effect: v1alpha1.TaintNoSchedule}}
 					m.Status.Conditions = test.conditions
 				}))
@@ -568,7 +568,7 @@ func TestUnverifiedChangeReachesOnlyAReplacement(t *testing.T) {
 				}
 				objects := []runtime.Object{stopped, secret(bundleYAML(t)), machine(func(m *v1alpha1.TalosMachine) {
 					m.Spec.Role = c.role
-					m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustFingerprint, Fingerprint: print}
+					m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustFingerprint, Fingerprint: consoleFingerprint}
 				})}
 				for _, o := range c.others {
 					objects = append(objects, machine(func(m *v1alpha1.TalosMachine) {
@@ -604,7 +604,7 @@ func TestRolledBackChangeReachesNoNewControlPlane(t *testing.T) {
 		stopped.Status.UnverifiedChange = &v1alpha1.UnverifiedChange{MachineName: "0a", SentAt: metav1.Now(), RolledBack: true}
 		w := start(t, newNode(), stopped, secret(bundleYAML(t)), machine(func(m *v1alpha1.TalosMachine) {
 			m.Spec.Role = v1alpha1.RoleControlPlane
-			m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustFingerprint, Fingerprint: print}
+			m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustFingerprint, Fingerprint: consoleFingerprint}
 		}))
 		w.pass(time.Minute)
 		w.expect(v1alpha1.ReasonChangeUnverified)

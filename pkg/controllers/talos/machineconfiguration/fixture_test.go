@@ -50,9 +50,9 @@ const (
 	own       = "fieldplane-system"
 	endpoint  = "192.0.2.7"
 	uuid      = "6f7a1c52-3b1e-4d8f-9a60-0cc47ab01056"
-	// print is a fingerprint in the format of the machine console.
-	print      = "tgvfg7oOHTEAlYaVgZZhOJOa3rzZXNuFUQG44kyzB5o="
-	otherPrint = "AAvfg7oOHTEAlYaVgZZhOJOa3rzZXNuFUQG44kyzB5o="
+	// consoleFingerprint is a fingerprint in the format of the machine console.
+	consoleFingerprint = "tgvfg7oOHTEAlYaVgZZhOJOa3rzZXNuFUQG44kyzB5o="
+	otherPrint         = "AAvfg7oOHTEAlYaVgZZhOJOa3rzZXNuFUQG44kyzB5o="
 )
 
 // bundleYAML creates one bundle for all tests, because its keys take time.
@@ -241,7 +241,7 @@ func (s *session) ApplyConfiguration(_ context.Context, config []byte, options m
 	return maintenance.ApplyResult{Mode: "NO_REBOOT", Warnings: s.node.warnings}, nil
 }
 
-func (s *session) Fingerprint() string { return print }
+func (s *session) Fingerprint() string { return consoleFingerprint }
 
 func (s *session) Close() error {
 	s.node.mu.Lock()

@@ -118,7 +118,12 @@ func rules() []rule {
 		{path: "pkg/apiserver", imports: assembly, kubernetes: true},
 
 		{path: "pkg/frontend", imports: append([]string{"artifacts/profiles"}, console...), kubernetes: true, without: notInConsole},
-		{path: "pkg/console", imports: append([]string{"pkg/frontend", "pkg/version"}, console...), kubernetes: true, without: notInConsole},
+		{
+			path:       "pkg/console",
+			imports:    append([]string{"pkg/frontend", "pkg/version"}, console...),
+			kubernetes: true,
+			without:    notInConsole,
+		},
 
 		{path: "cmd/fieldplane-apiserver", imports: append([]string{"pkg/apiserver"}, assembly...), kubernetes: true},
 		// Programs on the plant's floor and on a user's machine carry nothing
@@ -149,7 +154,11 @@ func rules() []rule {
 		{path: plugin + "/backups", imports: append([]string{"pkg/backup"}, commands...), kubernetes: true},
 		{path: plugin + "/uninstall", imports: commands, kubernetes: true},
 		{path: plugin + "/connection", imports: append([]string{"pkg/frontend", plugin + "/terminal"}, field...), kubernetes: true},
-		{path: plugin + "/terminal", imports: []string{"generated/clientset/versioned/scheme", "pkg/frontend", "pkg/util"}, kubernetes: true},
+		{
+			path:       plugin + "/terminal",
+			imports:    []string{"generated/clientset/versioned/scheme", "pkg/frontend", "pkg/util"},
+			kubernetes: true,
+		},
 		{path: "hack", imports: clients, kubernetes: true},
 		{path: "hack/reference", imports: []string{"cmd", plugin, "pkg/apiserver", "pkg/talos/kinds"}, kubernetes: true},
 	}

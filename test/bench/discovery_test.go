@@ -139,7 +139,9 @@ type flights struct{ now, most atomic.Int64 }
 
 func (f *flights) start() {
 	now := f.now.Add(1)
-	for most := f.most.Load(); now > most && !f.most.CompareAndSwap(most, now); most = f.most.Load() {
+	most := f.most.Load()
+	for now > most && !f.most.CompareAndSwap(most, now) {
+		most = f.most.Load()
 	}
 }
 

@@ -98,7 +98,10 @@ func (r *run) delayReplies(ctx context.Context, fault history.Fault, duration ti
 // awaitWrite returns before the device has replied to the write, or when ctx ends.
 func (r *run) awaitWrite(ctx context.Context, after scenario.AfterWrite) {
 	isAwaited := func(entry devices.Entry) bool { return entry.Requested == after.Value }
-	for !slices.ContainsFunc(r.devices[after.Device].Record(), isAwaited) && sleep(ctx, r.plant.Devices[after.Device].Delay/2) {
+	for !slices.ContainsFunc(r.devices[after.Device].Record(), isAwaited) {
+		if !sleep(ctx, r.plant.Devices[after.Device].Delay/2) {
+			return
+		}
 	}
 }
 

@@ -87,7 +87,7 @@ type tagList struct {
 }
 
 func newTagList(tags []*config.Tag, batches *reading.Batches) *tagList {
-	valid, invalidate := context.WithCancel(context.Background())
+	valid, invalidate := context.WithCancel(context.Background()) //nolint:gosec // The list keeps invalidate for the next edit.
 	hasUrgent := slices.ContainsFunc(tags, func(t *config.Tag) bool { return t.InCondition || t.HoldsIfLost() })
 	return &tagList{batches, hasUrgent, valid, invalidate}
 }

@@ -132,9 +132,9 @@ func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacemen
 			continue
 		}
 		all.opened++
-		d := newDevice(&all.options, m, opened, rand.New(rand.NewPCG(all.options.Seed, all.opened)))
+		d := newDevice(&all.options, m, opened, rand.New(rand.NewPCG(all.options.Seed, all.opened))) //nolint:gosec // Delays are no secret.
 		if m.Shared {
-			d.share(all.turnsOf(m), rand.New(rand.NewPCG(all.opened, all.options.Seed)))
+			d.share(all.turnsOf(m), rand.New(rand.NewPCG(all.opened, all.options.Seed))) //nolint:gosec // Delays are no secret.
 		}
 		next.Devices[name] = d
 		if old != nil {

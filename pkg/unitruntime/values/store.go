@@ -269,7 +269,7 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 		if c == nil || !c.acceptsValueOf(t, from) {
 			continue
 		}
-		sample := &samples[i]
+		sample := &samples[i] //nolint:gosec // There is one sample for each tag.
 		// A subscription also reports the values between two reads (transients). Announce them first. afterTransients then forces an
 		// announcement of the present value, so that subscribers do not keep the last transient.
 		afterTransients := unchanged
@@ -296,8 +296,8 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 		if c.observed || c.tag.Supervised() {
 			good := c.status.Good() && from.halt == ""
 			r := Reading{Tag: c.tag, At: at, Value: value, Good: good && value.Exists()}
-			if succeeded(samples[i]) {
-				r.Raw = samples[i].Value
+			if succeeded(*sample) {
+				r.Raw = sample.Value
 			}
 			readings = append(readings, r)
 		}

@@ -351,7 +351,8 @@ func TestHostileRuntimeEndsOnlyItsWatches(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := NewServer(test.runtime, Limits{Memory: 10 << 20, ValuesPerSecond: 100_000}, clock.RealClock{})
 				var last watch.Event
-				for last = range mustOpen(t, server).ResultChan() {
+				for event := range mustOpen(t, server).ResultChan() {
+					last = event
 				}
 				require.Equal(t, watch.Error, last.Type)
 				assert.Contains(t, last.Object.(*metav1.Status).Message, test.want)

@@ -129,7 +129,8 @@ func TestArchitectureIsComplete(t *testing.T) {
 		for _, entry := range entries {
 			// Small packages, such as pkg/isa88, are only in the section Direction of imports.
 			if name := entry.Name(); entry.IsDir() && !strings.Contains(folders, name+"/") && !strings.Contains(readme, " pkg/"+name+" ") {
-				assert.Equal(t, "internal", name, "the folders in docs/architecture/README.md lack %s/%s", parent, name)
+				assert.Contains(t, []string{"internal", "testdata"}, name,
+					"the folders in docs/architecture/README.md lack %s/%s", parent, name)
 			}
 		}
 	}

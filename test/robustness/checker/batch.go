@@ -109,6 +109,10 @@ func (b *batchAudit) reportHasTheAmount(run batch) {
 	results := slices.DeleteFunc(slices.Clone(b.Journal), func(r v1alpha1.JournalRecord) bool {
 		return r.RunID != run.id || r.Action != v1alpha1.ActionResult
 	})
+	if len(results) == 0 && b.To.Sub(run.To) < safeWithin+recordTime {
+		// The history ends before the result is due.
+		return
+	}
 	if len(results) != 1 {
 		b.report(run.To, "Batch/result", "a Complete batch has %d results", len(results))
 		return

@@ -138,7 +138,7 @@ func copyKeys(ctx context.Context, from, to *clientv3.Client, prefix string) (Mi
 	writers, ctx := errgroup.WithContext(ctx)
 	writers.SetLimit(migrateWriters)
 	next := prefix
-	// Revision 0 reads the newest state. Each further page uses the revision in the previous response.
+	// Revision 0 reads the newest state. Each further page uses the revision of the first page.
 	revision := int64(0)
 	for more := true; more && ctx.Err() == nil; {
 		page, err := from.Get(ctx, next, clientv3.WithRange(clientv3.GetPrefixRangeEnd(prefix)), clientv3.WithLimit(migratePage),
@@ -158,7 +158,10 @@ func copyKeys(ctx context.Context, from, to *clientv3.Client, prefix string) (Mi
 			next = string(kv.Key) + "\x00" // The smallest key after this one.
 		}
 		more = page.More
-		revision = page.Header.Revision
+		// A header has the newest revision of the store, even if the request asked for an older one.
+		if revision == 0 {
+			revision = page.Header.Revision
+		}
 	}
 	return migrated, writers.Wait()
 }

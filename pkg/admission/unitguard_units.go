@@ -18,7 +18,7 @@ import (
 //
 // This file uses these terms:
 //   - A Unit is at rest in Idle, Stopped, Aborted and Complete. In the other states it is active.
-//   - A hold value is the safe value of an output. The Unit's runtime keeps writing it in Stopped, Aborted and Complete.
+//   - A hold value is the safe value of an output. The Unit's runtime enforces it in Held, Stopped, Aborted and Complete.
 //   - spec.safeWhen has conditions on measured values, which confirm that the equipment has really stopped.
 //   - An unlock allows one user to edit for a limited time. The RBAC verb override is a weaker protection, because it is permanent.
 type affectedUnit struct {

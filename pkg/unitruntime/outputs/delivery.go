@@ -13,8 +13,10 @@ import (
 //	last attempt   next attempt
 //	none           at once
 //	unanswered     at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a lost device
-//	refused        after 1 s, 4 s and 10 s, then never
-//	accepted       only if the equipment starts again or does not stop in time, at most 3 times
+//	refused        after 1 s, 4 s and 10 s, then no more
+//	accepted       if the equipment starts again, does not stop in time, or lacks a sensor; at most 3 times
+//
+// A recovery of the device allows all repetitions again. See resetRepetitions.
 type delivery struct {
 	// owed is true until the first attempt has ended. needed is true until the device has accepted the commands. After that, only a false
 	// safeWhen makes them due.

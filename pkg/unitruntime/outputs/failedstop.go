@@ -15,7 +15,7 @@ import (
 // go to their own safe state, until a user sends CLEAR. A probation is the time after a watchdog resumes. In it, a new movement fails the
 // stop at once.
 
-// minPause is the shortest gap between watchdog values that counts as a pause. Shorter gaps are normal: the first hold values of each
+// minPause is how long watchdog values must be withheld to count as a pause. Shorter times are normal: the first hold values of each
 // hold go before the watchdog.
 const minPause = 2 * time.Second
 

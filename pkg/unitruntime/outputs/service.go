@@ -59,7 +59,7 @@ func (w *writer) hasOverride() bool { return w.device != nil && w.device.OutOfSe
 
 // serviceForbids reports whether a write must not reach the device.
 // Writes that can start equipment (needsLease) end as soon as a user takes the device out of service. A device that is owed a stop gets
-// only the steps of that stop. A released device gets neither steps nor hold values.
+// its hold values, but no steps except those of that stop. A released device gets neither steps nor hold values.
 func (w *writer) serviceForbids(r *request) bool {
 	switch {
 	case r.needsLease:

@@ -11,8 +11,9 @@ import (
 // settlingTime is how long equipment must stand still until its earlier movements no longer count.
 const settlingTime = time.Minute
 
-// stopPhase is how far a stop has come. safeWithin is the time that the equipment has to stop. After it, the watchdogs
-// get no values, so that the devices stop by themselves. Only Good readings of a movement can fail the stop, which is latched until CLEAR.
+// stopPhase is how far a stop has come. safeWithin is the time that the equipment has to stop. If it shows no standstill by then, the
+// watchdogs get no values, so that the devices stop by themselves.
+// Only Good readings of a movement can fail the stop, which is latched until CLEAR.
 //
 //	    ┌──────────── moves again ─────────┬─────────────────────────┐
 //	    ▼                                  │                         │

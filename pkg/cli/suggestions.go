@@ -18,6 +18,8 @@ const (
 	// typoDistance is the number of letters in which a typo may differ.
 	typoDistance = 2
 
+	// A command gets a score for each word of its path that the user has typed, exactly or with a typo. One exact word outweighs two
+	// typos.
 	scoreOfTypo = 1
 	scoreOfName = 3
 )
@@ -38,6 +40,7 @@ func refuseUnknownCommands(cmd *cobra.Command) {
 	})
 	if cmd.HasSubCommands() {
 		cmd.SuggestionsMinimumDistance = typoDistance
+		// Make the group runnable, because Cobra checks the arguments only of runnable commands.
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	}
 	cmd.Flags().BoolP("help", "h", false, "Show this help")
@@ -58,7 +61,8 @@ func (h helpFlag) Set(value string) error {
 	return cmp.Or(checkCommand(h.cmd, h.cmd.Flags().Args()), h.Value.Set(value))
 }
 
-// checkCommand returns an error if the first argument is meant as a part of the command's name.
+// checkCommand returns an error with suggestions if the first argument is really a mistyped command. Cobra has already consumed all
+// words that are commands. So if cmd has subcommands, a remaining argument is an unknown one, like "lst" in "machine lst".
 func checkCommand(cmd *cobra.Command, args []string) error {
 	expectsCommand := cmd.HasSubCommands() || verbBeforeNoun(cmd, args)
 	if len(args) == 0 || !expectsCommand {
@@ -87,7 +91,8 @@ func verbBeforeNoun(cmd *cobra.Command, args []string) bool {
 	return slices.ContainsFunc(noun.Commands(), func(verb *cobra.Command) bool { return hasName(verb, cmd.Name()) })
 }
 
-// closestCommands returns the commands at or below cmd that match the words best, in any order of the words.
+// closestCommands returns the runnable commands at or below cmd with the highest score, and that score. The order of the words does
+// not matter: for "approve machin", the command "machine approve" gets scoreOfTypo plus scoreOfName.
 func closestCommands(cmd *cobra.Command, words []string) (paths []string, best int) {
 	if !cmd.HasSubCommands() {
 		return []string{cmd.CommandPath()}, 0

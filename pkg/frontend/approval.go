@@ -44,12 +44,14 @@ func (a Approver) Review(
 			"Add --role worker, or --role controlplane for a machine that runs etcd and the Kubernetes control plane.")
 	}
 	wanted := values.ApplyTo(shown)
+	// For a machine that is already approved, an extra dry run first finds out whether this is a change or a renewal.
 	if talos.IsApproved(shown) {
 		review, err := a.sendDryRun(ctx, wanted, "")
 		if err != nil {
 			return nil, err
 		}
-		// A renewed approval counts as a first one. The approver must accept all risks again.
+		// Apply the values again as for a first approval. That drops the risks that the old approval has accepted, such as an
+		// unverified fingerprint, so the approver must accept them again.
 		if review.Renewal != nil {
 			wanted = values.ApplyTo(WithoutApproval(shown))
 		}
@@ -110,7 +112,7 @@ func (a Approver) Write(ctx context.Context, approval *ReviewedApproval) error {
 
 // writeRenewal withdraws the old approval and stores the new one. The server then configures the machine again.
 func (a Approver) writeRenewal(ctx context.Context, shown, wanted *talos.TalosMachine) error {
-	// Keep the old approval if the review is out of date.
+	// Check with a dry run that the review is still valid. Otherwise the old approval would be withdrawn, and the new one refused.
 	if _, err := a.sendDryRun(ctx, wanted, wanted.Status.Review.Hash); err != nil {
 		return err
 	}
@@ -135,8 +137,9 @@ func WithoutApproval(machine *talos.TalosMachine) *talos.TalosMachine {
 	return out
 }
 
-// ReplaceApproval updates the approval of a machine, unless its spec, its hardware or its drift differs from the version that was read.
-// Controllers update the rest of its status at any time.
+// ReplaceApproval is UpdateApproval with retries after conflicts, which occur because controllers update the status at any time. read
+// is the version on which the user has decided. The function retries only while the machine has the same spec, hardware and drift
+// (changes made directly on the machine). Otherwise it returns the conflict.
 func ReplaceApproval(ctx context.Context, t Target, operation string, read, wanted *talos.TalosMachine) (err error) {
 	const attempts = 5
 	for range attempts {
@@ -144,14 +147,14 @@ func ReplaceApproval(ctx context.Context, t Target, operation string, read, want
 		if _, err = UpdateApproval(ctx, t, operation, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
 			break
 		}
-		now, readErr := GetMachine(ctx, t, read.Name)
+		current, readErr := GetMachine(ctx, t, read.Name)
 		if readErr != nil {
 			break
 		}
-		if !SameSpecAndHardware(now, read) || now.Status.Drift != read.Status.Drift {
+		if !SameSpecAndHardware(current, read) || current.Status.Drift != read.Status.Drift {
 			break
 		}
-		read = now
+		read = current
 	}
 	return err
 }

@@ -31,13 +31,16 @@ type Command struct {
 	Spec physical.UnitCommandSpec
 	// Timeout is the longest time to wait for an answer.
 	Timeout time.Duration
-	// ConfirmedHold is the HoldVersion that the Unit must still have, or "". It needs the permission to get the Unit.
+	// ConfirmedHold is optional. It is the HoldVersion of the Unit as the user has seen it. The command is not sent if the Unit has
+	// got another hold cause or command since then. For this check, the user needs the permission to get the Unit.
 	ConfirmedHold string
 
 	resourceVersion string
 }
 
-// Send posts the command until the server answers. It calls retrying before each further attempt, with the last error or nil.
+// Send posts the command until the server answers or Timeout has passed. A command that stops equipment is repeated for the whole
+// time. Any other command is repeated only for sendAgainFor. For the rest of the time, Send only looks for its record in the Unit.
+// Before each further attempt, Send calls retrying with the last error, which is nil if the Unit just had no record.
 func (c Command) Send(ctx context.Context, retrying func(error)) (*physical.UnitCommand, error) {
 	if c.ConfirmedHold != "" {
 		return c.sendIfSameHold(ctx, retrying)
@@ -65,6 +68,7 @@ func (c Command) send(ctx context.Context, retrying func(error)) (*physical.Unit
 		case err == nil && response != nil:
 			return response, nil
 		case mayBeStored && denied:
+			// Do not report a plain refusal, because an earlier attempt may have been executed.
 			return nil, c.unknownOutcome("an answer was lost, and the server refuses the next attempt", err)
 		case err != nil && !Retriable(err):
 			return nil, c.explain(err)

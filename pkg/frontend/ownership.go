@@ -18,16 +18,17 @@ const fieldManager = "fieldplane"
 // the change. Client-side apply records its fields in an annotation, and server-side apply in managedFields.
 func ManifestWarning(object metav1.Object, spec map[string]any) string {
 	var fields []string
-	add := func(record []byte, prefix string) {
+	addSharedFields := func(appliedValue []byte, prefix string) {
 		var applied map[string]any
-		if json.Unmarshal(record, &applied) == nil {
+		if json.Unmarshal(appliedValue, &applied) == nil {
 			fields = append(fields, sharedFields(map[string]any{"spec": spec}, applied, prefix)...)
 		}
 	}
-	add([]byte(object.GetAnnotations()[corev1.LastAppliedConfigAnnotation]), "")
+	addSharedFields([]byte(object.GetAnnotations()[corev1.LastAppliedConfigAnnotation]), "")
 	for _, entry := range object.GetManagedFields() {
 		if entry.Operation == metav1.ManagedFieldsOperationApply && entry.FieldsV1 != nil {
-			add(entry.FieldsV1.GetRawBytes(), "f:")
+			// In managedFields, the name of each field begins with "f:", as in {"f:spec": {"f:paused": {}}}.
+			addSharedFields(entry.FieldsV1.GetRawBytes(), "f:")
 		}
 	}
 	if len(fields) == 0 {
@@ -42,16 +43,17 @@ func ManifestWarning(object metav1.Object, spec map[string]any) string {
 func sharedFields(patch, applied map[string]any, prefix string) []string {
 	var paths []string
 	for key, value := range patch {
-		record, found := applied[prefix+key]
+		appliedValue, found := applied[prefix+key]
 		nested, isObject := value.(map[string]any)
 		// Do not warn if the patch removes a field (nil) that the manifest sets to false, because both mean the same.
-		agrees := value == nil && record == false
+		agrees := value == nil && appliedValue == false
 		manifestSetsValue := found && !isObject
 		if manifestSetsValue && !agrees {
 			paths = append(paths, key)
 		}
-		nestedRecord, _ := record.(map[string]any)
-		for _, path := range sharedFields(nested, nestedRecord, prefix) {
+		// Descend into an object. For any other value, nested is nil and adds no paths.
+		nestedApplied, _ := appliedValue.(map[string]any)
+		for _, path := range sharedFields(nested, nestedApplied, prefix) {
 			paths = append(paths, key+"."+path)
 		}
 	}

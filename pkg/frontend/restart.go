@@ -32,7 +32,8 @@ func ExcludedFromGroup(unit *physical.Unit) string {
 	}
 }
 
-// ExcludedFromRecovery returns why --held-by-devices and the console skip a Unit, or "".
+// ExcludedFromRecovery returns why a Unit is left out of a recovery, or "". A recovery restarts all Units that are held only by their
+// devices, for example after a network outage. Users begin it with "restart --held-by-devices" or in the console.
 func ExcludedFromRecovery(unit *physical.Unit) string {
 	if why := ExcludedFromGroup(unit); why != "" {
 		return why
@@ -42,11 +43,13 @@ func ExcludedFromRecovery(unit *physical.Unit) string {
 	case len(others) > 0:
 		return "it is held by " + DescribeCauses(others)
 	case len(hold.Causes) == 0, len(hold.Causes) >= physical.MaxHoldCauses:
+		// The list of causes has a maximum length. If it is full or empty, a cause other than a device may be missing from it.
 		return "its hold may have causes that are not listed"
 	case hold.PreviousState != physical.UnitRunning && hold.PreviousState != physical.UnitRestarting:
 		// The hold has interrupted another sequence, such as that of Starting, and RESTART would not finish it.
 		return "it was held while " + OrUnknown(string(hold.PreviousState))
 	case unit.Status.Advice.Next().Command == physical.CommandStop:
+		// The server advises STOP as the next step, so the run cannot continue.
 		return "RESTART would fail. " + plantconfig.AdvisedSteps(unit)
 	default:
 		return ""

@@ -24,7 +24,7 @@ func SortRecords(records []physical.JournalRecord) {
 // RunReport summarizes one run of a Unit from its records in the journal: its times, result, parameters and rules. It also lists the
 // gaps, which are the times for which the journal may lack records.
 type RunReport struct {
-	// last has the last record of each action of the type Run.
+	// last has the newest record of the type Run for each action, such as Began, Parameters, Result and Ended.
 	last        map[string]physical.JournalRecord
 	rules, gaps []physical.JournalRecord
 	// first is the earliest record of any type.
@@ -38,7 +38,8 @@ type RunFact struct {
 	Lines []string
 }
 
-// NewRunReport returns the report for the sorted records of a run, or nil if they are all gaps. It needs those of the type Run.
+// NewRunReport returns the report for the records of a run, or nil if they are all gaps. The records must be sorted by time, and must
+// include all those of the type Run.
 func NewRunReport(records []physical.JournalRecord) *RunReport {
 	r := &RunReport{last: map[string]physical.JournalRecord{}}
 	for _, record := range records {
@@ -47,6 +48,7 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 			r.gaps = append(r.gaps, record)
 			continue
 		case record.Type != physical.RecordRun:
+			// Records of other types matter only for r.first.
 		case record.Action == physical.ActionRules:
 			r.rules = append(r.rules, record)
 		default:
@@ -74,11 +76,12 @@ func (r *RunReport) Excludes(record physical.JournalRecord) bool {
 	ended, hasEnded := r.last[physical.ActionEnded]
 	// Exclude earlier gaps only if the beginning of the run is recorded. Otherwise the run may have begun during any of them.
 	_, hasBegun := r.last[physical.ActionBegan]
-	before := hasBegun && ptr.Deref(record.Until, record.OccurredAt).Time.Before(r.first.OccurredAt.Time)
-	after := hasEnded && record.OccurredAt.After(ended.OccurredAt.Time)
+	gapEnd := ptr.Deref(record.Until, record.OccurredAt).Time
+	endsBeforeRun := hasBegun && gapEnd.Before(r.first.OccurredAt.Time)
+	beginsAfterRun := hasEnded && record.OccurredAt.After(ended.OccurredAt.Time)
 	otherUnit := record.Unit != "" && record.Unit != r.first.Unit
 	otherNamespace := record.Namespace != "" && record.Namespace != r.first.Namespace
-	otherTime := before || after
+	otherTime := endsBeforeRun || beginsAfterRun
 	otherEquipment := otherUnit || otherNamespace
 	return otherTime || otherEquipment
 }
@@ -112,6 +115,7 @@ func (r *RunReport) Facts(zone *time.Location) []RunFact {
 	}
 	if result, found := r.last[physical.ActionResult]; found {
 		add("Result", join(": ", result.Outcome+" at "+at(result), result.Message))
+		// Changes has the values at the end of the run. If the run has counted an amount, that comes first and gets its own line.
 		if len(result.Changes) > 0 && result.Changes[0].Field == runtimeapi.AmountField {
 			add("Amount", result.Changes[0].To)
 			result.Changes = result.Changes[1:]
@@ -130,6 +134,7 @@ func (r *RunReport) Facts(zone *time.Location) []RunFact {
 		}
 	}
 	add("Gaps", gaps...)
+	// The journal cuts a long list of rules. The record's message then reports that, and becomes the last line.
 	omitted := ""
 	for _, record := range r.rules {
 		for _, rule := range record.Changes {

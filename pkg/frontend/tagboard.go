@@ -24,9 +24,10 @@ type TagBoard struct {
 	Live bool
 	// Known is true after the first values.
 	Known bool
-	// ConfirmedAt is when all values were last up to date. LostAt is the time when the stream was lost or first requested.
+	// ConfirmedAt is the time, on this computer's clock, at which an event last showed that all values are up to date. LostAt is when
+	// the stream was lost. Before the first connection, it is when the board was created.
 	ConfirmedAt, LostAt time.Time
-	// observedAt is the last time at which the runtime confirmed all values, or nil.
+	// observedAt is the timestamp that the last such confirmation has carried, or nil. Values uses it as the time of unchanged values.
 	observedAt *metav1.MicroTime
 	// StreamErr is the error that ended the stream.
 	StreamErr error
@@ -43,12 +44,15 @@ func NewTagBoard(now time.Time) *TagBoard {
 	return &TagBoard{tags: map[physical.TagReference]physical.TagValue{}, LostAt: now}
 }
 
-// put applies an event. Added has all tags, Modified the changed ones. If the stream was lost, put returns for how long.
-func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.UnitTags, only TagSelection) (time.Duration, bool) {
+// put applies an event of the stream. An Added event has all tags, a Modified event has only the changed ones, and a Bookmark has
+// none. reconnected is true for the first event after a lost stream. Only then is lostFor meaningful.
+func (b *TagBoard) put(
+	now time.Time, event watch.EventType, tags *physical.UnitTags, only TagSelection,
+) (lostFor time.Duration, reconnected bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	reconnected := !b.Live && b.StreamErr != nil
-	lostFor := now.Sub(b.LostAt)
+	reconnected = !b.Live && b.StreamErr != nil
+	lostFor = now.Sub(b.LostAt)
 	b.Live = true
 	// Count all values as confirmed only if the event has ObservedAt, or if they are the first ones. Other events show nothing about the
 	// tags that they leave out, because an overloaded server may not have sent their changes yet.
@@ -132,15 +136,16 @@ func (b *TagBoard) removed(event watch.EventType, tags *physical.UnitTags) []phy
 func (b *TagBoard) Lose(now time.Time, cause error) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	first := b.Live || b.StreamErr == nil
-	if first {
+	// The loss is new if the stream was connected, or if this is the first failed attempt to connect.
+	newlyLost := b.Live || b.StreamErr == nil
+	if newlyLost {
 		b.LostAt = now
 	}
 	b.Live = false
 	// Keep the newest error, because a failed attempt to reconnect explains more than the end of the stream.
 	b.StreamErr = cause
 	b.Changes++
-	return first
+	return newlyLost
 }
 
 // Sorted returns the keys by name, so that rows keep their position.

@@ -18,8 +18,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// Select returns the alarms of a Unit and those that suppress one of them, or all for "". The most urgent comes first. It leaves out those
-// that are Normal.
+// Select returns the alarms of a Unit, the most urgent first. With an empty unit, it returns those of all sources. It includes an
+// alarm of another source, such as a device, if that alarm suppresses one of the Unit's as its consequence. It leaves out Normal
+// alarms, which have ended and need no acknowledgement.
 func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
 	selected := slices.DeleteFunc(slices.Clone(all), func(alarm v1alpha1.Alarm) bool {
 		ofUnit := slices.ContainsFunc(frontend.AlarmSources(&alarm), func(source v1alpha1.AlarmSpec) bool {
@@ -32,10 +33,11 @@ func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
 	return selected
 }
 
-// compare puts active alarms first, then orders by priority. Among equals, new ones come before those that an operator has seen.
+// compare orders alarms by urgency. Active alarms come first, then those that have ended (Returned), and then shelved ones. Within
+// each group, the priority decides. With equal priority, unacknowledged alarms come first, and then the newest.
 func compare(a, b *v1alpha1.Alarm) int {
-	// last sorts the alarms in a state after the others.
-	last := func(state v1alpha1.AlarmState) int {
+	// sortLast sorts the alarms in a state after the others.
+	sortLast := func(state v1alpha1.AlarmState) int {
 		switch {
 		case a.Status.State == b.Status.State:
 			return 0
@@ -48,10 +50,10 @@ func compare(a, b *v1alpha1.Alarm) int {
 		}
 	}
 	return cmp.Or(
-		last(v1alpha1.AlarmShelved),
-		last(v1alpha1.AlarmReturned),
+		sortLast(v1alpha1.AlarmShelved),
+		sortLast(v1alpha1.AlarmReturned),
 		cmp.Compare(a.Status.Priority.Rank(), b.Status.Priority.Rank()),
-		last(v1alpha1.AlarmAcknowledged),
+		sortLast(v1alpha1.AlarmAcknowledged),
 		raisedAt(b).Compare(raisedAt(a)),
 		cmp.Compare(a.Namespace, b.Namespace),
 		cmp.Compare(a.Name, b.Name),

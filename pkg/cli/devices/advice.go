@@ -19,33 +19,36 @@ func adviceFor(module *v1alpha1.IOModule, problem remedy) string {
 	return securityAdvice(module, advice)
 }
 
-// securityAdvice returns the advice for a device. It differs from the usual one where the security settings make that useless.
-func securityAdvice(module *v1alpha1.IOModule, usual string) string {
+// securityAdvice adapts the general advice for a reason to the security settings of an OPC UA device. For example, "correct the
+// password" does not help if the IOModule connects without a user.
+func securityAdvice(module *v1alpha1.IOModule, generalAdvice string) string {
 	connection := module.Spec.OPCUA
 	if connection == nil {
-		return usual
+		return generalAdvice
 	}
 	presented := module.Status.ServerCertificate
 	reason := driver.Reason(module.Status.Reason)
 	anonymous := cmp.Or(connection.Identity, v1alpha1.OPCUAIdentityAnonymous) == v1alpha1.OPCUAIdentityAnonymous
-	stored := connection.TrustedCertificateKey != ""
-	// If a server does not present its certificate, the driver encrypts for the stored certificate. If that is outdated, the server cannot
-	// decrypt the request, and reports one of these misleading reasons.
+	hasStoredCertificate := connection.TrustedCertificateKey != ""
+	// An outdated certificate in trustedCertificateKey causes misleading reasons. If a server does not present its certificate, the
+	// driver encrypts for the stored one, and the server cannot decrypt the result. With the policy None, only the password is
+	// encrypted, so the password seems wrong. With other policies, the handshake fails.
 	wrongPassword := reason == driver.ReasonCredentialsRejected && connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone
 	failedHandshake := slices.Contains(
 		[]driver.Reason{driver.ReasonClientCertificateRejected, driver.ReasonConnectionLost, driver.ReasonCertificateUnusable}, reason)
 	mayBeOutdated := wrongPassword || failedHandshake
-	trustedNow := presented != nil && presented.Thumbprint == trustedThumbprint(module)
+	alreadyTrusted := presented != nil && presented.Thumbprint == trustedThumbprint(module)
 	switch {
-	case reason == driver.ReasonCertificateUntrusted && trustedNow:
+	case reason == driver.ReasonCertificateUntrusted && alreadyTrusted:
+		// The user has already trusted the certificate, and the status does not show the result yet.
 		return "The IOModule trusts this certificate now. " + runAgain
 	case reason == driver.ReasonCredentialsRejected && anonymous:
 		return "The server needs a user. Set spec.opcua.identity to UserName, with userName and credentialsKey."
 	case reason == driver.ReasonCredentialsRejected && connection.Identity == v1alpha1.OPCUAIdentityCertificate:
 		return "Add the user's certificate to the users of the device, or set spec.opcua.identity to UserName."
-	case stored && mayBeOutdated:
-		return usual + "\nspec.opcua.trustedCertificateKey needs the device's present certificate, or that of its CA."
+	case hasStoredCertificate && mayBeOutdated:
+		return generalAdvice + "\nspec.opcua.trustedCertificateKey needs the device's present certificate, or that of its CA."
 	default:
-		return usual
+		return generalAdvice
 	}
 }

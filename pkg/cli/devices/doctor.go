@@ -93,6 +93,7 @@ func examine(ctx context.Context, target frontend.Target, name string) (*examina
 	var channels *v1alpha1.IOModuleChannels
 	var quirks []v1alpha1.DeviceQuirk
 	if module.Status.State == v1alpha1.ModuleOnline || mayBeQuirk(module) {
+		// Do not return an error of this read, because it is a finding: diagnose reports it below.
 		channels, err = target.ReadChannels(ctx, target.Namespace, name, v1alpha1.ChannelListOptions{Limit: doctorValues, Values: true})
 		if !apierrors.IsForbidden(err) {
 			quirks = readQuirks(ctx, target, name)
@@ -102,58 +103,69 @@ func examine(ctx context.Context, target frontend.Target, name string) (*examina
 		// Drop the quirks: they would only repeat the denied access for each address, with worse advice.
 		quirks = nil
 	}
-	suspectsQuirk := err != nil && mayBeQuirk(module)
-	isProblem := func(q v1alpha1.DeviceQuirk) bool { return q.Type != v1alpha1.QuirkIncomplete }
-	var checks []reportedCheck
+	e := &examination{module: module}
+	readFailedByQuirk := err != nil && mayBeQuirk(module)
 	for _, f := range diagnose(module, channels, err) {
-		// Look for a quirk that explains this check. If the check has failed and depends on quirks, take the first problem. Otherwise,
-		// only wrong values count: they fail the check of values even though the read has succeeded.
-		dependsOnQuirks := f.check == checkValue || suspectsQuirk
-		explainable := f.result == resultFailed && dependsOnQuirks
-		cause := slices.IndexFunc(quirks, func(q v1alpha1.DeviceQuirk) bool {
-			if explainable {
-				return isProblem(q)
-			}
-			return f.check == checkValue && q.Type == v1alpha1.QuirkWrongValues
-		})
-		if cause >= 0 {
-			f.result = resultFailed
-			f.detail = quirks[cause].Evidence
-			f.advice = quirkAdvice(module, quirks[cause])
-			quirks = slices.Delete(quirks, cause, cause+1)
+		reported := reportedCheck{Name: f.check.nameFor(module), Result: f.result, Found: f.detail, Advice: f.advice}
+		if i := indexOfCause(quirks, f.check, f.result, readFailedByQuirk); i >= 0 {
+			reported = e.failedByQuirk(reported.Name, quirks[i])
+			quirks = slices.Delete(quirks, i, i+1)
 		}
-		checks = append(checks, reportedCheck{Name: f.check.nameFor(module), Result: f.result, Found: f.detail, Advice: f.advice})
+		e.Checks = append(e.Checks, reported)
 	}
-	e := &examination{module: module, Checks: checks}
-	problem := slices.IndexFunc(quirks, isProblem)
-	if problem >= 0 && e.failure() == nil {
-		quirk := quirks[problem]
-		e.Checks = append(checks, reportedCheck{"all values", resultFailed, quirk.Evidence, quirkAdvice(module, quirk)})
-		quirks = slices.Delete(quirks, problem, problem+1)
+
+	// The checks above read only the first channels, but the search for quirks reads all addresses. If only that search has found a
+	// problem, add a failed check for it, so that the command does not report success.
+	if i := slices.IndexFunc(quirks, isDeviceProblem); i >= 0 && e.failure() == nil {
+		e.Checks = append(e.Checks, e.failedByQuirk("all values", quirks[i]))
+		quirks = slices.Delete(quirks, i, i+1)
 	}
 	e.Hints = slices.Concat(quirks, runtimeHints(ctx, target, module))
 	return e, nil
 }
 
+// indexOfCause returns the index of the quirk that makes a check fail, or -1. Normally, quirks affect only the check of values.
+// readFailedByQuirk is true if no channel could be read and a quirk is a possible cause. A quirk can then explain any failed check.
+func indexOfCause(quirks []v1alpha1.DeviceQuirk, c check, outcome result, readFailedByQuirk bool) int {
+	affectedByQuirks := c == checkValue || readFailedByQuirk
+	switch {
+	case outcome == resultFailed && affectedByQuirks:
+		return slices.IndexFunc(quirks, isDeviceProblem)
+	case c == checkValue:
+		// The read has not failed, but the device may have answered with wrong values.
+		return slices.IndexFunc(quirks, func(q v1alpha1.DeviceQuirk) bool { return q.Type == v1alpha1.QuirkWrongValues })
+	default:
+		return -1
+	}
+}
+
+// isDeviceProblem is false for the entry that only reports that the search for quirks is incomplete.
+func isDeviceProblem(q v1alpha1.DeviceQuirk) bool { return q.Type != v1alpha1.QuirkIncomplete }
+
+// failedByQuirk returns a failed check with the evidence and the remedy of a quirk.
+func (e *examination) failedByQuirk(name string, q v1alpha1.DeviceQuirk) reportedCheck {
+	return reportedCheck{Name: name, Result: resultFailed, Found: q.Evidence, Advice: quirkAdvice(e.module, q)}
+}
+
 func (e *examination) print(t terminal.Terminal) {
 	tones := map[result]terminal.Tone{resultOK: terminal.Good, resultFailed: terminal.Alarm, resultNotTried: terminal.Dim}
 	table := &terminal.Table{Header: append(terminal.Columns("CHECK", "RESULT"), terminal.SentenceColumn("MESSAGE"))}
-	var untried string
+	var adviceForSkippedCheck string
 	for _, check := range e.Checks {
 		if check.Result == resultFailed {
 			// Leave the cause out of the table, because the command prints it as its error.
 			check.Found = ""
 		}
 		if check.Result == resultNotTried && check.Advice != "" {
-			untried = check.Advice
+			adviceForSkippedCheck = check.Advice
 		}
 		row := terminal.Cells(check.Name, string(check.Result), check.Found)
 		row[1].Tone = tones[check.Result]
 		table.Add(row...)
 	}
 	t.PrintTable(table, terminal.WithHeaders)
-	if untried != "" {
-		fmt.Fprintf(t.Out, "\n%s\n", untried)
+	if adviceForSkippedCheck != "" {
+		fmt.Fprintf(t.Out, "\n%s\n", adviceForSkippedCheck)
 	}
 	for _, hint := range e.Hints {
 		fmt.Fprintf(t.Out, "\nHint: %s.\n%s\n", frontend.Clean(hint.Evidence), quirkAdvice(e.module, hint))
@@ -170,7 +182,8 @@ func (e *examination) failure() error {
 	return nil
 }
 
-// mayBeQuirk reports whether a missing setting can be the cause of an IOModule's fault.
+// mayBeQuirk reports whether a quirk can be the cause of an IOModule's fault. That is possible if the protocol reads several addresses
+// in one block, and the device fails to answer properly.
 func mayBeQuirk(module *v1alpha1.IOModule) bool {
 	reasons := []driver.Reason{
 		driver.ReasonTimeout, driver.ReasonUnitNotResponding, driver.ReasonConnectionLost, driver.ReasonProtocolError,

@@ -83,6 +83,7 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 		return c.withdrawFrom(ctx, shown)
 	}
 	consent := ptr.Deref(operation.RequiredConsent, v1alpha1.Consent{})
+	// A new operation has neither blockers nor a consent until the server has assessed its effects.
 	assessed := len(operation.Blockers) > 0 || operation.Consent != nil
 	switch {
 	case operation.Step == v1alpha1.StepFailed:
@@ -101,14 +102,17 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 	consent.SkipDrain = c.skipDrain
 	consent.Reason = c.reason
 	accepted := acceptedEffects(operation, consent)
+	// With --yes, hide the details, unless the error below refers to them.
 	preview := c.Preview(c.yes && len(accepted) > 0)
 	printOperation(preview, shown)
+	// Nothing is left to accept if the server requires only --skip-drain, and the user has not given it.
 	if len(accepted) == 0 {
 		return frontend.NewError("the operation waits only because the server does not see all Nodes and control planes",
 			"Repair the cause above. To continue anyway, add --skip-drain.")
 	}
 	printList(preview, "With your consent:", accepted...)
 	if c.yes {
+		// The list above was hidden, so show the effects as warnings.
 		warnOfEach(c.Terminal, "", accepted)
 	}
 	if waitsForDrain {
@@ -124,7 +128,8 @@ func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) 
 	return nil
 }
 
-// acceptedEffects returns what a consent allows, as sentences.
+// acceptedEffects returns what a consent allows, as sentences. For an operation of the type Configure, it leaves out the sentences
+// about holding Units and draining the Node, because the machine stays up.
 func acceptedEffects(operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) []string {
 	var accepted []string
 	if namespaces := strings.Join(consent.Namespaces, ", "); namespaces != "" {

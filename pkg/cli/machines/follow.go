@@ -15,9 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
-// refusalPatience is how long a follower retries reads that are refused. An API server that starts refuses them until it has read its
-// roles.
-const refusalPatience = time.Minute
+// deniedRetryTime is how long a follower retries while each read is denied with 401 or 403. The work may restart the kube-apiserver,
+// which then denies requests until it has loaded its RBAC roles.
+const deniedRetryTime = time.Minute
 
 // progress is the state of work that a command waits for.
 type progress struct {
@@ -30,7 +30,8 @@ type progress struct {
 	failure error
 }
 
-// follower waits for work of the server. The work is stored, so it survives the loss of the server and of the Kubernetes API.
+// follower polls the server until an operation, such as a reboot, is done. It keeps polling after most errors, because the server has
+// stored the operation and continues it after an outage.
 type follower struct {
 	connection.Environment
 	frontend.Target
@@ -47,19 +48,21 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 	started := f.Clock.Now()
 	progressLine := f.NewProgress()
 	defer progressLine.End()
-	warned := ""
-	notRefusedAt := started
+	lastWarning := ""
+	lastNotDeniedAt := started
 	for {
 		readCtx, cancel := context.WithTimeout(ctx, frontend.ReadTimeout)
 		current, err := read(readCtx)
 		cancel()
 		now := f.Clock.Now()
 		if !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) {
-			notRefusedAt = now
+			lastNotDeniedAt = now
 		}
+		// A 404 means that the object is deleted, unless the whole API is missing at the moment.
 		deleted := apierrors.IsNotFound(err) && !frontend.NotServed(err)
+		deniedTooLong := now.Sub(lastNotDeniedAt) >= deniedRetryTime
 		switch {
-		case deleted, now.Sub(notRefusedAt) >= refusalPatience:
+		case deleted || deniedTooLong:
 			return "", f.request.Explain(err)
 		case err != nil:
 			progressLine.Show("no answer from the server; trying again")
@@ -71,8 +74,8 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 			return "", current.failure
 		case current.done:
 			return terminal.Age(now, metav1.NewTime(started)), nil
-		case current.needsUser && current.text != warned:
-			warned = current.text
+		case current.needsUser && current.text != lastWarning:
+			lastWarning = current.text
 			progressLine.End()
 			f.Warn("%s", current.text)
 		default:

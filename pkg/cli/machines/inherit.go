@@ -15,8 +15,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// inherit returns the spec of a machine with the links and disks of its replacement. The other arguments are the flags --link and
-// --disk-role.
+// inherit returns the old machine's spec, adapted to the hardware of the machine that replaces it. It exchanges the MAC addresses in
+// the network settings and in inline patches, and checks that each disk role finds a disk. links and diskRoles are the values of the
+// flags --link and --disk-role.
 func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
 	spec := old.Spec.DeepCopy()
 	newMACs, err := mapLinks(old, frontend.HardwareOf(newMachine).Links, links)
@@ -29,6 +30,7 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 			link.PermanentMAC = newMACs[link.PermanentMAC]
 		}
 	}
+	// Drop a patch that selects the install disk, because that disk belongs to the old machine.
 	spec.ConfigPatches = slices.DeleteFunc(spec.ConfigPatches, choosesInstallDisk)
 	for i := range spec.ConfigPatches {
 		patch := &spec.ConfigPatches[i]
@@ -39,7 +41,8 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 	return spec, mapDiskRoles(spec.DiskRoles, frontend.HardwareOf(newMachine).Disks, diskRoles)
 }
 
-// choosesInstallDisk reports whether a patch has only an install section with a disk, as an adopted machine may have.
+// choosesInstallDisk reports whether a patch selects the install disk, and has nothing but install settings. Adopting a running
+// cluster can create such a patch.
 func choosesInstallDisk(patch v1alpha1.ConfigPatch) bool {
 	settings, _ := setting.List([]byte(patch.Inline)) // The server has accepted the patch, so it can be parsed.
 	isDisk := func(s setting.Setting) bool { return s.Field().Decisions().DecidedBy == kinds.Install }
@@ -72,6 +75,7 @@ func usedMACs(machine *v1alpha1.TalosMachine) []string {
 func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []string) (map[string]string, error) {
 	used := usedMACs(old)
 	advice := "Add --link OLD-MAC=NAME." + listLinks(links)
+	// Apply the flags first. Each is OLD-MAC=NAME or OLD-MAC=NEW-MAC.
 	newMACs := map[string]string{}
 	for _, flag := range flags {
 		from, to, _ := strings.Cut(strings.ToLower(flag), "=")
@@ -92,13 +96,15 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 	for _, link := range frontend.HardwareOf(old).Links {
 		oldNames[link.PermanentMAC] = link.Name
 	}
+	// Choose a link for each remaining MAC address. oldMACs is the reverse of newMACs. It detects two old links that would get the
+	// sameNameIndex new link.
 	oldMACs := map[string]string{}
 	for _, mac := range used {
-		switch same := slices.IndexFunc(cabled, func(link v1alpha1.MachineLink) bool { return link.Name == oldNames[mac] }); {
+		switch sameNameIndex := slices.IndexFunc(cabled, func(link v1alpha1.MachineLink) bool { return link.Name == oldNames[mac] }); {
 		case newMACs[mac] != "":
 			// --link has chosen the link.
-		case same >= 0:
-			newMACs[mac] = cabled[same].PermanentMAC
+		case sameNameIndex >= 0:
+			newMACs[mac] = cabled[sameNameIndex].PermanentMAC
 		case len(used) == 1 && len(cabled) == 1:
 			newMACs[mac] = cabled[0].PermanentMAC
 		default:

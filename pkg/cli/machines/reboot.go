@@ -68,6 +68,7 @@ func canReboot(machine *v1alpha1.TalosMachine) bool {
 }
 
 func (r rebootCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) error {
+	// Do not repeat a request that is already pending, unless --accept-quorum-loss adds a consent that the earlier request lacks.
 	addsConsent := r.acceptQuorumLoss && !consentOf(frontend.RebootOperation(shown)).AcceptQuorumLoss
 	result := "The reboot of " + machinename.Of(shown) + " was requested."
 	if operation := shown.Status.Operation; frontend.RebootPending(shown) && !addsConsent {
@@ -122,13 +123,15 @@ func (r rebootCommand) printChange(out io.Writer, machine *v1alpha1.TalosMachine
 
 // follow waits until the machine is back.
 func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine) error {
-	hash := shown.Status.PendingConfigHash
+	pendingHash := shown.Status.PendingConfigHash
 	done := "runs the new configuration"
 	unfinished := "the machine does not run the new configuration"
-	if hash == "" {
+	if pendingHash == "" {
 		done = "is back"
 		unfinished = "the machine is not back"
 	}
+	// Remember between the reads whether the reboot has begun. The operation disappears from the status both when it is complete and
+	// when it is cancelled, so the last read alone cannot tell these apart.
 	begun := false
 	took, err := follower{
 		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
@@ -139,7 +142,7 @@ func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine)
 		if operation := frontend.RebootOperation(machine); operation != nil {
 			begun = operation.Underway()
 		}
-		return r.progressOf(machine, hash, begun)
+		return r.progressOf(machine, pendingHash, begun)
 	})
 	if err == nil {
 		fmt.Fprintf(r.Out, "%s %s after %s.\n", machinename.Of(shown), done, took)
@@ -148,15 +151,17 @@ func (r rebootCommand) follow(ctx context.Context, shown *v1alpha1.TalosMachine)
 }
 
 // progressOf returns the current step of the reboot. begun is true if it was underway when the command last saw it.
-func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, begun bool) progress {
+func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, pendingHash string, begun bool) progress {
 	fail := func(problem, advice string) progress { return progress{failure: frontend.NewError(problem, advice)} }
 	operation := frontend.RebootOperation(machine)
-	// hash identifies the configuration that waited for the reboot. If there was none, it is enough that the reboot has begun.
+	// pendingHash identifies the configuration that waited for the reboot. The goal is reached when the machine runs that
+	// configuration. If none waited, it is enough that the reboot has begun.
 	reached := begun
-	if hash != "" {
-		reached = machine.Status.ConfigHash == hash
+	if pendingHash != "" {
+		reached = machine.Status.ConfigHash == pendingHash
 	}
-	succeeded := reached && !machine.Status.Operation.Removes()
+	replacedByRemoval := machine.Status.Operation.Removes()
+	succeeded := reached && !replacedByRemoval
 	switch {
 	case !v1alpha1.IsApproved(machine):
 		return fail("the machine is no longer approved", "List machines with: "+frontend.PluginCommand(r.Namespace, "machine list"))

@@ -34,14 +34,14 @@ func (c *statusCommand) watch(ctx context.Context) error {
 	}
 	// Reads run in the background, so that the screen is still redrawn while the server is slow. pendingRead is nil between two reads.
 	var pendingRead chan reading
-	next := c.Clock.Now()
+	nextReadAt := c.Clock.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case read := <-pendingRead:
 			pendingRead = nil
-			next = c.Clock.Now().Add(statusEvery)
+			nextReadAt = c.Clock.Now().Add(statusEvery)
 			switch {
 			case ctx.Err() != nil:
 				return nil
@@ -50,7 +50,7 @@ func (c *statusCommand) watch(ctx context.Context) error {
 			}
 			view.read(read.plant, read.err)
 		case <-ticks:
-			if pendingRead == nil && !c.Clock.Now().Before(next) {
+			if pendingRead == nil && !c.Clock.Now().Before(nextReadAt) {
 				pendingRead = make(chan reading, 1)
 				result := pendingRead
 				go func() {
@@ -75,7 +75,8 @@ type statusView struct {
 	// err is the error of the last read. since is the time of the last successful read.
 	err   error
 	since time.Time
-	// states and notes have the last printed texts.
+	// states has the last printed state of each object, by a name such as "Unit site-a/mixer". It is nil before the first read. notes
+	// has the last printed notes.
 	states map[string]string
 	notes  string
 
@@ -122,6 +123,7 @@ func (v *statusView) logChanges() {
 	for _, section := range v.plant.sections() {
 		for _, row := range section.rows {
 			name := row.kind.Kind + " " + row.namespace + "/" + row.title()
+			// Two machines can have the same title. Add the name of the object to tell them apart.
 			if _, ambiguous := states[name]; ambiguous {
 				name += " (" + row.name + ")"
 			}
@@ -146,7 +148,8 @@ func (v *statusView) logChanges() {
 	v.states = states
 }
 
-// readFailed reports whether the last read of an object's kind failed.
+// readFailed reports whether the last read has failed for the kind of an object. It derives the resource from the first word of the
+// name: "Unit site-a/mixer" belongs to "units".
 func (v *statusView) readFailed(name string) bool {
 	kind, _, _ := strings.Cut(name, " ")
 	return v.plant.unread[strings.ToLower(kind)+"s"]

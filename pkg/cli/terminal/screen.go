@@ -44,7 +44,8 @@ func (s *Screen) Draw(lines []Line, width, height int) error {
 	return err
 }
 
-// Fit breaks the lines that are wider than a screen: sentences between words, and then long words.
+// Fit breaks the lines that are wider than a screen. A line with a single span is treated as a sentence, and is broken between words.
+// Whatever is still too wide, such as a row of a table, is broken at the edge of the screen.
 func Fit(width int, lines ...Line) []Line {
 	var out []Line
 	for _, line := range lines {
@@ -81,7 +82,8 @@ func (l Line) split(width int) []Line {
 	return lines
 }
 
-// Clip returns lines that fit a screen. If there are too many, the last ones count the others and give the advice.
+// Clip returns the lines that fit a screen. If there are too many, it replaces the last ones by a note such as "12 more lines do not
+// fit", followed by the advice.
 func Clip(lines []Line, width, height int, advice string) []Line {
 	lines = Fit(width, lines...)
 	if len(lines) <= height {
@@ -90,7 +92,9 @@ func Clip(lines []Line, width, height int, advice string) []Line {
 	note := func(hidden int) []Line {
 		return Span{Text: fmt.Sprintf("%d more lines do not fit. %s", hidden, advice), Tone: Warning}.Fold(width)
 	}
-	shown := max(1, height-len(note(len(lines))))
+	// The note itself takes lines of the screen. Measure it with the largest possible count, because the real count depends on its height.
+	noteHeight := len(note(len(lines)))
+	shown := max(1, height-noteHeight)
 	return append(lines[:shown], note(len(lines)-shown)...)
 }
 
@@ -102,7 +106,8 @@ func (s *Screen) Close() {
 	}
 }
 
-// Frame identifies the content of a picture. Without a change, there is no need to draw it again.
+// Frame has everything that the content of a screen depends on: a counter of changes to the data, the current second, and the size.
+// Callers skip drawing if the Frame equals the previous one.
 type Frame struct {
 	Changes       int
 	Second        int64

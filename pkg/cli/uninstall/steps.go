@@ -157,6 +157,8 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 			object := &list.Items[i]
 			options := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &object.UID}}
 			if object.DeletionTimestamp != nil {
+				// The object is already being deleted, so just wait. The exception is an overdue pod, which is deleted again with a
+				// grace period of 0.
 				if s.resource != pods || u.Clock.Since(object.DeletionTimestamp.Time) < forceAfter {
 					return
 				}

@@ -33,7 +33,8 @@ func (c *unitCommand) confirmClear(ctx context.Context) error {
 	return c.ConfirmUnless(c.yes, fmt.Sprintf("Clear the failed stop of %s?", c.unit), "sent")
 }
 
-// awaitProvenStop waits after CLEAR until the equipment is safe and the failed stop is removed, or the stop has failed again.
+// awaitProvenStop waits for the result of CLEAR. CLEAR does not remove the failed stop at once: the Unit repeats its stop, and the
+// equipment must then prove that it stands still. The function returns nil when the server has confirmed that.
 func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) error {
 	limit := c.timeout
 	for {
@@ -44,8 +45,10 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 		case err != nil:
 			c.progress.Show("no answer from the server; trying again")
 		case unit.Status.FailedStop == nil && !plantconfig.StopOf(unit).ClearUnconfirmed:
+			// The server has removed the failed stop, and no longer waits for the equipment.
 			return nil
 		case unit.Status.FailedStop.Latched():
+			// A latched failure stays until the next CLEAR, so waiting longer would not help.
 			return frontend.NewUnfinished("the stop has failed again: "+frontend.Clean(unit.Status.FailedStop.Message),
 				c.adviceIfUnsafe(unit))
 		case plantconfig.StopOf(unit).Clear == v1alpha1.ClearNeedsOverride:
@@ -53,10 +56,11 @@ func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) er
 		default:
 			safeWithin := plantconfig.LogicOf(&unit.Spec).TimeToStop()
 			if !c.timeoutGiven {
-				// The equipment has this time to stop, and must then stand still as long.
-				limit = c.timeout + 2*safeWithin
-				// CLEAR sends the stop commands again, with the waits between them.
-				limit += max(unit.Spec.Sequences.TotalWait(v1alpha1.SequenceHold), unit.Spec.Sequences.TotalWait(v1alpha1.SequenceStop))
+				// Extend the default timeout by the three phases after CLEAR: the Unit repeats its stop commands with the waits
+				// between them, the equipment has safeWithin to stop, and it must then stand still for another safeWithin.
+				sequences := unit.Spec.Sequences
+				repeatingStop := max(sequences.TotalWait(v1alpha1.SequenceHold), sequences.TotalWait(v1alpha1.SequenceStop))
+				limit = c.timeout + repeatingStop + 2*safeWithin
 			}
 			c.progress.Show(fmt.Sprintf("waiting until the equipment has stood still for %s", safeWithin))
 		}

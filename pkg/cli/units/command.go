@@ -49,9 +49,11 @@ type unitCommand struct {
 	progress *terminal.Progress
 	// readEvery is the time between two reads of the Unit.
 	readEvery time.Duration
-	// timeoutGiven is true if the user has set timeout. Otherwise the waits of the sequence and safeWithin are added.
+	// timeoutGiven is true if the user has set --timeout. Otherwise the default is extended by the time that the Unit's sequence and
+	// its equipment may take: see waitLimit.
 	timeoutGiven bool
-	// completes is true when completeWhen has ended the run that the command has started.
+	// completes is true if the run that this command has started has already met its end condition, spec.completeWhen. The command
+	// then waits for the state Complete.
 	completes bool
 	// warnedOf is the reason of SafeState in the last warning.
 	warnedOf string
@@ -155,6 +157,7 @@ func (c *unitCommand) start(ctx context.Context) error {
 	if c.Target, err = c.Connect(); err != nil {
 		return c.withStopLocally(err)
 	}
+	// RESTART is the only starting command that takes several Units.
 	if c.several() && c.starts {
 		return c.restartSeveral(ctx)
 	}
@@ -166,6 +169,8 @@ func (c *unitCommand) start(ctx context.Context) error {
 		return c.runSeveral(ctx)
 	}
 	err = c.run(ctx)
+	// If a stopping command fails, advise the user to stop the equipment locally. Leave that advice out if HOLD was refused only
+	// because the Unit is Idle.
 	if c.refusedAsIdle(ctx, err) {
 		return err
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// FailedSequence returns the last hold, stop, abort or complete sequence if it has failed. Other failures are causes of a hold.
+// FailedSequence returns the Unit's last sequence if it is a failed hold, stop, abort or complete sequence, or else nil. It ignores
+// other sequences, because their failure holds the Unit and is already shown as the cause of that hold.
 func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	sequence := unit.Status.Sequence
 	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
@@ -20,6 +21,7 @@ func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 
 // sequences returns the sequences that can run until the command has reached its state.
 func (c *unitCommand) sequences() []v1alpha1.SequenceName {
+	// With --manual, the Unit changes its state without a sequence.
 	if c.manual {
 		return nil
 	}
@@ -44,7 +46,9 @@ func (c *unitCommand) hasSteps(unit *v1alpha1.Unit) bool {
 	})
 }
 
-// waitLimit returns the longest time to wait for the new state and the safe state. The Unit may be nil.
+// waitLimit returns the longest time to wait for the result of the command. An explicit --timeout is used as it is. The default is
+// extended by the waits in the sequences and, if the command ends in the safe state, by the time that the equipment has to stop. unit
+// is nil if it could not be read.
 func (c *unitCommand) waitLimit(unit *v1alpha1.Unit) time.Duration {
 	limit := c.timeout
 	if unit != nil && !c.timeoutGiven {

@@ -30,8 +30,9 @@ type unitResult struct {
 	// Status is nil if the server has not accepted the command, or has not answered.
 	Status *v1alpha1.UnitCommandStatus `json:"status,omitempty"`
 
-	// inDoubt is true after each failure, except a HOLD that was refused for an Idle Unit.
-	inDoubt bool
+	// mayStillRun is true if the command has failed, so that the equipment may not have stopped. The user is then told to stop it
+	// locally. A HOLD that is refused because the Unit is Idle does not count.
+	mayStillRun bool
 }
 
 // runSeveral sends the command to all selected Units at once, and prints each failure as soon as it is known.
@@ -74,7 +75,7 @@ func (c *unitCommand) report(results []unitResult) error {
 		}
 	}
 	failure := c.summarize(results)
-	if slices.ContainsFunc(results, func(result unitResult) bool { return result.inDoubt }) {
+	if slices.ContainsFunc(results, func(result unitResult) bool { return result.mayStillRun }) {
 		failure = c.withStopLocally(failure)
 	}
 	return cmp.Or(failure, c.printOutput(terminal.List(results), succeeded...))
@@ -83,6 +84,8 @@ func (c *unitCommand) report(results []unitResult) error {
 // runSelected runs a copy of the command for one Unit. It prints the warnings and a failure.
 func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared *sharedTerminal) unitResult {
 	label := c.label(unit.namespace, unit.name)
+	// Give the copy a silent terminal, because the progress lines of several Units would overwrite each other. Only its warnings get
+	// through, each with the name of the Unit.
 	single := *c
 	single.Namespace = unit.namespace
 	single.unit = unit.name
@@ -113,7 +116,7 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 	if failure, ok := errors.AsType[*frontend.Error](err); ok {
 		fmt.Fprint(single.ErrOut, failure.Advice)
 	}
-	result.inDoubt = !single.refusedAsIdle(ctx, err)
+	result.mayStillRun = !single.refusedAsIdle(ctx, err)
 	return result
 }
 
@@ -153,7 +156,9 @@ func (c *unitCommand) summarize(results []unitResult) error {
 	if c.allNamespaces {
 		advice += fmt.Sprintf("\nTo repeat it for one Unit: kubectl fieldplane %s UNIT -n NAMESPACE", c.name())
 	}
-	if slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed }) {
+	// ExitFailed promises that nothing has changed. That is not true if any Unit has succeeded or has an unknown result.
+	mayHaveChanged := slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed })
+	if mayHaveChanged {
 		return frontend.NewUnfinished(problem, advice)
 	}
 	return frontend.NewError(problem, "Nothing changed. "+advice)

@@ -64,6 +64,7 @@ func (p trendPrinter) table(tags []v1alpha1.TagValue, width int) *terminal.Table
 		}
 		table.Add(row...)
 	}
+	// Use one character for each recorded interval, or fewer if the other columns leave less room.
 	cells := int(p.since / runtimeapi.TrendInterval)
 	if width > 0 {
 		used := 0
@@ -113,7 +114,8 @@ func rangeOf(trend []v1alpha1.TagInterval) (low, high float64) {
 	return low, high
 }
 
-// sparkline draws the last value of each cell. The scale is that of the trend. A trend without any value is empty.
+// sparkline draws a trend as a line of characters, called cells. Each cell covers an equal part of p.since: with 10 minutes and 20
+// cells, that is 30 seconds. Its height shows the last value in that time, between the lowest and the highest value of the trend.
 func (p trendPrinter) sparkline(trend []v1alpha1.TagInterval, cells int) string {
 	if len(trend) == 0 {
 		return ""
@@ -122,15 +124,19 @@ func (p trendPrinter) sparkline(trend []v1alpha1.TagInterval, cells int) string 
 	low, high := rangeOf(trend)
 	for _, interval := range trend {
 		age := p.end.Sub(interval.StartedAt.Time)
+		// Skip an interval that has ended before the shown time begins.
 		if age >= p.since+runtimeapi.TrendInterval {
 			continue
 		}
 		// The newest interval goes into the rightmost cell.
-		cell := min(max(cells-1-int(age*time.Duration(cells)/p.since), 0), cells-1)
+		rightmost := cells - 1
+		cellsAgo := int(age * time.Duration(cells) / p.since)
+		cell := min(max(rightmost-cellsAgo, 0), rightmost)
 		level := 0
 		if high > low {
 			// Clamp the level. The numbers come from the Unit's runtime, which is not trusted, so Last may be outside low and high.
-			level = min(max(int((interval.Last-low)/(high-low)*levelCount), 0), levelCount-1)
+			share := (interval.Last - low) / (high - low)
+			level = min(max(int(share*levelCount), 0), levelCount-1)
 		}
 		line[cell] = []rune(levels)[level]
 	}

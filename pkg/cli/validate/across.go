@@ -38,39 +38,59 @@ func (v *validation) checkAcrossObjects(ctx context.Context) {
 	}
 }
 
-// separate returns the sets of objects that are applied together. If two folders declare the same name, they must be meant for
-// different namespaces, such as those of two stations. Each set has one of these folders, and the objects that are outside all of them.
+// separate returns the sets of objects that are applied together. If two folders declare the same object, they must be meant for
+// different namespaces. For example, if line-1/ and line-2/ both declare the Unit mixer, and profiles/ conflicts with neither, there
+// are two sets: line-1/ with profiles/, and line-2/ with profiles/.
 func separate(objects []object) [][]object {
-	folders := map[string]bool{}
-	previous := map[string]string{}
-	for _, o := range objects {
-		path := o.document.file.path
-		if other, seen := previous[o.key()]; seen && branch(path, other) != branch(other, path) {
-			folders[branch(path, other)] = true
-			folders[branch(other, path)] = true
-		}
-		previous[o.key()] = path
-	}
+	folders := conflictingFolders(objects)
 	if len(folders) == 0 {
 		return [][]object{objects}
 	}
 	var sets [][]object
 	all := slices.Sorted(maps.Keys(folders))
 	for _, folder := range all {
-		// Only the innermost folders get a set. It also has the objects of the folders above.
 		hasSubfolder := slices.ContainsFunc(all, func(other string) bool { return other != folder && within(other, folder) })
-		if !hasSubfolder {
-			sets = append(sets, slices.DeleteFunc(slices.Clone(objects), func(o object) bool {
-				// The owner of an object is the nearest of these folders above it, or the root.
-				owner := o.document.file.path
-				for !folders[owner] && owner != filepath.Dir(owner) {
-					owner = filepath.Dir(owner)
-				}
-				return !within(folder, owner)
-			}))
+		if hasSubfolder {
+			// This folder needs no set of its own, because the sets of its subfolders include its objects.
+			continue
 		}
+		var set []object
+		for _, o := range objects {
+			if scope := nearestFolder(o.document.file.path, folders); within(folder, scope) {
+				set = append(set, o)
+			}
+		}
+		sets = append(sets, set)
 	}
 	return sets
+}
+
+// conflictingFolders returns the folders that declare an object with the same kind and name as another folder does.
+func conflictingFolders(objects []object) map[string]bool {
+	folders := map[string]bool{}
+	lastFile := map[string]string{}
+	for _, o := range objects {
+		path := o.document.file.path
+		if other, seen := lastFile[o.key()]; seen {
+			folder := branch(path, other)
+			otherFolder := branch(other, path)
+			// Two declarations in the same folder are a mistake, which withoutDuplicates reports.
+			if folder != otherFolder {
+				folders[folder] = true
+				folders[otherFolder] = true
+			}
+		}
+		lastFile[o.key()] = path
+	}
+	return folders
+}
+
+// nearestFolder returns the innermost of the folders that contains a file, or else the root of the file system.
+func nearestFolder(path string, folders map[string]bool) string {
+	for !folders[path] && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	return path
 }
 
 // branch returns the folder at which the path of a file leaves the path of another file. For a/b/c/x.yaml and a/d/y.yaml, it returns a/b.

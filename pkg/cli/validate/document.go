@@ -56,6 +56,8 @@ func (d *document) parse() ([]byte, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	// Refuse a second document. split does not recognize every separator that YAML allows, and the conversion below would ignore the
+	// rest.
 	if err := decoder.Decode(&yaml.Node{}); !errors.Is(err, io.EOF) {
 		return nil, cmp.Or(err, errors.New("put a line with only --- between two objects"))
 	}
@@ -109,6 +111,7 @@ func firstDuplicate(node *yaml.Node, parent *field.Path) (path *field.Path, firs
 			// In a mapping, keys and values alternate. This child is a value.
 			path, first, second = firstDuplicate(child, parent.Child(node.Content[i-1].Value))
 		case keys[child.Value] != nil && child.Value != "<<":
+			// This child is a key that has appeared before. Only YAML's merge key "<<" may be repeated.
 			return parent.Child(child.Value), keys[child.Value], child
 		default:
 			keys[child.Value] = child
@@ -123,7 +126,9 @@ func (d *document) find(path string) *yaml.Node {
 	return found
 }
 
-// descend returns the deepest key or item on a path below a node, and the length of the rest of the path. start is the key of the node.
+// descend follows a path such as "spec.tags.0.name." as far as the nodes below node have it. Each part of the path ends with a dot.
+// found is the key or list item of the last part that exists, and unmatched is the number of characters after that part. If no part
+// exists, found is start, which is the key of node itself.
 func descend(node, start *yaml.Node, path string) (found *yaml.Node, unmatched int) {
 	if node.Alias != nil {
 		node = node.Alias
@@ -145,9 +150,11 @@ func descend(node, start *yaml.Node, path string) (found *yaml.Node, unmatched i
 			continue
 		}
 		// Keep the child that matches most of the path. Among equals the last one wins, as in kubectl.
-		if deeper, left := descend(child, key, rest); left < len(path) && left <= unmatched {
+		deeper, unmatchedBelow := descend(child, key, rest)
+		advanced := unmatchedBelow < len(path)
+		if advanced && unmatchedBelow <= unmatched {
 			found = deeper
-			unmatched = left
+			unmatched = unmatchedBelow
 		}
 	}
 	return found, unmatched

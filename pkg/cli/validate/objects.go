@@ -56,20 +56,23 @@ func (v *validation) add(o object, severity lint.Severity, errs ...*field.Error)
 
 // checkFile checks each object of a file by itself, and collects the valid ones for the checks across objects.
 func (v *validation) checkFile(ctx context.Context, f file) {
-	before := v.total
+	totalBeforeFile := v.total
 	for _, d := range split(f) {
 		body, err := d.parse()
 		if err != nil {
 			v.findings = append(v.findings, d.syntaxError(err))
 			v.broken[unknownName] = true
 		}
-		if err != nil || !bytes.HasPrefix(body, []byte("{")) {
+		isObject := bytes.HasPrefix(body, []byte("{"))
+		if err != nil || !isObject {
 			continue
 		}
 		o := object{document: d}
 		_ = json.Unmarshal(body, &o.header)
 		// A document without a kind that follows one of our objects may be a part of it, cut off by a stray ---.
-		if o.APIVersion+o.Kind == "" && v.total > before {
+		hasNoType := o.APIVersion == "" && o.Kind == ""
+		followsOurObject := v.total > totalBeforeFile
+		if hasNoType && followsOurObject {
 			v.add(o, lint.Error, field.Required(field.NewPath("kind"), "add apiVersion and kind, or remove the --- above this part"))
 		}
 		// Report duplicate keys in any document that mentions fieldplane's API. If a --- is missing, two objects merge, and one of
@@ -83,10 +86,12 @@ func (v *validation) checkFile(ctx context.Context, f file) {
 	}
 }
 
+// checkObject checks one object, or each item of a list. Only a top-level list, which has no prefix, is unpacked.
 func (v *validation) checkObject(ctx context.Context, o object, body []byte) {
 	if itemKind, isList := strings.CutSuffix(o.Kind, "List"); isList && o.prefix == "" {
 		for i, body := range o.Items {
 			item := object{document: o.document, prefix: fmt.Sprintf("items.%d.", i)}
+			// Set defaults for the type, because the items of a typed list such as UnitList may leave it out.
 			item.header = header{APIVersion: o.APIVersion, Kind: itemKind}
 			_ = json.Unmarshal(body, &item.header)
 			v.checkObject(ctx, item, body)
@@ -108,12 +113,13 @@ func (v *validation) checkObject(ctx context.Context, o object, body []byte) {
 
 var apiVersions = []string{physical.SchemeGroupVersion.String(), talos.SchemeGroupVersion.String()}
 
-// isOurs reports whether an object is meant for fieldplane, even if its apiVersion is wrong. Other APIs may have kinds of the same name.
+// isOurs reports whether an object is meant for fieldplane, even if its apiVersion is wrong. One of our kinds alone is not enough,
+// because other APIs may have a kind with the same name. It counts only if apiVersion names no group, as in "v1alpha1".
 func (h header) isOurs() bool {
-	isMisspelled := strings.Contains(h.APIVersion, "fieldplane") || typo.Nearest(h.APIVersion, apiVersions) != ""
+	resemblesOurAPI := strings.Contains(h.APIVersion, "fieldplane") || typo.Nearest(h.APIVersion, apiVersions) != ""
 	hasDomain := strings.Contains(h.APIVersion, ".")
 	lacksGroup := !hasDomain && slices.Contains(manifest.Kinds(), h.Kind)
-	return isMisspelled || lacksGroup
+	return resemblesOurAPI || lacksGroup
 }
 
 // decode sets o.decoded, and checks it.
@@ -126,6 +132,7 @@ func (o *object) decode(ctx context.Context, body []byte, namespace string) fiel
 		return field.ErrorList{wrong("kind", "is not a kind that users declare"+fix)}
 	}
 	var errs field.ErrorList
+	// Find the API group by the kind, so that an object with a wrong apiVersion still gets all other checks.
 	for _, version := range apiVersions {
 		if empty, err := scheme.Scheme.New(schema.FromAPIVersionAndKind(version, o.Kind)); err == nil {
 			o.decoded = empty.(manifest.Object)

@@ -19,6 +19,7 @@ var errTooLarge = errors.New("the list has too many cells or too much text: save
 
 // spend charges count items of one cost. It returns errTooLarge if the budget is not enough.
 func (b *budget) spend(count, cost int) error {
+	// Divide instead of multiplying, so that a huge count cannot overflow.
 	if count > (totalBudget-b.spent)/cost {
 		return errTooLarge
 	}
@@ -26,12 +27,15 @@ func (b *budget) spend(count, cost int) error {
 	return nil
 }
 
-// spendOnGaps pays for the cells that short lines lack, because each column is read in each line. Columns are also compared in pairs.
+// spendOnGaps charges the empty cells that fill up short lines to the width of the table. They cost time although the file does not
+// contain them, because the parser reads each column in each line.
 func (b *budget) spendOnGaps(all []record) error {
 	width := maxWidth(all)
-	cells := 0
+	presentCells := 0
 	for _, row := range all {
-		cells += len(row.cells)
+		presentCells += len(row.cells)
 	}
-	return b.spend(width*max(len(all), width)-cells, cellCost)
+	// Count at least as many lines as columns, because the parser also compares each column with each other column.
+	height := max(len(all), width)
+	return b.spend(width*height-presentCells, cellCost)
 }

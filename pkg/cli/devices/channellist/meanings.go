@@ -62,8 +62,9 @@ func oneOf(patterns ...string) *regexp.Regexp {
 // comments are the headers of remarks that can serve as descriptions.
 var comments = oneOf("remarks?|comments?|notes?|kommentar|bemerkung|备注")
 
-// headers has all meanings with their normalized headers. A pattern matches the whole header, so that no word is lost.
-// If a header has several meanings, the cells decide.
+// headers has, for each meaning, the headers that vendors use for it, in the form that normalize returns: "Start Address (hex)" is
+// "startaddresshex". A pattern must match the whole header, because an unknown word could change the meaning. If a header matches
+// several meanings, the cells of the column decide: see fits.
 var headers = map[meaning]*regexp.Regexp{
 	columnName: oneOf("(channel|tag|signal|variable|parameter|point|datapoint)(name)?",
 		"(reg|register|symbolicregister|field|volttronpoint|documented|display|short)?name|bezeichnung|nom|nombre|nome|名称"),
@@ -141,19 +142,22 @@ func (m meaning) isFreeText() bool {
 	return slices.Contains([]meaning{columnName, columnDescription, columnRemark}, m)
 }
 
-// fits reports whether a cell is typical of a meaning that shares its headers with others.
+// fits reports whether a cell is typical of a meaning. It settles ambiguous headers: a column "Type" has data types if a cell is
+// "int16", Modbus tables if a cell is "holding", and the access if a cell is "RW".
 func (m meaning) fits(cell string) bool {
 	switch m {
 	case columnType:
 		_, ok := encodingOf(cell, 1)
 		return ok
 	case columnTable:
-		return atoi(cell) < 0 && tablesOf(cell) != nil
+		isNumber := atoi(cell) >= 0
+		return !isNumber && tablesOf(cell) != nil
 	case columnAccess:
 		return accesses[normalize(cell)] != ""
 	case columnScalingMode:
 		return slices.Contains([]string{"linear", "none", "squareroot"}, normalize(cell))
 	default:
+		// For all other meanings, such as a factor or a number of registers, a typical cell is a number.
 		_, err := decimal('.').factor(cell)
 		return err == nil
 	}
@@ -181,7 +185,7 @@ func meaningsOf(header string) []meaning {
 	return found
 }
 
-// knownHeaders counts the headers in a line. A line with numbers has none.
+// knownHeaders counts the cells of a line that are known headers. It returns 0 if a cell is a number, because such a line has data.
 func knownHeaders(row record) int {
 	if slices.ContainsFunc(row.cells, number.MatchString) {
 		return 0

@@ -64,7 +64,9 @@ func siemensMeaningsOf(header string) []meaning {
 	return meaningsOf(header)
 }
 
-// findBlockOffsets takes the offsets of a data block as addresses, if the list has no others.
+// findBlockOffsets treats the column "Offset" as the addresses if the list has no other address column. In other lists, an offset is
+// added to the value. In a data block of a Siemens PLC, it is the byte at which the value begins. A meaning that the user has chosen
+// with --column stays.
 func (p *parser) findBlockOffsets() {
 	offsets := p.column(columnOffset)
 	if offsets == nil || offsets.confirmed {
@@ -81,7 +83,8 @@ func (e *entry) isComposite() bool {
 	return siemensComposite.MatchString(cmp.Or(e.typeAnswers[text], text))
 }
 
-// cutSiemensSize reads the length of an array or a STRING, and returns the type of one element.
+// cutSiemensSize stores the length of an array or a STRING in the channel, unless the channel has one, and returns the type of one
+// element. For "Array[0..9] of Int", it stores 10 and returns "Int".
 func (e *entry) cutSiemensSize(text string) string {
 	if parts := siemensArray.FindStringSubmatch(text); parts != nil {
 		// The pattern has matched two numbers.
@@ -100,16 +103,17 @@ func (e *entry) cutSiemensSize(text string) string {
 	return cmp.Or(siemensTypes[normalize(text)], text)
 }
 
-// readSiemensAddress converts an offset in a data block to an address with the width of the type.
+// readSiemensAddress converts an offset in a data block to a full address, whose letter depends on the type. In DB5, a bool at 4.1
+// becomes DB5.DBX4.1, and an int16 at 4 becomes DB5.DBW4. If the block or the type is unknown, it records a question for the user.
 func (e *entry) readSiemensAddress() {
-	t := e.channel.DataType
-	if strings.HasSuffix(string(t), "64") {
+	dataType := e.channel.DataType
+	if strings.HasSuffix(string(dataType), "64") {
 		// Address the first byte instead of the first bit: %M8.0 becomes %MB8.
 		e.channel.Address = firstBit.ReplaceAllString(e.channel.Address, "${1}B$2")
 	}
 	parts := blockOffset.FindStringSubmatch(e.channel.Address)
 	if parts == nil {
-		return
+		return // The address is not a plain offset.
 	}
 	block := e.block()
 	offset := atoi(parts[1])
@@ -121,16 +125,18 @@ func (e *entry) readSiemensAddress() {
 	case !dataBlock.MatchString(block):
 		e.askCell(columnTable, "must be a data block, such as DB5")
 	case e.incomplete:
-	case t == "":
+		// The line already has an open question, so its type may be unknown. Leave the address as it is.
+	case dataType == "":
 		e.askType("is missing. Which type do these lines have?")
-	case t == v1alpha1.DataTypeBool && e.cell(columnBit) != "":
+	case dataType == v1alpha1.DataTypeBool && e.cell(columnBit) != "":
+		// Add no bit number here, because the list has a separate column for it.
 		e.channel.Address = block + ".DBX" + e.channel.Address
-	case t == v1alpha1.DataTypeBool:
+	case dataType == v1alpha1.DataTypeBool:
 		e.channel.Address = fmt.Sprintf("%s.DBX%d.%s", block, offset, bit)
 	case bit != "0":
 		e.askLine(columnAddress, "has the offset of a bit, but another type")
 	default:
-		e.channel.Address = fmt.Sprintf("%s.DB%s%d", block, widthLetter(t), offset)
+		e.channel.Address = fmt.Sprintf("%s.DB%s%d", block, widthLetter(dataType), offset)
 	}
 	// Ask if the offsets go backwards, because some versions of STEP 7 count a member's offset from the start of its structure.
 	if offset < e.blockOffsets[block] && !slices.Contains(e.accepted, "overlaps") {
@@ -140,7 +146,8 @@ func (e *entry) readSiemensAddress() {
 	e.blockOffsets[block] = offset
 }
 
-// skipComposite leaves out the line of a structure. Its members must not begin before it.
+// skipComposite leaves out the line of a structure. It still records the structure's offset, so that readSiemensAddress notices
+// members whose offsets begin again at 0.
 func (e *entry) skipComposite(address string) {
 	e.noteLine(e.row.line, "Left out, because the type is not one value that the S7 driver reads")
 	if parts := blockOffset.FindStringSubmatch(address); parts != nil {
@@ -152,11 +159,11 @@ func (e *entry) skipComposite(address string) {
 func (e *entry) block() string { return strings.ToUpper(cmp.Or(e.cell(columnTable), e.table)) }
 
 // widthLetter returns the letter of an address for a type. Long values have the address of their first byte.
-func widthLetter(t v1alpha1.DataType) string {
+func widthLetter(dataType v1alpha1.DataType) string {
 	switch {
-	case strings.HasSuffix(string(t), "16"):
+	case strings.HasSuffix(string(dataType), "16"):
 		return "W"
-	case strings.HasSuffix(string(t), "32"):
+	case strings.HasSuffix(string(dataType), "32"):
 		return "D"
 	}
 	return "B"

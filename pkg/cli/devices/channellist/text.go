@@ -14,7 +14,7 @@ import (
 )
 
 // decode returns a file as text. Excel writes UTF-8 with a byte order mark, UTF-16, or the code page of Windows.
-func decode(data []byte) (text string, windows bool) {
+func decode(data []byte) (text string, isWindows1252 bool) {
 	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(data, []byte{0xFE, 0xFF}):
@@ -87,21 +87,12 @@ func isEmpty(cell string) bool {
 
 // separatorOf returns the separator that gives known headers, or else the most lines of equal length.
 func separatorOf(text string) rune {
+	const sampleBytes = 32 << 10
+	sample := text[:min(len(text), sampleBytes)]
 	best := ','
 	bestScore := 0
 	for _, separator := range "\t;|," {
-		lengths := map[int]int{}
-		lines := 0
-		headers := 0
-		for _, row := range split(text[:min(len(text), 32<<10)], separator) {
-			if len(row.cells) > 1 {
-				lengths[len(row.cells)]++
-				lines = max(lines, lengths[len(row.cells)])
-				headers = max(headers, knownHeaders(row)-1)
-			}
-		}
-		// One more known header outweighs any number of lines.
-		if score := headers<<16 + lines; score > bestScore {
+		if score := tableScore(split(sample, separator)); score > bestScore {
 			best = separator
 			bestScore = score
 		}
@@ -109,15 +100,35 @@ func separatorOf(text string) rune {
 	return best
 }
 
+// tableScore rates how much some records look like a list of channels. Known headers count most, but a line needs at least two.
+// With equally many headers, the number of lines with the same number of cells decides.
+func tableScore(rows []record) int {
+	const headerWeight = 1 << 16 // more than the lines of any sample
+	linesByWidth := map[int]int{}
+	equalLines := 0
+	headersAfterFirst := 0
+	for _, row := range rows {
+		if width := len(row.cells); width > 1 {
+			linesByWidth[width]++
+			equalLines = max(equalLines, linesByWidth[width])
+			headersAfterFirst = max(headersAfterFirst, knownHeaders(row)-1)
+		}
+	}
+	return headersAfterFirst*headerWeight + equalLines
+}
+
 // split returns the records of a text, without empty ones.
 func split(text string, separator rune) []record {
 	var all []record
 	buffer := bufio.NewReader(nil)
-	next := func(text string, lazy bool) ([]string, int, error) {
+	// readRecord returns the cells of the first record of a text, and its length in bytes. Each record gets a new CSV reader, so that
+	// a malformed record can be read again with lazy quotes.
+	readRecord := func(text string, lazy bool) ([]string, int, error) {
 		buffer.Reset(strings.NewReader(text))
 		reader := csv.NewReader(buffer)
 		reader.Comma = separator
 		reader.LazyQuotes = lazy
+		// Do not trim in a file with tabs, because the reader would also trim the tabs of empty cells.
 		reader.TrimLeadingSpace = separator != '\t'
 		cells, err := reader.Read()
 		return cells, int(reader.InputOffset()), err
@@ -128,11 +139,11 @@ func split(text string, separator rune) []record {
 			line++
 			continue
 		}
-		cells, length, err := next(text, false)
+		cells, length, err := readRecord(text, false)
 		if err != nil {
 			// Read only this line again, with lazy quotes, so that a stray quote does not swallow the following lines.
 			first, _, _ := strings.Cut(text, "\n")
-			cells, _, _ = next(first, true)
+			cells, _, _ = readRecord(first, true)
 			length = len(first)
 		}
 		all = appendRecord(all, line, cells)
@@ -155,16 +166,17 @@ func appendRecord(all []record, line int, cells []string) []record {
 
 // readText returns the records of a CSV file.
 func (p *parser) readText(data []byte) ([]record, error) {
-	text, windows := decode(data)
+	text, isWindows1252 := decode(data)
 	if strings.Contains(strings.TrimRight(text, "\x00"), "\x00") {
 		return nil, errNotText
 	}
-	if windows {
+	if isWindows1252 {
 		p.note("The file is not UTF-8. It was read in the code page Windows-1252.")
 	}
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	separator := separatorOf(text)
 	if separator == ',' {
+		// Commas separate the cells, so numbers have a decimal point.
 		p.decimal = '.'
 	}
 	text = withoutEmptyEnd(text, separator)

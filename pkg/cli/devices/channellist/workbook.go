@@ -56,6 +56,7 @@ func (p *parser) readWorkbook(data []byte) (all []record, err error) {
 		return nil, fmt.Errorf("--sheet %s must be one of %q", p.sheet, names)
 	}
 	s := &sheet{budget: &p.budget, book: book, name: cmp.Or(p.sheet, names[0])}
+	// The name of the sheet may name the Modbus table of its lines, like the title of a section.
 	p.findSectionTable(s.name)
 	for _, step := range []func() error{s.readRows, s.markUncomputedFormulas, s.repeatMergedCells} {
 		if err := step(); err != nil {
@@ -139,11 +140,14 @@ func cellText(stored, shown string) string {
 	allDigits := strconv.FormatFloat(rounded(value), 'f', -1, 64)
 	visible, err := strconv.ParseFloat(strings.ReplaceAll(strings.TrimSpace(shown), ",", ""), 64)
 	if err != nil {
+		// The cell does not show a plain number. Keep a text such as a date. If the format hides the number, use its digits.
 		return cmp.Or(shown, allDigits)
 	}
 	if strings.Contains(shown, "E") {
 		return allDigits // Scientific notation also rounds whole numbers.
 	}
+	// Rounding changes a number by less than 1. With a larger difference, the format shows another number, for example 1 as 40001. The
+	// author then means the shown number.
 	roundedOrGrouped := visible != value || thousands.MatchString(shown)
 	if roundedOrGrouped && math.Abs(visible-value) < 1 {
 		return allDigits
@@ -194,6 +198,8 @@ func (s *sheet) repeatMergedCells() error {
 		if err := cmp.Or(startErr, endErr); err != nil {
 			return unreadable(err)
 		}
+		// Take the text from the top line of the area, and move i to the first row below that line. s.rows lacks the top line if it is
+		// empty. excelize counts columns from 1, so the index of the first column is left-1.
 		i, found := slices.BinarySearchFunc(s.rows, top, func(row record, line int) int { return row.line - line })
 		text := ""
 		if found {

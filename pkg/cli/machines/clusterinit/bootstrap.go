@@ -55,6 +55,7 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 		return "", frontend.NewError("the machine has lost its etcd; init does not bootstrap a cluster twice",
 			"Restore etcd from a snapshot with talosctl. For a new cluster, wipe the machine and use another --dir.")
 	case r.Clock.Since(r.record.BootstrapAt) < settleTime:
+		// A recent bootstrap request may still take effect, so do not send another one yet.
 		return cmp.Or(r.failures(ctx, session), etcdStarts), nil
 	}
 	// Read the failures first, because a bootstrap restarts etcd and so hides its last failure.

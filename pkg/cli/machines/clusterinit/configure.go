@@ -23,13 +23,14 @@ import (
 // if etcd runs. A machine begins in maintenance mode, in which Talos has no configuration and accepts one from any client.
 func (r *run) advanceMachine(ctx context.Context) (string, error) {
 	if !r.record.perhapsSent() {
-		read, err := r.readHardware(ctx)
+		observed, err := r.readHardware(ctx)
 		if err != nil {
 			return "", r.notInMaintenance(err)
 		}
-		return r.advanceInMaintenance(ctx, read)
+		return r.advanceInMaintenance(ctx, observed)
 	}
 
+	// The machine may have its configuration, so try to connect with the secrets of the cluster.
 	session, err := r.connect(ctx)
 	if err == nil {
 		defer session.Close()
@@ -41,14 +42,17 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 		return "", frontend.NewError(fmt.Sprintf("the machine at %s is not the one that got the configuration: %s",
 			r.request.finalAddress(), r.explain(err)), "Find out which machine has this address.")
 	}
+	// The configured machine does not answer. It may be restarting, or it may be in maintenance mode. Look for it in maintenance mode
+	// if the error says so. Also look if it gets a static address, because without its configuration it answers only at the original
+	// address.
 	changesAddress := r.request.Address != r.request.finalAddress()
 	if class != nodeerror.InMaintenance && !changesAddress {
 		return r.explain(err), nil
 	}
-	read, readErr := r.readHardware(ctx)
+	observed, readErr := r.readHardware(ctx)
 	switch {
-	case readErr == nil && inventory.Equal(r.record.Identity, inventory.Identity(read)):
-		return r.advanceInMaintenance(ctx, read)
+	case readErr == nil && inventory.Equal(r.record.Identity, inventory.Identity(observed)):
+		return r.advanceInMaintenance(ctx, observed)
 	case readErr != nil || changesAddress:
 		// Keep waiting. If the machine moves to a static address, another machine at its previous address is no error: DHCP may have
 		// reassigned that address.
@@ -72,20 +76,20 @@ func (r *run) openMaintenance(ctx context.Context) (maintenance.Client, maintena
 	if err != nil {
 		return nil, maintenance.Hardware{}, err
 	}
-	read, err := session.Identity(ctx)
+	observed, err := session.Identity(ctx)
 	if err != nil {
 		session.Close()
 		return nil, maintenance.Hardware{}, err
 	}
-	return session, read, nil
+	return session, observed, nil
 }
 
 func (r *run) readHardware(ctx context.Context) (maintenance.Hardware, error) {
-	session, read, err := r.openMaintenance(ctx)
+	session, observed, err := r.openMaintenance(ctx)
 	if err == nil {
 		session.Close()
 	}
-	return read, err
+	return observed, err
 }
 
 func (r *run) notInMaintenance(err error) error {
@@ -97,10 +101,10 @@ func (r *run) notInMaintenance(err error) error {
 		"Start it from a Talos medium, and use the address on its console. "+nothingSent)
 }
 
-func (r *run) advanceInMaintenance(ctx context.Context, read maintenance.Hardware) (string, error) {
-	switch r.record.inMaintenance(read.Fingerprint, r.request.Reinstall, r.Clock.Now()) {
+func (r *run) advanceInMaintenance(ctx context.Context, observed maintenance.Hardware) (string, error) {
+	switch r.record.inMaintenance(observed.Fingerprint, r.request.Reinstall, r.Clock.Now()) {
 	case install:
-		confirmed, err := r.confirm(ctx, read)
+		confirmed, err := r.confirm(ctx, observed)
 		if err != nil {
 			return "", err
 		}
@@ -124,27 +128,28 @@ func (r *run) advanceInMaintenance(ctx context.Context, read maintenance.Hardwar
 }
 
 // confirm shows and checks the machine, and asks the user. It returns what the user has confirmed.
-func (r *run) confirm(ctx context.Context, read maintenance.Hardware) (record, error) {
+func (r *run) confirm(ctx context.Context, observed maintenance.Hardware) (record, error) {
 	r.progress.End()
-	id := inventory.Identity(read)
-	hardware := inventory.Describe(read)
+	id := inventory.Identity(observed)
+	hardware := inventory.Describe(observed)
 	linkMAC, linkErr := chooseLink(r.request, hardware.Links)
 	p := newPlan(r.request, inventory.Stored(id), linkMAC, hardware.BootMedium)
 	shown := p.machine
 	shown.Spec.Trust = v1alpha1.NewFingerprintTrust(r.request.Fingerprint)
 	shown.Status.Hardware = hardware
 
-	if err := r.checkIdentity(read); err != nil {
+	if err := r.checkIdentity(observed); err != nil {
 		return record{}, err
 	}
 	reviewed := review.Of(p.input())
 	if err := r.Review(shown, reviewed); err != nil {
 		return record{}, err
 	}
+	// Report this error only after the review, so that the user has seen the links of the machine.
 	if linkErr != nil {
 		return record{}, linkErr
 	}
-	if err := r.verify(shown, read, read.Fingerprint); err != nil {
+	if err := r.verify(shown, observed, observed.Fingerprint); err != nil {
 		return record{}, err
 	}
 	if err := p.validate(ctx); err != nil {
@@ -159,30 +164,31 @@ func (r *run) confirm(ctx context.Context, read maintenance.Hardware) (record, e
 	return record{
 		Flags:       r.request.fixedFlags(),
 		Identity:    shown.Spec.Identity,
-		InstallDisk: installdisk.Only(r.request.Install, inventory.Disks(read)),
+		InstallDisk: installdisk.Only(r.request.Install, inventory.Disks(observed)),
 		BootMedium:  hardware.BootMedium,
 		LinkMAC:     linkMAC,
-		Fingerprint: read.Fingerprint,
+		Fingerprint: observed.Fingerprint,
 	}, nil
 }
 
-// checkIdentity refuses a weak identity, like discovery. --accept-weak-identity allows it if a TalosMachine can store it.
-func (r *run) checkIdentity(read maintenance.Hardware) error {
-	id := inventory.Identity(read)
+// checkIdentity refuses a machine with a weak identity, such as one without a serial number or without a MAC address.
+// --accept-weak-identity allows it, but only if the identity that a TalosMachine stores would match the machine again.
+func (r *run) checkIdentity(observed maintenance.Hardware) error {
+	id := inventory.Identity(observed)
 	usable := inventory.Equal(inventory.Stored(id), id)
 	accepted := usable && r.request.AcceptWeakIdentity
 	if id.Strong() || accepted {
 		return nil
 	}
-	advice := frontend.Clean(identity.Repair(read.Manufacturer, read.Product, id.Missing())) + "."
+	advice := frontend.Clean(identity.Repair(observed.Manufacturer, observed.Product, id.Missing())) + "."
 	if usable {
 		advice += " Or add --accept-weak-identity."
 	}
 	return frontend.NewError(fmt.Sprintf("the identity of the machine at %s is weak: it lacks %s", r.request.Address, id.Missing()), advice)
 }
 
-func (r *run) verify(confirmed *v1alpha1.TalosMachine, read maintenance.Hardware, fingerprint string) error {
-	mismatch := inventory.Verify(confirmed, r.request.Address.String(), read, fingerprint)
+func (r *run) verify(confirmed *v1alpha1.TalosMachine, observed maintenance.Hardware, fingerprint string) error {
+	mismatch := inventory.Verify(confirmed, r.request.Address.String(), observed, fingerprint)
 	if mismatch == nil {
 		return nil
 	}
@@ -220,7 +226,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	session, read, err := r.openMaintenance(ctx)
+	session, observed, err := r.openMaintenance(ctx)
 	if err != nil {
 		return "", r.notInMaintenance(err)
 	}
@@ -229,12 +235,12 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	// Verify the connection against both the fingerprint that the user has confirmed and the one in --fingerprint.
 	for _, fingerprint := range []string{confirmed.Fingerprint, r.request.Fingerprint} {
 		p.machine.Spec.Trust = v1alpha1.NewFingerprintTrust(fingerprint)
-		if err := r.verify(p.machine, read, session.Fingerprint()); err != nil {
+		if err := r.verify(p.machine, observed, session.Fingerprint()); err != nil {
 			return "", err
 		}
 	}
 
-	before := r.record
+	previousRecord := r.record
 	confirmed.ConfigHash = render.HashOf(config)
 	confirmed.SentAt = r.Clock.Now()
 	if err := r.save(func(saved *record) { *saved = confirmed }); err != nil {
@@ -247,9 +253,10 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	case nodeerror.Rejected, nodeerror.Busy:
 		// Restore the previous record. The machine is unchanged, so the user may try again with other flags.
 		refusal := frontend.NewError("the machine refuses the configuration: "+r.explain(err), solveAndRepeat)
-		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = before }))
+		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = previousRecord }))
 	}
 	if err != nil {
+		// The configuration may have arrived despite the error. Wait, because the next round observes the machine again.
 		return r.explain(err), nil
 	}
 	r.progress.End()

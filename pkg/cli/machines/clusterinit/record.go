@@ -54,21 +54,25 @@ const (
 	refuseLostCluster
 )
 
-// inMaintenance returns the action for the recorded machine when it is in maintenance mode.
+// inMaintenance decides what to do with a machine in maintenance mode, in which Talos has no configuration. If a configuration was
+// sent, there are three explanations: it never arrived, the machine is about to apply it, or the machine has lost it again. A new
+// installation erases the disk, so in the last case the user must ask for it with --reinstall.
 func (r record) inMaintenance(fingerprint string, reinstall bool, now time.Time) maintenanceAction {
-	age := now.Sub(r.SentAt)
-	confirmed := r.Accepted || r.Started
+	sinceSent := now.Sub(r.SentAt)
+	receiptConfirmed := r.Accepted || r.Started
 	// With the same fingerprint, the machine has not restarted, so it was not installed and wiped in the meantime.
-	neverArrived := !confirmed && maintenance.SameFingerprint(r.Fingerprint, fingerprint)
+	neverArrived := !receiptConfirmed && maintenance.SameFingerprint(r.Fingerprint, fingerprint)
 	mayBeStarting := !neverArrived && !r.Started
 	switch {
 	case !r.perhapsSent():
 		return install
 	case r.EtcdSeen:
 		return refuseLostCluster
-	case neverArrived && age < settleTime:
+	case neverArrived && sinceSent < settleTime:
+		// The request had no response, but may still take effect.
 		return awaitStart
-	case mayBeStarting && age < maintenanceGrace:
+	case mayBeStarting && sinceSent < maintenanceGrace:
+		// The machine may have the configuration, and has not yet been seen running it.
 		return awaitStart
 	case reinstall:
 		return install

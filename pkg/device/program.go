@@ -22,7 +22,7 @@ func (m *Monitor) AliveAt() time.Time {
 	return m.currentHeartbeat().aliveAt
 }
 
-// HeartbeatInDoubt reports whether the heartbeat has looked the same for half of its timeout, and the device is not halted yet.
+// HeartbeatInDoubt reports whether the heartbeat has kept its value for half of its timeout, but the program does not count as stopped yet.
 func (m *Monitor) HeartbeatInDoubt() bool { return m.currentHeartbeat().inDoubt() }
 
 // currentHeartbeat returns a copy of the heartbeat, or the zero value.
@@ -35,7 +35,8 @@ func (m *Monitor) currentHeartbeat() *heartbeat {
 	return new(*m.heartbeat)
 }
 
-// WantProofOfLife makes the readings of the heartbeat frequent for a moment, until AliveAt has passed the present time.
+// WantProofOfLife asks for evidence that the program still runs: a change of the heartbeat after this call. The heartbeat is read more
+// often until it changes, but at most for hurryFor. The caller has its proof once AliveAt has reached the time of this call.
 func (m *Monitor) WantProofOfLife() {
 	if m.heartbeat == nil {
 		return
@@ -46,7 +47,8 @@ func (m *Monitor) WantProofOfLife() {
 	wakeup.Send(m.heartbeatWakeup)
 }
 
-// FollowHeartbeat reads the heartbeat until ctx ends, except while the device fails. These readings do not decide whether it answers.
+// FollowHeartbeat reads the heartbeat until ctx ends. It pauses while the requests to the device fail. The readings only show whether the
+// program runs: they do not decide whether the device counts as connected.
 func (m *Monitor) FollowHeartbeat(ctx context.Context, read Read) {
 	if m.heartbeat == nil {
 		return
@@ -71,6 +73,7 @@ func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
 		return
 	}
 	gotValue := m.readHeartbeat(ctx, read)
+	// The heartbeat is hurried as long as a proof of life is wanted and has not arrived.
 	if gotValue && m.currentHeartbeat().hurried() {
 		m.sleep(ctx, m.untilHeartbeat(), nil)
 		m.readHeartbeat(ctx, read)
@@ -86,10 +89,12 @@ func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
 	h := m.heartbeat
 	started := m.options.Clock.Now()
 	if m.currentHeartbeat().overdue() {
-		// This reading decides whether the program has stopped. Give it the high priority of the requests that hold a Unit.
+		// The value has stood still for its whole timeout, so this reading may decide that the program has stopped. Give it the highest
+		// priority, which is that of a hold: the writes that bring equipment into its safe state.
 		ctx = driver.With(ctx, driver.Options{Hold: true})
 	}
 	var value string
+	// If spec.heartbeat names no valid channel, record that as a failed reading, without asking the device.
 	err := h.invalid
 	if err == nil {
 		err = m.CallConcurrently(ctx, 1, func(ctx context.Context) (err error) {
@@ -103,6 +108,7 @@ func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
 	m.mu.Lock()
 	before := h.Program
 	h.record(value, err, started, m.options.Clock.Now())
+	// Vary the next pause, because a bit that toggles as fast as it is read would look constant.
 	h.jitter = m.options.Rand.Float64()
 	after := h.Program
 	m.mu.Unlock()

@@ -29,7 +29,8 @@ type ConnectLimit struct {
 
 // QueuePosition is the position of one peer among the waiting ones. Its zero value is ready to use.
 type QueuePosition struct {
-	// last is the number of the peer's last grant. The peer with the lowest number goes first.
+	// last is the value that ConnectLimit.granted had when the peer last got a slot. The peer with the lowest value has been without a slot
+	// for the longest time, and goes first.
 	last uint64
 }
 
@@ -49,8 +50,16 @@ type Slot struct {
 	limit    *ConnectLimit
 	position *QueuePosition
 
-	// Guarded by the limit's mu.
-	suspect, occupied, released, dialling bool
+	// The limit's mu guards the following fields.
+
+	// suspect is true if the slot counts against the share of the suspects.
+	suspect bool
+	// occupied is true while the slot counts as in use. A slow dial clears it, and Reacquire sets it again.
+	occupied bool
+	// released is true after Release. The slot is then never occupied again.
+	released bool
+	// dialling is true while Dial runs.
+	dialling bool
 }
 
 // Acquire waits for a slot to connect to peer until ctx ends. suspect means that the peer did not answer last time.
@@ -84,6 +93,7 @@ func (s *Slot) acquire(ctx context.Context, suspect bool) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// If the waiter is still in the queue, ctx has ended before it got a slot.
 	for i, other := range l.waiting {
 		if other == w {
 			l.waiting = append(l.waiting[:i], l.waiting[i+1:]...)
@@ -103,6 +113,7 @@ func (s *Slot) acquire(ctx context.Context, suspect bool) error {
 // grant gives free slots to waiting peers in their order. The caller holds mu.
 func (l *ConnectLimit) grant() {
 	for l.inUse < l.slots {
+		// Find the index of the waiter that goes first. It stays -1 if no peer waits, or only suspects whose share is used up.
 		next := -1
 		for i, w := range l.waiting {
 			if w.suspect && l.suspectInUse >= l.suspectSlots {

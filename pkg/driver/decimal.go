@@ -11,7 +11,8 @@ import (
 // Scaling turns the raw value 3 with the factor 0.1 into 0.3, and not into 0.30000000000000004.
 
 const (
-	// A factor or offset counts as an exact decimal if its digits are below decimalLimit. Longer ones are the results of calculations.
+	// A factor or offset with up to nine significant digits counts as an exact decimal. A longer one is taken for the result of a division,
+	// and coefficientOf looks for the fraction behind it.
 	decimalLimit = 1e9
 	// fractionLimit limits numerator × denominator of a recognized fraction. Larger fractions would match by chance.
 	fractionLimit = 1e12
@@ -30,6 +31,7 @@ func decimalOf(f float64, bits int) number {
 	text := strconv.AppendFloat(buffer[:0], math.Abs(f), 'e', -1, bits)
 	end := bytes.IndexByte(text, 'e')
 	exponent, _ := strconv.Atoi(string(text[end+1:]))
+	// Each digit lowers the exponent by one. Begin one higher, because the first digit stands before the point.
 	n := number{denominator: 1, exponent: exponent + 1}
 	for _, digit := range text[:end] {
 		if digit != '.' {
@@ -49,7 +51,9 @@ func coefficientOf(f float64) number {
 	if decimal.short() {
 		return decimal
 	}
-	// The convergents of the continued fraction are the simplest fractions near f.
+	// Expand f as a continued fraction: take its whole part, invert the rest, and repeat. Each round gives a closer fraction p/q. For
+	// 0.428571..., the whole parts are 0, 2, 3, and the fractions are 0/1, 1/2, 3/7. Stop at the first one that equals f as a float. The
+	// two start values are those of the standard recurrence, and are never divided.
 	type fraction struct{ p, q float64 }
 	previous := fraction{0, 1}
 	current := fraction{1, 0}

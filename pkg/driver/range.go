@@ -11,7 +11,7 @@ type Range struct {
 	High float64 `json:"high"`
 }
 
-// Excludes reports whether a text is a number outside the range. All its digits count.
+// Excludes reports whether a text is a number outside the range. It compares exactly, even digits that a float64 would lose.
 func (r Range) Excludes(text string) bool {
 	value, err := strconv.ParseFloat(text, 64)
 	if err != nil {
@@ -21,7 +21,8 @@ func (r Range) Excludes(text string) bool {
 	if outside || !Finite(value) {
 		return true
 	}
-	// A text with many digits can be just outside the range, although its float64 is exactly at an end.
+	// For example, "80.00000000000000001" is above the range 0 to 80, although its float64 is 80. rounding is positive if the text is
+	// greater than its float64, and negative if it is less.
 	rounding := parseExact(text, value).Cmp(decimalOf(value, 64).rat())
 	belowLow := value == r.Low && rounding < 0
 	aboveHigh := value == r.High && rounding > 0
@@ -33,6 +34,8 @@ func (r Range) Convert(from, to Scaling) Range {
 	if from == to || from.invalid() {
 		return r
 	}
+	// If the factors have opposite signs, the ends change places: from factor 1 to factor -1, "at least 5" becomes "at most -5". An
+	// infinite end cannot be scaled, so only its sign changes.
 	reversed := (from.factor.numerator < 0) != (to.factor.numerator < 0)
 	convert := func(end float64) float64 {
 		if Finite(end) {

@@ -25,26 +25,27 @@ func (s Scaling) Raw(text string, t DataType) (any, error) {
 		}
 		return nil, errors.New("must be a bool: true, false, 1 or 0")
 	}
-	nearest, err := strconv.ParseFloat(text, 64)
-	if err != nil || !Finite(nearest) {
+	asFloat, err := strconv.ParseFloat(text, 64)
+	if err != nil || !Finite(asFloat) {
 		return s.rawOfText(text, t)
 	}
 	if s.invalid() {
 		return nil, errors.New("cannot be scaled: scaling.factor must not be 0, and its numbers must be finite")
 	}
 
+	// Without scaling, most texts can be parsed directly. The others, such as "1e3" for an integer, need the exact arithmetic below.
 	if !s.on {
 		if raw, ok := parsePlain(text, t); ok {
 			return raw, nil
 		}
 	}
-	exact := s.toRaw(parseExact(text, nearest))
+	exact := s.toRaw(parseExact(text, asFloat))
 	if raw, ok := s.nearestRaw(exact, t); ok {
 		return raw, nil
 	}
 	if s.on {
-		nearest, _ = exact.Float64()
-		return nil, fmt.Errorf("has the raw value %s, which %s", strconv.FormatFloat(nearest, 'g', -1, 64), t.rule())
+		asFloat, _ = exact.Float64()
+		return nil, fmt.Errorf("has the raw value %s, which %s", strconv.FormatFloat(asFloat, 'g', -1, 64), t.rule())
 	}
 	return nil, errors.New(t.rule())
 }
@@ -68,11 +69,11 @@ func (s Scaling) rawOfText(text string, t DataType) (any, error) {
 // parsePlain parses a float, or an integer without point and exponent. It returns false for other texts, and if the number does not fit.
 func parsePlain(text string, t DataType) (any, bool) {
 	if t.Float() {
-		nearest, err := strconv.ParseFloat(text, t.size())
+		asFloat, err := strconv.ParseFloat(text, t.size())
 		if err != nil {
 			return nil, false
 		}
-		return asType(nearest, t)
+		return asType(asFloat, t)
 	}
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return asType(n, cmp.Or(t, Int64))
@@ -83,7 +84,12 @@ func parsePlain(text string, t DataType) (any, bool) {
 	return nil, false
 }
 
-// nearestRaw rounds a raw value to type t. It returns false if the value does not fit.
+// nearestRaw rounds an exact raw value to type t. It returns false if the value does not fit.
+//
+//	float type                 the nearest float
+//	integer type, scaled       the nearest integer: 21.57 with the factor 0.1 becomes 216
+//	integer type, not scaled   only a whole number: 21.57 is refused
+//	no type                    a float64, or from 2^53 on an integer of 64 bits, because a float64 would lose digits
 func (s Scaling) nearestRaw(exact *big.Rat, t DataType) (any, bool) {
 	if t == Float32 {
 		narrow, _ := exact.Float32()
@@ -91,12 +97,12 @@ func (s Scaling) nearestRaw(exact *big.Rat, t DataType) (any, bool) {
 	}
 	// FloatString rounds halves away from zero.
 	whole, fits := parsePlain(exact.FloatString(0), t)
-	nearest, _ := exact.Float64()
+	asFloat, _ := exact.Float64()
 	// Without a type, a number is a float64 unless that loses digits of an integer.
-	longInteger := fits && math.Abs(nearest) >= 1<<53
+	longInteger := fits && math.Abs(asFloat) >= 1<<53
 	floatByDefault := t == "" && !longInteger
 	if t == Float64 || floatByDefault {
-		return nearest, Finite(nearest)
+		return asFloat, Finite(asFloat)
 	}
 	mayRound := s.on || t == ""
 	if !mayRound && !exact.IsInt() {

@@ -46,6 +46,9 @@ func modbusPartAddress(spec *v1alpha1.IOModuleSpec, channel driver.Channel, part
 }
 
 // modbusRegisters implements Registers: it finds the channels of an IOModule whose registers a write also changes.
+//
+// Some devices accept only writes of a whole register or block. The driver then sends the neighbours of the value too, which is called a
+// rewrite. The three functions below compute their result on first use, and keep it.
 type modbusRegisters struct {
 	spec *v1alpha1.IOModuleSpec
 	// declared returns the registers of the declared channels. Only tags that write need them.
@@ -156,7 +159,10 @@ func (r modbusRegisters) WriteSettings() string { return r.writesDigest() }
 func modbusSuspects(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel) map[int]string {
 	suspects := overlaps(values, spec.Channels, "registers", func(channel driver.Channel) (extent, bool) {
 		v, err := address.Resolve(channel, addressing(spec))
-		return extent{string(v.Table), int(v.Offset), v.Size, v.Count, v.DataType, v}, err == nil && v.Mask == 0
+		// Skip bits and bytes, because it is normal to address them inside a larger value.
+		wholeRegisters := v.Mask == 0
+		memory := extent{area: string(v.Table), first: int(v.Offset), size: v.Size, count: v.Count, dataType: v.DataType, address: v}
+		return memory, err == nil && wholeRegisters
 	})
 	for i := range values {
 		// Ignore the error: an invalid channel has no offset to warn about.
@@ -177,6 +183,8 @@ func checkOffset(spec *v1alpha1.IOModuleSpec, text string, value address.Value) 
 	if !suspicious || addressing(spec) == address.ZeroBased {
 		return ""
 	}
+	// Read the offset as a reference number, and warn only if that leads to the same table. So holding:40001 gets a warning, but
+	// holding:30001 gets none, because 30001 means input:0.
 	meant := address.Key(strconv.Itoa(int(value.Offset)), address.Reference)
 	if !strings.HasPrefix(meant, table) {
 		return ""

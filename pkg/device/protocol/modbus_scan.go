@@ -22,17 +22,21 @@ const MaxSunSpecModels = 64
 const (
 	// gatewayWait is how long a gateway may wait for a missing unit.
 	gatewayWait = 5 * time.Second
-	// connectDelay is how long a device may ignore requests after a connect.
-	connectDelay = 3 * time.Second
+	// warmUpTime is how long a device may ignore requests after a connect.
+	warmUpTime = 3 * time.Second
 	// quickResponse is the maximum time for an answer if nothing else is on the line.
 	quickResponse = scanTimeout / 4
 )
 
-// unitSearch looks for the Modbus units at one host and port.
+// unitSearch looks for the Modbus units (devices with a unit ID) at one host and port.
 //
-// Most units answer quickly. But a gateway handles one request at a time: while it waits for a missing unit, the next one cannot answer. So
-// after a silent unit, the search first asks a known one, which answers as soon as the gateway is free. If it does not know one yet, or if
-// the line is slow, each unit gets the time gatewayWait.
+// It begins with the short scanTimeout, because most units answer quickly. But a gateway handles one request at a time. If it still waits
+// for the missing unit 2 when the search asks unit 3, then unit 3 seems to be missing too. So after a silent unit, the search asks a known
+// unit: one that has answered before, and so answers again as soon as the gateway is free.
+//
+//	the known unit answers quickly  the silent unit is missing: continue with scanTimeout
+//	it answers late or not at all   ask the silent unit again, and continue with the longer gatewayWait
+//	no unit is known yet            the same, after a pause in which the device can warm up
 type unitSearch struct {
 	client   *modbus.Driver
 	endpoint string
@@ -45,8 +49,11 @@ type unitSearch struct {
 	unitTimeout time.Duration
 	// connectDelay is the wait after each further connect.
 	connectDelay time.Duration
-	// current is the unit that was asked last. It keeps the connection open for the next one. known is a unit that has answered, or nil.
-	current, known driver.Device
+	// current is the unit that was asked last, or nil. It stays open until the next unit is opened, because the driver would otherwise
+	// close their shared connection.
+	current driver.Device
+	// known is a unit that has answered, or nil.
+	known driver.Device
 }
 
 func scanModbus(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice {
@@ -87,8 +94,12 @@ func (s *unitSearch) run(ctx context.Context, unitIDs string) (found []v1alpha1.
 		}
 		device := v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolModbus, Endpoint: s.endpoint, UnitID: ptr.To(int32(id))}
 		device.Identity = s.identify(ctx)
-		// identify closes a unit that does not answer. Open it again.
-		if s.current != nil || s.check(ctx, id) == nil {
+		// If the unit has ignored the request for its identity, adaptToSilence may have released it. A new check opens it again.
+		isOpen := s.current != nil
+		if !isOpen {
+			isOpen = s.check(ctx, id) == nil
+		}
+		if isOpen {
 			device.SunSpecModels = s.listModels(ctx)
 		}
 		found = append(found, device)
@@ -112,10 +123,12 @@ func (s *unitSearch) check(ctx context.Context, id uint8) error {
 	elapsed := time.Since(began)
 	if err == nil && s.known == nil {
 		s.known = unit
+		// An earlier silence may have raised the timeout. Return to the short one if the line turns out to be quick.
 		if elapsed < quickResponse {
 			s.unitTimeout = scanTimeout
 		}
 	}
+	// Report a slow scan if a missing unit has cost clearly more than the short timeout.
 	if err != nil && elapsed > scanTimeout*3/2 {
 		s.reportSlow()
 	}
@@ -185,9 +198,9 @@ func (s *unitSearch) adaptToSilence(ctx context.Context) bool {
 		}
 	} else {
 		// No unit has answered yet. The device may ignore requests for a while after a connect, so wait for that time.
-		s.connectDelay = connectDelay
+		s.connectDelay = warmUpTime
 		select {
-		case <-time.After(connectDelay):
+		case <-time.After(warmUpTime):
 		case <-ctx.Done():
 		}
 	}

@@ -38,6 +38,8 @@ var s7Row = Protocol{
 		return text, ruleOf(err)
 	},
 	Outputs: func(spec *v1alpha1.IOModuleSpec, channel driver.Channel) ([]driver.Output, error) {
+		// A LOGO!, a small Siemens controller, has two addresses for each output. It is configured with TSAPs (see s7TSAPs) instead of a
+		// slot, so assume a LOGO! if they are set.
 		return address.Written(channel, spec.S7 != nil && spec.S7.RemoteTSAP != "")
 	},
 	Memory: &Memory{
@@ -140,7 +142,11 @@ func s7TSAPs(spec *v1alpha1.IOModuleSpec) (local, remote s7.TSAP) {
 // s7Position returns the byte of the remote TSAP that has rack and slot. Slots 0 and 1 of rack 0 are the same CPU.
 func s7Position(spec *v1alpha1.IOModuleSpec) string {
 	_, remote := s7TSAPs(spec)
-	return fmt.Sprint(max(byte(remote), 1))
+	rackAndSlot := byte(remote)
+	if rackAndSlot == 0 {
+		rackAndSlot = 1
+	}
+	return fmt.Sprint(rackAndSlot)
 }
 
 func validateS7(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
@@ -186,6 +192,7 @@ func configureS7(spec *v1alpha1.IOModuleSpec, device *v1alpha1.FoundDevice) {
 
 // scanS7 returns the first CPU in the usual slots of rack 0, or a LOGO!.
 func scanS7(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice {
+	// listens is whether the last TCP connect has succeeded. If the port is closed, it is useless to try the other slots.
 	listens := true
 	client := s7.New(func(ctx context.Context, network, hostPort string) (net.Conn, error) {
 		conn, err := target.connect(ctx, network, hostPort)

@@ -26,7 +26,7 @@ type Point struct {
 	WholeNoValue []string
 }
 
-// missingPart replaces the raw value of a point if its whole channel has no value.
+// missingPart is a marker in Sample.Value. Batch.Read stores it for a point whose Whole has no value, and Convert reports it as Bad.
 type missingPart struct{}
 
 // PointOf returns the point of a resolved tag or channel.
@@ -151,8 +151,12 @@ func NewBatch(points []*Point) Batch {
 		b.Channels[i] = p.Channel
 	}
 	index := map[driver.Channel]int32{}
+	// add appends a related channel, unless another point has already added it, and returns its index.
 	add := func(channel driver.Channel) int32 {
-		if channel.Address != "" && index[channel] == 0 {
+		if channel.Address == "" {
+			return noRelated
+		}
+		if _, added := index[channel]; !added {
 			index[channel] = int32(len(b.Channels))
 			b.Channels = append(b.Channels, channel)
 		}

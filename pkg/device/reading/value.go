@@ -111,12 +111,13 @@ type rawWithExponent struct {
 
 // ValueOf converts a driver's raw value to engineering units.
 func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
-	p, scaled := raw.(rawWithExponent)
-	if scaled {
-		raw = p.raw
+	withExponent, hasExponent := raw.(rawWithExponent)
+	if hasExponent {
+		raw = withExponent.raw
 	}
-	scaled = scaled || s.On()
+	scaled := hasExponent || s.On()
 	var v Value
+	// The next switch sets number only for floats, because only they can be NaN or infinite.
 	var number float64
 	switch r := raw.(type) {
 	case bool:
@@ -166,7 +167,7 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 		return Value{}, &Error{driver.StatusBadSensorFailure, fmt.Sprintf("the device sent %v instead of a number", raw)}
 	case scaled:
 		var digits string
-		number, digits = v.scale(s, p.exponent)
+		number, digits = v.scale(s, withExponent.exponent)
 		if !driver.Finite(number) {
 			return Value{}, &Error{driver.StatusBadConfigurationError, fmt.Sprintf("the scaled value of %v is out of range", raw)}
 		}

@@ -34,6 +34,7 @@ var narrowTypes = map[driver.DataType]gologix.CIPType{driver.Int16: gologix.CIPT
 
 // valueAt returns the value of an address.
 func (r reading) valueAt(a address.Address, t driver.DataType) (any, error) {
+	// A reading has a type code if it is from a tag, or if attributeValue has already converted it.
 	hasType := r.code != 0
 	if !a.Attribute || hasType {
 		return r.value(t, a.Bit)
@@ -43,6 +44,7 @@ func (r reading) valueAt(a address.Address, t driver.DataType) (any, error) {
 		return nil, err
 	}
 	if a.Bit != address.NoBit {
+		// attributeValue has kept only the byte with the bit, so bit 9 of the attribute is now bit 1.
 		return r.value(t, a.Bit%8)
 	}
 	return r.value(t, address.NoBit)
@@ -64,6 +66,7 @@ func (r reading) attributeValue(a address.Address, t driver.DataType) (reading, 
 	refuse := func(format string, args ...any) (reading, error) {
 		return reading{}, mismatchError(format, args...)
 	}
+	// address.WholeAttribute is negative. Such a value begins at byte 0.
 	offset := max(a.Offset, 0)
 	if a.Bit != address.NoBit {
 		if offset += a.Bit / 8; offset >= len(r.data) {
@@ -109,8 +112,9 @@ func longTextSize(data []byte, whole bool) int {
 		return 0
 	}
 	n := int(binary.LittleEndian.Uint16(data))
-	// A second byte of zero must belong to the length, because no text begins with it. In a whole attribute, any length that fits proves a
-	// STRING: the first two bytes of a SHORT_STRING would give a length beyond its end.
+	// For example, "AB" is 02 00 41 42 as a STRING, and 02 41 42 as a SHORT_STRING. A second byte of zero shows a STRING, because no text
+	// begins with that character. If the text is the whole attribute, it is enough that n fits: for the SHORT_STRING, n would be 0x4102,
+	// far beyond the end.
 	twoBytes := whole || data[1] == 0
 	plausibleLength := n > 0 && 2+n <= len(data)
 	if !twoBytes || !plausibleLength {

@@ -17,7 +17,7 @@ const (
 	// largeSize and smallSize are the maximum sizes of messages over a connection from either Forward Open.
 	largeSize = 4000
 	smallSize = 500
-	// requestedInterval and timeoutMultiplier (2^(n+2)) allow the device to close a connection after 80 s without messages.
+	// The device may close a connection without messages after requestedInterval × 2^(timeoutMultiplier+2), which is 2.5 s × 32 = 80 s.
 	requestedInterval = 2500 * time.Millisecond
 	timeoutMultiplier = 3
 	// maxIdle is the maximum idle time of a connection before it is opened again. It must be less than the 80 s.
@@ -78,12 +78,14 @@ func (e *endpoint) forwardOpen(ctx context.Context, service gologix.CIPService, 
 }
 
 // forwardOpenOnce asks the connection manager for a connection to the message router at the end of the route.
+// If the device refuses, it returns the status of the refusal and no error. Otherwise the status is zero.
 func (e *endpoint) forwardOpenOnce(ctx context.Context, service gologix.CIPService, deadline time.Time) (cipStatus, error) {
 	e.connections++
 	size := smallSize
 	if service == gologix.CIPService_LargeForwardOpen {
 		size = largeSize
 	}
+	// Derive our connection ID from the serial numbers of the program and of the connection, so that it changes with each connection.
 	c := &connection{serial: e.connections, originator: e.serial ^ uint32(e.connections)<<16, lastUsed: time.Now()}
 	interval := uint32(requestedInterval.Microseconds())
 	path := append(append([]byte{}, e.route...), messageRouter...)
@@ -119,6 +121,7 @@ func (e *endpoint) forwardOpenOnce(ctx context.Context, service gologix.CIPServi
 		return cipStatus{}, fmt.Errorf("opening a connection: %w: of another connection", errMalformedReply)
 	}
 	c.target = binary.LittleEndian.Uint32(response.data)
+	// The device may replace the ID that we have proposed for its messages.
 	if chosen := binary.LittleEndian.Uint32(response.data[4:]); chosen != 0 {
 		c.originator = chosen
 	}

@@ -47,7 +47,14 @@ func checkChannel(channel driver.Channel) error {
 // it only reads the identity.
 func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
 
-// check sends the n-th of these checks: the first channel, only the status, and then each other channel.
+// check sends the n-th alternative of the check. The tracker tries the alternatives in turn, because a device may ignore one address.
+//
+//	0          the first channel, then the status
+//	1          only the status
+//	2, 3, ...  the second, third, ... channel, then the status
+//
+// Here and below, trial is 0 for an ordinary request. Otherwise it is the timeout of a request whose failure does not count against the
+// device.
 func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
 	if d.identityOnly {
 		id, err := d.endpoint.listIdentity(ctx, d)
@@ -109,6 +116,7 @@ func (d *device) checkStatus(ctx context.Context) (driver.Answer, error) {
 	// The meaning of the status depends on the kind of the device.
 	switch {
 	case k != unknownKind:
+		// The kind was already read on this connection.
 	case modeOf(status, logixKind) == driver.ModeOther:
 		// This status has no mode in any kind of device, so the kind need not be read.
 		k = otherKind
@@ -183,9 +191,11 @@ func (d *device) read(ctx context.Context, at address.Address, t driver.DataType
 	return v, nil
 }
 
-// Write implements driver.Device. It reads the tag first, because a write needs the type in the device, which may be narrower than the
-// channel's. A write changes only the value of the channel: the device itself changes single bits, and Write refuses a channel if other
-// data would be overwritten. A hold tries the declared type first, because the device may ignore reads.
+// Write implements driver.Device. It changes only the value of the channel, and refuses the channel if other data would be overwritten.
+//
+// A write must state the type that the tag has in the device, which may be narrower than the declared type. So Write normally reads the tag
+// first. A hold, which writes the safe values of a Unit, must also reach a device that ignores reads. It therefore writes with the declared
+// type at once if it can. Otherwise it reads, and assumes a type if that read fails.
 func (d *device) Write(ctx context.Context, channel driver.Channel, value any) error {
 	if channel.Count > 1 {
 		return channel.Array()
@@ -200,11 +210,12 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	// A hold, which writes the safe values of a Unit, skips the read. But an element that may be in a BOOL array is read first, because a
 	// Logix controller packs such arrays into DWORDs and would refuse the declared type.
 	maySucceedUnread := !d.identityOnly && !at.MayBeBool(channel.DataType)
-	triesFirst := driver.OptionsOf(ctx).Hold && maySucceedUnread
-	if declared := assumedValue(at, channel.DataType); declared != nil && triesFirst {
+	skipsRead := driver.OptionsOf(ctx).Hold && maySucceedUnread
+	if declared := assumedValue(at, channel.DataType); declared != nil && skipsRead {
 		return d.writeDeclared(ctx, channel, declared, value)
 	}
 	v, err := d.read(ctx, at, channel.DataType, 0)
+	// If the read of a hold has failed, continue with the declared type, or else with the type of the value.
 	if assumed := assumedValue(at, cmp.Or(channel.DataType, driver.TypeOf(value))); assumed != nil && d.writesUnread(ctx, err) {
 		v = assumed
 		err = nil
@@ -225,6 +236,7 @@ func (d *device) writeDeclared(ctx context.Context, channel driver.Channel, decl
 	if readErr != nil {
 		return err
 	}
+	// Omron controllers add a second byte to a BOOL (padded), and return a whole array for an address without an index (several).
 	unusualForm := actual.reading.padded || actual.reading.several
 	if actual.reading.code == declared.reading.code && !unusualForm {
 		// A second write would be the same as the refused one.
@@ -233,13 +245,14 @@ func (d *device) writeDeclared(ctx context.Context, channel driver.Channel, decl
 	return d.write(ctx, channel, actual, value)
 }
 
-// write replaces v with value.
+// write replaces v with value. v is the result of a read, or of assumedValue, and provides the type and the size for the request.
 func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedValue, value any) error {
 	at := v.address
 	r, err := v.reading.attributeValue(v.location, channel.DataType)
 	if err != nil {
 		return err
 	}
+	// Decode the old value only to check that the declared type matches the device.
 	if _, err := r.valueAt(v.location, channel.DataType); err != nil {
 		return err
 	}
@@ -261,6 +274,7 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 			return v.refused
 		}
 	case isBool && bit == address.NoBit:
+		// A bool for an integer tag is written to bit 0 of the integer.
 		if bit, err = r.bitOfBool(at.Attribute); err != nil {
 			return driver.ChannelError(channel, err)
 		}

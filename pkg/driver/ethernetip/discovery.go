@@ -255,9 +255,10 @@ func (w *discovery) symbolsWith(program string, attributes []uint16) ([]symbolIn
 	if program != "" {
 		scope = address.Symbol(nil, program)
 	}
-	withAccess := len(attributes) == 4
+	withAccess := attributes[len(attributes)-1] == symbolAccess
 	var symbols []symbolInfo
 	seen := 0
+	// Each symbol has an instance number. A request returns as many symbols from the number next on as fit into the reply.
 	for next := uint32(0); ; {
 		more := false
 		err := w.device.endpoint.request(w.ctx, w.device, request{
@@ -302,6 +303,7 @@ func parseSymbols(data []byte, withAccess bool) (symbols []symbolInfo, last uint
 		tail++
 	}
 	for len(data) > 0 {
+		// A symbol begins with its instance number (4 bytes) and the length of its name (2 bytes).
 		if len(data) < 6 {
 			return nil, 0, short
 		}
@@ -330,7 +332,8 @@ func (w *discovery) tag(address string, s symbolInfo) error {
 	return w.channel(address, s.typ, s.dimensions, s.access, 0)
 }
 
-// channel lists the channels at an address: one for a number, a text or an array of them, and one for each member of a structure.
+// channel lists the channels at an address. A number, a text, or an array of them is one channel. A structure is expanded recursively, so
+// an array of two motors gives Motors[0].Speed and Motors[1].Speed. depth is the number of enclosing structures.
 func (w *discovery) channel(address string, typ uint16, dimensions []uint32, access driver.Access, depth int) error {
 	if w.steps++; w.steps > maxSteps {
 		return errLimitReached
@@ -412,6 +415,7 @@ func (w *discovery) addWords(c driver.ChannelInfo) error {
 		c.DeviceType = elementaries[gologix.CIPTypeBOOL].name
 		c.Count = min(c.Count*boolsPerWord, math.MaxInt32)
 	case k == unknownKind:
+		// Report no type, because it is unknown whether the elements are BOOLs or DWORDs.
 		c.DataType = ""
 	}
 	return w.add(c)
@@ -419,9 +423,11 @@ func (w *discovery) addWords(c driver.ChannelInfo) error {
 
 // add lists a channel, or completes the declared channel with the same address.
 func (w *discovery) add(c driver.ChannelInfo) error {
+	// The two differ for an array, which the user may have declared as Levels[0] or as Levels.
 	for _, address := range []string{c.Address, c.Name} {
 		if i, ok := w.declared[strings.ToLower(address)]; ok {
 			declared := &w.list.Items[i]
+			// Use only the first match. If the listed type is the declared one, verify need not read the channel.
 			if declared.DeviceType == "" {
 				declared.DeviceType = c.DeviceType
 				declared.Count = c.Count
@@ -575,8 +581,8 @@ func hasTemplateAttributes(data []byte) bool {
 	return hasWords && hasMembers
 }
 
-// parseTemplate parses a definition: information, type and offset of each member, then the names of the structure and its members, each
-// with a zero byte at the end.
+// parseTemplate parses a definition. It begins with 8 bytes for each member: the length of an array (2), the type (2) and the offset (4).
+// The names of the structure and of its members follow, each with a zero byte at the end.
 func parseTemplate(data []byte, members int) (*template, error) {
 	if len(data) < 8*members {
 		return nil, fmt.Errorf("%w: it ends within a structure", errMalformedReply)

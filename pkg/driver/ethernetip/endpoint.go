@@ -192,8 +192,9 @@ func (e *endpoint) run(ctx context.Context, d *device, q exchange) error {
 func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Error {
 	timeout := driver.RequestTimeout(ctx, d.Timeout)
 	deadline := time.Now().Add(timeout)
-	// step returns the deadline of the next request. For a hold, connecting does not use up the time of the later requests.
-	step := func() time.Time {
+	// nextDeadline returns the deadline of the next request. Normally, connecting and the exchange share one timeout. In a hold, which
+	// writes safe values, each request gets a new timeout, so that a slow connect cannot make the write fail.
+	nextDeadline := func() time.Time {
 		if driver.OptionsOf(ctx).Hold {
 			deadline = time.Now().Add(timeout)
 		}
@@ -209,7 +210,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 				}
 			}
 			if q.layer == overCIP {
-				if err = e.establish(ctx, step); err != nil {
+				if err = e.establish(ctx, nextDeadline); err != nil {
 					return err
 				}
 			}
@@ -222,13 +223,15 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 			if q.trial != 0 {
 				return q.do(ctx, time.Now().Add(q.trial))
 			}
-			return q.do(ctx, step())
+			return q.do(ctx, nextDeadline())
 		}()
 		if err == nil {
 			return nil
 		}
-		failure, typed := errors.AsType[*driver.Error](err)
-		if !typed {
+		// A *driver.Error is already classified, such as a refusal by the device. Any other error is from the socket or from a malformed
+		// reply, and afterFailure decides whether the connection is still usable.
+		failure, classified := errors.AsType[*driver.Error](err)
+		if !classified {
 			failure = driver.LinkError(err, "%s", e.address)
 			if refused, ok := errors.AsType[encapsulationError](err); ok {
 				failure.Reason = refused.reason()
@@ -239,7 +242,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 		repeatable := !writeSent || isForgotten(err)
 		closedWhileUnused := reused && failure.Reason == driver.ReasonConnectionLost
 		retry := closedWhileUnused && repeatable
-		if !typed || retry {
+		if !classified || retry {
 			e.afterFailure(timeout, sent, err)
 		}
 		if retry && time.Now().Before(deadline) {
@@ -262,8 +265,9 @@ type noReplyError struct{ error }
 // Unwrap returns the cause.
 func (s noReplyError) Unwrap() error { return s.error }
 
-// afterFailure closes the connection, except after the first timeout without any reply, because a late reply is recognized by its number.
-// After a second timeout, the device may have lost the connection.
+// afterFailure closes the connection, with one exception: it stays open after the first request that times out without any reply. That is
+// safe, because a late reply is recognized by its number. If the silence lasts for a second timeout, the device may have lost the
+// connection, so it is closed.
 func (e *endpoint) afterFailure(timeout time.Duration, sent bool, err error) {
 	timedOut := driver.LinkReason(err) == driver.ReasonTimeout
 	_, noReply := errors.AsType[noReplyError](err)
@@ -283,6 +287,7 @@ func (e *endpoint) afterFailure(timeout time.Duration, sent bool, err error) {
 // establish opens the session and the CIP connection if they are missing or too old.
 func (e *endpoint) establish(ctx context.Context, deadline func() time.Time) error {
 	if e.session == 0 {
+		// The data is the protocol version 1 and no options, with two bytes each.
 		f, err := e.roundTrip(ctx, frame{command: commandRegisterSession, data: []byte{1, 0, 0, 0}}, deadline(), nil)
 		if err != nil {
 			return fmt.Errorf("registering a session: %w", err)
@@ -387,7 +392,10 @@ func (e *endpoint) byContext(f frame) (match, error) {
 	}
 }
 
-// roundTrip sends a frame and returns the reply. matching finds the reply; nil means by the sender context.
+// roundTrip sends a frame and returns its reply. It skips late replies to earlier requests.
+//
+// A request over the CIP connection passes matching, which recognizes the reply by its sequence number. All other requests pass nil: their
+// reply repeats the sender context of the frame.
 func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, matching func(frame) (match, error)) (frame, error) {
 	conn := e.conn
 	if err := conn.SetDeadline(deadline); err != nil {
@@ -404,6 +412,7 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 	for range maxStale {
 		response, n, err := readFrame(conn)
 		if err != nil {
+			// After a part of a frame, the next frame could not be found. Return a plain error, so that the connection is closed.
 			if n > 0 {
 				return frame{}, err
 			}
@@ -418,6 +427,7 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 		}
 		matched := lateReply
 		refused := response.command == f.command && response.status != 0
+		// A refusal has no sequence number to match. So over the CIP connection, assume that it concerns the current request.
 		mayConcernRequest := matching != nil || response.context == f.context
 		switch {
 		case refused && mayConcernRequest:

@@ -60,7 +60,11 @@ func ParsePath(path, endpoint string) ([]byte, error) {
 	return route, nil
 }
 
-// withoutHost removes the host with which a path of pycomm3 begins. After a host, the backplane and slot 0 are the defaults.
+// withoutHost removes the host with which a path of pycomm3 begins. After a host, the backplane (bp) and slot 0 are the defaults:
+//
+//	192.0.2.7       becomes bp/0
+//	192.0.2.7/3     becomes bp/3
+//	192.0.2.7/bp/3  becomes bp/3
 func withoutHost(parts []string, endpoint string) ([]string, error) {
 	named, err := ParseEndpoint("tcp://" + parts[0])
 	hostPort, _ := ParseEndpoint(endpoint)
@@ -70,6 +74,7 @@ func withoutHost(parts []string, endpoint string) ([]string, error) {
 		// With three dots, the first part looks like the IPv4 address of another device.
 		return nil, fmt.Errorf("begins with %q, which is not the endpoint: keep only the PORT,SLOT pairs after it", parts[0])
 	case !isEndpoint || portNames[strings.ToLower(parts[0])] != 0:
+		// The path has no host. A name such as "enet" counts as a port, even if the host has the same name.
 		return parts, nil
 	case len(parts) == 1:
 		return []string{"bp", "0"}, nil
@@ -81,6 +86,12 @@ func withoutHost(parts []string, endpoint string) ([]string, error) {
 }
 
 // portSegment encodes one step of a route. The link is a slot, a node or an IPv4 address.
+// The segment has these fields, and is padded to an even size:
+//
+//	1 byte   the port, or extendedPort for a port from 15 on; with the flag extendedLink for an IPv4 address
+//	1 byte   only with extendedLink: the length of the address
+//	2 bytes  only with extendedPort: the real port
+//	rest     the slot or node as one byte, or the address as text
 func portSegment(name, link string) ([]byte, error) {
 	port, err := strconv.ParseUint(name, 10, 8)
 	if err != nil {

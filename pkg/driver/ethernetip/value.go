@@ -73,7 +73,7 @@ func elementaryOf(code uint16) (elementary, bool) {
 	return e, ok
 }
 
-// reading is a received value.
+// reading is a value as the device has sent it. code is its CIP type. For a structure, handle identifies the definition.
 type reading struct {
 	code   uint16
 	handle uint16
@@ -133,6 +133,7 @@ func (r *reading) normalize() {
 		r.several = len(r.data) > 2 || binary.LittleEndian.Uint16(r.data) > 1
 		r.data = []byte{r.data[0] & 1}
 	default:
+		// A second byte after a value of one byte only fills the 16-bit word, and is no further element.
 		padding := e.size == 1 && len(r.data) == 2
 		r.several = !padding
 		r.data = r.data[:e.size]
@@ -265,6 +266,7 @@ func (e elementary) convertsTo(to elementary) bool {
 
 // otherValue returns a value whose type is not elementary.
 func (r reading) otherValue(t driver.DataType) (any, error) {
+	// Users can define their own string types in Logix, which look like any structure. Read one as a text only if it is declared so.
 	declaredStructure := t == driver.String && r.code == codeStructure
 	wantedText := r.isText() && cmp.Or(t, driver.String) == driver.String
 	if declaredStructure || wantedText {
@@ -312,8 +314,13 @@ func (r reading) bits(e elementary) uint64 {
 	return bits
 }
 
-// bitOfBool decides how a bool is written to this value. It returns bit 0 for an integer, and address.NoBit if the whole value is written.
-// It refuses a number other than 0 or 1, whose other bits are in use.
+// bitOfBool decides how a bool is written to this value. It returns the bit to change, or address.NoBit to write the whole value.
+//
+//	BOOL tag                                   the whole value
+//	bool attribute that is now 0 or 1          the whole value
+//	integer that is now 0 or 1                 bit 0
+//	integer or attribute with another value    an error, because its other bits are in use
+//	any other type                             the whole value, which encode then refuses
 func (r reading) bitOfBool(attribute bool) (int, error) {
 	e, ok := elementaryOf(r.code)
 	boolTag := e.kind == boolean && !attribute

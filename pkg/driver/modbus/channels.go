@@ -19,8 +19,8 @@ const (
 	maxWaits = 3
 	// maxSilences is how many reads in a row may time out. A device may ignore one unknown channel. After several, the link is the cause.
 	maxSilences = 3
-	// verifyTime limits the verification, together with half of the context's remaining time. Later channels are listed without
-	// verification.
+	// verifyTime limits the verification, which also takes at most half of the time that the context has left. The remaining channels are
+	// listed without verification.
 	verifyTime = 30 * time.Second
 )
 
@@ -66,8 +66,11 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline)/2 < verifyTime {
 		until = time.Now().Add(time.Until(deadline) / 2)
 	}
+	// seen collects hints at wrong settings, such as the word order, for the command "device doctor".
 	seen := &verification{plausible: map[WordOrder]int{}}
 	defer d.evidence.recordVerification(seen, d.wordOrder)
+	// The verification has two passes. The first reads neighbouring channels together, which is quick. The loop below then reads the
+	// remaining channels one by one, to find out which of them have a problem.
 	verified := make([]bool, len(declared))
 	if d.verify {
 		defer d.endpoint.disconnectAfterPoll(d)
@@ -77,6 +80,7 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 	silences := 0
 	for i, c := range declared {
 		info := c.info()
+		// The time limit does not apply to the first channel, so that at least one is verified.
 		hasTime := i == 0 || time.Now().Before(until)
 		// After a timeout, read even a verified channel: its response shows that the link still works.
 		needsRead := !verified[i] || silences > 0
@@ -199,6 +203,7 @@ func (d *device) fetchPaced(ctx context.Context, r request) (raw []byte, err err
 		if err == nil {
 			return raw, sleep(ctx, time.Since(started))
 		}
+		// Try again only if the request had no chance to reach the device, for example because the line stayed busy.
 		if driver.ReasonOf(err) != driver.ReasonNotMeasured {
 			break
 		}

@@ -89,7 +89,8 @@ type request struct {
 // Check implements driver.Device. It reads the first declared channel, or holding register 0.
 func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
 
-// checkRequest returns the usual check if n is 0, and otherwise the read of another declared channel.
+// checkRequest returns the usual check if n is 0, and otherwise the read of another declared channel. The tracker raises n after unanswered
+// checks, because a working device may ignore single addresses.
 func (d *device) checkRequest(n int) request {
 	if n == 0 {
 		return d.probe
@@ -100,14 +101,19 @@ func (d *device) checkRequest(n int) request {
 			others = append(others, c.request)
 		}
 	}
-	n = n%(len(others)+1) - 1
-	if n < 0 {
+	// After all other channels, the alternatives begin again with the usual check.
+	n %= len(others) + 1
+	if n == 0 {
 		return d.probe
 	}
 	// Addresses that a device ignores are often neighbours. So go backwards from the end and from the middle in turn: with six channels,
 	// the order is 5, 2, 4, 1, 3, 0.
-	back := n/2 + n%2*((len(others)+1)/2)
-	return others[len(others)-1-back]
+	attempt := n - 1
+	start := len(others) - 1
+	if attempt%2 == 1 {
+		start = len(others)/2 - 1
+	}
+	return others[start-attempt/2]
 }
 
 // check sends the n-th alternative of the check. It implements backoff.Tracker.Ask.
@@ -154,6 +160,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 
 // Identify implements driver.Device with FC 43/14, which has no serial number, or with SunSpec model 1.
 func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
+	// A SunSpec unit can describe several devices, each in its own model 1 (the common model). index selects the one with our channels.
 	index, err := d.commonIndex(ctx)
 	if err != nil {
 		return driver.Identity{}, err

@@ -46,6 +46,7 @@ func mayBeginFrame(request, data []byte) bool {
 			return false
 		}
 	}
+	// The header has the transaction ID in bytes 0 and 1, the protocol ID in 2 and 3, the length in 4 and 5, and the unit ID in 6.
 	const lengthAt = 5
 	if len(data) <= headerSize {
 		return true
@@ -63,8 +64,10 @@ func mayBeginFrame(request, data []byte) bool {
 
 // frameSize returns the size of the Modbus TCP frame that begins with a header and a function.
 func frameSize(request, data []byte) int {
+	// The length field counts the bytes after itself, which include the last byte of the header.
 	size := headerSize - 1 + int(binary.BigEndian.Uint16(data[4:]))
-	// Some serial lines return the request itself (an echo). Its header equals that of the request too, but its length is correct.
+	// A frame can begin exactly like the request for two reasons. It may be an echo: some serial lines return the whole request, whose
+	// length field is correct. Or a faulty device has copied the header into its reply, and the length field is wrong.
 	mayBeEcho := bytes.HasPrefix(request, data[:min(len(data), len(request))])
 	copiesHeader := bytes.HasPrefix(data, request[:headerSize+1]) && !mayBeEcho
 	switch function := data[headerSize]; {
@@ -72,8 +75,10 @@ func frameSize(request, data []byte) int {
 		// Ignore the length field, because some devices fill it wrongly in exceptions.
 		return exceptionSize
 	case isRead(function) && copiesHeader:
-		// Some devices copy the length of the request. Then only the byte count shows how many bytes must come.
-		return max(dataStart+int(data[dataStart-1]), min(size, len(data)))
+		// Wait only for the bytes that the byte count announces. If the length field claims more, include those that have already arrived.
+		sizeByCount := dataStart + int(data[dataStart-1])
+		arrived := min(size, len(data))
+		return max(sizeByCount, arrived)
 	}
 	return size
 }

@@ -57,6 +57,7 @@ func (r *frameReader) next() ([]byte, error) {
 			return frame, nil
 		}
 		_, _ = r.source.Discard(start)
+		// Wait until at least one more byte has arrived.
 		if _, err := r.source.Peek(r.source.Buffered() + 1); err != nil {
 			return nil, err
 		}
@@ -86,6 +87,8 @@ func (f *tcpFramer) Encode(pdu *modbus.ProtocolDataUnit) ([]byte, error) {
 	return request, nil
 }
 
+// find implements framer. Modbus TCP has no start marker and no checksum, so noise can look like a header. find therefore tries each
+// position, and prefers a frame with the transaction ID of the request. Other frames are usually late replies to earlier requests.
 func (*tcpFramer) find(request, data []byte) (start, end int) {
 	// incomplete is the first position at which a frame may begin that has not fully arrived.
 	incomplete := len(data)
@@ -107,6 +110,7 @@ func (*tcpFramer) find(request, data []byte) (start, end int) {
 			return start, start + frameSize(request, rest)
 		}
 		incomplete = min(incomplete, start)
+		// Our reply has begun. Wait for its rest, because its data could be mistaken for another frame.
 		if hasRequestID {
 			break
 		}
@@ -114,8 +118,8 @@ func (*tcpFramer) find(request, data []byte) (start, end int) {
 	return incomplete, 0
 }
 
-// headerOverlapsReply reports whether the reply to a request may begin within the header at the start of data. Then that header is noise
-// that the first bytes of the reply complete.
+// headerOverlapsReply reports whether the reply to a request may begin within the apparent header at the start of data. A few bytes of
+// noise and the first bytes of the reply can together look like a header. Accepting that header would swallow the reply.
 func headerOverlapsReply(request, data []byte) bool {
 	// These are the transaction ID, the protocol ID and the first byte of the length.
 	begin := request[:5]

@@ -36,6 +36,8 @@ func (e *endpoint) expectReply(d *device) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if pause := e.pause(); pause > 0 {
+		// d.cost is the measured time of one request, including the pause. Expect the reply after the device's usual latency with a margin
+		// of 50 %, but within the timeout. With a cost of 140 ms and a pause of 100 ms, the pause begins 60 ms later.
 		latency := max(d.cost-pause, 0)
 		e.lastTraffic = e.lastTraffic.Add(min(latency*3/2, d.timeout))
 	}

@@ -41,12 +41,16 @@ type evidence struct {
 	verified []quirk.Finding
 }
 
-// blockEvidence has the lengths of reads. Zero means that there was no such read.
+// blockEvidence shows which reads of neighbouring values (blocks) a device accepts. Lengths count registers or bits, and are zero if there
+// was no such read. A gap is an unused address between two values of a block.
 type blockEvidence struct {
+	// longest is the length of the longest read that has worked.
 	longest int
-	// failed and failedWithGap are the shortest reads that failed, although the device returns each of their values.
+	// failed and failedWithGap are the lengths of the shortest failed reads without and with a gap. A read counts only if the device
+	// returns all its values in smaller reads.
 	failed, failedWithGap int
-	answersGaps           bool
+	// answersGaps is true if a read with a gap has worked.
+	answersGaps bool
 }
 
 // Quirks implements quirk.Observer.
@@ -87,6 +91,7 @@ func (d *device) Quirks() []quirk.Finding {
 		findings = slices.Insert(findings, 0, e.wrongSize)
 	}
 	if e.warmUp > 0 {
+		// Round up to whole seconds.
 		delay := (e.warmUp + time.Second - 1).Truncate(time.Second)
 		findings = append(findings, setting("the device ignored the first request after a connect", "connectDelay", delay.String()))
 	}
@@ -139,12 +144,14 @@ func (e *evidence) recordCheck(connectedAt, started time.Time, err error) {
 	defer e.mu.Unlock()
 	switch {
 	case e.answered:
+		// Only the checks up to the first response count.
 	case answered(err):
 		e.answered = true
 		if e.ignoredOn.Equal(connectedAt) {
 			e.warmUp = started.Sub(connectedAt)
 		}
 	case isLost(err) && !connectedAt.Before(started):
+		// The connection began during this check, so the device has ignored its first request.
 		e.ignoredOn = connectedAt
 	}
 }
@@ -196,6 +203,7 @@ func (b blockEvidence) findings(limit string) []quirk.Finding {
 		text := fmt.Sprintf("a read of %d addresses works, and one of %d fails", b.longest, b.failed)
 		findings = append(findings, setting(text, limit, b.longest))
 	} else if b.failed > 0 {
+		// A read of at least this length has worked elsewhere, so the length is not the cause. Propose to read each value separately.
 		findings = append(findings, setting("some neighbouring values cannot be read together", limit, 1))
 	}
 	return findings
@@ -222,6 +230,7 @@ func (v *verification) recordFloat(raw []byte) {
 	const usualNaN = 0x7FC00000
 	var orders []WordOrder
 	for _, order := range []WordOrder{ABCD, CDAB, BADC, DCBA} {
+		// Clear the sign bit.
 		magnitude := uint32(bitsOf(raw, order)) & math.MaxInt32
 		switch value := math.Float32frombits(magnitude); {
 		case magnitude == usualNaN || value > math.MaxFloat32:
@@ -239,6 +248,7 @@ func (v *verification) recordFloat(raw []byte) {
 }
 
 // wordOrder proposes the orders in which all floats are plausible, if at most half of them are plausible in the current order.
+// For example, it proposes CDAB if 10 of 10 floats are plausible as CDAB, and only 5 as ABCD.
 func (v *verification) wordOrder(current WordOrder) []quirk.Finding {
 	var better []string
 	for order, n := range v.plausible {

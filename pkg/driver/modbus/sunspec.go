@@ -47,8 +47,9 @@ func (m model) head() uint32 { return uint32(m.id)<<16 | uint32(m.size-2) }
 // position is where the model of an address was found.
 type position struct {
 	model
-	// proof has the models whose heads are checked after a read: this one, and the earlier ones with the same size or a wanted ID. If the
-	// chain changed, such a model could be mistaken for this one.
+	// proof has the models whose heads are checked after a read: this one, and the earlier ones with the same size or a wanted ID. The own
+	// head is not enough. For example, if an earlier model of the same size disappears, a second meter moves exactly to the position of the
+	// first one, and has the same head.
 	proof []model
 }
 
@@ -157,6 +158,7 @@ func (m *models) record(next int, data []byte, now time.Time) {
 		} else {
 			m.endedAt = now
 		}
+	// The chain also ends if a model would reach the last register, 0xFFFF.
 	case id == address.EndOfModels || next+size >= address.EndOfModels:
 		m.endedAt = now
 	default:
@@ -258,9 +260,14 @@ func readOfHead(register int) request {
 	return readOf(address.Value{Table: address.Holding, Offset: uint16(register)}, 2, ABCD)
 }
 
-// confirmModels checks that no model has moved before its values were read. The samples from index firstHead on belong to headChannels. If
-// a head was read with the values or after them, it is proof enough. Other heads are read again.
+// confirmModels checks that the models were still at their known positions when their values were read. Otherwise the values could be from
+// the registers of another model.
+//
+// A position is confirmed if the expected head (ID and length) is found there, in the same response as the values or in a later one.
+// Sample.Request numbers the responses. The caller has read the headChannels with the values: their samples begin at index firstHead. A
+// head that is missing there, differs, or was read too early, is read again.
 func (d *device) confirmModels(ctx context.Context, all []span, samples []driver.Sample, firstHead int) error {
+	// heads has the heads that were read with the values, by their register.
 	heads := map[int]driver.Sample{}
 	// needed has the number of the last response that depends on each model.
 	needed := map[model]uint32{}
@@ -279,14 +286,15 @@ func (d *device) confirmModels(ctx context.Context, all []span, samples []driver
 			}
 		}
 	}
-	for m, after := range needed {
-		if head := heads[m.first]; head.Value == m.head() && head.Request >= after {
+	for m, lastResponse := range needed {
+		if head := heads[m.first]; head.Value == m.head() && head.Request >= lastResponse {
 			continue
 		}
 		data, err := d.fetch(ctx, readOfHead(m.first), purpose{more: true})
 		if err == nil && binary.BigEndian.Uint32(data) == m.head() {
 			continue
 		}
+		// The position is not confirmed, so search again next time. Keep the positions only if the device could not be asked.
 		if driver.ReasonOf(err) != driver.ReasonNotMeasured {
 			d.unit.models.forget()
 		}

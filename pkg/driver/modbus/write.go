@@ -120,6 +120,8 @@ func isUnknownFunction(err error) bool {
 }
 
 // encode returns the data for a value: registers, the state of a coil, or the AND and OR masks of FC 22.
+// With FC 22, the device keeps the bits that are set in the AND mask, and takes the others from the OR mask. To set bit 2, the masks are
+// 0xFFFB and 0x0004.
 func (d *device) encode(ctx context.Context, channel driver.Channel, r request, value any) ([]byte, error) {
 	refuse := func(format string, args ...any) ([]byte, error) {
 		return nil, driver.ChannelError(channel, driver.ConfigurationError(format, args...))
@@ -150,6 +152,7 @@ func (d *device) encode(ctx context.Context, channel driver.Channel, r request, 
 		case r.Mask != 0:
 			return append(bigEndian(^r.Mask), bigEndian(0)...), nil
 		}
+		// The bool occupies a whole register. Continue below with the number 0 or 1.
 		if err := d.checkFlag(ctx, channel, r); err != nil {
 			return nil, err
 		}
@@ -167,6 +170,8 @@ func (d *device) encode(ctx context.Context, channel driver.Channel, r request, 
 	case r.FieldMax() != 0 && number > uint64(r.FieldMax()):
 		return refuse("the bit field cannot hold %v: its range is 0 to %d", value, r.FieldMax())
 	case r.Mask != 0:
+		// Move the number to the position of its bit field. r.Mask is in the device's byte order, so convert the mask to find the position,
+		// and convert the result back.
 		shifted := uint16(number) << bits.TrailingZeros16(r.ordered(r.Mask))
 		return append(bigEndian(^r.Mask), bigEndian(r.ordered(shifted)&r.Mask)...), nil
 	case r.DataType.BCD():
@@ -220,7 +225,9 @@ func (d *device) partlyOverwritten(r request) *declaredChannel {
 func (d *device) write(ctx context.Context, function byte, r request, payload []byte) error {
 	mayEcho := d.endpoint.serial != nil && !d.endpoint.knowsEcho()
 	if mayEcho && confirmsByCopy([]byte{function}) {
-		// The confirmation looks like an echo of the request. A read shows whether the line echoes, also if the device refuses it.
+		// Some serial lines return each request (an echo), and the device confirms this function with an exact copy too. So an echo could
+		// be mistaken for the confirmation. Send a read first, from which the endpoint learns whether the line echoes. Its result does not
+		// matter.
 		_, _ = d.fetch(ctx, d.probe, purpose{more: true, optional: true, precaution: true})
 	}
 	err := d.endpoint.exchange(ctx, d, query{

@@ -15,19 +15,20 @@ import (
 
 // Nodes and references for browsing (OPC 10000-5).
 const (
-	nodeObjects                   = 85
-	nodeMaxBrowseContinuation     = 2735
-	nodeMaxNodesPerRead           = 11705
-	nodeMaxNodesPerBrowse         = 11710
-	referenceHierarchical         = 33
-	referenceHasSubtype           = 45
-	referenceHasProperty          = 46
-	classObject                   = 1
-	classVariable                 = 2
-	resultMask                    = 1 | 4 | 8 // ReferenceTypeId, NodeClass, BrowseName
-	maxReferencesPerNode          = 1000
-	maxRoundsWithoutReference     = 3
-	requestsOfDiscoveryPerTimeout = 5
+	nodeObjects               = 85
+	nodeMaxBrowseContinuation = 2735
+	nodeMaxNodesPerRead       = 11705
+	nodeMaxNodesPerBrowse     = 11710
+	referenceHierarchical     = 33
+	referenceHasSubtype       = 45
+	referenceHasProperty      = 46
+	classObject               = 1
+	classVariable             = 2
+	resultMask                = 1 | 4 | 8 // ReferenceTypeId, NodeClass, BrowseName
+	maxReferencesPerNode      = 1000
+	maxRoundsWithoutReference = 3
+	// A request of a browser may take browseTimeoutFactor times the timeout of the IOModule.
+	browseTimeoutFactor = 5
 	// minBrowseResult and minReference are lower limits for the encoded sizes in bytes.
 	minBrowseResult = 9
 	minReference    = 14
@@ -146,7 +147,7 @@ type browser struct {
 
 func newBrowser(s *session, timeout time.Duration) *browser {
 	return &browser{
-		session: s, timeout: requestsOfDiscoveryPerTimeout * timeout, began: s.receivedBytes(),
+		session: s, timeout: browseTimeoutFactor * timeout, began: s.receivedBytes(),
 		browse: newBatch(firstBrowse, 0), read: newBatch(firstRead, 0),
 	}
 }
@@ -156,15 +157,21 @@ func (b *browser) receivedBytes() int { return b.session.receivedBytes() - b.beg
 
 // learnLimits reads the server's limits. A server without these nodes has no limits.
 func (b *browser) learnLimits(ctx context.Context) (err error) {
-	var limits [3]uint32
-	for i, node := range [...]uint32{nodeMaxNodesPerBrowse, nodeMaxNodesPerRead, nodeMaxBrowseContinuation} {
-		if limits[i], err = b.session.limit(ctx, node, b.timeout); err != nil {
-			return err
-		}
+	nodesPerBrowse, err := b.session.limit(ctx, nodeMaxNodesPerBrowse, b.timeout)
+	if err != nil {
+		return err
 	}
-	b.browse = newBatch(firstBrowse, limits[0])
-	b.read = newBatch(firstRead, limits[1])
-	b.points = int(min(limits[2], maxBatch))
+	nodesPerRead, err := b.session.limit(ctx, nodeMaxNodesPerRead, b.timeout)
+	if err != nil {
+		return err
+	}
+	continuationPoints, err := b.session.limit(ctx, nodeMaxBrowseContinuation, b.timeout)
+	if err != nil {
+		return err
+	}
+	b.browse = newBatch(firstBrowse, nodesPerBrowse)
+	b.read = newBatch(firstRead, nodesPerRead)
+	b.points = int(min(continuationPoints, maxBatch))
 	return nil
 }
 
@@ -230,6 +237,7 @@ func compact(value any) any {
 		if len(v) > maxDimensions {
 			return nil
 		}
+		// Keep the length of an array, but of its elements only uint32, which is the type of array dimensions.
 		slimmed := make([]any, len(v))
 		for i, element := range v {
 			if n, ok := element.(uint32); ok {
@@ -394,6 +402,7 @@ func (r *pagedResults) fetchRest(ctx context.Context) error {
 		} else {
 			emptyRounds++
 		}
+		// Tolerate a few empty pages for each open continuation point. A server that sends more of them would never finish.
 		if emptyRounds > maxRoundsWithoutReference*(1+len(r.points)) {
 			return b.session.malformed("endless continuation points")
 		}
@@ -417,7 +426,7 @@ func (b *browser) release(ctx context.Context, points []point) {
 	if len(points) == 0 || b.session.failure() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.timeout/requestsOfDiscoveryPerTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.timeout/browseTimeoutFactor)
 	defer cancel()
 	request := browseNextRequest(points)
 	request.ReleaseContinuationPoints = true
@@ -462,7 +471,8 @@ func (d *decoder) browseResult() (status ua.StatusCode, value []byte, references
 // maxIdentifier is the maximum length of a NodeId's identifier (OPC 10000-3, 8.2.4).
 const maxIdentifier = 4096
 
-// builtins returns the built-in type of each data type, found through its supertypes. Abstract types have none.
+// builtins returns the built-in type of each data type, such as Double for Duration. Each round climbs one level of supertypes for all
+// types at once. A type is missing in the result if its chain of supertypes reaches no built-in type.
 func (b *browser) builtins(ctx context.Context, types []nodeID) (map[nodeID]ua.TypeID, error) {
 	found := map[nodeID]ua.TypeID{}
 	at := map[nodeID]nodeID{} // the supertype that each search has reached
@@ -483,7 +493,9 @@ func (b *browser) builtins(ctx context.Context, types []nodeID) (map[nodeID]ua.T
 			return found, err
 		}
 		for t, here := range at {
-			if at[t] = supertypes[here]; at[t] == (nodeID{}) {
+			at[t] = supertypes[here]
+			if at[t] == (nodeID{}) {
+				// This search has ended: it has found its built-in type, or there is no supertype.
 				delete(at, t)
 			}
 		}

@@ -42,8 +42,14 @@ func readCertificate(der []byte) *x509.Certificate {
 	return salvageCertificate(der)
 }
 
-// salvageCertificate looks for the key among the fields of a certificate (RFC 5280, 4.1). It never looks into names or extensions for it,
-// because others than the owner may have chosen their contents.
+// salvageCertificate extracts what it can from a certificate that crypto/x509 refuses. The nesting is (RFC 5280, 4.1):
+//
+//	certificate  { fields, signature algorithm, signature }
+//	fields       { ..., validity { not before, not after }, subject, key info, ... }
+//	key info     { algorithm { OID, ... }, bit string with the key }
+//
+// The key info is recognized by its shape. Names and extensions are never searched for a key, because others than the owner may have chosen
+// their contents.
 func salvageCertificate(der []byte) *x509.Certificate {
 	certificate := &x509.Certificate{Raw: der}
 	whole, _ := cutElement(der, 0)
@@ -136,8 +142,9 @@ type element struct {
 	content []byte
 }
 
-// cutElement returns the first element of data, and the bytes after it. It accepts the lengths of BER. An element that is longer than data
-// ends with it.
+// cutElement returns the first element of data, and the bytes after it. An element has a tag, a length and its content. All forms of a
+// length in the lenient Basic Encoding Rules (BER) are accepted. If the length exceeds data, the content is the rest of data. nesting is
+// the depth of the recursion, and 0 for other callers.
 func cutElement(data []byte, nesting int) (e element, rest []byte) {
 	const longForm = 0x80
 	if len(data) < 2 || nesting > maxNesting {

@@ -117,9 +117,10 @@ type channel struct {
 	// withinChunk is true while only a part of a chunk has arrived.
 	withinChunk atomic.Bool
 
-	mu         sync.Mutex
-	current    *token
-	previous   *token
+	mu       sync.Mutex
+	current  *token
+	previous *token
+	// pending has the requests that wait for a reply, and parts the chunks of their replies so far. Both are by request ID.
 	pending    map[uint32]chan reply
 	parts      map[uint32][]byte
 	partBytes  int // bytes in parts
@@ -206,6 +207,7 @@ func (c *channel) hello(ctx context.Context, endpoint string) error {
 			return fmt.Errorf("%w: Acknowledge", errMalformed)
 		}
 		c.chunkSize = int(min(ack.ReceiveBufSize, bufferSize))
+		// A MaxMessageSize of 0 means that the server has no limit.
 		c.messageSize = int(min(cmp.Or(ack.MaxMessageSize, math.MaxInt32), math.MaxInt32))
 		return c.conn.SetDeadline(time.Time{})
 	case "ERR":
@@ -220,8 +222,9 @@ func serverError(message []byte) error {
 	d := decoder{b: message}
 	status := d.status()
 	if d.err == nil && !isBad(status) {
-		// An error is never Good. Older versions of node-opcua send a ServiceFault with the headers of an OPN message, starting with the
-		// channel ID.
+		// An Error message must begin with a Bad status, so these four bytes were something else. Older versions of the server node-opcua
+		// send a channel ID there, then the headers of an OPN message, and then a response with the real status. Skip the headers, and
+		// return that status.
 		d.decode(new(uasc.AsymmetricSecurityHeader))
 		d.decode(new(uasc.SequenceHeader))
 		return d.response(0)
@@ -263,7 +266,8 @@ func (c *channel) failOnPanic() {
 	}
 }
 
-// receive handles one chunk.
+// receive verifies one chunk, and passes a complete reply to the request that waits for it. final is chunkFinal, chunkContinued or
+// chunkAborted. last is the sequence number of the previous chunk, which receive updates. An error closes the channel.
 func (c *channel) receive(kind string, final byte, message []byte, last *uint32) error {
 	var plain []byte
 	var err error
@@ -288,6 +292,7 @@ func (c *channel) receive(kind string, final byte, message []byte, last *uint32)
 	if d.err != nil {
 		return d.err
 	}
+	// Any number is valid in the first chunk (last is 0), and when the numbers are about to wrap around.
 	mustIncrease := *last != 0 && *last < lastSequence
 	replayed := mustIncrease && sequence <= *last
 	if replayed && c.security.policy != PolicyNone {

@@ -119,6 +119,8 @@ func verifyChunk(signed []byte, header int, algorithm *uapolicy.EncryptionAlgori
 	}
 	body := signed[header:end]
 	if padded {
+		// The padding ends with its own length, in one byte or, with longPadding, in two. Remove these bytes too. An empty body lacks even
+		// the length, and fails the check below.
 		padding := 1
 		if longPadding && len(body) >= 2 {
 			padding = int(body[len(body)-1])<<8 + int(body[len(body)-2]) + 2
@@ -141,6 +143,7 @@ func (c *channel) maxBodySize(algorithm *uapolicy.EncryptionAlgorithm) int {
 		return capacity - algorithm.SignatureLength() - sequenceSize
 	case ModeSignAndEncrypt:
 		block := algorithm.BlockSize()
+		// Only whole cipher blocks fit. They also contain the signature, one byte for the length of the padding, and the sequence header.
 		return capacity/block*block - algorithm.SignatureLength() - 1 - sequenceSize
 	default:
 		return capacity - sequenceSize
@@ -176,6 +179,9 @@ func (c *channel) sealOPN(id uint32, body []byte) ([]byte, error) {
 }
 
 // seal returns a chunk. It signs all of it, and encrypts the data after the security header. Mode Sign encrypts only OPN chunks.
+//
+//	in clear text  kind, final, size, channel ID, security header
+//	encrypted      sequence number, request ID, body, padding, signature
 func (c *channel) seal(
 	kind string, final byte, securityHeader []byte, algorithm *uapolicy.EncryptionAlgorithm, id uint32, body []byte,
 ) ([]byte, error) {
@@ -185,6 +191,8 @@ func (c *channel) seal(
 	plain := binary.LittleEndian.AppendUint32(nil, c.nextSequence())
 	plain = binary.LittleEndian.AppendUint32(plain, id)
 	plain = append(plain, body...)
+	// Compute the final size in advance, because the signature covers the header with that size. With RSA, each block grows when it is
+	// encrypted.
 	size := len(plain)
 	if encrypts {
 		plain = pad(plain, algorithm.SignatureLength(), algorithm.PlaintextBlockSize(), algorithm.BlockSize() > maxShortPadding)

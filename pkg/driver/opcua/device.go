@@ -153,6 +153,9 @@ func advertisedElsewhere(advertised, hostPort string) string {
 const maxHost = 253
 
 // Write implements driver.Device. It never sends a value twice, because a lost reply does not show whether the value was written.
+//
+// It has two steps. The first reads the node to learn its type and builds the request, and may be repeated. The second sends the request
+// once. The connection can open a new session between the two.
 func (d *device) Write(ctx context.Context, channel driver.Channel, value any) error {
 	if channel.Count > 1 {
 		return channel.Array()
@@ -162,7 +165,8 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return driver.ChannelError(channel, err)
 	}
 	var request writeRequest
-	var prepared *session
+	// preparedIn is the session in which the request was built. It stays nil if the read has failed.
+	var preparedIn *session
 	// Reading first detects a lost connection and moved namespaces, so that the write reaches the right node.
 	err = d.connection.doDespiteRenewal(ctx, d.timeout, func(ctx context.Context, s *session) error {
 		at, t, err := d.writeTarget(ctx, s, channel.Address, a)
@@ -173,7 +177,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		if err != nil {
 			return err
 		}
-		prepared = s
+		preparedIn = s
 		request = writeRequest{attribute: at.attribute()}
 		if request.value, err = v.Encode(); err == nil && at.parts != nil {
 			request.value = elementOf(request.value, len(at.parts[0].Index))
@@ -190,14 +194,14 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return withChannelName(channel, err)
 	}
 	timeout := d.timeout
-	if !driver.OptionsOf(ctx).Hold && prepared.renewalBlocks() {
+	if !driver.OptionsOf(ctx).Hold && preparedIn.renewalBlocks() {
 		// Wait longer, because a renewal of the security token has begun, and a small PLC answers nothing meanwhile.
 		timeout += slowHandshake
 	}
 	return withChannelName(channel, d.connection.do(ctx, timeout, onlyOnce, func(ctx context.Context, s *session) error {
-		if s != prepared {
-			// The session has changed, or the read has failed. Check the namespaces only briefly: a server that ignores all reads must
-			// still get the value of a hold.
+		if s != preparedIn {
+			// The session has changed, or the read has failed. Resolve the node now, because a namespace index is valid only in one
+			// session. Check the namespaces only briefly: a server that ignores all reads must still get the value of a hold.
 			checkCtx, cancel := context.WithTimeout(ctx, driver.MinHoldTimeout/4)
 			defer cancel()
 			if err := s.readNamespaces(checkCtx, d.timeout); err == errOutdated {
@@ -237,6 +241,8 @@ func (d *device) locationOf(ctx context.Context, s *session, text string, a addr
 		return nil, missing
 	}
 	at := s.locations.get(keyOf(text, a))
+	// The session has not located this address yet. Without an element, member or bit, assume that it is a whole node. Otherwise locate
+	// asks the server, and stores the result in s.locations.
 	if at == nil && a.Parts == nil {
 		return &location{node: a.Node}, nil
 	}
@@ -263,7 +269,7 @@ func (d *device) writeTarget(ctx context.Context, s *session, text string, a add
 		if a.Shorter() == nil || !isUnknown(err) {
 			return at, t, err
 		}
-		// The server has no node with the whole text, so the end of the text may name an element or a member.
+		// The server has no node with the whole text, such as s=Levels[2]. Try the shorter readings, such as element 2 of s=Levels.
 		resolved := address.Address{Node: at.node}
 		if err := d.locate(ctx, s, map[locationKey]address.Address{keyOf(text, resolved): resolved}); err != nil {
 			return nil, 0, err
@@ -295,6 +301,7 @@ func (d *device) typeOf(ctx context.Context, s *session, at *location) (ua.TypeI
 		return 0, err
 	}
 	v := samples[0]
+	dataType := samples[1]
 	if at.parts != nil {
 		if err := checkWritableElement(at, v); err != nil {
 			return 0, err
@@ -308,11 +315,11 @@ func (d *device) typeOf(ctx context.Context, s *session, at *location) (ua.TypeI
 			at.node.Address(s.namespaces()))
 	case v.typeID != 0 && !v.bad():
 		return v.typeID, nil
-	case samples[1].bad():
-		return 0, statusError(samples[1].status)
+	case dataType.bad():
+		return 0, statusError(dataType.status)
 	}
 	// The value shows no type, because the node is write-only or has no value yet. Use the node's DataType attribute instead.
-	declared, _ := samples[1].value.(nodeID)
+	declared, _ := dataType.value.(nodeID)
 	types, err := newBrowser(s, d.timeout).builtins(ctx, []nodeID{declared})
 	if err != nil {
 		return 0, err

@@ -32,16 +32,25 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 		if err != nil {
 			return err
 		}
-		id.Vendor = samples[0].nameplate()
-		id.Product = samples[1].nameplate()
-		id.Revision = cmp.Or(samples[2].nameplate(), samples[3].nameplate())
-		err = s.storeNamespaces(samples[4])
+		// These are the positions of the nodes in the request.
+		const (
+			manufacturer = iota
+			product
+			softwareVersion
+			buildNumber
+			namespaces
+		)
+		id.Vendor = samples[manufacturer].nameplate()
+		id.Product = samples[product].nameplate()
+		id.Revision = cmp.Or(samples[softwareVersion].nameplate(), samples[buildNumber].nameplate())
+		err = s.storeNamespaces(samples[namespaces])
 		d.observe(s)
 		return err
 	})
 	if err != nil {
 		return id, err
 	}
+	// The serial number can need three requests: for the devices, for their members, and for the values.
 	err = d.connection.do(ctx, 3*d.timeout, repeatable, func(ctx context.Context, s *session) (err error) {
 		id.Serial, err = d.serial(ctx, s)
 		if err != nil && !linkError(err, d.connection.opener.hostPort, "").Answered {

@@ -26,7 +26,8 @@ type Namespaced interface {
 // namespaceTable has the namespaces of a session by index. It never changes.
 type namespaceTable struct {
 	uris []string
-	// portable has address.OwnNamespace instead of the application URI.
+	// portable is uris with the placeholder address.OwnNamespace for the server's application URI. That URI contains the host name, so only
+	// this list is equal between redundant servers.
 	portable []string
 }
 
@@ -59,6 +60,7 @@ func (s *session) storeNamespaces(array sample) error {
 		}
 		uris = append(uris, uri)
 	}
+	// The previous list must be a prefix of the new one.
 	if previous := s.table.Load(); previous != nil {
 		if !slices.Equal(previous.uris, uris[:min(len(uris), len(previous.uris))]) {
 			return errOutdated
@@ -102,6 +104,7 @@ func (x *indexes) Namespaces() []string {
 func (x *indexes) BindNamespaces(uris []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	// The first argument of Bind has priority. So the caller's URIs win over the earlier bindings, and both win over the server's list.
 	x.bound = address.Bind(uris, x.bound)
 	if x.seen != nil {
 		x.bound = address.Bind(x.bound, x.seen.portable)
@@ -120,25 +123,29 @@ func (x *indexes) observe(s *session) (bound []string, table *namespaceTable) {
 }
 
 // resolve returns an address with the index that its namespace has in a session.
+//
+// For example, ns=2 was bound to urn:boiler, and a new program has moved urn:boiler to index 3. Then ns=2;i=5 resolves to ns=3;i=5. The
+// address ns=3;i=5 is refused if index 3 was not bound before, because the same node would have two addresses.
 func (x *indexes) resolve(s *session, a address.Address) (address.Address, *driver.Error) {
 	bound, t := x.observe(s)
-	given := int(a.Node.Namespace)
-	uri := address.URIAt(bound, given)
+	writtenIndex := int(a.Node.Namespace)
+	uri := address.URIAt(bound, writtenIndex)
 	var index int
 	switch {
 	case a.URI != "":
 		if index = slices.Index(t.uris, a.URI); index < 0 {
 			return a, deviceError(driver.ReasonConfigurationError, "the server has no namespace %q", a.URI)
 		}
-	case given == 0 || uri == address.URIAt(t.portable, given):
+	case writtenIndex == 0 || uri == address.URIAt(t.portable, writtenIndex):
 		return a, nil
 	case uri == "":
 		return a, deviceError(driver.ReasonConfigurationError,
-			"the server has moved namespace %q to ns=%d: write the address with nsu=", t.uris[given], given)
+			"the server has moved namespace %q to ns=%d: write the address with nsu=", t.uris[writtenIndex], writtenIndex)
 	default:
 		// The namespace has moved to another index. Search both lists, because uri may be OwnNamespace or a real URI.
 		if index = max(slices.Index(t.portable, uri), slices.Index(t.uris, uri)); index < 0 {
-			return a, deviceError(driver.ReasonConfigurationError, "ns=%d means namespace %q, which the server no longer has", given, uri)
+			return a, deviceError(driver.ReasonConfigurationError,
+				"ns=%d means namespace %q, which the server no longer has", writtenIndex, uri)
 		}
 	}
 	a.URI = ""

@@ -15,9 +15,11 @@ import (
 // only for subscribers, so that a plain read returns a frozen value with a Good status.
 
 const (
-	// A value is suspect if it changes as soon as it is monitored. Before that, it must have been 0, or constant for restTime.
+	// An item is a value that the driver reads, and it is monitored once it is part of the subscription. An item is suspect if its value
+	// seemed frozen before, and changes as soon as it is monitored. It seemed frozen if it was 0, or had not changed for restTime.
 	restTime = time.Minute
-	// The server counts as faulty if at least one in suspectShare items is suspect. Fewer values can change by chance.
+	// The server counts as faulty if at least one in 20 items is suspect. A smaller share of the values can change at that moment by
+	// chance.
 	suspectShare = 20
 )
 
@@ -47,7 +49,7 @@ type evidence struct {
 	items, suspects int
 	// example describes one suspect if there are enough for evidence, and is empty otherwise. It outlasts the session.
 	example string
-	// suspect has the attribute of the example.
+	// suspect identifies the item that example describes.
 	suspect item
 	// refusal is why the server last did not monitor an item, or "".
 	refusal string
@@ -62,7 +64,8 @@ func (e *evidence) recordUnmonitored(it *item, read sample) {
 	now := observationOf(read)
 	if now.differsFrom(it.unmonitored) {
 		e.refreshes = true
-		// Only a change of the example refutes the evidence. Another client may subscribe to the other values.
+		// A value has changed without our subscription. That clears the server of the suspicion only if it is the item in e.example,
+		// because other values may be refreshed for the subscription of another client.
 		if it.attribute == e.suspect.attribute {
 			e.example = ""
 			e.suspects = 0
@@ -79,6 +82,7 @@ func (e *evidence) recordFirst(it *item, notified sample) {
 		return
 	}
 	it.unmonitored = observation{}
+	// A number that the server has never refreshed is typically 0. For a bool, false is too common to be a hint.
 	wasZero := before.number == 0 && notified.typeID != ua.TypeIDBoolean
 	rested := !before.source.IsZero() && after.source.Sub(before.source) >= restTime
 	if wasZero || rested {

@@ -74,7 +74,7 @@ func parseChannel(channel driver.Channel) (address.Address, *driver.Error) {
 
 // readProperties adds the EURange and the EngineeringUnits of each channel that asks for them (OPC 10000-8).
 func (d *device) readProperties(ctx context.Context, channels []driver.Channel, samples []driver.Sample) error {
-	return d.browse(ctx, requestsOfDiscoveryPerTimeout*d.timeout, func(ctx context.Context, b *browser) error {
+	return d.browse(ctx, browseTimeoutFactor*d.timeout, func(ctx context.Context, b *browser) error {
 		s := b.session
 		var nodes []nodeID
 		var channelIndexes []int

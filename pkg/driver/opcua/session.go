@@ -157,6 +157,7 @@ func (o opener) stepTimeout() time.Duration { return max(3*o.config.Timeout, o.p
 
 // open opens a session. If the server still has a session whose connection was lost, open resumes it. Otherwise an unstable link would fill
 // the server with old sessions. No secret is sent before the server has proved that it owns the trusted certificate.
+// lost is the previous session if it may be resumed, or nil.
 func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *session, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -173,6 +174,7 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 			}
 		}
 	}
+	// A secure channel needs the server's certificate in advance. Get it from the list of endpoints, over a channel without security.
 	var offer *ua.EndpointDescription
 	if secured.policy != PolicyNone {
 		offers, err := o.endpoints(ctx, security{policy: PolicyNone, mode: ModeNone})
@@ -199,6 +201,7 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 		return nil, o.explain(err, secured)
 	}
 	s = &session{channel: c, secrets: secrets.digest, offer: offer, locations: newLocations()}
+	// Resume only if the credentials are unchanged. To resume means to activate the old session on the new channel.
 	resumes := lost != nil && lost.secrets == secrets.digest
 	if resumes {
 		lost.resumed = true
@@ -270,6 +273,8 @@ func (o opener) endpointsEncrypted(ctx context.Context, s security, trust trust,
 		}
 		first = cmp.Or(first, o.explain(err, s))
 	}
+	// Without an error, there was no certificate to try. Ask the user for one, unless the server has only closed the connection, which can
+	// have other causes.
 	if first == nil && driver.ReasonOf(refusal) != driver.ReasonConnectionLost {
 		return nil, missingCertificate("the server refuses security policy None, over which it would show its certificate")
 	}
@@ -470,6 +475,10 @@ func (o opener) activate(ctx context.Context, s *session, secured security, secr
 }
 
 // identity returns the user identity token for the endpoint.
+// For a user with a certificate, it also returns the signature that proves the user's key.
+//
+// Two policies are involved: secured.policy protects the whole channel, and the token's policy protects only the password or the signature.
+// A server can ask for an encrypted password on a channel without security, or for a plain one on an encrypted channel.
 func (o opener) identity(
 	secured security, offer *ua.EndpointDescription, server *x509.Certificate, nonce []byte, secrets secrets,
 ) (any, *ua.SignatureData, error) {
@@ -488,6 +497,8 @@ func (o opener) identity(
 			return token, nil, nil
 		}
 		if secured.policy == PolicyNone {
+			// Only the server's certificate protects the password here. So it must be trusted, and the owner of the password must allow it.
+			// For a secure channel, open has already checked both.
 			if !secrets.trust.configured() && !o.config.AllowInsecureAuth {
 				return nil, nil, &driver.Error{Reason: driver.ReasonInsecureAuthentication, Err: errUntrustedPassword}
 			}
@@ -549,7 +560,14 @@ func (o opener) checkWeakPassword(secured security, policy SecurityPolicy, bound
 	return nil
 }
 
-// tokenPolicy chooses a token policy of the endpoint. It prefers a supported one that encrypts.
+// tokenPolicy chooses among the ways to log in that the endpoint offers for our kind of identity. It returns the server's ID for the
+// choice, and the policy that protects the token. The order of preference is:
+//
+//  1. a supported policy that encrypts, which needs the server's certificate
+//  2. for a password, a policy with broken encryption, which needs the certificate too
+//  3. no encryption
+//
+// The caller decides whether the last two are acceptable.
 func (o opener) tokenPolicy(secured security, offer *ua.EndpointDescription, haveCertificate bool) (id string, _ SecurityPolicy, _ error) {
 	if len(offer.UserIdentityTokens) == 0 && o.config.Identity == Anonymous {
 		return "Anonymous", PolicyNone, nil
@@ -566,6 +584,7 @@ func (o opener) tokenPolicy(secured security, offer *ua.EndpointDescription, hav
 		if o.config.Identity == Anonymous {
 			return t.PolicyID, PolicyNone, nil
 		}
+		// A token without its own policy uses that of the channel.
 		policy := secured.policy
 		if t.SecurityPolicyURI != "" {
 			known := false

@@ -69,7 +69,7 @@ func structureDefinition(value any) *structure {
 	return t
 }
 
-// structures reads the definitions of data types and of their nested types. Types without a description are missing in the result.
+// structures reads the definitions of data types and of their nested types. The result is nil for a type without a description.
 func (b *browser) structures(ctx context.Context, types []nodeID) (map[nodeID]*structure, error) {
 	// Mark the abstract type Structure as known, so that it is not read. It has no members: each of its values names its own type.
 	all := map[nodeID]*structure{numeric(uint32(ua.TypeIDExtensionObject)): nil}
@@ -79,6 +79,7 @@ func (b *browser) structures(ctx context.Context, types []nodeID) (map[nodeID]*s
 		var attributes []attribute
 		for _, t := range types {
 			if _, known := all[t]; !known && len(all) < maxStructures {
+				// Mark the type as requested. The entry stays nil if the server does not describe it.
 				all[t] = nil
 				attributes = append(attributes, attribute{node: t, id: attributeDataTypeDefinition})
 			}
@@ -90,7 +91,7 @@ func (b *browser) structures(ctx context.Context, types []nodeID) (map[nodeID]*s
 		if err != nil {
 			return nil, err
 		}
-		var within []nodeID
+		var memberTypes []nodeID
 		first := len(fields)
 		for i, sample := range samples {
 			if err := b.session.locations.confirm(attributes[i], sample); err != nil {
@@ -103,11 +104,11 @@ func (b *browser) structures(ctx context.Context, types []nodeID) (map[nodeID]*s
 				all[attributes[i].node] = t
 				for i := range t.fields {
 					fields = append(fields, &t.fields[i])
-					within = append(within, t.fields[i].dataType)
+					memberTypes = append(memberTypes, t.fields[i].dataType)
 				}
 			}
 		}
-		builtins, err := b.builtins(ctx, within)
+		builtins, err := b.builtins(ctx, memberTypes)
 		if err != nil {
 			return nil, err
 		}
@@ -205,6 +206,7 @@ type structureDecoder struct {
 }
 
 func newStructureDecoder(body []byte) *structureDecoder {
+	// Allow one member and one structure on each level of nesting for each byte. This limits the work for a hostile definition.
 	return &structureDecoder{decoder: decoder{b: body}, visits: min(2*maxDepth*(len(body)+1), maxVisits)}
 }
 
@@ -237,6 +239,7 @@ func (d *structureDecoder) structure(t *structure, wanted, depth int) (member va
 			d.fail()
 			return member
 		}
+		// Decode only the selected member: mask 3 selects index 2, and mask 0 selects none.
 		end = int(mask)
 		first = max(0, end-1)
 	}
@@ -255,7 +258,7 @@ func (d *structureDecoder) structure(t *structure, wanted, depth int) (member va
 	return member
 }
 
-// field reads one member. The result is complete only with keep.
+// field reads one member. If keep is false, it only advances past the member, and the caller must ignore the result.
 func (d *structureDecoder) field(f structureField, keep bool, depth int) variant {
 	if builtinTypes[f.builtin].size == 0 {
 		d.fail()

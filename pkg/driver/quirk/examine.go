@@ -92,6 +92,7 @@ func (e *examination) forEachRequest(examine func(request) (changed bool)) {
 		group := &e.groups[i]
 		for done := 0; done < len(group.values) && e.ended == nil; {
 			if r := e.Blocks.firstRequest(group.values[done:]); examine(r) {
+				// Drop the faulty channels from the values that are still to be examined, and stay at the same position.
 				group.values = append(group.values[:done], slices.DeleteFunc(group.values[done:], isFaulty)...)
 			} else {
 				done += len(r.values)
@@ -115,13 +116,17 @@ func (e *examination) send(ctx context.Context, call func(context.Context) error
 		started = time.Now()
 		return call(ctx)
 	})
+	// started is still zero if Turn has failed without running the call.
 	interrupted := started.IsZero() || ctx.Err() != nil
 	switch {
 	case err == nil:
 		sleep(ctx, restFactor*time.Since(started))
 	case interrupted || !unusable(err):
+		// The failure is no result of this request, such as a refused connection. Further experiments would show nothing.
 		e.ended = err
 	default:
+		// The device has ignored or garbled the request, or is busy. That is a result, so continue after the device has had time to
+		// recover.
 		sleep(ctx, min(time.Since(started)+failureRest, time.Until(e.until)))
 	}
 	return err

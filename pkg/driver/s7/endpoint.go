@@ -35,7 +35,8 @@ type endpoint struct {
 	conn      net.Conn
 	reader    *bufio.Reader
 	reference uint16
-	// hungUpAt is when the CPU last closed the connection at a request for a system status list that it has never answered.
+	// hungUpAt is when the CPU last closed the connection because we asked for a system status list (its identity or mode). CPUs without
+	// such lists, such as the LOGO!, react in this way. See listSupport.
 	hungUpAt time.Time
 }
 
@@ -46,7 +47,7 @@ type exchange struct {
 	writes bool
 	// trial is the timeout of a request that the CPU may ignore, or 0.
 	trial time.Duration
-	// doubtful is true if a failure must not count for other IOModules.
+	// doubtful is true if the CPU may not support the request at all. As with a trial, a failure then does not count for other IOModules.
 	doubtful bool
 	// do sends requests with ask, and parses the responses. All errors except a *driver.Error close the connection.
 	do func(ask func(request pdu) (pdu, error)) error
@@ -71,6 +72,7 @@ func (e *endpoint) run(ctx context.Context, m *line.Module, q exchange) error {
 	trial := q.trial != 0 || q.doubtful
 	return e.Run(ctx, m, line.Exchange{Writes: q.writes, Trial: trial, Send: func(ctx context.Context) *driver.Error {
 		if q.writes {
+			// A write is never repeated. So find out before sending it whether the CPU has closed the connection.
 			if e.conn != nil && line.EndedByPeer(e.conn) {
 				e.drop()
 			}
@@ -91,7 +93,8 @@ func (e *endpoint) send(ctx context.Context, timeout time.Duration, q exchange) 
 	if e.conn == nil {
 		if err := e.connectWithRetries(ctx, timeout); err != nil {
 			e.drop()
-			// A rejected connection is no outage, because a CPU that has just hung up at a request for a list may reject the next one.
+			// After an outage, the status lists are tried again, because the CPU may have been exchanged. A rejected connection does not
+			// count as an outage, because our own request for a list may have caused it.
 			if driver.ReasonOf(err) != driver.ReasonPathRejected {
 				e.lists.recordOutage()
 			}

@@ -26,7 +26,8 @@ type channelValue struct {
 type block struct {
 	span
 	values []channelValue
-	// refusedAt is set if the CPU has refused each value of the block in a read of only that value. It is the time for the first value.
+	// refusedAt is zero for an ordinary block. Values that the CPU has refused before are joined only with each other. In such a block,
+	// refusedAt is when the CPU refused the first value.
 	refusedAt time.Time
 }
 
@@ -68,6 +69,8 @@ func (l limits) join(values []channelValue, refused map[span]time.Time) []block 
 		b := block{span: span{Position: values[i].Position}, refusedAt: refused[values[i].span()]}
 		for ; i < len(values); i++ {
 			v := &values[i]
+			// size is the size of the block if v joins it. A STRING that is longer than a block counts only with the part that fits. So the
+			// first value always fits, and no block is empty.
 			size := max(b.size, v.Offset-b.Offset+min(v.Size, l.maxBlockSize()))
 			sameArea := v.Area == b.Area && v.Block == b.Block
 			near := sameArea && v.Offset <= b.end()+l.gap

@@ -72,6 +72,7 @@ func parseTag(text string) (Address, error) {
 	var key strings.Builder
 	parts := strings.Split(text, ".")
 	for i, part := range parts {
+		// A number after the last dot is a bit, as in Motor.Status.3. All other parts are names, with or without an index.
 		mayBeBit := i > 0 && i == len(parts)-1
 		if bit, err := strconv.ParseUint(part, 10, 8); err == nil && mayBeBit {
 			if bit > maxBit {
@@ -92,6 +93,7 @@ func parseTag(text string) (Address, error) {
 		}
 		key.WriteString(strings.ToLower(name))
 		address.Path = Symbol(address.Path, name)
+		// Array describes only the last name, so forget the index of an earlier one, as in Motors[2].Speed.
 		address.Array = nil
 		if !array {
 			continue
@@ -151,6 +153,7 @@ func parseAttribute(text string) (Address, error) {
 		rest = before
 		address.Offset = int(n)
 	}
+	// WholeAttribute and NoBit are negative, and count as byte 0 and bit 0 here.
 	if byteOf := max(address.Offset, 0) + max(address.Bit, 0)/8; byteOf >= MaxAttribute {
 		return Address{}, fmt.Errorf("byte %d does not exist: write a byte from 0 to %d", byteOf, MaxAttribute-1)
 	}
@@ -233,6 +236,7 @@ func checkColons(key string) error {
 	name, _, _ := strings.Cut(first, "[")
 	program, isProgram := strings.CutPrefix(first, "program:")
 	validProgram := IsName(program) && !strings.Contains(program, ":")
+	// A name must follow the program. Digits only, as in Program:Main.3, would be a bit.
 	namesProgramTag := validProgram && strings.Trim(rest, "0123456789") != ""
 	switch {
 	case strings.Contains(rest, ":"):
@@ -277,27 +281,36 @@ func (a Address) output() driver.Output {
 	return output
 }
 
-// Outputs returns the outputs that a write of the channel may change. Only the controller knows whether an array has BOOLs. If so,
-// Alarms[34] is Alarms[1].2, and Alarms without an index is BOOLs 0 to 31.
+// Outputs returns the locations that a write of the channel may change, so that callers can detect two writers of the same location.
+//
+// A Logix controller packs an array of BOOLs into DWORDs of 32 bits, so one BOOL has several addresses. Only the controller knows whether a
+// tag is such an array. If it may be one, Outputs returns the address as written, and also the position in the packed array:
+//
+//	Alarms[34]        DWORD 1, bit 2
+//	Alarms[1].2       DWORD 1, bit 2
+//	Alarms as a bool  DWORD 0, bit 0
+//	Alarms otherwise  all of DWORD 0
 func Outputs(channel driver.Channel) ([]driver.Output, error) {
+	// Remove each index of zero, because Tag[0] and Tag are the same location.
 	address, err := Parse(firstElement.ReplaceAllString(strings.ToLower(channel.Address), ""))
 	if err != nil {
 		return nil, err
 	}
 	outputs := []driver.Output{address.output()}
+	// Treat a tag without an index as element 0 of an array.
 	if address.Array == nil {
 		address.Array = address.Path
 	}
-	element := strings.HasSuffix(channel.Address, "]")
-	wholeElement := element && !address.MayBeBool(channel.DataType)
-	if address.Attribute || wholeElement {
+	endsWithIndex := strings.HasSuffix(channel.Address, "]")
+	elementOfOtherType := endsWithIndex && !address.MayBeBool(channel.DataType)
+	if address.Attribute || elementOfOtherType {
 		return outputs, nil
 	}
 	// The tag may be a BOOL array, so add a second output for its DWORD and bit. The prefix "BOOLs " keeps that output from overlapping the
 	// elements of ordinary arrays.
 	word := address.Element
 	bit := address.Bit
-	singleBool := element || channel.DataType == driver.Bool
+	singleBool := endsWithIndex || channel.DataType == driver.Bool
 	if bit == NoBit && singleBool {
 		word = address.Element / BoolsPerWord
 		bit = int(address.Element % BoolsPerWord)

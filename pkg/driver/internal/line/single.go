@@ -11,7 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Single is a line to one device. All IOModules that share it succeed or fail together.
+// Single is a line (a connection for one request at a time) that leads to only one device. Several IOModules can describe that device. If
+// it does not respond to one of them, the others that are waiting get the same error without sending their requests.
 type Single struct {
 	Line   Line
 	Dialer Dialer
@@ -54,16 +55,19 @@ func (s *Single) Run(ctx context.Context, m *Module, q Exchange) error {
 	timeout := driver.RequestTimeout(ctx, m.Timeout)
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
+	// Wait for one and a half timeouts, which is long enough for the current request to time out.
 	waitCtx, cancel := context.WithTimeout(ctx, timeout*3/2)
 	defer cancel()
 	// All requests go to the same device, so none is more suspect than another.
 	const suspect = false
+	// A risky request may well block the line for its whole timeout.
 	risky := q.Trial || !m.responsive.Load()
 	request := Request{Class: ClassOf(ctx, q.Writes, suspect), Timeout: timeout, Risky: risky, Interrupt: interrupt}
 	acquired := s.Line.Acquire(waitCtx, request) == nil
 	if acquired {
 		defer s.Line.Release()
 	}
+	// Even if the wait has failed, look for a more precise cause before reporting a busy line.
 	switch recent := s.recentFailure(ctx, m, waitingSince); {
 	case m.Closed.Load():
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: net.ErrClosed}
@@ -77,6 +81,7 @@ func (s *Single) Run(ctx context.Context, m *Module, q Exchange) error {
 
 	err := q.Send(ctx)
 	m.responsive.Store(err == nil || err.Answered)
+	// Share the result with the other IOModules, except after a canceled call or a failed trial, which say nothing about the device.
 	failedTrial := q.Trial && err != nil
 	if ctx.Err() == nil && !failedTrial {
 		s.record(ctx, m, err)
@@ -101,7 +106,9 @@ func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time
 		return nil
 	}
 	options := driver.OptionsOf(ctx)
-	outdated := f.at.Before(waitingSince) && time.Since(f.at) > m.Timeout/10
+	// With a timeout of 1 s, a failure from before the wait counts for 100 ms. A hold, which writes safe values, is always sent.
+	beforeWait := f.at.Before(waitingSince)
+	outdated := beforeWait && time.Since(f.at) > m.Timeout/10
 	if outdated || options.Hold {
 		return nil
 	}

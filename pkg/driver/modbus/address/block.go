@@ -118,7 +118,9 @@ func (s WriteSettings) RewriteOf(v Value) *Rewrite {
 	default:
 		return nil
 	}
-	// Each range between two constants is read, unless the value replaces all of it.
+	// The constants divide the block into ranges. Each range must be read, unless the value replaces all of it. For example, the block 100
+	// to 104 with a constant at 101 has the ranges 100 and 102 to 104. A write to register 100 needs only the second one. The loop goes one
+	// step beyond the block, so that the end of the block completes the last range.
 	first := w.Offset
 	for offset := w.Offset; offset <= w.end(); offset++ {
 		if _, constant := w.Constants[offset]; !constant && offset < w.end() {
@@ -155,6 +157,7 @@ func (w *Rewrite) Check(v Value, access driver.Access, writeOnly []Value) string
 			return fmt.Sprintf("%s has a constant in modbus.writeBlocks. Remove the constant, or use another address", w.addressAt(offset))
 		}
 	}
+	// Refuse a rewrite that depends on reading a write-only address, because it would write back whatever that read returns.
 	for _, read := range w.Reads {
 		overlaps := func(other Value) bool { return read.Overlaps(other.Block()) }
 		if access != driver.AccessWrite && !slices.ContainsFunc(writeOnly, overlaps) {

@@ -43,6 +43,7 @@ func (v Value) FieldMax() int {
 	case driver.Uint16:
 		typeWidth = 16
 	}
+	// A field of 3 bits gives 7. Whole registers have no mask, so their width is 0 and gives 0.
 	if width := bits.OnesCount16(v.Mask); width < typeWidth {
 		return 1<<width - 1
 	}
@@ -68,6 +69,7 @@ func Resolve(channel driver.Channel, addressing Addressing) (Value, error) {
 		p.offset += p.element * v.Size
 		v.Count = 1
 	case v.Mask != 0 && v.Count > 1:
+		// A bit of an array is ambiguous. Set the element only to show a valid address in the message.
 		p.element = 0
 		return invalidValue("address", channel.Address, "must name one of %d elements, such as %q", v.Count, p)
 	}
@@ -158,13 +160,15 @@ func (p parsed) wholeRegisters(v Value, channel driver.Channel) (Value, error) {
 	return v, nil
 }
 
-// PartlyOverwrites returns the index of a declared channel that a write of v would change only partly, or -1. Writes to single bits and
-// bytes of integers are allowed. The zero Value stands for an invalid channel.
+// PartlyOverwrites returns the index of a declared channel that a write of v would corrupt, or -1. For example, a uint16 at register 101
+// overwrites half of a float32 at register 100. Writes to single bits and bytes of integers are allowed. Invalid channels are zero Values
+// in declared, and overlap nothing.
 func (v Value) PartlyOverwrites(declared []Value) int {
 	isSameValue := func(c Value) bool {
 		sameStart := c.Table == v.Table && c.Offset == v.Offset
 		return sameStart && c.Size == v.Size
 	}
+	// Allow the write if the user has declared exactly these registers as a channel, even if another channel overlaps them.
 	if v.Mask == 0 && slices.ContainsFunc(declared, isSameValue) {
 		return -1
 	}
@@ -298,6 +302,8 @@ func Part(channel driver.Channel, suffix string, addressing Addressing, wordOrde
 				"address", named, fmt.Sprintf("must have a bit from 0 to %d: the channel is a %s", 16*v.Size-1, v.DataType),
 			}
 		}
+		// Find the register with the bit. Bit 20 of a uint32 at holding:100 is bit 4 of the high word. That is holding:100.4 in the order
+		// ABCD, and holding:101.4 in the order CDAB.
 		word := bit / 16
 		if written.lastBit()/16 != word {
 			return channel, &Error{"address", named, fmt.Sprintf("must end at bit %d: a bit field is in one register", 16*word+15)}

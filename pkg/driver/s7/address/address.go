@@ -1,4 +1,10 @@
 // Package address parses the absolute addresses of Siemens PLCs (requirement F-14). Admission and the driver both use it.
+//
+//	DB1.DBX0.3   bit 3 of byte 0 in data block 1
+//	DB1.DBD4     the double word at byte 4 of that block
+//	MW10, MW10.3 the word at byte 10 of the flag memory, and bit 3 of that word
+//	I0.1, Q0.1   an input bit and an output bit
+//	VW2          the same as DB1.DBW2, in the notation of the small controller LOGO!
 package address
 
 import (
@@ -95,11 +101,15 @@ func parse(text string) (notation, error) {
 	if match == nil {
 		return notation{}, explain(upper)
 	}
-	n := notation{Position: Position{Area: DataBlocks, Block: number(match[1]), Offset: number(match[5])}, letter: match[2] + match[4]}
-	if name := match[3]; name != "" {
-		n.Area = areas[name]
+	block := match[1]
+	areaName := match[3]
+	width := match[2] + match[4] // at most one of the two groups has matched
+	offset := match[5]
+	n := notation{Position: Position{Area: DataBlocks, Block: number(block), Offset: number(offset)}, letter: width}
+	if areaName != "" {
+		n.Area = areas[areaName]
 		n.Block = 0
-		if name == "V" {
+		if areaName == "V" {
 			n.Block = 1
 		}
 	}
@@ -147,7 +157,7 @@ func Key(text string) string {
 		return text
 	}
 	if n.element != absent {
-		// The data type decides where an element is.
+		// Keep the element in the key instead of computing its byte, because that depends on the data type, which is unknown here.
 		return fmt.Sprintf("%s.%d[%d].%d", n.format(n.letter), n.firstBit, n.element, n.bit)
 	}
 	v, err := n.resolve("", 0)

@@ -29,7 +29,8 @@ var forms = map[driver.DataType]struct {
 	driver.Int64: {"B", 8}, driver.Uint64: {"B", 8}, driver.Float64: {"B", 8}, driver.String: {"B", TextHeader},
 }
 
-// defaultTypes are BOOL, BYTE, WORD and DWORD. They serve for sizes and heartbeats: channels and tags must declare their numbers.
+// defaultTypes are the types of addresses without a dataType: BOOL, BYTE, WORD and DWORD. They suffice where only the size or a change of
+// the value matters. For the numbers of channels and tags, validation requires a dataType.
 var defaultTypes = map[string]driver.DataType{"X": driver.Bool, "B": driver.Uint8, "W": driver.Uint16, "D": driver.Uint32}
 
 // Value is the memory of a channel.
@@ -107,7 +108,7 @@ func (v Value) at(p part) (Value, error) {
 	case v.Count > 1:
 		return Value{}, errors.New("is a bit of an integer, so count must be 1. For an array of bits, write an address such as DB1.DBX0.0")
 	default:
-		// The lowest bits are in the last byte.
+		// Integers are big-endian, so the lowest bits are in the last byte: bit 3 of MW10 is M11.3, and bit 8 is M10.0.
 		v.Offset += v.Size - 1 - p.bit/8
 		v.Bit = p.bit % 8
 		v.DataType = driver.Bool
@@ -159,6 +160,7 @@ func Part(channel driver.Channel, text string) (string, error) {
 func inV(channel driver.Channel) bool { return strings.ContainsAny(channel.Address, "Vv") }
 
 // mirrors are the ranges of V memory that are also the outputs and flags of a LOGO! 7 and of a LOGO! 8.
+// For example, VB1064 of a LOGO! 8 is also QB0. A write to either address must conflict with a write to the other.
 var mirrors = []struct {
 	area       Area
 	first, end int
@@ -194,7 +196,7 @@ func Written(channel driver.Channel, logo bool) (outputs []driver.Output, _ erro
 func EncodeText(text string, length int) ([]byte, error) {
 	var raw []byte
 	for _, character := range text {
-		// A missing character is replaced, so the text differs below.
+		// Ignore a failure: a character that Windows-1252 lacks gets a substitute, which the comparison below detects.
 		encoded, _ := charmap.Windows1252.EncodeRune(character)
 		raw = append(raw, encoded)
 	}

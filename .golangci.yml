@@ -34,6 +34,7 @@ linters:
       - {path: '^generated/', linters: [revive], text: '^package-comments:'} # revive skips the generated doc.go
       - {linters: [staticcheck], text: 'SA1019: .*siderolabs/talos/pkg/machinery'} # Talos 1.13 needs what 1.14 deprecates
       - {path: '^test/demo/plant/', text: SA1019} # the simulated machine also reads old configurations
+      - {linters: [misspell], source: Äther} # a test value with a letter outside ASCII, where misspell splits the word
       - {source: '^\s*<-', linters: [errcheck]} # waits for a goroutine whose error does not matter
       - {source: '`json:"|^// \+', linters: [lll]} # struct tags and markers of generators cannot be wrapped
 formatters:

@@ -106,10 +106,10 @@ func anyBundle(t *testing.T) *secrets.Bundle {
 	return parse(t, sharedBundle)
 }
 
-func parse(t *testing.T, make func() ([]byte, error)) *secrets.Bundle {
+func parse(t *testing.T, generate func() ([]byte, error)) *secrets.Bundle {
 	t.Helper()
 
-	data, err := make()
+	data, err := generate()
 	require.NoError(t, err)
 
 	bundle, err := render.ParseBundle(data)

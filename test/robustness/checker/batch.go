@@ -24,7 +24,8 @@ type batchAudit struct {
 // batch is a run that has become Complete. Its span ends with the last time at which the status shows it.
 type batch struct {
 	history.Span
-	id string
+	id          string
+	completedAt time.Time
 	// amount is what the vessel has really got.
 	amount float64
 }
@@ -50,7 +51,7 @@ func (b *batchAudit) report(at time.Time, rule, format string, args ...any) {
 
 func (b *batchAudit) completeBatches() (complete []batch) {
 	var runs []history.During[string]
-	completed := map[string]bool{}
+	completedAt := map[string]time.Time{}
 	for _, version := range b.Versions {
 		u, ok := version.Object.(*v1alpha1.Unit)
 		if !ok {
@@ -61,11 +62,14 @@ func (b *batchAudit) completeBatches() (complete []batch) {
 			id = u.Status.Run.ID
 		}
 		runs = follow(runs, id, version.At)
-		completed[id] = completed[id] || u.Status.State == v1alpha1.UnitComplete
+		if u.Status.State == v1alpha1.UnitComplete && completedAt[id].IsZero() {
+			completedAt[id] = version.At
+		}
 	}
 	for _, run := range follow(runs, "", b.To) {
-		if completed[run.Event] {
-			complete = append(complete, batch{Span: run.Span, id: run.Event, amount: b.dosedAt(run.To) - b.dosedAt(run.From.Add(-b.slack))})
+		if at, completed := completedAt[run.Event]; completed {
+			amount := b.dosedAt(run.To) - b.dosedAt(run.From.Add(-b.slack))
+			complete = append(complete, batch{Span: run.Span, id: run.Event, completedAt: at, amount: amount})
 		}
 	}
 	return complete
@@ -109,7 +113,7 @@ func (b *batchAudit) reportHasTheAmount(run batch) {
 	results := slices.DeleteFunc(slices.Clone(b.Journal), func(r v1alpha1.JournalRecord) bool {
 		return r.RunID != run.id || r.Action != v1alpha1.ActionResult
 	})
-	if len(results) == 0 && b.To.Sub(run.To) < safeWithin+recordTime {
+	if len(results) == 0 && b.To.Sub(run.completedAt) < safeWithin+recordTime {
 		// The history ends before the result is due.
 		return
 	}

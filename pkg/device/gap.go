@@ -15,7 +15,8 @@ type Failure struct {
 	Err            error
 }
 
-// Tolerance has the settings that decide whether a Gap is too long.
+// Tolerance has the settings that decide whether a Gap is too long. FaultTime is how long a device may fail before it counts as lost.
+// Timeout is how long one request waits for its response.
 type Tolerance struct{ FaultTime, Timeout time.Duration }
 
 func toleranceOf(spec *v1alpha1.IOModuleSpec) Tolerance {
@@ -47,9 +48,10 @@ func (g *Gap) Record(f Failure, t Tolerance) {
 	}
 	g.timedOut = g.timedOut || driver.ReasonOf(f.Err) == driver.ReasonTimeout
 	if g.timedOut {
-		// After a timeout, assume the earliest time, so that the gap is not exceeded too soon. Even a quick failure may then come from an
-		// older request: the call may have joined an earlier attempt to connect, or a device with only one connection may not have
-		// released the previous one yet.
+		// Once the gap has had a timeout, even a call that fails quickly may show only how the device was up to one timeout ago. The call
+		// may have joined an earlier attempt to connect, or a device that accepts only one connection may still keep the old connection
+		// open. So date the request one whole timeout back. Otherwise an outage that has ended just before the fault time could set
+		// Exceeded.
 		sent = timeoutBegan
 	}
 	g.Exceeded = g.Exceeded || sent.Sub(g.Since) >= t.FaultTime

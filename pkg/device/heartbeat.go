@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	// A changing value can look the same in many readings by chance. The risk of a wrong halt is 2 to the power of -certainty.
+	// certainty is in bits. A changing value can look the same in many readings by chance. Enough readings are required that the risk of
+	// taking a running program for a stopped one is 1 in 2^30.
 	certainty = 30
-	// maxValues is the number of different values that a heartbeat remembers. More of them would save few readings.
+	// maxValues limits how many distinct values are remembered for requiredReadings. A higher limit would hardly lower its result.
 	maxValues = 16
-	// Two readings leave a gap if they are further apart than the timeout divided by gapShare.
+	// gapShare defines a gap: two successful readings that are more than 1/8 of the heartbeat's timeout apart.
 	gapShare = 8
 
 	// The mean pause between two readings is usually a quarter of the timeout, up to maxPause.
@@ -36,7 +37,8 @@ const (
 
 // Program is what a heartbeat shows about the program of a device. Without a heartbeat, it is the zero value.
 type Program struct {
-	// Stopped is why the device is halted, or empty. Only a change of the heartbeat ends that.
+	// Stopped is the message that explains why the program counts as stopped, or empty. The device is then called halted. Only a change of
+	// the heartbeat's value clears Stopped.
 	Stopped string
 	// StoodStill is true if the device was halted because its heartbeat kept the same value, and false if it only could not be read.
 	StoodStill bool
@@ -47,7 +49,7 @@ type Program struct {
 // AwaitedHeartbeat describes an unproven Program.
 const AwaitedHeartbeat = "its heartbeat has not changed yet"
 
-// Apply adds the state of the program to the answer of a check. A halt that the device reports itself has priority.
+// Apply adds the state of the program to the answer of a check. If the device itself reports that it is halted, the answer stays as it is.
 func (p Program) Apply(answer driver.Answer) driver.Answer {
 	switch {
 	case answer.Halted():
@@ -69,23 +71,31 @@ type heartbeatSource struct {
 	layout  protocol.Layout
 }
 
-// A heartbeat is a value that the program of a PLC changes all the time, such as a counter (spec.heartbeat). If it stands still, the
-// program has stopped, and the device is called halted. A proof of life is a change of the value after a given time.
+// heartbeat detects a PLC whose program has stopped, although the PLC still answers requests with frozen values. The program changes one
+// value all the time, such as a counter or a toggling bit (spec.heartbeat). This type decides from readings of that value whether the
+// program runs, and when the next reading is due. The states are:
 //
-// This type decides from readings whether a program runs, and when the next reading is due.
+//	unproven   no change has been seen yet
+//	running    the value has changed recently; every change leads back to this state
+//	in doubt   the value has stood still for half of the timeout, so the readings become frequent
+//	overdue    the value has stood still for the whole timeout, but chance or gaps could still explain that
+//	halted     the program counts as stopped; also if the value cannot be read for the device's fault time
 //
-// A bit that toggles as fast as it is read looks constant. So the readings are irregular, and the timeout is not enough:
+// Chance: a bit that toggles as fast as it is read looks constant. So the readings are irregular, and requiredReadings of them must agree:
 //
 //	readings   |     |    |      |  | || | |||| ||
 //	           ^ last change     ^ timeout/2      ^ halted: the timeout has passed, and enough readings agree
 //
-// A long pause between two readings (a gap) can hide a change. So after a gap, the value must be observed for as long again. On a slow
-// connection, every pause is a gap, and that would never end. There, it is enough that the number of gaps reaches requiredReadings.
+// Gaps: in a long pause between two readings (a gap), the value can change and change back. So after a gap of 2 s, the value must be
+// observed for 2 s more. On a slow connection (line), every pause is a gap, and the observation would never end. So it also ends once the
+// number of gaps reaches requiredReadings.
+//
+// A caller can also ask for a proof of life, which is a change of the value after the time of the request.
 type heartbeat struct {
 	source    heartbeatSource
 	timeout   time.Duration
 	tolerance Tolerance
-	// invalid is why the heartbeat has no channel, or nil.
+	// invalid is set if spec.heartbeat names no valid channel. Each reading then fails with this error.
 	invalid error
 
 	Program
@@ -94,22 +104,25 @@ type heartbeat struct {
 	// wantedAt is when a proof of life was last requested. The proof is complete once aliveAt has reached it.
 	wantedAt time.Time
 
-	// value is from the last usable reading, which began at readAt. values has the distinct values so far.
-	value  string
+	// value is the result of the last successful reading.
+	value string
+	// readAt is the start of that reading, or zero before the first successful reading.
 	readAt time.Time
+	// values has the distinct values seen so far. Their number tells a bit from a counter.
 	values []string
 	// changedAt is the end of the first reading with the current value.
 	changedAt time.Time
 	// coveredAt is the time until which the value must be observed to make up for gaps. After a gap of 2 s, that is 2 s after its end.
 	coveredAt time.Time
-	// readings and gaps count from changedAt.
+	// readings counts the readings that have repeated the value since changedAt. gaps counts those among them that followed a gap.
 	readings, gaps int
 	// unreadable measures for how long the readings have failed. It is unrelated to the gaps between successful readings.
 	unreadable Gap
 
-	// The last attempt began at started and ended at ended. jitter is a random number from 0 to 1 for the pause after it.
+	// started and ended are the times of the last attempt to read, whether it succeeded or not.
 	started, ended time.Time
-	jitter         float64
+	// jitter is a random number from 0 to 1, which varies the pause before the next reading.
+	jitter float64
 }
 
 // heartbeatOf returns the heartbeat of an IOModule before its first reading, or nil.
@@ -129,7 +142,8 @@ func heartbeatOf(spec *v1alpha1.IOModuleSpec) *heartbeat {
 	return h
 }
 
-// inherit continues the heartbeat of the same device with previous settings. An edit does not end a halt.
+// inherit takes over the state from before an edit of the IOModule. A halted device stays halted, even if the edit names another source,
+// because only a changing value shows that the program runs again.
 func (h *heartbeat) inherit(previous heartbeat) {
 	// The earlier readings stay valid only if they are from the same source. Then keep all of them, with the new settings.
 	if previous.source == h.source {
@@ -159,7 +173,7 @@ func heartbeatValue(samples []driver.Sample, err error) (string, error) {
 	return fmt.Sprint(samples[0].Value), nil
 }
 
-// record records an attempt to read the heartbeat.
+// record records an attempt to read the heartbeat. NotMeasured, as on a busy line, is neither a success nor a failure.
 func (h *heartbeat) record(value string, err error, started, ended time.Time) {
 	h.started = started
 	h.ended = ended
@@ -186,8 +200,8 @@ func (h *heartbeat) recordValue(value string) {
 		if !first {
 			// The value has changed, so the program runs: it is neither stopped nor unproven.
 			h.Program = Program{}
-			// The program ran at some time after the earlier of the two readings began. That can be either one, because a direct reading
-			// and one through the probe may overlap.
+			// The change happened between the previous reading and this reading, so the program ran after the earlier of their starts. That
+			// is usually readAt. But a runtime can read both directly and through the probe, and such readings may overlap.
 			h.aliveAt = times.Later(h.aliveAt, times.Earlier(h.readAt, h.started))
 		}
 		if len(h.values) < maxValues && !slices.Contains(h.values, value) {
@@ -239,10 +253,11 @@ func (h *heartbeat) stillFor(d time.Duration) bool {
 // inDoubt reports whether the value has stood still for half of the timeout. The readings then become frequent.
 func (h *heartbeat) inDoubt() bool { return h.stillFor(h.timeout / 2) }
 
-// overdue reports whether only gaps or too few readings keep the device from being halted. Its readings then go first on the line.
+// overdue reports whether the value has stood still for the whole timeout, although the device is not halted yet. The readings then get
+// priority over other requests, so that the decision is not delayed further.
 func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
 
-// hurried reports whether a proof of life is wanted.
+// hurried reports whether a proof of life was requested less than hurryFor before the last reading, and has not arrived yet.
 func (h *heartbeat) hurried() bool {
 	awaitsProof := h.aliveAt.Before(h.wantedAt) && h.ended.Sub(h.wantedAt) < hurryFor
 	return h.readableAndNotHalted() && awaitsProof
@@ -277,6 +292,7 @@ func (h *heartbeat) due(paced time.Duration) time.Time {
 	}
 	// Vary the pause from 50 to 150 %.
 	due := h.ended.Add(time.Duration((0.5 + h.jitter) * float64(pause)))
+	// stillFor(0) is true if there is a value to compare with, the last reading has succeeded, and the device is not halted.
 	if watchesValue := h.stillFor(0); watchesValue {
 		// Read at half of the timeout at the latest, where the frequent readings begin. Otherwise a halt would be detected late.
 		return times.Earlier(due, h.changedAt.Add(h.timeout/2))

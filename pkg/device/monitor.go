@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	// lostBackoff multiplies the time between checks of a lost device: a silent device delays others on its line. It must be below 3,
-	// because a probe's measurement is stale after three periods.
+	// lostBackoff multiplies the time between checks of a lost device, because each unanswered check blocks the connection for the other
+	// devices behind the same gateway. The factor must be below 3, because a measurement is stale after three periods.
 	lostBackoff = 2
-	// maxUndecidedInterval is the longest time between checks of a new device, and during a gap.
+	// maxUndecidedInterval is the longest time between checks of a new device, and of a connected device that has begun to fail.
 	maxUndecidedInterval = time.Second
-	// stalledAfter is how late a call of the driver may return before the device counts as lost.
+	// stalledAfter is how long after its deadline a call of the driver may still run before the device counts as lost.
 	stalledAfter = 5 * time.Second
-	// pausedShare is the part of a request timeout for which this process may be paused. If it was paused longer, a timeout does not count.
+	// pausedShare is a fraction of the request timeout. If this process did not run for that long during a request, a timeout of the
+	// request is not held against the device.
 	pausedShare = 0.5
 	// EndWait is how long a device may take to close. After that the monitor abandons it.
 	EndWait = 2 * time.Second
@@ -58,14 +59,24 @@ type Options struct {
 	ProgramChanged func()
 }
 
-// Monitor decides whether one device answers and when to check it next. A panic or a hanging call in the driver does not stop the program.
+// Monitor decides whether one field device answers, and when to check the device next. A device does not announce its failure, and one lost
+// packet must not stop production. So the state changes only after repeated results:
 //
-// An exchange is a check or a read whose result the owner passes to Record. A gap is a time in which all exchanges fail. The line is the
-// connection to the device, which other devices behind the same gateway may share.
+//	undetermined ─▶ connected      after SuccessThreshold successes in a row
+//	any state    ─▶ disconnected   after only failures for the whole fault time, by default 5 s
+//	disconnected ─▶ connected      after SuccessThreshold successes in a row that also span stableTime
 //
-// A device is failing as soon as one exchange fails. It is lost (disconnected) once a gap has lasted for the fault time. An exchange that
-// ends with NotMeasured shows nothing about the device, for example because the line was busy. A call is stalled if the driver hangs in it.
-// This process is paused while it does not run, for example for lack of CPU time.
+// The owner of the Monitor, a probe or a Unit's runtime, runs the loop: wait until Due, ask the device through Call, pass the result to
+// Record, and call CheckAfter. A panic or a hanging call in the driver does not stop the program. This file uses these terms:
+//
+//	exchange     a check or a read whose result the owner passes to Record
+//	failing      the last exchange has failed; the device can still count as connected
+//	gap          a time in which all exchanges fail
+//	lost         the same as disconnected
+//	line         the connection to the device, which other devices behind the same gateway may share
+//	unmeasured   an exchange has ended with NotMeasured, and shows nothing about the device, as on a busy line
+//	stalled      the driver does not return from a call
+//	paused       this whole process does not run, for example for lack of CPU time
 //
 // Only one goroutine may call Call, Record and CheckAfter. All methods that only read are safe for concurrent use.
 type Monitor struct {
@@ -78,14 +89,16 @@ type Monitor struct {
 	connectDelay time.Duration
 	// requestDelay is the pause before each request.
 	requestDelay time.Duration
-	// heartbeat is nil if the device has none. mu guards what it has recorded.
-	heartbeat       *heartbeat
+	// heartbeat tracks a value that the device's program changes all the time. It is nil if none is configured. mu guards its content.
+	heartbeat *heartbeat
+	// heartbeatWakeup interrupts the sleep of the goroutine that reads the heartbeat.
 	heartbeatWakeup chan struct{}
 
 	mu sync.Mutex
 	history
+	// pace is the last result of Options.Pace. On an overloaded line, its Period is longer than the configured period.
 	pace driver.Pace
-	// lastCallStalled is true if the last call returned later than stalledAfter.
+	// lastCallStalled is true if the last call returned more than stalledAfter after its deadline.
 	lastCallStalled bool
 	// concurrentTimeout is the time at which a concurrent call timed out, or zero. If several calls time out between two exchanges, it is
 	// the time of the first one. See RecordConcurrent.
@@ -98,20 +111,24 @@ type Monitor struct {
 	running  sync.WaitGroup
 }
 
-// history is what a Monitor knows about its device. A new Monitor of the same device inherits it.
+// history is what a Monitor knows about its device. An edit of the IOModule replaces the Monitor. The new Monitor inherits the history, so
+// that an edit neither clears a fault nor makes the state unknown.
 type history struct {
+	// debounce counts successes and failures, and has the resulting state: undetermined, connected or disconnected.
 	debounce debounce
-	// See State.
+	// failing, reason and message are the fields of State with the same names.
 	failing         bool
 	reason, message string
-	// lastMeasurement is the end of the last exchange that measured the device.
+	// lastMeasurement is the end of the last exchange that counted as measured, whether it succeeded or failed. Options.UnmeasuredLimit
+	// refers to this time.
 	lastMeasurement time.Time
-	// lastObservation is the start of the last successful exchange that debounce has counted.
-	lastObservation time.Time
+	// lastCountedSuccess is the start of the last successful exchange that debounce has counted. Record skips successes that follow too
+	// soon.
+	lastCountedSuccess time.Time
 	// nextCheck is the time of the next check.
 	nextCheck time.Time
-	// callDeadline is the deadline of the current call, or zero. If the call of an earlier Monitor hangs, its deadline stays until another
-	// call returns.
+	// callDeadline is set when Call begins, and is zero again when Call returns. A deadline far in the past reveals a stalled call. If a
+	// call of the previous Monitor hangs, the inherited deadline stays until a call of this Monitor returns.
 	callDeadline time.Time
 }
 
@@ -214,6 +231,7 @@ func (m *Monitor) interval() time.Duration {
 		// The device is new, or has just begun to fail. Check often, so that its state is decided soon.
 		return min(period, maxUndecidedInterval)
 	case m.failing:
+		// The device is lost, and still fails. Check less often, to leave the line to other devices.
 		return max(lostBackoff*period, m.pace.Period)
 	default:
 		return max(period, m.pace.Period)
@@ -234,7 +252,9 @@ func (m *Monitor) CheckAfter(started time.Time) {
 	m.nextCheck = started.Add(m.interval())
 }
 
-// Record records the result of an exchange. NotMeasured changes no state unless it lasts for Options.UnmeasuredLimit.
+// Record updates the state of the device with the result of an exchange that began at started. It first decides whether the exchange counts
+// at all: NotMeasured is ignored until it has lasted for Options.UnmeasuredLimit. It then counts the success or the failure, and updates
+// the reason that users see.
 func (m *Monitor) Record(started time.Time, err error) Change {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -245,8 +265,10 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	switch {
 	case err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		m.lastMeasurement = now
+	// In the remaining cases, the exchange was unmeasured.
 	case m.debounce.connectivity == disconnected:
-		// Count this as a measurement, so that the device stays lost until it responds. Its own timeouts may be what blocks the line.
+		// The device is already lost, and its own timeouts may be what keeps the line busy. Report a measurement anyway, so that the
+		// state "lost" does not become stale, but lasts until the device responds.
 		m.lastMeasurement = now
 		return Change{Measured: true}
 	case limit == 0 || now.Sub(m.lastMeasurement) < limit+m.interval():
@@ -259,7 +281,8 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	wasFailing := m.failing || m.lastCallStalled
 	change := Change{Measured: true, Returned: err == nil && wasFailing}
 	if change.Returned {
-		// Read the heartbeat at once. Otherwise two short gaps of the device could look like one long gap of its heartbeat.
+		// Resume the readings of the heartbeat at once. Without a successful reading between two short outages of the device, the heartbeat
+		// would seem unreadable for the whole time, and the device's program could count as stopped.
 		wakeup.Send(m.heartbeatWakeup)
 	}
 	before := m.debounce.connectivity
@@ -269,12 +292,12 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	}
 	// Count at most one success per check interval, so that frequent reads do not reach the success threshold sooner than checks would. A
 	// tenth of the interval allows for jitter.
-	checkDue := started.Sub(m.lastObservation) >= m.interval()*9/10
+	checkDue := started.Sub(m.lastCountedSuccess) >= m.interval()*9/10
 	if err != nil {
 		m.recordFailure(Failure{Started: started, Ended: now, Err: err})
 	} else if m.failing || checkDue {
 		m.debounce.recordSuccess(now, int(*m.settings.SuccessThreshold))
-		m.lastObservation = started
+		m.lastCountedSuccess = started
 	}
 	current := m.debounce.connectivity
 	m.failing = err != nil
@@ -294,13 +317,18 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	return change
 }
 
-// recordFailure records a failed exchange. If it has waited for a concurrent call without a response, the gap begins with that call.
+// recordFailure counts a failed exchange. If a concurrent call has timed out just before, the device was already silent during that call.
+// So the call is counted as a failure first, which moves the start of the gap back. For example, with a timeout of 1 s:
+//
+//	0 s to 1 s   a client's read gets no response, and blocks the line
+//	1 s to 2 s   the check gets no response; the gap began at 0 s, and not at 1 s
 func (m *Monitor) recordFailure(f Failure) {
 	// Allow a little more than one timeout between the concurrent call and this exchange, because a check may have run in between. Such a
 	// check succeeds even if its last request, for the state of the device, times out.
 	waited := f.Started.Sub(m.concurrentTimeout) < m.tolerance.Timeout*11/10
 	if waited {
-		m.debounce.recordFailure(Failure{Started: m.lastObservation, Ended: m.concurrentTimeout}, m.tolerance)
+		// The start of the concurrent call is not known. Pass the last success as the earliest possible start of the gap.
+		m.debounce.recordFailure(Failure{Started: m.lastCountedSuccess, Ended: m.concurrentTimeout}, m.tolerance)
 	}
 	m.debounce.recordFailure(f, m.tolerance)
 }
@@ -310,13 +338,14 @@ func (m *Monitor) recordFailure(f Failure) {
 func (m *Monitor) RecordConcurrent(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// Keep only the first timeout since the last exchange, because the gap begins with the earliest failure.
 	first := !m.concurrentTimeout.After(m.lastMeasurement)
 	if first && driver.ReasonOf(err) == driver.ReasonTimeout {
 		m.concurrentTimeout = m.options.Clock.Now()
 	}
 }
 
-// CallConcurrently is Call for another goroutine. The device is not lost if this call hangs.
+// CallConcurrently is like Call, but any goroutine may use it. It sets no callDeadline, so a hanging call does not make the device lost.
 func (m *Monitor) CallConcurrently(ctx context.Context, channels int, call func(context.Context) error) error {
 	if m.options.Stalls != nil {
 		defer m.options.Stalls.Watch()()
@@ -418,7 +447,8 @@ func Finish(c clock.Clock, monitors []*Monitor) {
 	for _, m := range monitors {
 		m.finish()
 		m.mu.Lock()
-		// remaining is negative if no call is running, and then does not extend the wait.
+		// Wait until the deadline of the running call, but no longer than a check may take, which is a call with 0 channels. If no call is
+		// running, remaining is negative, and does not extend the wait.
 		remaining := min(m.callTime(0), m.callDeadline.Sub(c.Now()))
 		wait = max(wait, EndWait+remaining)
 		m.mu.Unlock()

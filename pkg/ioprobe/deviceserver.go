@@ -17,25 +17,32 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 )
 
+// Many devices accept only one connection, which the probe needs for its checks. This file lets clients, mainly the runtimes of Units, use
+// that connection over HTTP. The connection belongs to the device's supervisor, which is replaced when an edit changes the IOModule's
+// settings. A request has one of three priorities:
+//
+//	hold        brings the equipment of a Unit into its safe state, for example by writing hold values
+//	condition   reads the tags of a condition, such as an interlock
+//	ordinary    any other request
+
 const (
-	// maxRequests limits the concurrent requests of each kind: reads and writes, for holds, for conditions and for others.
+	// maxRequests is the capacity of each semaphore in slots. Reads and writes have separate slots.
 	maxRequests = 64
 	// bodyTimeout is how long the body of a request may take.
 	bodyTimeout = 5 * time.Second
-	// usedFor is how long a device counts as used after a read of a runtime.
+	// usedFor is how long after a runtime's last read readByUnits stays true.
 	usedFor = time.Minute
 )
 
-// slots are semaphores for the current requests. Requests for a HOLD have their own, and so do reads for conditions such as interlocks.
-// So ordinary requests cannot keep them out.
+// slots are semaphores that limit the concurrent requests. Each priority has its own, so that ordinary requests cannot keep out the
+// requests of holds and conditions.
 type slots struct{ ordinary, condition, hold chan struct{} }
 
 func newSlots() slots {
 	return slots{make(chan struct{}, maxRequests), make(chan struct{}, maxRequests), make(chan struct{}, maxRequests)}
 }
 
-// handleDevices adds the handlers that use devices. The Units' runtimes need them for devices that accept fewer connections than they have
-// clients.
+// handleDevices adds the handlers with which clients check, identify, read and write a device.
 func (p *Probe) handleDevices(mux *http.ServeMux) {
 	reads := newSlots()
 	const module = "POST " + probeapi.ModulesPath + "/{uid}/"
@@ -111,12 +118,14 @@ const (
 	maxPeriod     = 24 * time.Hour
 )
 
-// serveDevice returns a handler that reads a request, calls do and sends the response. A *wire.Error of do becomes the status; do puts
-// errors of the device into its response.
+// serveDevice returns a handler that decodes a request, takes a slot, calls do and sends the response. If do returns a *wire.Error, the
+// request is refused with that HTTP status. Any other error comes from the device, and only goes into the metrics here, because do has
+// already put the error into its response.
 func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Context, probeapi.Target, R) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		// Execute a write only while its client still waits. Measuring from now is safe: the client sends the body only after the probe
-		// has answered "100 Continue", so the write cannot be older than this.
+		// A write must not be executed after its client has given up. The client gives up if the probe sends no sign of progress for 2 s,
+		// for example because the probe was paused. So the guard permits the write only if the signs had no such gap. Measuring can begin
+		// now, because the client sends the value only after this handler has asked for the body with "100 Continue".
 		working := &progress{lastSign: time.Now()}
 		ctx := driver.WithWriteGuard(r.Context(), working.awaited)
 		slots := limit.ordinary
@@ -194,6 +203,7 @@ func (p *Probe) share(ctx context.Context, to probeapi.Target) (s *supervisor, j
 	refused := p.refused[uid]
 	p.mu.Unlock()
 	if s != nil {
+		// After an edit, the client and the probe can have different configs for a while. Never use another device than the client means.
 		if to.Device != "" && to.Device != probeapi.DeviceOf(&s.module.Spec) {
 			return nil, nil, nil, notSupervised("this probe has other connection settings for IOModule %s", s.module.Name)
 		}
@@ -224,7 +234,8 @@ func replacingError() *driver.Error {
 	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the IOModule's configuration is being updated")}
 }
 
-// replacingErrorIfEnded returns replacingError if the supervisor has ended, because err then is not an error of the device.
+// replacingErrorIfEnded returns replacingError instead of err if the supervisor has ended. Its end cancels all calls, and the client must
+// not take that for a failure of the device.
 func replacingErrorIfEnded(s *supervisor, err error) error {
 	if err != nil && s.sharing.ctx.Err() != nil {
 		return replacingError()
@@ -232,7 +243,7 @@ func replacingErrorIfEnded(s *supervisor, err error) error {
 	return err
 }
 
-// callAsReader makes a client's call that only reads.
+// callAsReader finds the supervisor of a client's target, and runs do through asReader.
 func callAsReader[A any](
 	ctx context.Context, p *Probe, to probeapi.Target, do func(context.Context, *supervisor) (A, error),
 ) (result A, err error) {
@@ -248,16 +259,16 @@ func callAsReader[A any](
 	return asReader(ctx, s, do)
 }
 
-// asReader makes a call that only reads. It waits for the device's checks and other readers, unless it is for a hold.
+// asReader runs do, a call that only reads, after the supervisor's check and the earlier readers. A call for a hold does not wait.
 func asReader[A any](ctx context.Context, s *supervisor, do func(context.Context, *supervisor) (A, error)) (result A, err error) {
 	if !driver.OptionsOf(ctx).Hold {
 		if err := s.precedence.beginRead(ctx); err != nil {
 			return result, err
 		}
 		defer func() {
-			// Count the reader's timeout towards the loss of the device. Otherwise the reader's Unit could detect the loss before the
-			// probe. That Unit would then write its hold values, and these writes would delay the checks from which other Units learn of
-			// the loss.
+			// If this read has timed out, let the device's fault time count from this read, as it does in the client. Otherwise the
+			// client's Unit could declare the device lost before the probe does. That Unit would begin a hold, whose writes have priority,
+			// and would delay the very checks from which the other Units learn of the loss.
 			s.RecordConcurrent(err)
 			s.precedence.endRead(ctx, err)
 		}()
@@ -282,7 +293,7 @@ func (p *Probe) readShared(ctx context.Context, to probeapi.Target, channels []p
 	return results, nil
 }
 
-// readValues reads the values of the channels on a page, between the device's checks and other readers.
+// readValues reads the present values for a user who lists the channels of a device. portion is the number of channels in one read.
 func (p *Probe) readValues(ctx context.Context, page *probeapi.ChannelPage) []reading.Result {
 	var spec v1alpha1.IOModuleSpec
 	portion := reading.Portion

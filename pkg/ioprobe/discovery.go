@@ -22,8 +22,12 @@ const (
 	maxRetry   = 5 * time.Minute
 )
 
-// discovery discovers the channels of one IOModule after it is Online. It runs concurrently with the checks and never delays them.
-// Only the supervisor's goroutine uses its fields.
+// discovery asks one device for the list of its channels, the values that the device offers. That can take a minute, so it runs in its own
+// goroutine, and never delays the checks of the device. Only the supervisor's goroutine changes the fields:
+//
+//	request           sets due, for example when the device has become Online
+//	discoverIfDue     clears due, sets cancel, and starts the goroutine
+//	recordDiscovery   takes the result and clears cancel; after a failure, it sets due and notBefore for a retry
 type discovery struct {
 	// slots limits the discoveries of the whole probe.
 	slots     chan struct{}
@@ -32,8 +36,9 @@ type discovery struct {
 	// due is true if a discovery should start, but not before notBefore.
 	due       bool
 	notBefore time.Time
-	retry     time.Duration
-	// cancel ends the current discovery, or is nil. Each discovery sends one result.
+	// retry is the delay that follows the next failure.
+	retry time.Duration
+	// cancel is set from the start of a discovery until its result is received. Each discovery sends one result, even if it is cancelled.
 	cancel  context.CancelFunc
 	results chan discoveryResult
 }
@@ -53,7 +58,7 @@ func (d *discovery) request() {
 	d.retry = firstRetry
 }
 
-// abandon cancels the current discovery and the next one, because the device does not answer.
+// abandon cancels the running discovery, and withdraws the request for the next discovery.
 func (d *discovery) abandon() {
 	d.due = false
 	if d.cancel != nil {
@@ -123,6 +128,7 @@ func (s *supervisor) recordDiscovery(now time.Time, result discoveryResult) {
 		s.state.Channels.Reason = string(reason)
 		s.state.Channels.Message = printable(driver.CauseOf(result.err))
 		s.log.Info("Discovery of channels failed", "module", s.module.Name, "reason", reason, "message", s.state.Channels.Message)
+		// Retry later, unless the device cannot list its channels at all. If a new discovery was requested meanwhile, do not delay it.
 		if reason != driver.ReasonNotSupported && !d.due {
 			d.due = true
 			d.notBefore = now.Add(d.retry)

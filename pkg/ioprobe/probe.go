@@ -32,37 +32,49 @@ type Options struct {
 	Stalls device.Stalls
 }
 
-// Probe supervises the IOModules of the current config. Each has a supervisor, a goroutine that checks its device.
+// Probe finds out whether field devices answer. Its config has an entry for each IOModule, and each IOModule gets a supervisor: a goroutine
+// that checks the device. Many devices accept only one connection, so clients, such as the runtimes of Units, can also read and write
+// through the supervisor's connection.
 //
-// An IOModule is broken if its entry in the config is invalid, or if its driver refuses to open it. If an entry becomes invalid, the
-// IOModule keeps a supervisor with the last valid entry, so that Units can still write hold values through the probe.
+// An IOModule is in one of three situations:
+//
+//	its entry                                      in supervisors            in broken
+//	works                                          yes                       no
+//	has become invalid                             with the previous entry   yes
+//	was never valid, or is refused by the driver   no                        yes
+//
+// The second case exists so that a bad edit cannot keep a Unit from writing its hold values, which make its equipment safe.
 type Probe struct {
-	options   Options
+	options Options
+	// states has the results of the checks, and catalogue has the discovered channels. Clients read both.
 	states    *states
 	catalogue *catalogue
-	// discoveries has one element for each running discovery.
+	// discoveries is a semaphore that limits how many devices are asked for their channels at the same time.
 	discoveries chan struct{}
 	metrics     *metrics
 	modules     *perModuleCollector
-	episodes    atomic.Int64
-	// examinedLines has the host:port of each running examination.
+	// episodes counts the faults of all devices, to give each fault an ID.
+	episodes atomic.Int64
+	// examinedLines has each host:port at which "device doctor" is examining a device.
 	examinedLines sync.Map
 
-	// applyMu serializes Apply and Stop.
+	// applyMu serializes Apply and Stop, and guards the fields of this group. Its maps are keyed by the name of the IOModule.
 	applyMu     sync.Mutex
 	supervisors map[string]*supervisor
-	// broken are the IOModules that cannot be supervised, by name.
+	// broken has the entries that are invalid, or that the driver refuses to open.
 	broken map[string]device.Module
 	// started counts the supervisors so far. It gives each one its own jitter.
 	started uint64
 
+	// mu guards the fields below, which the requests of clients use. So requests do not wait for a slow Apply.
 	mu          sync.Mutex
 	configHash  string
 	configError string
-	// shared are the supervisors whose devices clients may use. refused are the errors of broken IOModules. Both are by UID.
-	shared  map[string]*supervisor
+	// shared has the running supervisors, by the UID of the IOModule.
+	shared map[string]*supervisor
+	// refused has the error of each broken IOModule, by UID.
 	refused map[string]*driver.Error
-	// writes has the order of writes to each IOModule, by name.
+	// writes keeps a delayed write from undoing a later write, for each IOModule by name. It outlasts the replacement of a supervisor.
 	writes map[string]*writeOrder
 }
 
@@ -102,7 +114,8 @@ func (p *Probe) Apply(c *Config) {
 			replacements = append(replacements, next)
 		}
 	}
-	// Each IOModule starts as soon as its own old supervisor has ended. It does not wait for others.
+	// Stop the old supervisors concurrently, and start each successor as soon as its own predecessor has ended. So one slow device does not
+	// interrupt the checks of the other devices. Finish lets a running check complete, so that its result is not lost.
 	stopped := make(chan replacement)
 	for _, next := range replacements {
 		go func() {
@@ -131,7 +144,8 @@ func (p *Probe) removeUnwanted(wanted map[string]device.Module) {
 	var stopping []*supervisor
 	for name, s := range p.supervisors {
 		m, isWanted := wanted[name]
-		// An invalid entry normally keeps the last valid one running. With another UID, that one belongs to a deleted IOModule.
+		// If an entry becomes invalid, its supervisor normally continues with the previous entry. But a new UID means that the IOModule was
+		// deleted and created again, and the supervisor of the deleted IOModule must stop.
 		recreatedInvalid := m.Err != nil && m.UID != s.module.UID
 		if !isWanted || recreatedInvalid {
 			stopping = append(stopping, s)
@@ -182,7 +196,8 @@ type replacement struct {
 	old *supervisor
 }
 
-// prepare opens the device of an IOModule that is new or changed.
+// prepare compares an entry of the new config with what is running. If the IOModule is new or its settings have changed, prepare opens the
+// device for a new supervisor. Otherwise it updates the IOModule in place, and changed is false.
 func (p *Probe) prepare(m device.Module) (next replacement, changed bool) {
 	next = replacement{module: m, old: p.supervisors[m.Name]}
 	broken, wasBroken := p.broken[m.Name]
@@ -212,7 +227,8 @@ func (p *Probe) prepare(m device.Module) (next replacement, changed bool) {
 	return next, true
 }
 
-// reopen opens the device of a supervisor again, or returns nil.
+// reopen opens a device with the entry of the supervisor s, because s closes its own device when it stops. The result is nil if s is nil,
+// or if opening fails.
 func (p *Probe) reopen(s *supervisor) driver.Device {
 	if s == nil {
 		return nil
@@ -264,7 +280,7 @@ func (p *Probe) startSupervisor(next replacement) {
 		metrics:       p.metrics,
 		moduleMetrics: &moduleMetrics{},
 		log:           p.options.Log,
-		episode:       p.nextEpisode,
+		newFaultID:    p.nextEpisode,
 		discovery:     discovery{slots: p.discoveries, catalogue: catalogue, results: make(chan discoveryResult, 1)},
 		sharing:       newSharing(),
 		precedence:    precedence,

@@ -15,14 +15,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
-// supervisor measures one IOModule. Its device is used by the supervisor's goroutine, by its discovery, and by clients through sharing.
+// supervisor checks the device of one IOModule periodically, and publishes the state: Unknown at first, then Online (connected) or Fault
+// (lost). The embedded Monitor counts the results and decides on the state. While the device is Online, the supervisor also reads its
+// identity and discovers its channels. Clients, such as the runtimes of Units, can use the same connection meanwhile.
 //
-// Times with the defaults (period 1 s, timeout 1 s, fault time 5 s, success threshold 2):
-//   - silent → Fault: 7 s, that is up to 1 s until the next check, the fault time, and 1 s for one more check;
-//   - back → Online: at most 9 s, that is up to 2 s until the next check, 1 s for the current one, 5 s of stable answers and 1 s for the
-//     last check;
-//   - new → Online: at most 2 s, that is up to 1 s of jitter and 1 s until the second check. A device that ignores the request for
-//     its identity needs one timeout more.
+// With the defaults (period 1 s, timeout 1 s, fault time 5 s, success threshold 2), the state changes after at most:
+//
+//	to Fault            7 s = 1 s until the next check + the fault time + 1 s for one more check
+//	Fault to Online     9 s = 2 s until the next check + 1 s for the running check + 5 s of answers + 1 s for the last check
+//	Unknown to Online   2 s = 1 s of jitter + 1 s until the second check
+//
+// A new device that ignores the request for its identity needs one timeout more.
 type supervisor struct {
 	*device.Monitor
 	module        device.Module
@@ -32,24 +35,31 @@ type supervisor struct {
 	metrics       *metrics
 	moduleMetrics *moduleMetrics
 	log           logr.Logger
-	episode       func() string
-	discovery     discovery
-	sharing       *sharing
-	precedence    *precedence
-	writes        *writeOrder
-	lastAnswer    latest[driver.Answer]
-	lastIdentity  latest[driver.Identity]
+	// newFaultID returns a unique value for state.Episode, which identifies one fault.
+	newFaultID func() string
+	discovery  discovery
+	// sharing tracks the running calls of clients, so that they end before the device is closed.
+	sharing *sharing
+	// precedence lets checks go before the reads of clients.
+	precedence *precedence
+	// writes keeps the writes of each client in order.
+	writes *writeOrder
+	// lastAnswer and lastIdentity let waiting clients share one response to Check or Identify.
+	lastAnswer   latest[driver.Answer]
+	lastIdentity latest[driver.Identity]
 
-	// turn is a lock. Each check holds it, and so does each call that examines a lost device.
+	// turn is the lock of the method exclusively. It makes checks alternate with the reads of "device doctor" on a lost device.
 	turn chan struct{}
-	// generation is that of the IOModule. It rises with edits that need no new supervisor.
+	// generation is the IOModule's metadata.generation. Probe.Apply raises it after an edit that needs no new supervisor.
 	generation atomic.Int64
 	// lastUnitRead is when a runtime last read the device through the probe, or nil.
 	lastUnitRead atomic.Pointer[time.Time]
-	// baseline is the newest baseline. Only Apply uses it.
+	// baseline is the IOModule's status.baseline from the newest config: what the device reported first. Only Probe.Apply uses this field.
 	baseline *v1alpha1.DeviceBaseline
 
-	state          probeapi.ModuleState
+	// state is the supervisor's working copy. Clients see changes only after publish. state.Found is false while the state is Unknown.
+	state probeapi.ModuleState
+	// identification schedules the requests for the device's identity.
 	identification identification
 }
 
@@ -98,7 +108,8 @@ func (s *supervisor) run(ctx, measuring context.Context) {
 	}
 }
 
-// followHeartbeat reads the device's heartbeat until ctx ends. It only informs users, so it has no priority over the reads of Units.
+// followHeartbeat reads the heartbeat, a value that shows whether the device's program runs, until ctx ends. The probe's result only
+// informs users, so these readings have no priority over the reads of Units.
 func (s *supervisor) followHeartbeat(ctx context.Context) {
 	ctx = driver.WithRead(ctx, driver.ReadOptions{Purpose: driver.ForUser, WithoutWaiting: true})
 	s.FollowHeartbeat(ctx, func(ctx context.Context, c []driver.Channel) ([]driver.Sample, error) {
@@ -106,8 +117,8 @@ func (s *supervisor) followHeartbeat(ctx context.Context) {
 	})
 }
 
-// wait waits for the next check. It comes at once if a reader got no response, or if the heartbeat shows another state. Meanwhile wait
-// records discoveries. It returns false when the supervisor ends.
+// wait waits for the duration d until the next check, and meanwhile records the results of discoveries. The wait ends early if a client's
+// read got no response, or if the heartbeat shows another state of the program. wait returns false if ctx has ended.
 func (s *supervisor) wait(ctx context.Context, d time.Duration) bool {
 	timer := s.clock.NewTimer(d)
 	defer timer.Stop()
@@ -128,6 +139,7 @@ func (s *supervisor) wait(ctx context.Context, d time.Duration) bool {
 // step runs one check and handles its result.
 func (s *supervisor) step(ctx context.Context, started time.Time) {
 	var answer driver.Answer
+	// The time limit of a call depends on the number of channels, which is 0 for a check.
 	err := s.Call(ctx, 0, func(ctx context.Context) (err error) {
 		s.precedence.beginCheck(ctx, s.clock, s.module.Spec.Probe.Timeout.Duration)
 		answer, err = s.device.Check(ctx)
@@ -156,6 +168,7 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 	change := s.Record(started, err)
 	current := s.State()
 	now := s.clock.Now()
+	// Ignore a check that shows nothing about the device, for example because the connection was busy.
 	if !change.Measured {
 		return
 	}
@@ -187,12 +200,13 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 		s.state.Connected = true
 		s.state.Since = now
 		s.state.Episode = ""
-		// Read the identity and the channels again, because the device may have been replaced or reprogrammed.
+		// Read the identity and the channels again, because the device may have been replaced or reprogrammed. Resetting the schedule makes
+		// the identity due at once. Keep asked, because only the very first report waits for the identity (see below).
 		s.identification = identification{asked: s.identification.asked}
 		s.discovery.request()
 		s.moduleMetrics.connected()
 	case change.Connectivity:
-		s.state.Episode = s.episode()
+		s.state.Episode = s.newFaultID()
 		s.state.Found = true
 		s.state.Connected = false
 		s.state.ReportsMode = false
@@ -202,7 +216,8 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 		// Read the identity again, because the device may have been replaced in an interruption too short for a Fault.
 		s.identification.due = now
 	}
-	// The first report of a connected device waits for its identity, so that an IOModule has its baseline when it becomes Online.
+	// Do not report a device as Online before it has been asked for its identity once. The server stores the first identity as the
+	// baseline, with which a swapped device is detected later. identifyIfDue publishes the state after that request.
 	if s.identification.asked || !current.Connected {
 		s.publish()
 	}

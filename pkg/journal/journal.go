@@ -22,17 +22,18 @@ const DefaultQueueBytes = 16 << 20
 
 // Options are the dependencies and settings of a Journal.
 type Options struct {
-	// Store is the database. The caller closes it after Stop.
+	// Store is the database. The caller closes the database after Stop.
 	Store Store
-	// Marks must be in a store that is available whenever the server acknowledges a request.
+	// Marks keeps the marks, which reveal a crashed process (see Journal). Marks must be available whenever the server acknowledges a
+	// request, also while the database is down.
 	Marks Marks
 	// NamespaceUID returns the UID of a namespace, or "" if it is not known. It must not block. If a namespace stays unknown for 10 s,
 	// only lists of all namespaces show its records.
 	NamespaceUID func(name string) types.UID
 	// Server names this process in the messages of gaps, for example by its host name.
 	Server string
-	// Exclusive is true if no other process can use Marks at the same time. The gap of a killed process is then recorded at the next
-	// start. Otherwise it takes about 25 s.
+	// Exclusive is true if no other process can use Marks at the same time. Any other mark then belongs to an ended process, so a crash is
+	// detected at the next start. Without Exclusive, a crash is detected when a mark has not been renewed for about 25 s.
 	Exclusive bool
 	// QueueBytes limits the memory of records that wait for the database. The default is DefaultQueueBytes.
 	QueueBytes int
@@ -42,34 +43,59 @@ type Options struct {
 	Now func() time.Time
 }
 
-// Journal is the journal of one process. It queues and stores records, records gaps, applies the retention, and serves readers.
-// A gap is a record that marks missing records. A mark shows other processes how far the records of this one are stored: see marks.go.
+// Journal keeps the history of a plant, such as commands, alarms and edits, in a database. Each API server process has one Journal.
+// Requests must not wait for the database, so Record only puts records into a queue in memory, and a goroutine stores them later.
+//
+// Records can therefore be lost, for example in a crash. The Journal makes each loss visible with three things:
+//
+//	gap    a record that tells readers in which time other records may be missing
+//	mark   a note outside the database, which shows until when the records of a process are stored (marks.go)
+//	head   the highest record number in the database; if the head falls, the database has lost records
+//
+// Start writes the mark of this process, a goroutine renews the mark regularly, and Stop writes a final mark. If the process crashes
+// instead, another process finds the abandoned mark and records a gap.
 type Journal struct {
 	options Options
-	id      string
-	queue   *queue
+	// id identifies the mark of this process.
+	id string
+	// queue has the records that are not stored yet.
+	queue *queue
+	// tail caches the newest stored records for clients that watch the journal.
 	tail    *tail
 	metrics *metrics
-	// recorded wakes the writer, appended wakes the reader of the tail, and lost begins a check of the database.
-	recorded, appended, lost chan struct{}
-	// storing is a lock that admits one call of Store at a time, so that many callers cannot keep the queue from the database.
+	// Each of these channels wakes one goroutine:
+	//	recorded    a record was queued; wakes keepWriting, which stores the record
+	//	appended    a batch was stored; wakes keepTail, which updates the cache
+	//	lossFound   the database has lost records; wakes keepVerifying, which checks the whole database
+	recorded, appended, lossFound chan struct{}
+	// storing is a lock for the method Store, which bypasses the queue. Only one such call runs at a time, so that the database has time
+	// left for the queued records.
 	storing chan struct{}
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	// Only Start, the goroutine that renews the mark, and Stop use these fields, one after the other.
-	started time.Time
-	renewal int64
-	others  map[string]observation
-	// written is the last stored mark. lastRecords is when a renewal last found new records in the database.
-	written     Mark
-	lastRecords time.Time
+	// The fields of this group are for writing marks. They need no lock, because Start, keepMark and Stop use them one after the other.
+	//
+	// processStart is when this Journal was created. A crash of this process cannot lose events from before that time.
+	processStart time.Time
+	// markWrites counts the attempts to write the mark. The rising count shows other processes that this process is alive.
+	markWrites int64
+	// otherMarks tracks, by ID, for how many readings the mark of each other process has stayed unchanged.
+	otherMarks map[string]observation
+	// storedMark is the mark that this process has written last. It is empty if that write has failed.
+	storedMark Mark
+	// headRoseAt is when a renewal of the mark last noticed new records. An idle, exclusive process renews its mark less often.
+	headRoseAt time.Time
 
-	mu        sync.Mutex
+	// mu guards the fields below.
+	mu sync.Mutex
+	// knownHead is the highest record number that this process has seen, in the database or in the mark of another process.
 	knownHead int64
-	began     time.Time
-	health    Health
+	// historyStart is when the very first process started this journal. Processes pass the time on in their marks. If the whole database is
+	// lost, the gap begins at historyStart.
+	historyStart time.Time
+	health       Health
 }
 
 var _ Recorder = (*Journal)(nil)
@@ -80,16 +106,16 @@ func New(options Options) *Journal {
 		options.Now = time.Now
 	}
 	j := &Journal{
-		options:  options,
-		id:       string(uuid.NewUUID()),
-		queue:    newQueue(cmp.Or(options.QueueBytes, DefaultQueueBytes), options.NamespaceUID),
-		tail:     newTail(),
-		recorded: make(chan struct{}, 1),
-		appended: make(chan struct{}, 1),
-		storing:  make(chan struct{}, 1),
-		lost:     make(chan struct{}, 1),
-		started:  options.Now(),
-		began:    options.Now(),
+		options:      options,
+		id:           string(uuid.NewUUID()),
+		queue:        newQueue(cmp.Or(options.QueueBytes, DefaultQueueBytes), options.NamespaceUID),
+		tail:         newTail(),
+		recorded:     make(chan struct{}, 1),
+		appended:     make(chan struct{}, 1),
+		storing:      make(chan struct{}, 1),
+		lossFound:    make(chan struct{}, 1),
+		processStart: options.Now(),
+		historyStart: options.Now(),
 	}
 	j.metrics = newMetrics(j)
 	return j
@@ -131,13 +157,16 @@ func (j *Journal) Stop() error {
 	return nil
 }
 
-// Record implements Recorder. If a record has a UID, its namespace stores only the first record with that UID.
+// Record implements Recorder. A record with a UID is safe to repeat, because a namespace stores each UID only once.
+//
+// Each record counts against a user's budget of database space, so that one user cannot push out the history (budget.go).
 func (j *Journal) Record(records ...*v1alpha1.JournalRecord) {
 	usage := j.Health().Usage
 	var user string
 	for _, record := range records {
 		if record != nil {
-			// Charge a record without an actor to the user of the preceding record, because that user's change has caused it.
+			// The records of one call describe one change: for example, a user's START, followed by the Unit's new state, which has no
+			// actor. So a record without an actor counts against the budget of the preceding record's user.
 			user = cmp.Or(record.Actor, user)
 			j.metrics.dropped.Add(float64(j.queue.add(sanitize(record, j.options.Now()), user, usage)))
 		}
@@ -163,6 +192,7 @@ func (j *Journal) Health() Health {
 	return j.health
 }
 
+// reportHealth updates Health after a round of writes, and logs the beginning and the end of an outage of the database.
 func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	if err != nil {
 		j.metrics.failures.Inc()
@@ -175,10 +205,11 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	if usage.LimitBytes == 0 {
 		health.Usage = previous.Usage
 	}
-	// Check the whole database after each new loss. Without a loss, LostAt is 1970 or the zero time.
+	// LostAt is when the database last noticed that it had lost records. Check the whole database after each new loss. If there was no
+	// loss, LostAt is 1970 or the zero time, so lostAt is not positive.
 	lostAt := health.LostAt.UnixMicro()
 	if lostAt > 0 && lostAt > previous.LostAt.UnixMicro() {
-		wakeup.Send(j.lost)
+		wakeup.Send(j.lossFound)
 	}
 	switch {
 	case err != nil && previous.Err == nil:

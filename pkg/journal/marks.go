@@ -18,11 +18,11 @@ import (
 
 const (
 	markInterval = 5 * time.Second
-	// restInterval replaces markInterval while the only process records nothing, because each renewal wears the disk.
+	// restInterval replaces markInterval while a server that runs alone has no new records, because each renewal wears the disk.
 	restInterval = time.Minute
 	markTimeout  = 5 * time.Second
-	// missedRenewals is how often a mark is read unchanged until its process counts as ended. Counting needs no common clock, and it
-	// pauses while the marks cannot be read.
+	// missedRenewals is how many times in a row a mark must be read unchanged before its process counts as ended. Unlike a timeout, a count
+	// of readings needs no common clock, and does not advance while the marks cannot be read.
 	missedRenewals = 4
 	// recordDelay is the time that may pass between an event and the call of Record. A gap begins that much earlier.
 	recordDelay = 5 * time.Second
@@ -48,10 +48,11 @@ type Mark struct {
 	Renewal int64 `json:"renewal"`
 	// CompleteUntil is the time before which all records of the process are in the database.
 	CompleteUntil time.Time `json:"completeUntil"`
-	// KnownHead is the highest record number seen, and Began is when the first process started the journal. They reveal and date a loss of
-	// the database. Each process inherits them from the marks that it finds.
-	KnownHead int64     `json:"knownHead"`
-	Began     time.Time `json:"began"`
+	// KnownHead is the highest record number seen so far. A database with a lower number has lost records.
+	KnownHead int64 `json:"knownHead"`
+	// Began is when the very first process started the journal. If the whole database is lost, the gap begins at this time. Each process
+	// inherits KnownHead and Began from the marks of other processes.
+	Began time.Time `json:"began"`
 }
 
 // MarkState is the state of the process that wrote a Mark.
@@ -97,19 +98,20 @@ func (j *Journal) renewMark(ctx context.Context) error {
 	return nil
 }
 
-// observe queues the gaps of ended processes, and returns the IDs of their marks.
+// observe examines the marks of the other processes, and returns the IDs of the processes that have ended. For each process that has ended
+// without storing all its records, observe queues a gap: a record that tells readers in which time records may be missing.
 func (j *Journal) observe(marks []Mark) (ended []string) {
-	running := map[string]observation{}
+	observations := map[string]observation{}
 	for _, mark := range marks {
 		if mark.ID == j.id {
 			continue
 		}
 		j.inherit(mark)
 		seen := observation{renewal: mark.Renewal}
-		if previous, ok := j.others[mark.ID]; ok && previous.renewal == mark.Renewal {
+		if previous, ok := j.otherMarks[mark.ID]; ok && previous.renewal == mark.Renewal {
 			seen.unchanged = previous.unchanged + 1
 		}
-		running[mark.ID] = seen
+		observations[mark.ID] = seen
 		mayBeAlive := !j.options.Exclusive && seen.unchanged < missedRenewals
 		if mark.State == MarkRunning && mayBeAlive {
 			continue
@@ -119,7 +121,7 @@ func (j *Journal) observe(marks []Mark) (ended []string) {
 		}
 		ended = append(ended, mark.ID)
 	}
-	j.others = running
+	j.otherMarks = observations
 	return ended
 }
 
@@ -141,7 +143,7 @@ func (j *Journal) inherit(mark Mark) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.knownHead = max(j.knownHead, mark.KnownHead)
-	j.began = times.Earlier(j.began, mark.Began)
+	j.historyStart = times.Earlier(j.historyStart, mark.Began)
 }
 
 func (j *Journal) queueGap(mark Mark) {
@@ -164,40 +166,40 @@ func (j *Journal) queueGap(mark Mark) {
 func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 	now := j.options.Now()
 	// Events of the last recordDelay may not have reached Record yet, but this process has none from before its start.
-	complete := times.Later(now.Add(-recordDelay), j.started)
+	complete := times.Later(now.Add(-recordDelay), j.processStart)
 	// The start can be in the future if the clock has stepped back.
 	complete = times.Earlier(now, complete)
 	mark := Mark{ID: j.id, Server: j.options.Server, State: state, CompleteUntil: j.queue.oldest(complete)}
 	j.mu.Lock()
 	mark.KnownHead = j.knownHead
-	mark.Began = j.began
+	mark.Began = j.historyStart
 	j.mu.Unlock()
 	// A new highest record number means that records were stored since the last written mark.
-	if mark.KnownHead != j.written.KnownHead {
-		j.lastRecords = now
+	if mark.KnownHead != j.storedMark.KnownHead {
+		j.headRoseAt = now
 	}
 	// Only a process that runs alone may skip a renewal, because other processes would take an unchanged mark for a crash.
-	if j.options.Exclusive && j.written.makesRenewalNeedless(mark, j.lastRecords) {
+	if j.options.Exclusive && j.storedMark.makesRenewalNeedless(mark, j.headRoseAt) {
 		return nil
 	}
-	j.renewal++
-	mark.Renewal = j.renewal
+	j.markWrites++
+	mark.Renewal = j.markWrites
 	// Forget the last mark first. After an error the store may have either mark, so the next renewal must not be skipped.
-	j.written = Mark{}
+	j.storedMark = Mark{}
 	if err := j.options.Marks.Put(ctx, mark); err != nil {
 		return fmt.Errorf("write the mark: %w", err)
 	}
-	j.written = mark
+	j.storedMark = mark
 	return nil
 }
 
-// makesRenewalNeedless reports whether the stored mark m is nearly as good as the mark next. After a crash, the gap begins at the
-// CompleteUntil of the stored mark. An old mark is acceptable if it makes that gap less than restInterval longer, and if the gap still
-// begins after lastRecords, the time at which records were last stored.
-func (m Mark) makesRenewalNeedless(next Mark, lastRecords time.Time) bool {
+// makesRenewalNeedless reports whether the stored mark m can stay instead of the mark next. After a crash, the gap begins at the
+// CompleteUntil of the stored mark, so an old mark only makes the gap longer than necessary. That is acceptable if the gap grows by less
+// than restInterval, and still begins after headRoseAt, the time at which new records were last noticed in the database.
+func (m Mark) makesRenewalNeedless(next Mark, headRoseAt time.Time) bool {
 	// Round(0) removes the monotonic reading. Gaps use the wall clock, so a step back of that clock must cause a renewal.
 	lag := next.CompleteUntil.Round(0).Sub(m.CompleteUntil)
 	recent := lag >= 0 && lag < restInterval
-	nothingNew := m.State == next.State && m.CompleteUntil.After(lastRecords)
+	nothingNew := m.State == next.State && m.CompleteUntil.After(headRoseAt)
 	return recent && nothingNew
 }

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// A batch ends at one of these limits. The bound of SQLite's write-ahead log depends on them.
+	// A batch is the records of one transaction, and ends at one of these limits. The size limit of SQLite's write-ahead log assumes that
+	// batches are no larger.
 	batchRecords = 128
 	batchBytes   = 256 << 10
 	// recordOverhead is about the memory that a record needs besides its texts.
@@ -24,22 +25,30 @@ const (
 	namespaceWait = 10 * time.Second
 )
 
-// queue holds the records that are not stored yet. If it is full, it drops the newest records of the namespace that uses most of it,
-// and there of the largest sender.
+// queue keeps records in memory until the database has stored them, so that no request waits for a slow or failed database.
+//
+//	add ─▶ waiting ──────────────────▶ batch ─▶ confirm
+//	          │ the queue is full        ▲
+//	          └─▶ losses ─▶ gaps ────────┘
+//
+// A gap is a record that tells readers in which time other records are missing. A sender is a user, or the equipment, in one namespace. A
+// full queue drops the newest records of the largest sender in the largest namespace, so that a flood hurts its own source first.
 type queue struct {
 	limitBytes   int
 	namespaceUID func(name string) types.UID
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// waiting has the records in the order of their arrival, and bytes is their memory.
 	waiting []*waitingEntry
 	bytes   int
-	// accounts includes each sender that has waiting records.
+	// accounts tracks each sender's share of the queue, and its budget of database space (budget.go). A sender with waiting records always
+	// has an account.
 	accounts map[sender]*account
-	// losses counts the dropped records, until next turns them into gaps: records that mark missing records. Both are small, and are never
-	// dropped.
+	// losses sums up the dropped records of each namespace, until the method next turns each sum into a gap.
 	losses map[owner]*loss
-	gaps   []Entry
-	// batch is repeated until the database confirms it.
+	// gaps are stored before the waiting records. Losses and gaps are small, so limitBytes does not apply to them.
+	gaps []Entry
+	// batch has the records that are being stored. After a failed write, the same batch is tried again.
 	batch  []Entry
 	closed bool
 }
@@ -48,11 +57,13 @@ type waitingEntry struct {
 	Entry
 	sender sender
 	bytes  int
-	// series and due are set if repeats are added to this record. It then stays in the queue until it is due.
-	series     series
+	// series is set only if this record collects similar records that follow, by raising its Count (repeats.go).
+	series series
+	// added is when the record was queued. A collecting record stays in the queue until due. For all other records, due is zero.
 	added, due time.Time
 }
 
+// owner identifies a namespace. The UID distinguishes a namespace from a deleted one with the same name.
 type owner struct {
 	namespace string
 	uid       types.UID
@@ -87,6 +98,8 @@ func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (d
 		countInto(open.JournalRecord, record)
 		return 0
 	}
+	// Records of failed requests, and records beyond the sender's budget, get a rate limit: frequent repeats are merged. All other records
+	// are stored one by one, and use up budget.
 	if failed(record) || a.overdrawn() > 0 {
 		a.limitRate(entry, key)
 	} else {
@@ -110,7 +123,7 @@ func (q *queue) accountOf(from sender) *account {
 	return q.accounts[from]
 }
 
-// resolve looks for the UID of an entry's namespace, and reports whether the entry is complete.
+// resolve fills in the UID of an entry's namespace. It returns false if the entry has a namespace whose UID is not known yet.
 func (q *queue) resolve(entry *Entry) bool {
 	if entry.Namespace != "" && entry.NamespaceUID == "" {
 		entry.NamespaceUID = q.namespaceUID(entry.Namespace)
@@ -119,7 +132,7 @@ func (q *queue) resolve(entry *Entry) bool {
 	return true
 }
 
-// release notes that an entry no longer waits.
+// release updates the accounting for an entry that leaves q.waiting. The entry then collects no further repeats.
 func (q *queue) release(entry *waitingEntry) {
 	a := q.accounts[entry.sender]
 	q.bytes -= entry.bytes
@@ -161,7 +174,7 @@ func (q *queue) noteLoss(entry Entry) {
 	sum.count += int(max(entry.Count, 1))
 }
 
-// addGap adds a gap without a namespace, unless it already waits.
+// addGap queues a gap that concerns all namespaces, unless q.gaps already has a gap with the same UID.
 func (q *queue) addGap(gap *v1alpha1.JournalRecord) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -191,7 +204,8 @@ func (q *queue) next(hurry bool) []Entry {
 	q.gaps = slices.Delete(q.gaps, 0, count)
 
 	bytes := 0
-	// Later records of a namespace wait with the first one, so that they keep their order.
+	// unknown has the namespaces in which a record still waits for the namespace's UID. The later records of such a namespace wait too, so
+	// that they keep their order.
 	unknown := map[string]bool{}
 	// Move records from waiting into the batch. The function returns true for each record that it has moved.
 	q.waiting = slices.DeleteFunc(q.waiting, func(entry *waitingEntry) bool {

@@ -26,8 +26,8 @@ func (j *Journal) List(ctx context.Context, query Query) (page Page, err error) 
 		page, err = j.options.Store.List(ctx, j.resolve(query))
 		return err
 	})
-	// Remember the head that the client sees. If the database loses records later, their numbers are then not used again, and the client's
-	// cursor cannot point to other records.
+	// Remember the highest record number (the head) that the client sees. If the database later loses records, numbering continues above
+	// this number. So the client's cursor, the number after which it continues to read, never points to different records.
 	j.noteHead(page.Head)
 	return page, err
 }
@@ -84,8 +84,8 @@ func (j *Journal) Follow(ctx context.Context, query Query, deliver func(entries 
 		}
 		var err error
 		entries := recent.matching(query)
-		// Read the database if the tail has a gap record of a Unit, because only the database knows whether a selected run is of that
-		// Unit.
+		// A gap record reports that records of a Unit are missing. A query for one run must get only the gaps of that run's Unit. The tail
+		// does not know which Unit a run belongs to, so let the database answer if there is such a gap.
 		gapOfUnit := slices.ContainsFunc(entries, func(e Entry) bool { return e.Type == v1alpha1.RecordGap && e.Unit != "" })
 		tailLacksRecords := recent.generation != generation || query.After < recent.after
 		switch {
@@ -117,6 +117,7 @@ func (j *Journal) catchUp(ctx context.Context, query Query, deliver func([]Entry
 		if err != nil {
 			return 0, err
 		}
+		// Stop at the record that was the newest at the first page, so that a steady flow of new records cannot keep this loop running.
 		query.Through = cmp.Or(query.Through, page.Head)
 		if !page.More {
 			return query.Through, deliver(page.Entries, query.Through)

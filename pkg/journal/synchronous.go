@@ -8,9 +8,12 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// Store is like Record, but returns when the database has the records. They do not use the queue: after an error, the caller keeps them,
-// and may repeat them with the same UIDs. They must have one namespace.
-// Records without a user are charged to the namespace's equipment. If that budget is used up, Store queues the records as Record does.
+// Store is like Record, but bypasses the queue in memory, and returns when the database has the records. It serves the events that a Unit's
+// runtime keeps until they are stored. After an error, the caller may repeat the records with the same UIDs. All records must have the same
+// namespace.
+//
+// The records count against a budget of database space that all equipment of the namespace shares (budget.go). If that budget is used up,
+// Store passes the records to the queue after all, because the queue merges frequent repeats.
 func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord) error {
 	if len(records) == 0 {
 		return nil

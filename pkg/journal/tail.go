@@ -21,7 +21,8 @@ type tail struct{ current atomic.Pointer[recentRecords] }
 
 // recentRecords has all records with after < number <= head. It never changes.
 type recentRecords struct {
-	// generation is 0 until the head is known. It rises if the records do not continue the previous ones.
+	// generation is 0 before the first read of the database. It rises each time that the cache starts again empty, for example after a
+	// restore. A follower that sees a new generation may have missed records, and so reads the database.
 	generation  int
 	after, head int64
 	entries     []Entry

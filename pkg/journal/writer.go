@@ -15,14 +15,15 @@ import (
 const (
 	writeTimeout = 10 * time.Second
 	flushTimeout = 5 * time.Second
-	// gatherTime is how long new records wait for others. It also keeps the record of a fault from competing for the disk with the more
-	// urgent write that holds the Unit.
+	// gatherTime is how long a new record waits, so that further records can share its transaction. The delay also helps when a device
+	// fails: the server's urgent write that puts the Unit on hold does not compete for the disk with the record of the fault.
 	gatherTime = 50 * time.Millisecond
-	// writePause leaves the disk and the lock of the database to others.
+	// writePause is a pause between transactions, in which other writers can use the disk and the lock of the database.
 	writePause    = 20 * time.Millisecond
 	retryDelay    = 500 * time.Millisecond
 	checkInterval = 5 * time.Second
-	// ageDelay is how long a process deletes no records because of their age. After a boot, the clock may be years ahead.
+	// ageDelay is how long after its start a process deletes no records because of their age. Just after a boot, the clock may be years
+	// ahead, and all records would look too old.
 	ageDelay = time.Hour
 	// The pause after a check of the whole database is verifyFactor times as long as the check, and at least verifyInterval.
 	verifyFactor   = 200
@@ -36,7 +37,8 @@ const (
 	allRecords     = true
 )
 
-// keepWriting alternates between appending and trimming, so that neither waits long for the other.
+// keepWriting moves records from the queue in memory to the database, until ctx ends. Each round appends one batch of new records, and
+// trims (deletes) one batch of old records, so that neither task waits long for the other.
 func (j *Journal) keepWriting(ctx context.Context) {
 	began := time.Now()
 	for {
@@ -49,6 +51,7 @@ func (j *Journal) keepWriting(ctx context.Context) {
 		j.reportHealth(ctx, usage, err)
 		switch {
 		case usage.Unfinished:
+			// More old records must be deleted. Continue soon even if the append has failed, because the database may just be full.
 			wait(ctx, writePause, nil)
 		case appendErr != nil:
 			wait(ctx, retryDelay, nil)
@@ -57,6 +60,7 @@ func (j *Journal) keepWriting(ctx context.Context) {
 		case j.queue.length() > 0:
 			wait(ctx, gatherTime, nil)
 		default:
+			// The queue is empty. Sleep until a record arrives, or until the next check that the database still works.
 			wait(ctx, checkInterval, j.recorded)
 			wait(ctx, gatherTime, nil)
 		}
@@ -76,8 +80,9 @@ func (j *Journal) appendNext(ctx context.Context, hurry bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	// Confirm only after append has noted the new head. Otherwise the Mark of this process could show the batch as stored, but lack
-	// the number that reveals its loss.
+	// Remove the batch from the queue only now, after append has noted the head, which is the highest record number. The Mark of this
+	// process is built concurrently from the queue and the head. In the other order, the Mark could declare the batch stored but have the
+	// old head, and a later loss of this batch would go unnoticed.
 	j.queue.confirm()
 	return len(entries), nil
 }
@@ -102,13 +107,13 @@ func (j *Journal) append(ctx context.Context, entries []Entry) error {
 func (j *Journal) batchOf(entries []Entry) Batch {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return Batch{Entries: entries, Now: j.options.Now(), KnownHead: j.knownHead, Began: j.began}
+	return Batch{Entries: entries, Now: j.options.Now(), KnownHead: j.knownHead, Began: j.historyStart}
 }
 
 // keepVerifying checks the whole database from time to time, to find damage in parts that no query reads.
 func (j *Journal) keepVerifying(ctx context.Context) {
 	failures := 0
-	for pause := time.Duration(0); wait(ctx, pause, j.lost); {
+	for pause := time.Duration(0); wait(ctx, pause, j.lossFound); {
 		began := time.Now()
 		_, err := j.Verify(ctx)
 		pause = max(verifyInterval, verifyFactor*time.Since(began))

@@ -34,6 +34,7 @@ func (c Change) alarm() []*record {
 	// An Alarm object is reused. It gets a new occurrence ID each time that the alarm begins.
 	began := alarm.Status.OccurrenceID != old.Status.OccurrenceID
 	if began {
+		// The alarm has begun again before the end of its previous occurrence was stored. Record that end first.
 		if c.Old != nil && old.Active() {
 			add(physical.ActionEnded, old)
 		}
@@ -49,6 +50,8 @@ func (c Change) alarm() []*record {
 		found = nil
 	}
 
+	// An operator can shelve an alarm, which silences the alarm until a given time. The shelf comes first in the switch, because ending a
+	// shelf also acknowledges the alarm, and that side effect gets no record of its own.
 	shelf := alarm.Status.Shelf
 	acknowledgement := alarm.Status.Acknowledgement
 	switch {

@@ -21,6 +21,7 @@ import (
 // Append implements journal.Store.
 func (s *Store) Append(ctx context.Context, batch journal.Batch) (head int64, err error) {
 	err = s.write(ctx, func(tx *sql.Tx, state *state) error {
+		// Allow 0 bytes beyond the size limit. The extra space that s.write has granted is reserved for deletions.
 		if err := s.engine.boundSize(ctx, tx, 0); err != nil {
 			return err
 		}
@@ -92,7 +93,8 @@ func newInserter(tx *sql.Tx, state *state, now time.Time) *inserter {
 	}
 }
 
-// noteLoss begins the numbers of a new database. If the database has lost records, it skips their numbers and records a gap.
+// noteLoss compares the head of the database with batch.KnownHead, the highest number that the servers have seen. If the head is lower, the
+// database has lost records. noteLoss then skips the lost numbers and records a gap. In a new database, it sets the first number.
 func (in *inserter) noteLoss(ctx context.Context, batch journal.Batch) error {
 	switch {
 	case in.state.head == 0 && batch.KnownHead == 0:
@@ -112,9 +114,10 @@ func (in *inserter) recordLoss(ctx context.Context, known int64, since time.Time
 	return in.jump(ctx, known, journal.NewGap(v1alpha1.ActionLost, since, in.now, message))
 }
 
-// missingSince returns the time from which records are missing if the database has gone back to the state after an append.
+// missingSince returns the start of the gap for a database that has gone back to an earlier state. appended is the time of the last append
+// that the database still has, in microseconds since 1970.
 func missingSince(appended int64) time.Time {
-	// Records that waited in a queue at that time had occurred earlier.
+	// Begin the gap earlier, because records of earlier events may still have been in a server's queue during that append.
 	const queueDelay = 10 * time.Second
 	return time.UnixMicro(appended).Add(-queueDelay)
 }
@@ -123,6 +126,7 @@ func missingSince(appended int64) time.Time {
 func (in *inserter) jump(ctx context.Context, known int64, gap *v1alpha1.JournalRecord) error {
 	previous := in.state.head
 	in.state.head = nextHead(max(known, previous), in.now)
+	// The era is a number that must change with each loss, so that backups from before the loss are not overwritten.
 	in.state.era = in.state.head
 	in.state.appended = in.now.UnixMicro()
 	_, err := in.tx.ExecContext(ctx, `INSERT INTO journal_jumps VALUES ($1, $2)
@@ -146,7 +150,8 @@ func (in *inserter) append(ctx context.Context, entry journal.Entry) error {
 	return err
 }
 
-// scopeID returns the scope for new records of a namespace. It creates or adopts one if that is necessary.
+// scopeID returns the scope for new records of a namespace, and creates the scope if necessary. After a restore, a namespace may have a new
+// UID. So the namespace first claims the restored scopes that have its name (adopt.go).
 func (in *inserter) scopeID(ctx context.Context, owner namespace) (int64, error) {
 	if id, ok := in.scopeIDs[owner]; ok {
 		return id, nil

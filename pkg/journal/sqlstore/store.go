@@ -47,8 +47,9 @@ type Options struct {
 type Store struct {
 	maxAge time.Duration
 	engine engine
-	// connecting is a lock for connections that a caller can stop waiting for.
-	connecting  chan struct{}
+	// connecting is the lock for connections and closed. It is a channel, so that a caller can stop waiting when its context ends.
+	connecting chan struct{}
+	// connections is nil until an operation has connected.
 	connections *connections
 	closed      bool
 	// verifying admits one Verify at a time. reading is true during its long read. Writes then skip boundLog, because SQLite cannot empty
@@ -177,6 +178,7 @@ func (s *Store) connect(ctx context.Context, broken *connections) (*connections,
 		_ = s.disconnect()
 	case s.connections == broken:
 		_ = s.disconnect()
+		// Move the damaged database away, so that the connect below creates a new one.
 		if err := s.engine.setAside(); err != nil {
 			return nil, err
 		}
@@ -188,7 +190,8 @@ func (s *Store) connect(ctx context.Context, broken *connections) (*connections,
 	return s.connections, err
 }
 
-// use calls an operation. It calls it again after it has replaced a damaged database, or has created the tables.
+// use runs an operation on the database, and repairs two kinds of failure: it replaces a damaged database by an empty one, and it creates
+// missing tables. After a repair, use runs the operation a second time.
 func (s *Store) use(ctx context.Context, operation func(*connections) error) error {
 	c, err := s.connect(ctx, nil)
 	if err != nil {

@@ -22,6 +22,10 @@ const (
 
 // plainJSON implements format for JSON on the topics state, values, history and alarms. All messages have QoS 1.
 // It builds its payloads by appending, because a Unit can publish 100,000 values a second.
+//
+// A connection begins with a birth, which sends the present values of all tags. Changes follow, in one message for each group: the tags of
+// a ControlModule, or the Unit's own values (unitGroup). The broker retains only the topic state. So values and alarms are repeated
+// regularly for subscribers that join later.
 type plainJSON struct {
 	*sender
 	// prefix is fieldplane/NAMESPACE/UNIT.
@@ -48,7 +52,8 @@ func (f *plainJSON) start(s *sender) error {
 	return nil
 }
 
-// demand is called before each batch, so it also repeats the values that have not changed.
+// demand reports that data can always be sent, because JSON consumers announce nothing and request nothing. The session calls demand before
+// each batch, so it is also the place to repeat unchanged values. That begins after the birth, which sets the view's layout.
 func (f *plainJSON) demand() (ready, rebirth bool) {
 	if f.view.layout != nil && f.clock.Since(f.checkedAt) >= repeatCheck {
 		f.checkedAt = f.clock.Now()
@@ -64,7 +69,7 @@ func (f *plainJSON) birth() error {
 	f.listedAt = f.clock.Now()
 	for index, g := range f.view.groups {
 		if index == unitGroup {
-			// Alarms have their own topic.
+			// Leave out Alarm, the last metric of this group, because alarms have their own topic. g is a copy.
 			g.end = alarmIndex
 		}
 		err := f.publishValues("/values", index, g.end-g.first, func(b []byte, i int) []byte {
@@ -139,7 +144,7 @@ func (f *plainJSON) publishAlarms(changes []change, historical bool) error {
 
 func isAlarm(c change) bool { return c.index == alarmIndex }
 
-// finishList closes a list and its object. The last element ends with a comma, too.
+// finishList replaces the comma after the last element of a list by the brackets that close the list and its object.
 func finishList(b []byte) []byte { return append(b[:len(b)-1], "]}"...) }
 
 func (f *plainJSON) publishState() error {

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// flushTime is how long a runtime that ends may still send its queue. The next one waits as long before it connects.
+	// flushTime is how long a stopped link may still send its queue. A runtime that takes over waits equally long before it connects.
 	flushTime = 2 * time.Second
-	// The pause after a failure doubles from firstPause to maxPause. It starts again after a connection that lasted for stableTime.
+	// The pause after a failure doubles from firstPause to maxPause. After a connection that lasted for stableTime, it is firstPause again.
 	firstPause = time.Second
 	maxPause   = 16 * time.Second
 	stableTime = time.Minute
-	// rivalPause replaces maxPause if the runtime may have been replaced without knowing it.
+	// rivalPause replaces maxPause while another runtime may have taken over the Unit. See mayRetry.
 	rivalPause = 5 * time.Minute
 )
 
@@ -39,7 +39,8 @@ type link struct {
 	ended chan struct{}
 	// state is connecting, connected or the last failure.
 	state atomic.Pointer[mqtt.Error]
-	// smallPackets is true once a connection has failed after a large message. Only run uses it.
+	// smallPackets is set once a connection has failed after a large message. The broker may have a size limit that it does not announce,
+	// so later connections split their data into small messages. Only the link's goroutine uses this field.
 	smallPackets bool
 }
 
@@ -84,6 +85,8 @@ func (l *link) run(ctx context.Context) {
 		if clock.Since(began) >= stableTime {
 			pause = 0
 		}
+		// Let the pause grow up to the larger limit. mayRetry applies maxPause where that is the right limit. Ask mayRetry every second,
+		// because its answer changes when the contact with the API server returns.
 		pause = min(max(2*pause, firstPause), rivalPause)
 		for failedAt := clock.Now(); notify.Wait(ctx, clock, firstPause, nil); {
 			if mayRetry(failure.Reason, accepted, l.options.Unit().InContact, pause, clock.Since(failedAt)) {
@@ -93,15 +96,18 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// mayRetry reports whether the next connection is due. accepted is true if the broker had accepted the last one.
+// mayRetry reports whether to connect again, at the time waited after a failure with the given reason. accepted is true if the broker had
+// accepted the failed connection. inContact is true if the runtime is in contact with the API server.
 //
-// Without the server, a runtime cannot know whether another one has taken over. Both have the same client ID, so they would displace each
-// other.
+// A runtime without that contact cannot know whether another runtime has taken over its Unit. Both have the same client ID, and a broker
+// closes the older connection with an ID. So if the old runtime kept reconnecting, it would keep disconnecting its successor.
 func mayRetry(reason string, accepted, inContact bool, pause, waited time.Duration) bool {
 	mayBeDisplaced := accepted && !inContact
 	switch {
 	case !mayBeDisplaced || reason == v1alpha1.ReasonPrimaryHostOffline:
+		// No other runtime is suspected. If Sparkplug's primary host went offline, this runtime has closed the connection itself.
 		return waited >= min(pause, maxPause)
+	// The broker has reported another client with the same ID. Stay disconnected until the contact with the API server returns.
 	case reason == v1alpha1.ReasonSessionTakenOver:
 		return false
 	default:
@@ -113,7 +119,8 @@ func mayRetry(reason string, accepted, inContact bool, pause, waited time.Durati
 
 // connect runs one session. It sets accepted when the broker has accepted it.
 func (l *link) connect(ctx context.Context, accepted *bool) error {
-	// The end of ctx interrupts the wait for the broker at once, but an open session only after flushTime.
+	// The connection lives until abort is called. While connecting, the end of ctx aborts at once. Once the broker has accepted, a second
+	// AfterFunc replaces the first, and aborts only flushTime after the end of ctx, so that the session can send its queue.
 	alive, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
 	disarm := context.AfterFunc(ctx, abort)

@@ -29,18 +29,20 @@ import (
 const (
 	// checkPeriod is how often the publisher checks the Unit and its link.
 	checkPeriod = 250 * time.Millisecond
-	// maxFencing is the longest wait for a previous runtime.
+	// maxFencing limits how long Unit.Fencing can delay the connection to the broker.
 	maxFencing = 30 * time.Second
 )
 
-// Unit is what the runtime knows about its Unit.
+// Unit is what the runtime knows about its Unit. To hold a Unit means to bring its equipment into a safe state, by writing hold values.
 type Unit struct {
-	// State is empty before the first desired state. Latched is true while the runtime holds the Unit by itself.
-	State   isa88.State
+	// State is empty until the server has sent the first desired state.
+	State isa88.State
+	// Latched is true if the runtime has begun a hold by itself, and the server has not stored that hold yet.
 	Latched bool
 	// InContact is true while the desired state from the server is recent.
 	InContact bool
-	// IsActiveRuntime is true if this is the active runtime. Fencing is true while the previous one may still write.
+	// During a failover, a Unit can have two runtimes. IsActiveRuntime is true if this runtime is the one in charge. Fencing is true while
+	// the previous runtime may still write to the devices.
 	IsActiveRuntime, Fencing bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
@@ -50,9 +52,9 @@ type Unit struct {
 	// Manual is true in a manual run. Parameters are those of the run.
 	Manual     bool
 	Parameters []v1alpha1.ParameterValue
-	// StopFailed is true while a failed stop is latched.
+	// StopFailed is true from the time that equipment has failed to stop, until a user sends CLEAR.
 	StopFailed bool
-	// HasSafeWhen is false if SafeState shows only the hold values.
+	// HasSafeWhen is true if the Unit has spec.safeWhen: conditions that show that the equipment is safe, such as "the flow is 0".
 	HasSafeWhen bool
 }
 
@@ -63,7 +65,8 @@ func (u Unit) mode() string {
 	return "Automatic"
 }
 
-// safeState returns the published SafeState. Only safeWhen can show that the equipment is safe.
+// safeState returns the published SafeState. Without spec.safeWhen, "True" covers only the hold values, and does not show that the
+// equipment is safe. Consumers then get the weaker "HoldValues".
 func (u Unit) safeState() string {
 	if u.SafeState == "True" && !u.HasSafeWhen {
 		return "HoldValues"
@@ -93,13 +96,19 @@ type Options struct {
 	Registry *prometheus.Registry
 }
 
-// Publisher publishes while its runtime is the active runtime of the Unit.
+// Publisher sends the values of a Unit to a broker, for example for a historian. Only the active runtime of the Unit publishes.
+//
+// A selection has the tags to publish and the target, which is the broker with its connection settings. The recorder queues the changes of
+// these tags. A link is a goroutine that keeps a connection to one target, and sends the queue.
+//
+// A Publisher is idle until Apply gets the first selection of a Unit with spec.publish. From then until Stop, the goroutine supervise
+// starts and stops links as the target or the active runtime changes.
 type Publisher struct {
 	options   Options
 	recorder  *recorder
 	selection atomic.Pointer[Selection]
 	status    atomic.Pointer[runtimeapi.Publishing]
-	// enabled and connected are for the metrics.
+	// enabled and connected are the values of two Prometheus gauges.
 	enabled, connected atomic.Bool
 	// nextBdSeq is Sparkplug's number for the next connection. It needs no lock: only the link uses it, and there is at most one link.
 	nextBdSeq uint8
@@ -107,13 +116,15 @@ type Publisher struct {
 	// applyMu guards the fields below.
 	applyMu     sync.Mutex
 	unsubscribe func()
+	// stop ends supervise. It is nil while the Publisher is still idle.
 	stop        context.CancelFunc
 	supervising sync.WaitGroup
 
 	// observeMu keeps the states of the Unit in order, and guards the fields below.
 	observeMu sync.Mutex
-	stopped   bool
-	// takesOver is true if another runtime was the active runtime, until this one has connected.
+	// stopped is true after Stop. The runtime then counts as not active, so that no further changes are queued.
+	stopped bool
+	// takesOver is set when Observe sees that another runtime may be publishing. It delays the next link, and is then cleared.
 	takesOver bool
 }
 
@@ -125,7 +136,8 @@ func New(o Options) *Publisher {
 	return p
 }
 
-// Apply activates a selection of the store's present tags. It keeps the queue and the connection as far as the selection allows.
+// Apply switches to a new selection after an edit of the Unit. The selected tags must already be in the runtime's store of values. The
+// connection stays unless the target has changed, and the queue stays unless publishing is turned off.
 func (p *Publisher) Apply(s *Selection) {
 	p.applyMu.Lock()
 	defer p.applyMu.Unlock()
@@ -144,13 +156,15 @@ func (p *Publisher) Apply(s *Selection) {
 	}
 }
 
-// Observe records the state of the Unit, and returns it. The publisher does that by itself, but may miss a short state.
+// Observe records the state of the Unit for publication, and returns the state. The Publisher also calls Observe regularly, but can miss a
+// short-lived state between two calls.
 func (p *Publisher) Observe() Unit {
 	p.observeMu.Lock()
 	defer p.observeMu.Unlock()
 	u := p.options.Unit()
 	u.IsActiveRuntime = u.IsActiveRuntime && !p.stopped
 	otherRuntimeMayPublish := !u.IsActiveRuntime || u.Fencing
+	// Without a State, the server has not yet told this runtime whether it is active. That is no sign of another runtime.
 	if u.State != "" && otherRuntimeMayPublish {
 		p.takesOver = true
 	}
@@ -172,6 +186,7 @@ func (p *Publisher) Stop() {
 	defer p.applyMu.Unlock()
 	p.unsubscribe()
 	if p.stop == nil {
+		// supervise has never run. Set stop anyway, so that a later Apply does not start it.
 		p.stop = func() {}
 	}
 	p.stop()
@@ -201,20 +216,24 @@ func (p *Publisher) supervise(ctx context.Context) {
 // supervisor is the state of supervise.
 type supervisor struct {
 	*Publisher
-	// link may be nil. stopping is true after its stop.
-	link     *link
+	// link is nil while no link runs.
+	link *link
+	// stopping is true while the link has been asked to stop, but has not ended yet.
 	stopping bool
-	// unfencedAt is the last time at which this runtime did not wait for a previous runtime.
+	// unfencedAt follows the clock, and stands still while this runtime is active and Fencing. So its age is the duration of the fencing.
 	unfencedAt time.Time
 
-	// These fields belong to updateStatus. dropped counts the values that the queue has dropped, most recently at droppedAt.
-	target    target
-	damper    damper
+	// target is the target at the last call of updateStatus, which uses it to detect an edit.
+	target target
+	// damper limits how often the reported status changes.
+	damper damper
+	// dropped counts the values that a full queue has dropped. droppedAt is when the count last rose.
 	dropped   int64
 	droppedAt time.Time
 }
 
-// updateLink stops a link that is no longer wanted, and starts the next one after it has ended.
+// updateLink stops a link whose target is no longer wanted. It starts a new link only after the old link has ended. The zero target means
+// that no link is wanted.
 func (s *supervisor) updateLink(wanted target, u Unit) {
 	if !u.IsActiveRuntime {
 		wanted = target{}
@@ -233,15 +252,17 @@ func (s *supervisor) updateLink(wanted target, u Unit) {
 	if !u.IsActiveRuntime || !u.Fencing {
 		s.unfencedAt = s.options.Clock.Now()
 	}
+	// Both runtimes have the same MQTT client ID, so connecting now would disconnect the previous runtime while it is still at work.
 	waitsForPreviousRuntime := u.Fencing && s.options.Clock.Since(s.unfencedAt) < maxFencing
 	needsLink := s.link == nil && wanted != target{}
 	if needsLink && !waitsForPreviousRuntime {
-		s.link = s.startLink(wanted, s.takeDelay())
+		s.link = s.startLink(wanted, s.takeoverDelay())
 	}
 }
 
-// takeDelay returns the time that the previous runtime gets to send its queue.
-func (p *Publisher) takeDelay() time.Duration {
+// takeoverDelay returns how long a new link waits before it connects, and clears takesOver. Only the first link after a takeover waits, so
+// that the previous runtime can send the rest of its queue.
+func (p *Publisher) takeoverDelay() time.Duration {
 	p.observeMu.Lock()
 	defer p.observeMu.Unlock()
 	if !p.takesOver {

@@ -18,44 +18,54 @@ import (
 )
 
 const (
-	// maxUnit is the maximum length of an engineering unit in bytes. A device can report any text.
-	maxUnit = 64
+	// maxEngineeringUnit is the maximum length of an engineering unit in bytes. A device can report any text.
+	maxEngineeringUnit = 64
 	// repeatAtOnce is the number of metrics after which repeat releases the lock.
 	repeatAtOnce = 1024
 )
 
-// recorder has the latest sample of each metric, and queues the changes. A metric is a published tag, or a part of the Unit's state.
-// The readers of devices wait for the recorder's lock, so never hold it during network I/O.
+// recorder decouples the reading of devices from the MQTT broker. It keeps the latest sample of each metric, and queues each change. A
+// session, which serves one connection to the broker, first takes a snapshot of all samples, and then sends the queued changes.
+//
+//	metric     a published tag, or a part of the Unit's state
+//	layout     the list of all metrics; an edit of the published tags creates a new layout
+//	target     the broker with its connection settings; the zero target turns publishing off
+//	deadband   how far a number may move from its last published value without being published
+//
+// All times are in milliseconds since 1970. The readers of devices wait for the recorder's lock, so never hold it during network I/O.
 type recorder struct {
 	clock clock.PassiveClock
-	// queued has an element if changes were queued since the last call of next.
+	// queued wakes the session. It has an element if changes were queued since the last call of next.
 	queued chan struct{}
 
 	mu     sync.Mutex
 	layout *layout
 	// latest has an element for each metric of layout.
-	latest      []tracked
+	latest []tracked
+	// sourceTimes has the device's own time stamp of each metric. It is nil unless the target asks for these times.
 	sourceTimes sourceTimes
 	queue       queue.Queue
 	target      target
-	// queueing is true while the Unit has a target, and this is its active runtime.
+	// queueing is true while the Unit has a target, and this runtime is in charge of the Unit (isActiveRuntime). Otherwise changes only
+	// update latest.
 	isActiveRuntime, queueing bool
-	// sampledAt is the last time at which the recorder itself has put a time on samples.
+	// sampledAt is when snapshot or repeat last stamped samples with the present time. See note for its use.
 	sampledAt int64
-	// alarms are those that operators see. The slice never changes.
+	// alarms are the Unit's current alarms. The slice is replaced but never modified, so it can be used after the lock is released.
 	alarms []runtimeapi.StoredAlarm
 }
 
 // tracked is the latest sample of a metric. Its time is that of its last publication.
 type tracked struct {
 	queue.Sample
-	// published is the last published number. It is only set with a deadband.
+	// deadband is 0 if every change is published. Otherwise published is the last published number, the centre of the deadband.
 	deadband, published float64
 }
 
-// view is what a consumer knows: a sample for each metric of a layout.
+// view is a session's copy of what it has sent to the broker: a sample for each metric of a layout. If an edit changes the recorder's
+// layout, the session needs a new snapshot. If an edit changes the target, the session gets no further data.
 type view struct {
-	// target is the consumer. After an edit of the target, the previous one gets nothing more.
+	// target is the broker to which the session is connected.
 	target target
 	*layout
 	samples     []queue.Sample
@@ -69,7 +79,8 @@ func newRecorder(c clock.PassiveClock) *recorder {
 	return r
 }
 
-// apply sets the tags. Call it while there is no subscription, and not concurrently.
+// apply switches to the tags and the target of a new selection. Tags that stay selected keep their latest samples. The caller must end the
+// subscription of record first, because the indexes of tags change. Calls of apply must not overlap.
 func (r *recorder) apply(s *Selection) {
 	// Only apply changes the layout, so it needs no lock to read it.
 	next := r.layout.with(s.tags)
@@ -127,7 +138,7 @@ func (r *recorder) setDeadband(index int, deadband float64) {
 	}
 }
 
-// record is the subscriber of the store.
+// record receives the changes of the selected tags from the runtime's store of values. Here, Unit is the engineering unit, such as "rpm".
 func (r *recorder) record(changes []values.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,6 +148,7 @@ func (r *recorder) record(changes []values.Change) {
 		s := queue.Sample{Time: c.At.UnixMilli(), Status: c.Status, Unit: r.latest[index].Unit}
 		s.Kind, s.Bits, s.Text = c.Value.Parts()
 		if s.Status.Bad() {
+			// A Bad value is published as null, so only its Kind matters.
 			s.Bits = 0
 			s.Text = ""
 		}
@@ -144,7 +156,7 @@ func (r *recorder) record(changes []values.Change) {
 			s.Text = strings.ToValidUTF8(s.Text, "\uFFFD")
 		}
 		if c.Unit != s.Unit {
-			s.Unit = strings.ToValidUTF8(c.Unit[:min(len(c.Unit), maxUnit)], "")
+			s.Unit = strings.ToValidUTF8(c.Unit[:min(len(c.Unit), maxEngineeringUnit)], "")
 		}
 		if r.sourceTimes != nil {
 			r.sourceTimes[index] = sourceTimeOf(c)
@@ -160,6 +172,7 @@ func (r *recorder) recordUnit(u Unit) {
 	now := r.clock.Now().UnixMilli()
 	state := queue.Sample{Time: now, Kind: reading.KindString, Text: string(u.State)}
 	if !u.InContact {
+		// The state comes from the server, so it may be out of date while the server is unreachable.
 		state.Status = driver.StatusUncertainLastUsableValue
 	}
 	r.setActiveRuntime(u.IsActiveRuntime)
@@ -192,7 +205,8 @@ func (r *recorder) setActiveRuntime(isActiveRuntime bool) {
 	r.queueing = isActiveRuntime && r.target != target{}
 }
 
-// note queues a sample if it differs enough from the last one. The caller holds the lock.
+// note updates the latest sample of a metric. It queues the sample if the type, the engineering unit or the status has changed, or if the
+// value has changed by more than the deadband. The caller holds the lock.
 func (r *recorder) note(index int, s *queue.Sample) {
 	t := &r.latest[index]
 	newUnit := s.Unit != t.Unit
@@ -206,8 +220,8 @@ func (r *recorder) note(index int, s *queue.Sample) {
 		t.Text = s.Text
 		return
 	}
-	// The store reads its clock before it calls the recorder, so a snapshot in between can have a later time than this change. Move the
-	// change to that time, so that it does not look older. Leave differences of a second or more, as after a change of the clock.
+	// A change can be stamped at 100 ms, but arrive here only after a snapshot has stamped the old value with 102 ms. Consumers would then
+	// take the old value for the newer one, so move the change to 102 ms. Do not correct a second or more, as after a step of the clock.
 	if early := r.sampledAt - s.Time; early > 0 && early < time.Second.Milliseconds() {
 		s.Time = r.sampledAt
 	}
@@ -236,7 +250,7 @@ func (t *tracked) suppresses(s *queue.Sample) bool {
 	if t.deadband <= 0 {
 		return false
 	}
-	// In binary, 20.1 - 20 is more than 0.1.
+	// Allow for rounding errors. In floating point, 20.1 - 20 is slightly more than 0.1, but must be within a deadband of 0.1.
 	const rounding = 1 + 1e-9
 	number, ok := numberOf(s)
 	return ok && math.Abs(number-t.published) <= t.deadband*rounding
@@ -257,7 +271,8 @@ func numberOf(s *queue.Sample) (number float64, ok bool) {
 	}
 }
 
-// snapshot fills a view with all samples at the present time. The queued changes become the backlog. It fails for a previous target.
+// snapshot fills a view with the latest samples, stamped with the present time. The changes in the queue are older than the snapshot, so
+// they become the backlog, which is sent as history. snapshot returns false if the view's target is no longer the current target.
 func (r *recorder) snapshot(v *view) (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -280,7 +295,7 @@ func (r *recorder) snapshot(v *view) (ok bool) {
 	return true
 }
 
-// repeat queues the samples that were not published for some time again, with the present time.
+// repeat queues each sample again whose last publication is at least age old, so that new subscribers also get values that never change.
 func (r *recorder) repeat(age time.Duration) {
 	first := 0
 	for r.repeatFrom(first, age) {
@@ -296,6 +311,7 @@ func (r *recorder) repeatFrom(first int, age time.Duration) (more bool) {
 		t := &r.latest[index]
 		clockWentBack := t.Time > now
 		due := now-t.Time >= age.Milliseconds() || clockWentBack
+		// Skip the metric Alarm, because it carries events, and has no present value to repeat.
 		if due && index != alarmIndex {
 			r.sampledAt = now
 			t.Time = now
@@ -305,14 +321,16 @@ func (r *recorder) repeatFrom(first int, age time.Duration) (more bool) {
 	return first+repeatAtOnce < len(r.latest)
 }
 
-// outdated reports whether the layout is no longer that of a view, and whether changes since the view were dropped.
+// outdated reports the two reasons why a view needs a new snapshot: the layout has changed, or the full queue has dropped changes that came
+// after the last snapshot (gap).
 func (r *recorder) outdated(v view) (otherLayout, gap bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return v.layout != r.layout, r.queue.Gap()
 }
 
-// next returns the blocks to send to a consumer with a view. It returns none for a previous target or layout.
+// next returns the queued changes to send next, with a part of the backlog if replay is true. The changes stay queued until confirm. The
+// batch has no changes if the target or the layout of the view is out of date.
 func (r *recorder) next(v view, replay bool) queue.Batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -113,7 +113,7 @@ const (
 	parametersIndex
 	stopFailedIndex
 	alarmCountIndex
-	// alarmIndex has events, and no present value.
+	// alarmIndex is the metric Alarm. It carries one event for each change of an alarm, and has no present value.
 	alarmIndex
 	firstTagIndex
 )
@@ -121,7 +121,8 @@ const (
 // unitGroup is the index of the group with the Unit's own metrics.
 const unitGroup = 0
 
-// layout lists the published metrics. It does not change.
+// layout lists the published metrics. A layout is never modified once it is in use: an edit of the tags creates a new layout. A metric's
+// index can then change, but its ID stays, so that changes in the queue still refer to the right metric.
 type layout struct {
 	metrics []metric
 	groups  []group
@@ -196,6 +197,7 @@ func (l *layout) with(tags []*config.Tag) *layout {
 	next.lastID = l.lastID
 	next.metrics = slices.Grow(next.metrics, len(tags))
 	for _, t := range tags {
+		// Both lists are sorted. Skip the previous metrics that sort before this tag. If the tag is known, it is then previous[0].
 		for len(previous) > 0 && l.compare(previous[0], t) < 0 {
 			previous = previous[1:]
 		}

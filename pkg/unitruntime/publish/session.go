@@ -14,14 +14,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
+// This file sends a Unit's queued changes over one MQTT connection. After an outage, a consumer (a subscriber, such as a historian) first
+// gets the present values, and then the changes that it has missed. The terms are:
+//
+//	metric    a published tag, or a part of the Unit's state
+//	group     the metrics of one ControlModule, or of the Unit itself
+//	birth     the messages with the present values of all metrics
+//	live      a change from after the last birth
+//	backlog   the queued changes from before the last birth, which are replayed as historical
+//	block     a piece of the queue with many changes
+//	view      the session's copy of the present values, as the consumer knows them
+
 const (
 	// batchTime is the longest time for which changes are collected for one message.
 	batchTime = 100 * time.Millisecond
 	// maxPayload is the size in bytes above which data is split into several messages.
 	maxPayload = 32 << 10
-	// rebirthPause is the shortest time after a birth until a request or a gap causes the next one.
+	// rebirthPause is the minimum time between a birth and a further birth that a consumer's request or dropped changes cause.
 	rebirthPause = 5 * time.Second
-	// A replay has at most 20,000 values and 200 messages a second. Brokers drop what a slow subscriber does not take.
+	// The backlog is replayed with at most 20,000 values and 200 messages a second, because brokers drop the messages that a slow
+	// subscriber does not take.
 	replayTimePerValue   = time.Second / 20_000
 	replayTimePerMessage = time.Second / 200
 )
@@ -34,8 +46,9 @@ const (
 
 // format makes the topics and payloads of one connection.
 type format interface {
-	// will returns the message for the end of the connection, or the zero message. receive gets the messages of subscriptions.
+	// will returns the message that the broker publishes when the connection ends, or the zero message for none.
 	will() mqtt.Message
+	// receive handles a message on a topic to which the format has subscribed.
 	receive(mqtt.Message) error
 	// start is the first call with a connection.
 	start(*sender) error
@@ -43,7 +56,7 @@ type format interface {
 	demand() (ready, rebirth bool)
 	// birth sends the present values of all metrics. A consumer needs them before it can use changes.
 	birth() error
-	// data sends changes of one group, if there are any. The view already has those that are not historical.
+	// data sends changes of one group. The list may be empty. Live changes are already applied to the view; historical changes never are.
 	data(group int, changes []change, historical bool) error
 	// caughtUp is called after each batch that leaves no backlog.
 	caughtUp() error
@@ -66,8 +79,9 @@ type sender struct {
 	recorder *recorder
 	clock    clock.PassiveClock
 	view     view
-	// buffer is the memory for the next payload. messages counts the messages.
-	buffer   []byte
+	// buffer is empty, and provides the memory for the next payload.
+	buffer []byte
+	// messages counts the sent messages. sendNext resets the count to measure the cost of a replayed block.
 	messages int
 }
 
@@ -78,7 +92,8 @@ func (s *sender) publish(m mqtt.Message) error {
 	return s.conn.Publish(m)
 }
 
-// publishAll sends count elements in as few messages as possible. add appends one to a payload, and finish completes it.
+// publishAll sends count elements in as few copies of the message m as possible. Each payload starts with begin. add appends element i to
+// the payload, and finish appends the ending, for which finishSize bytes are reserved.
 func (s *sender) publishAll(m mqtt.Message, count int, begin string, add func(b []byte, i int) []byte, finish func([]byte) []byte) error {
 	const finishSize = 16
 	limit := min(maxPayload, s.conn.MaxPayload(m.Topic)) - finishSize
@@ -101,22 +116,22 @@ func (s *sender) publishAll(m mqtt.Message, count int, begin string, add func(b 
 	return nil
 }
 
-// session sends the queue over one connection. It begins with a birth, which has all present values. Then it sends the live changes in
-// batches. In between it replays the backlog, the changes from before the birth, at a limited rate.
+// session sends the queue over one connection: first a birth, then the live changes in batches, and in between the backlog.
 type session struct {
 	sender
 	format format
-	// report gets whether the consumer takes messages.
+	// report is called after each batch. ready is false while the consumer is offline, and the changes stay in the queue.
 	report func(ready bool)
 	// bornAt is the time of the last birth. replayAt is when the next block of the backlog may be sent.
 	bornAt, replayAt time.Time
 
-	// These buffers are used again for each block.
+	// These buffers are reused for each block. decoded has all changes of the block, and runs divides decoded by group. grouped has the
+	// changes of the group that is being sent.
 	decoded, grouped []change
 	runs             []groupRun
 }
 
-// groupRun has successive changes of one group, from first to before end in session.decoded.
+// groupRun is a stretch of consecutive changes that belong to the same group: session.decoded[first:end].
 type groupRun struct{ group, first, end int32 }
 
 // run publishes until there is an error, or until ctx has ended and the queue is empty.
@@ -125,7 +140,8 @@ func (s *session) run(ctx context.Context) error {
 	if err == nil {
 		err = s.serve(ctx)
 	}
-	// The connection still works, so end it in order. The format's last message is only needed after a birth.
+	// If the session was stopped, or only the consumer went offline, the connection still works. So disconnect properly. The format's last
+	// message revokes the birth, and so is needed only if a birth was sent.
 	if err == nil || errors.Is(err, errHostOffline) {
 		sentBirth := s.view.layout != nil
 		if !sentBirth || s.format.end() == nil {
@@ -152,6 +168,7 @@ func (s *session) serve(ctx context.Context) error {
 				return err
 			}
 		}
+		// Remove the batch from the queue only after the broker has confirmed it. After a failure, the next session sends it again.
 		if err := s.conn.Confirm(); err != nil {
 			return err
 		}
@@ -167,7 +184,13 @@ func (s *session) serve(ctx context.Context) error {
 	}
 }
 
-// await waits until the batch after last is due. While there is nothing to send, it returns only at each checkPeriod.
+// await waits until the next batch is due. That depends on what the last batch has left in the queue:
+//
+//	live changes   no wait
+//	only backlog   until the next tick of batchTime
+//	nothing        until a change is queued, and then until the next tick of batchTime
+//
+// An idle session also returns at each tick of checkPeriod, so that serve keeps the connection alive and notices requests for a birth.
 func (s *session) await(last queue.Batch) error {
 	if !last.MoreLive && !last.MoreBacklog {
 		if queued, err := s.conn.Wait(wakeup.UntilTick(s.clock.Now(), checkPeriod), s.recorder.queued); !queued {
@@ -185,6 +208,8 @@ func (s *session) await(last queue.Batch) error {
 // sendNext sends a birth if one is due, the live changes, and the next part of the backlog.
 func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 	now := s.clock.Now()
+	// otherLayout is true in a new session, and after an edit of the published tags. gap is true if the full queue has dropped live
+	// changes.
 	otherLayout, gap := s.recorder.outdated(s.view)
 	consumerLacksValues := rebirth || gap
 	birthDue := consumerLacksValues && now.Sub(s.bornAt) >= rebirthPause
@@ -243,7 +268,8 @@ func (s *session) send(block *queue.Block, historical bool) error {
 	return nil
 }
 
-// decode fills decoded and runs. Live changes update the view.
+// decode unpacks a block into s.decoded and s.runs, and applies live changes to the view. It skips the changes of tags that an edit has
+// removed from the selection since they were queued.
 func (s *session) decode(block *queue.Block, historical bool) {
 	s.decoded = s.decoded[:0]
 	s.runs = s.runs[:0]
@@ -261,6 +287,7 @@ func (s *session) decode(block *queue.Block, historical bool) {
 		}
 		known := &s.view.samples[index]
 		c := change{Sample: e.Sample, sourceTime: e.SourceTime, index: index}
+		// The queue stores the engineering unit only when the unit changes.
 		if !e.NewUnit {
 			c.Unit = known.Unit
 		}

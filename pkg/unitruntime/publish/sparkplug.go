@@ -15,7 +15,7 @@ import (
 
 const (
 	rebirthMetric = "Node Control/Rebirth"
-	// bdSeqAlias is below the IDs of all metrics.
+	// bdSeqAlias is the alias of the metric bdSeq. An alias is a number that replaces a metric's name in messages. All others are higher.
 	bdSeqAlias = 1
 )
 
@@ -23,27 +23,39 @@ var errHostOffline = &mqtt.Error{Reason: v1alpha1.ReasonPrimaryHostOffline, Mess
 
 // sparkplug implements format for Sparkplug B 3.0. The Unit is the edge node, and each ControlModule is a device.
 // A birth message (NBIRTH, DBIRTH) declares all metrics of the node or a device, and a death message (NDEATH, DDEATH) marks them stale.
+//
+// The metrics are divided into groups: unitGroup has those of the node, and each further group is one device. A connection sends:
+//
+//	NBIRTH, each DBIRTH   at the start, and whenever consumers need all values again (a rebirth)
+//	NDATA, DDATA          for changes
+//	DDEATH                when a device no longer answers; its next change causes a new DBIRTH
+//	NDEATH                at the end; if the connection breaks, the broker sends it as the MQTT will
+//
+// The primary host application is the main consumer, such as a SCADA system. If the Unit names one, data is sent only while it is online.
 type sparkplug struct {
 	*sender
 	namespace string
 	target    target
 	now       clock.PassiveClock
-	// bdSeq numbers the connections, so that a consumer can match a death with its birth. nextBdSeq outlasts the connection.
-	// seq numbers the messages since the birth.
-	nextBdSeq  *uint8
+	// nextBdSeq points to the Publisher's counter of connections.
+	nextBdSeq *uint8
+	// bdSeq is the number of this connection, with which a consumer matches an NDEATH to its NBIRTH. seq numbers the messages since the
+	// NBIRTH.
 	bdSeq, seq uint8
 
 	// born is true after the first birth. rebirth is true while a consumer waits for another one.
 	born, rebirth bool
-	// hostOnline and hostTimestamp are from the last STATE message of the primary host application.
-	hostOnline    bool
+	// hostOnline is what the primary host application has last announced on its STATE topic.
+	hostOnline bool
+	// hostTimestamp is from the host's last "online" message, and identifies the host's session.
 	hostTimestamp int64
 
 	// types has the type of each metric in the last birth.
 	types []dataType
-	// dead has an element for each group. doubtful are the groups that got a Bad value since the last check.
-	dead     []bool
-	doubtful map[int]bool
+	// dead is true for a group from its DDEATH until its next DBIRTH.
+	dead []bool
+	// mayBeLost has the groups that have sent a birth or a Bad value since the last call of caughtUp, which examines only these groups.
+	mayBeLost map[int]bool
 }
 
 func (f *sparkplug) topic(messageType string) string {
@@ -80,7 +92,8 @@ func (f *sparkplug) start(s *sender) error {
 	return s.conn.Subscribe(f.hostTopic())
 }
 
-// receive ignores all commands except Rebirth. They would bypass the permissions of the API server.
+// receive handles commands to the node (NCMD), and the state of the primary host. It ignores all commands except Rebirth, because they
+// would bypass the permissions of the API server. It also ignores a retained command, which is an old one that the broker has stored.
 func (f *sparkplug) receive(m mqtt.Message) error {
 	switch {
 	case m.Topic == f.topic("NCMD") && !m.Retain:
@@ -102,6 +115,7 @@ func (f *sparkplug) receive(m mqtt.Message) error {
 			f.rebirth = f.rebirth || state.Timestamp > f.hostTimestamp
 			f.hostTimestamp = state.Timestamp
 		} else if f.born {
+			// The host has gone offline after the birth. End the connection: the next one waits for the host, and begins with a birth.
 			return errHostOffline
 		}
 	}
@@ -125,7 +139,7 @@ func (f *sparkplug) birth() error {
 	f.rebirth = false
 	f.seq = 0
 	f.dead = make([]bool, len(f.view.groups))
-	f.doubtful = map[int]bool{}
+	f.mayBeLost = map[int]bool{}
 	f.types = make([]dataType, len(f.view.metrics))
 	for index, m := range f.view.metrics {
 		f.types[index] = m.declared
@@ -148,7 +162,7 @@ func (f *sparkplug) birth() error {
 
 func (f *sparkplug) deviceBirth(group int, time int64) error {
 	f.dead[group] = false
-	f.doubtful[group] = true
+	f.mayBeLost[group] = true
 	return f.publish(mqtt.Message{Topic: f.deviceTopic("DBIRTH", group), Payload: f.finish(f.appendDefinitions(f.buffer, group, time))})
 }
 
@@ -183,7 +197,7 @@ func (f *sparkplug) data(group int, changes []change, historical bool) error {
 	add := func(b []byte, i int) []byte {
 		c := &changes[i]
 		if c.Status.Bad() {
-			f.doubtful[group] = true
+			f.mayBeLost[group] = true
 		}
 		m := wireMetric{
 			alias: f.view.metrics[c.index].id, dataType: typeOf(&c.Sample, f.types[c.index]),
@@ -194,7 +208,8 @@ func (f *sparkplug) data(group int, changes []change, historical bool) error {
 	return f.publishAll(mqtt.Message{Topic: topic}, len(changes), "", add, f.finish)
 }
 
-// needsBirth reports whether changes do not fit the last birth of their device.
+// needsBirth reports whether a device needs a new DBIRTH before its changes are sent. That is the case after a DDEATH, and if a change has
+// another engineering unit or data type than the last DBIRTH has declared.
 func (f *sparkplug) needsBirth(group int, changes []change) bool {
 	for i := range changes {
 		if c := &changes[i]; c.newUnit || typeOf(&c.Sample, f.types[c.index]) != f.types[c.index] {
@@ -204,10 +219,11 @@ func (f *sparkplug) needsBirth(group int, changes []change) bool {
 	return f.dead[group]
 }
 
-// caughtUp sends DDEATH for each lost device. That waits until the backlog is sent, because no data may follow a device's death.
+// caughtUp sends DDEATH for each device that no longer answers. The session calls it only when all historical changes are sent, because no
+// data may follow a device's death.
 func (f *sparkplug) caughtUp() error {
-	for group := range f.doubtful {
-		delete(f.doubtful, group)
+	for group := range f.mayBeLost {
+		delete(f.mayBeLost, group)
 		if g := f.view.groups[group]; !isLost(f.view.samples[g.first:g.end]) {
 			continue
 		}

@@ -42,15 +42,18 @@ func statusOf(s *Selection, state *mqtt.Error, dropping bool) runtimeapi.Publish
 	return status
 }
 
-// damper limits how often the status changes, because the server stores each change.
+// damper limits how often the reported status changes, because the server stores each change, and a connection can flap for hours.
 type damper struct {
+	// status is the reported status, which was set at changedAt.
 	status    runtimeapi.Publishing
 	changedAt time.Time
-	// delay doubles with each change.
+	// delay is how long the status must stay before it may change again. The delay doubles with each change, from checkPeriod up to
+	// maxDamping. It returns to checkPeriod if a status has lasted for more than twice maxDamping.
 	delay time.Duration
 }
 
-// update reports whether it takes a new status. The end of a good status is never delayed.
+// update offers the present status, and reports whether the reported status has changed. A change away from "connected" is never delayed,
+// so that users learn of a failure at once.
 func (d *damper) update(status runtimeapi.Publishing, now time.Time) bool {
 	quiet := now.Sub(d.changedAt)
 	damped := quiet < d.delay && d.status.Reason != v1alpha1.ReasonBrokerConnected

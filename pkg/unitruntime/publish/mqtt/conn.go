@@ -71,6 +71,12 @@ type Options struct {
 }
 
 // Conn is a connection with a clean session. It is not safe for concurrent use, and must be closed after an error.
+//
+// The caller publishes a batch of messages, and then calls Confirm to learn that the broker has all of them. A goroutine reads packets into
+// a channel, but the packets are handled only during calls of the Conn's methods.
+//
+// Some brokers limit the size of packets without announcing the limit, and just close the connection after a larger packet. Conn tracks
+// such packets, so that the caller can connect again with Options.SmallPackets.
 type Conn struct {
 	version v1alpha1.MQTTVersion
 	codec   codec
@@ -78,15 +84,16 @@ type Conn struct {
 	writer  *bufio.Writer
 	close   context.CancelFunc
 	reading sync.WaitGroup
-	// incoming is closed after readErr is set.
+	// incoming has the packets from the broker. When reading fails, readErr is set and the channel is closed, so that it yields nil.
 	incoming chan *packets.ControlPacket
 	readErr  error
 
 	// accepted is true after the CONNACK. retains is false if the broker takes no retained messages.
 	accepted, retains bool
-	// maxPacket, window and ping respect the limits that the broker has announced.
+	// maxPacket is the broker's size limit in bytes. window is how many requests may wait for their responses at the same time.
 	maxPacket, window int
-	ping              time.Duration
+	// ping is the time without a response after which Confirm sends a PINGREQ.
+	ping time.Duration
 	// hidesLimit is true if the broker has announced no size limit. smallPackets then limits data to MinPacket.
 	hidesLimit, smallPackets bool
 
@@ -94,7 +101,7 @@ type Conn struct {
 	pending     []response
 	lastID      uint16
 	respondedAt time.Time
-	// unconfirmed is the number of bytes with QoS 0 since the last barrier.
+	// unconfirmed counts the bytes with QoS 0 for which no confirmation has been requested yet. See barrier.
 	unconfirmed int
 	// largeTopic is the topic of the first message since the last Confirm that may exceed a hidden limit, or empty.
 	largeTopic string
@@ -149,12 +156,14 @@ func connectWithoutRetain(ctx context.Context, o Options, secrets credentials, c
 		return nil, suggestVersion(err, o.Version)
 	}
 	if c.retains && errors.Is(cause, errClosed) {
-		// The will was not the cause. The next attempt retains it again.
+		// The broker supports retained messages, so the first connection was closed for another reason. Give up this connection, so that
+		// the caller's next attempt has a retained will again.
 		c.disconnect(packets.DisconnectNormalDisconnection)
 		c.Close()
 		return nil, cause
 	}
-	// This connection's will is not retained, so it could not replace a retained "online". Therefore retain nothing.
+	// Retain no messages on this connection. Its will, which reports "offline", is not retained. So a retained "online" would stay at the
+	// broker after the connection has ended.
 	c.retains = false
 	return c, nil
 }
@@ -348,6 +357,7 @@ func (c *Conn) Close() {
 	c.reading.Wait()
 }
 
+// nextID returns the next packet ID. IDs wrap from 65535 to 1, because MQTT forbids 0.
 func (c *Conn) nextID() uint16 {
 	c.lastID = c.lastID%math.MaxUint16 + 1
 	return c.lastID
@@ -356,7 +366,7 @@ func (c *Conn) nextID() uint16 {
 // request sends a packet that gets a response.
 func (c *Conn) request(responseType byte, id uint16, packet packets.Packet) error {
 	if len(c.pending) >= c.window {
-		// Wait for several, so that the next requests share a write.
+		// Wait until half of the window is free, and not only one place, so that the next requests share one write to the socket.
 		if err := c.await(c.window / 2); err != nil {
 			return err
 		}
@@ -372,7 +382,8 @@ func (c *Conn) write(packet packets.Packet) error {
 	return nil
 }
 
-// writeError prefers the reason that the broker has sent before it closed the connection.
+// writeError returns the best explanation for a failed write. The broker may have sent a DISCONNECT with a reason before it closed the
+// connection, so writeError waits up to a second for that packet.
 func (c *Conn) writeError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errSilent
@@ -422,6 +433,7 @@ func (c *Conn) await(remaining int) error {
 			if err := c.handle(packet); err != nil {
 				return err
 			}
+			// Only a response extends the wait. Messages of subscriptions do not show that the broker works on the requests.
 			if packet.Type != packets.PUBLISH {
 				timer.Reset(timeout)
 			}

@@ -7,17 +7,28 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// authority is what this runtime may write. Each level includes the previous ones.
+// What the runtime may write to a device depends on the runtime's role, the state of the Unit, and the health of the device. This file
+// condenses each of these into a small enumeration, and collects them in the snapshot circumstances.
+//
+// Terms:
+//   - A hold value is the safe value of an Output. To enforce it means to write it, read it back, and correct it.
+//   - To feed a watchdog means to write a changing value. A device that is not fed goes to its own safe state.
+//   - safeWithin is the time that the Unit's equipment has to stop.
+//   - A device is owed a stop if a user took it out of service before its equipment had stopped. The runtime still sends that stop.
+
+// authority is what this runtime may write. A Unit can have two runtime pods during a failover, and the server names one of them as active.
+// Each value allows all that the lower values allow.
 type authority uint8
 
 const (
 	// standby: another runtime is active. This one writes only hold values and the ends of pulses.
 	standby authority = iota
-	// restored: only the state file names this runtime. It also sends stop commands, and refreshes hold values.
+	// restored: the program has restarted, and knows only from its state file that it was active. It also sends stop commands, and
+	// refreshes hold values.
 	restored
-	// fenced: the server has named it, but it has no lease. It also feeds watchdogs.
+	// fenced: the server has named this runtime as active, but the runtime has no valid lease. It also feeds watchdogs.
 	fenced
-	// leased: it may start equipment.
+	// leased: the runtime has a lease, the server's permission for the next few seconds. It may also start equipment.
 	leased
 )
 
@@ -42,35 +53,39 @@ const (
 	linkUp link = iota
 	// linkIgnoresStop: the device does not answer its stop commands.
 	linkIgnoresStop
-	// linkDown: the device is lost or exchanged.
+	// linkDown: the device is disconnected, or a device with another identity answers at its address.
 	linkDown
 )
 
-// grace is whether equipment still has time to stop. It decides whether watchdogs are fed before the stop is confirmed.
+// grace is whether the runtime still has a reason to feed the watchdogs of equipment that has not confirmed its stop.
 type grace uint8
 
 const (
-	// graceOver: readings since the end of safeWithin have had time to arrive.
+	// graceOver: safeWithin has passed, and so has the time that a reading needs to show the result.
 	graceOver grace = iota
+	// graceRunning: the equipment still has time to stop, or no stop is in progress.
 	graceRunning
-	// graceAfterClear: CLEAR lets all watchdogs run.
+	// graceAfterClear: a user has just sent CLEAR, which resumes all watchdogs for safeWithin.
 	graceAfterClear
-	// graceOnProbation: the device shows the effect of its owed stop, which must now last with a running watchdog.
+	// graceOnProbation: a device that is owed a stop appears stopped. Its watchdog is fed to test whether the equipment stays stopped.
 	graceOnProbation
 )
 
 // circumstances is a snapshot of the runtime's mode and of the state of one device. It is the input of the pure functions that decide
 // what to write to the device, such as due and feeds.
 type circumstances struct {
-	// holdInputs lacks the fields that depend on the tag.
+	// holdInputs has the time and the health of the device. compareOutput fills in the remaining fields for each tag.
 	holdInputs
+	// epoch identifies the runtime's present activity, such as one start sequence.
 	epoch     *epoch
 	authority authority
 	phase     phase
-	runOn     runOn
-	stop      stopPhase
-	grace     grace
-	skipped   map[runtimeapi.TagKey]bool
+	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their hold values early.
+	runOn runOn
+	stop  stopPhase
+	grace grace
+	// skipped has the tags that must not be written, because another tag writes the same output.
+	skipped map[runtimeapi.TagKey]bool
 
 	link    link
 	service serviceState
@@ -124,6 +139,7 @@ func (m *mode) phase() phase {
 
 // goals returns the part of the circumstances that decides which hold values are enforced. The caller holds the lock.
 func (w *writer) goals() circumstances {
+	// A device that is owed a stop gets its hold values in every state of the Unit.
 	if w.service.state == stopOwed {
 		return circumstances{phase: phaseHoldValues}
 	}
@@ -146,7 +162,8 @@ func (w *writer) circumstances() circumstances {
 	return c
 }
 
-// holdInputs returns what the state of the device means for all its Outputs.
+// holdInputs returns what the state of the device means for all its Outputs. enforcing is true if hold values are enforced now. Only then
+// are the results of the attempts to deliver them (w.hold.paths) up to date.
 func (w *writer) holdInputs(enforcing bool) holdInputs {
 	in := holdInputs{now: w.now()}
 	d := w.device
@@ -155,7 +172,7 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 		return in
 	}
 	if enforcing {
-		in.lost = w.hold.paths.lost
+		in.lost = w.hold.paths.unreachable
 	}
 	if err := d.Exchanged(); err != nil {
 		in.lost = problemOf(err)
@@ -170,6 +187,7 @@ func (w *writer) holdInputs(enforcing bool) holdInputs {
 	if !d.State().Failing {
 		in.readPeriod = max(readPeriod, d.Pace().Period)
 	}
+	// A reading stays valid for two periods plus the time to read all Outputs, so that one missed reading does not end a confirmation.
 	in.maxAge = 2*in.readPeriod + d.HoldCallTime(w.outputs)
 	return in
 }
@@ -185,7 +203,7 @@ func (w *writer) link() link {
 	}
 }
 
-// grace returns the grace of a device whose readings count for maxAge.
+// grace returns the grace of the device. maxAge is how old a valid reading of the device can be.
 func (w *writer) grace(now time.Time, maxAge time.Duration) grace {
 	switch {
 	case w.service.state == stopOwed && w.service.owed.probation.running:
@@ -193,6 +211,7 @@ func (w *writer) grace(now time.Time, maxAge time.Duration) grace {
 	case now.Before(w.stop.state.trialEnd):
 		return graceAfterClear
 	case w.isOverdue(now.Add(-maxAge)):
+		// The deadline of the stop passed at least maxAge ago, so every valid reading is from after the deadline.
 		return graceOver
 	default:
 		return graceRunning

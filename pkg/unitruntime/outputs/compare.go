@@ -8,6 +8,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// While a Unit holds (keeps its equipment stopped), each output must have its hold value: its safe value, such as "valve closed". The
+// runtime writes that value, reads it back periodically, and rewrites it a few times if the device shows another value. This file decides
+// for one output what is known about it, and which write or read is due.
+//
+// Some devices fall back to a value of their own unless the value is written periodically. Such a write is a refresh. Refreshes do not
+// count as rewrites.
+
 const (
 	// settleTime is how long after a write a device may still show the previous value. A PLC shows a new one after its next scan.
 	settleTime = time.Second
@@ -16,7 +23,7 @@ const (
 	// retryDelay is the time until a write that got no response is repeated. It grows to maxRetryDelay.
 	retryDelay    = time.Second
 	maxRetryDelay = 3 * time.Second
-	// quietTime is how long an output must keep its hold value until it may be rewritten three times again.
+	// quietTime is the time without a rewrite after which an output that shows its hold value gets a new budget of maxRewrites.
 	quietTime = 30 * time.Second
 	// showTime is how long a corrected difference is still reported, so that it reaches the status and its alarm.
 	showTime = 5 * time.Second
@@ -28,7 +35,7 @@ const (
 	maxRewrites = 3
 )
 
-// rewriteDelay returns the time until the next write after a number of answered ones, from 1 to maxRewrites.
+// rewriteDelay returns the pause before the next rewrite. writes is the number of writes that the device has answered, 1 to maxRewrites.
 func rewriteDelay(writes int) time.Duration {
 	return [maxRewrites]time.Duration{time.Second, 4 * time.Second, 10 * time.Second}[writes-1]
 }
@@ -74,9 +81,9 @@ type holdInputs struct {
 	// refreshPeriod is 0 for an output that keeps its value. refreshes is true if this runtime refreshes hold values.
 	refreshPeriod time.Duration
 	refreshes     bool
-	// lost is why no path reaches the device.
+	// lost is set if no connection reaches the expected device.
 	lost outputProblem
-	// halted is why the readings of the device confirm nothing.
+	// halted is set if the program of the device does not run. A stopped PLC still answers, but its readings confirm nothing.
 	halted outputProblem
 	// aliveAt is the latest time at which the program of the device is known to have run.
 	aliveAt time.Time
@@ -106,7 +113,9 @@ func compare(h history, c holdInputs) comparison {
 	result := comparison{write: h.writeDue(readback, c), read: h.readDue(c)}
 	// Give the read priority from half of maxAge on, so that a busy line does not let the confirmation expire.
 	expiresSoon := readback == nothing || age > c.maxAge/2
+	// An output whose reads keep failing gets no priority, because it has no confirmation to preserve.
 	result.urgent = expiresSoon && h.readFailures < failureThreshold
+	// Refreshes begin after the first write. The next one counts from the last attempt, but a lapse counts from the last success.
 	if c.refreshPeriod > 0 && h.response != notSent {
 		sinceLastSent := min(c.now.Sub(h.wroteAt), c.now.Sub(h.refreshedAt))
 		result.refresh = c.refreshes && sinceLastSent >= c.refreshPeriod
@@ -123,7 +132,8 @@ func compare(h history, c holdInputs) comparison {
 	return result
 }
 
-// state returns the state of an output with a recent readback. The first case that applies decides.
+// state returns the state of an output. The first case that applies decides. h.readback is the last reading at any age, whereas the
+// parameter readback is nothing if that reading has expired. lapsed is true if the refreshes have failed for too long.
 func (h history) state(readback observation, lapsed bool, c holdInputs) (state, outputProblem) {
 	var none outputProblem
 	writeFails := h.response == refused || h.silences >= failureThreshold
@@ -134,12 +144,14 @@ func (h history) state(readback observation, lapsed bool, c holdInputs) (state, 
 	case c.lost != none:
 		return unreachable, c.lost
 	case c.halted != none && h.response != notSent:
+		// A halted device still gets the hold value, so the output stays pending until that write was sent.
 		return unreachable, c.halted
 	case readback == holdValue && h.difference == "":
 		return confirmed, none
 	case readback != holdValue && writeFails:
 		return differs, h.failure
 	case h.difference != "":
+		// The device shows another value, or did so less than showTime ago.
 		return differs, outputProblem{runtimeapi.ReasonNotKept, h.difference}
 	case wasReadBack && readingsEnded:
 		// The output was readable before. Now its reads fail, or its last reading (h.readback) has become too old.
@@ -166,14 +178,16 @@ func withoutSupervision(c comparison) comparison {
 	return c
 }
 
-// withoutWrites changes a comparison for a released device, which is out of service and gets no hold values. Its outputs count as safe
-// only if a reading shows the hold value.
+// withoutWrites changes a comparison for a released device: one that is out of service and gets no hold values, because people may be
+// working on it. Only a reading can then confirm a hold value.
 func withoutWrites(c comparison, l link) comparison {
 	c.write = false
 	switch {
 	case c.state == pending && l == linkUp:
+		// The device answers, so wait for the first reading.
 		return c
 	case c.state == sent:
+		// Nothing was really sent. For a released device, the history has only a placeholder for the write (see writer.catchUp).
 		c.state = unreachable
 	}
 	return withoutSupervision(c)
@@ -187,6 +201,7 @@ func (h history) writeDue(readback observation, c holdInputs) bool {
 	case h.response == notSent:
 		return true
 	case h.interrupted && !c.writeOnce:
+		// The device may have restarted, and no reading can show whether it has kept the value.
 		return true
 	case h.response == unanswered:
 		// Retry after 1 s, after 2 s, and then every 3 s without a limit, because the value may never have arrived.
@@ -212,6 +227,7 @@ func (h history) readDue(c holdInputs) bool {
 		// Read less often than after an accepted write: no new value is expected, and other devices need the line.
 		return waited >= settleTime
 	case h.readback == nothing:
+		// No reading has counted since the write. Read often, so that the hold is confirmed soon.
 		return waited >= tick
 	default:
 		// Wait one tick longer than the period, so that the regular poll of the tag can make this extra read unnecessary.

@@ -6,39 +6,51 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// delivery is the history of the stop commands of one device, or of the end of one pulse.
-// These writes are repeated until they have an effect. safeWhen is the Unit's list of conditions that show that its equipment has
-// stopped.
+// delivery decides when to repeat a write that stops equipment: the stop commands of one device, or the write that releases a push button
+// (the end of a pulse). The effect of a stop command shows only in safeWhen, the Unit's list of conditions for a standstill, such as "speed
+// below 1". The equipment is called safe while these are true.
+//
+// A delivery normally passes through these stages:
+//
+//	owed   needed
+//	true   true    no attempt has ended yet
+//	false  true    attempts were made, but the device has accepted none
+//	false  false   the device has accepted the commands; they are repeated only if the equipment is not safe
+//
+// A delivery begins in the last stage if the commands are only a fallback, as after a run that has completed normally.
+//
+// The result of the last attempt decides when the next one is due:
 //
 //	last attempt   next attempt
 //	none           at once
-//	unanswered     at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a lost device
+//	unanswered     at once, then after 1 s, after 2 s, and every 3 s; every 10 s for a disconnected device
 //	refused        after 1 s, 4 s and 10 s, then no more
 //	accepted       if the equipment starts again, does not stop in time, or lacks a sensor; at most 3 times
-//
-// A recovery of the device allows all repetitions again. See resetRepetitions.
 type delivery struct {
-	// owed is true until the first attempt has ended. needed is true until the device has accepted the commands. After that, only a false
-	// safeWhen makes them due.
+	// owed is true while an attempt is due whatever the sensors show. needed is true while the device has yet to accept the commands.
 	owed, needed bool
-	// triedAt is the end of the last attempt. failure is set if that one failed.
+	// triedAt is the end of the last attempt.
 	triedAt time.Time
+	// failure is the error of the last attempt, or the zero value.
 	failure outputProblem
-	// answers counts the attempts that the device has accepted or refused, and silences the unanswered ones since then.
+	// answers counts the attempts that the device has accepted or refused. Only these use up the limited repetitions.
+	// silences counts the attempts in a row that got no response.
 	answers, silences int
-	// wasSafe is true if the equipment was safe after the last attempt.
+	// wasSafe is true if the equipment has been safe since the last attempt. If it is not safe now, it has started again.
 	wasSafe bool
-	// recovered is the end of the last failure or halt of the device that was recorded.
+	// recovered is the time of the last recovery that recordRecovery has handled, so that each recovery counts only once.
 	recovered time.Time
 }
 
 // situation has the inputs of due that do not come from the attempts.
 type situation struct {
 	now time.Time
-	// safe is true if safeWhen is true. unsafe is true if it is known to be false, or its time is over.
+	// safe is true if safeWhen is true. unsafe is true if safeWhen is false or unreadable, or the time to stop is over. Both are false
+	// while the runtime waits for a new reading.
 	safe, unsafe bool
-	timeToStop   time.Duration
-	// lost is true if the reader has lost the device. The reader also notices when the device is back.
+	// timeToStop is how long the equipment may take to stop after a command.
+	timeToStop time.Duration
+	// lost is true if the device is disconnected. Retries can then be rare, because the regular polling notices when it is back.
 	lost bool
 }
 
@@ -53,13 +65,14 @@ func (d *delivery) due(s situation) bool {
 	case d.silences > 0 && s.lost:
 		return waited >= lostRetry
 	case d.silences > 0:
+		// Retry without a limit, because the commands may never have arrived. The pauses are 0 s, 1 s, 2 s, 3 s, 3 s, and so on.
 		return waited >= min(time.Duration(d.silences-1)*retryDelay, maxRetryDelay)
 	case d.exhausted():
 		return false
 	case d.refused():
 		return waited >= rewriteDelay(d.answers)
 	case d.answers == 0:
-		// The device has not had the commands yet.
+		// The device has not had the commands yet. If they are only a fallback, send them once the equipment is known to be unsafe.
 		return d.needed || s.unsafe
 	default:
 		// The device has accepted the commands. Repeat them if the equipment has started again, or has not stopped in time.
@@ -73,9 +86,11 @@ func (d *delivery) resetRepetitions() { d.answers = min(d.answers, 1) }
 // exhausted reports whether the device has answered the last repetition.
 func (d *delivery) exhausted() bool { return d.answers > maxRewrites }
 
+// refused reports whether the device has answered the last attempt with an error.
 func (d *delivery) refused() bool { return d.failure != outputProblem{} && d.silences == 0 }
 
-// undeliverable reports whether the device refuses the commands, or keeps silent. lost is as in situation.
+// undeliverable reports whether the device refuses the commands, or repeatedly does not answer them. If the device is known to be
+// disconnected (lost), one unanswered attempt is enough.
 func (d *delivery) undeliverable(lost bool) bool {
 	if lost && d.silences > 0 {
 		return true
@@ -83,7 +98,7 @@ func (d *delivery) undeliverable(lost bool) bool {
 	return d.refused() || d.silences >= failureThreshold
 }
 
-// record records the end of an attempt. result is that of the last command, or the one that failed.
+// record records the end of an attempt. An attempt can have several commands: result belongs to the failed command, or else to the last.
 func (d *delivery) record(at time.Time, result writeResult) {
 	d.owed = false
 	d.triedAt = at
@@ -100,7 +115,8 @@ func (d *delivery) record(at time.Time, result writeResult) {
 	d.answers++
 }
 
-// recordSafe records that the equipment has been safe for a time.
+// recordSafe records that the equipment has been safe for the given duration. After quietTime, a new movement counts as a new incident, and
+// gets all repetitions again.
 func (d *delivery) recordSafe(duration time.Duration) {
 	// Keep the failures while the device has not accepted the commands, because they must still be delivered.
 	if d.needed {
@@ -114,7 +130,8 @@ func (d *delivery) recordSafe(duration time.Duration) {
 	}
 }
 
-// recordRecovery records that a device works again after a failure or a halt. It may have lost the commands. The device may be nil.
+// recordRecovery allows all repetitions again if the device has reconnected, or its program runs again after a halt, because the device may
+// have forgotten the commands. The device may be nil.
 func (d *delivery) recordRecovery(device *values.Device) {
 	if device == nil {
 		return

@@ -15,12 +15,21 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// DrainTime is how long the response to a desired state waits for earlier writes to end. If they do not, it is not reported as applied yet.
-// Together with saveTime it is shorter than the timeout of the controllers.
+// About once a second, the server sends the runtime the desired state: the state that the Unit must have, such as Running or Held, and
+// which runtime pod is the active one. This file checks that message, saves it to the disk, and puts it in force.
+//
+// Terms:
+//   - The lease is the permission to start equipment. It lasts a few seconds, so a runtime that is cut off from the server loses it.
+//   - A latch is the runtime's own decision to end a run, for example after an interlock has tripped. It overrides a desired Running.
+//   - A desired state is fresh if it came from the server, and not from the state file after a restart of the program.
+//   - The Phase of a desired state describes a handover between two runtimes. Some phases grant no lease.
+
+// DrainTime is how long PutDesiredState waits for writes that began under the previous desired state. If they take longer, the response
+// reports the new state as not applied yet. DrainTime plus saveTime is shorter than the request timeout of the controllers.
 const DrainTime = 800 * time.Millisecond
 
-// PutDesiredState applies a desired state from the controllers. When it returns, that is stored and in force, and drivers have no writes
-// that it forbids, unless a driver hangs.
+// PutDesiredState applies a desired state from the controllers. When it returns, the state is stored and in force, and no write that the
+// state forbids is still on its way, unless a driver hangs.
 func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) *wire.Error {
 	if refusal := o.accept(desired); refusal != nil {
 		return refusal
@@ -29,8 +38,7 @@ func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 	return nil
 }
 
-// accept validates a desired state, puts it in force, and renews the lease. The lease is the limited time in which this runtime may start
-// equipment. A latch, the runtime's own decision to end a run, stays until the server has acknowledged it and has ended the run.
+// accept validates a desired state, puts it in force, and renews the lease.
 func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -56,6 +64,8 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	desired.Heard = 0
 	desired.Previous = nil
 	desired.Probes = nil
+	// Drop the latch only when the server has acknowledged it and has ended the run too (a Holdable state means that a run goes on).
+	// Otherwise the desired state would let the equipment run again.
 	latch := previous.latch
 	acknowledged := latch != nil && desired.LatchAcknowledged == latch.ID
 	if acknowledged && !isa88.Holdable(desired.State) {
@@ -75,6 +85,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 // change puts a new desired state in force. The caller holds commitMu.
 func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) {
 	o.locked(func() { o.stop.adopt(desired.FailedStop) })
+	// If the Unit leaves a stopped state, record the result of the last run now, before RESET or a new run changes the values.
 	if !isa88.Holds(desired.State) {
 		o.recordResultIfFinished()
 	}
@@ -82,7 +93,8 @@ func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 	if current.desired == nil || current.desired.State != desired.State {
 		o.options.Log.Info("Desired state", "state", desired.State, "revision", desired.Revision, "episode", desired.Episode)
 	}
-	// An interlock that is tripped now must hold the Unit before the desired state allows any write.
+	// Look for a new latch on a trial copy of the mode, and commit it together with the desired state. So an interlock that is already
+	// tripped holds the Unit before the desired state allows any write.
 	next := *current
 	next.desired = desired
 	next.latch = latch
@@ -91,8 +103,9 @@ func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 	o.commit(desired, o.nextLatch(&next), true)
 }
 
-// sentAt returns the earliest time at which the server can have sent a desired state with a DesiredState.Heard, and whether that is known.
-// heard is an uptime that this runtime has reported, and that the server sends back. So their clocks need not agree.
+// sentAt returns the earliest time at which the server can have sent a desired state. The runtime puts its uptime in each report, and the
+// server echoes the last one as heard. If heard is 60 s, the message was sent no earlier than 60 s after the start of this program,
+// whatever the server's clock shows. sentAt returns the present time and false if heard is missing or cannot come from this program.
 func (o *Outputs) sentAt(heard time.Duration) (time.Time, bool) {
 	if heard <= 0 || heard > o.Uptime() {
 		return o.now(), false
@@ -121,7 +134,8 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 			o.current.refreshed = desired.Previous.Refreshed
 		})
 	}
-	// Count this as a planned move only after an earlier desired state. Otherwise the program may have restarted during a sequence.
+	// In a planned move (switchover), no sequence was running, so this runtime may execute the next one. Trust that only if this program
+	// has already had a desired state as the standby. Otherwise it may have restarted in the middle of a sequence after the move.
 	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fresh })
 }
 
@@ -156,9 +170,13 @@ func conflict(format string, args ...any) *wire.Error {
 	return &wire.Error{Code: http.StatusConflict, Message: fmt.Sprintf(format, args...)}
 }
 
-// commit stores a desired state, a latch and the failed stop, and puts them in force. It forbids users' writes before it waits for the
-// disk, and allows them only afterwards. If the disk fails, the runtime continues: applying a desired state is more important than
-// remembering it. The caller holds commitMu.
+// commit saves a desired state, a latch and the record of a failed stop, and puts them in force. The order depends on the change:
+//
+//	a change that forbids users' writes:  activate, save, activate again as stored
+//	any other change:                     save, activate as stored
+//
+// So a slow disk never prolongs a run, and a run does not begin before the save. If the disk fails, the runtime continues, because applying
+// a desired state is more important than remembering it. The caller holds commitMu.
 func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch, fresh bool) {
 	activate := func(stored bool) {
 		o.update(func(m *mode) {
@@ -172,7 +190,8 @@ func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Lat
 	s := State{Desired: desired, Latch: latch, FailedStop: o.failedStop()}
 	sameTask := s.sameTask(o.saved)
 	if sameTask && desired.Stop == o.saved.Desired.Stop {
-		// Skip the save. The revision changes with every write of the status, and a hold must not wait for a slow disk because of that.
+		// The file already asks for the same writes, so skip the save. The revision changes with every update of the Unit's status, and a
+		// hold must not wait for a slow disk because of such a change.
 		return
 	}
 	running := desired != nil && desired.State == isa88.Running

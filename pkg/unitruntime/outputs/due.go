@@ -11,13 +11,21 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// goal is the value at which the runtime keeps a tag. The pure functions in this file derive the next write from it.
+// A device gets one write at a time. The pure functions in this file choose the next one. There are two kinds of work:
+//   - dueHoldWork lists the writes and reads that bring Outputs to their hold values (safe values) while the Unit is being stopped.
+//   - due picks one task from all other writes: a request (a user's value or a step of a sequence), the end of a pulse (the release of a
+//     push button), the next value of a watchdog, or a refresh.
+//
+// A point is a written tag. Its level is the value that the device is expected to have, normally the last one written. A refresh repeats a
+// value for a device that would otherwise fall back to its own. A released device is out of service, and people may be working on it.
+
+// goal is the value at which the runtime keeps a tag.
 type goal uint8
 
 const (
 	// noGoal: nothing writes the tag again.
 	noGoal goal = iota
-	// keepLevel: the expected value. It is refreshed while the device has it, and never corrected.
+	// keepLevel: the level is refreshed while the device has it. A changed value is never corrected, because that could start equipment.
 	keepLevel
 	// reachHoldValue: the hold value. It is written until the device has it.
 	reachHoldValue
@@ -37,6 +45,7 @@ func goalOfTag(p *point, c circumstances) goal {
 		// In Idle, people may operate the equipment at its panel.
 		return noGoal
 	case c.service == released && p.unwritten():
+		// The run has not written this Output, so leave it to the people at the device.
 		return noGoal
 	case c.phase == phaseRun:
 		return keepLevel
@@ -60,7 +69,8 @@ const (
 	refreshLevel
 )
 
-// task is the next write to a device. It has a point or a request.
+// task is a write to a device, and the time at which it is due. serveRequest uses request, and the other actions use point. The zero value
+// means that there is nothing to write.
 type task struct {
 	action  action
 	point   *point
@@ -82,7 +92,7 @@ func due(points []*point, requests []*request, c circumstances) task {
 		case !next.precedes(first):
 			// Keep the earlier task.
 		case next.isDue(feedWatchdog, c.now) && !feeds(points, c):
-			// Skip the watchdog, because it is paused.
+			// Withhold the watchdog value, because the device must not rely on this runtime now. feeds lists the reasons.
 		default:
 			first = next
 		}
@@ -118,14 +128,17 @@ func dueAt(p *point, c circumstances) task {
 	}
 }
 
-// endOfPulse returns the next attempt to end an open pulse. An interrupted pulse ends at once.
+// endOfPulse returns the next attempt to release a push button. A pulse is cut short if the activity (epoch) that pressed a start button
+// has ended, for example by a hold, or if another runtime has taken over.
 func endOfPulse(p *point, c circumstances) task {
 	epochEnded := p.pulse.startedIn != nil && p.pulse.startedIn != c.epoch
 	interrupted := epochEnded || c.authority == standby
 	switch {
 	case p.pulse.owed && !interrupted:
+		// This is the first attempt, at the regular end of the pulse.
 		return task{action: endPulse, point: p, at: p.pulse.endAt}
 	case p.pulse.due(situation{now: c.now, lost: c.link == linkDown}):
+		// The pulse is cut short, or a failed attempt is due for a retry.
 		return task{action: endPulse, point: p, at: c.now}
 	default:
 		return task{}
@@ -138,6 +151,7 @@ func mayRefresh(p *point, c circumstances) bool {
 	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepLevel:
 		return false
 	case p.isLost() || c.link == linkDown:
+		// The device has dropped the value, or may have while it is disconnected. A refresh could restart the equipment.
 		return false
 	case !p.compared() && p.level.uncertain:
 		// The write may never have arrived, and no reading can show that. A refresh could start the equipment late.
@@ -154,11 +168,12 @@ func mayRefresh(p *point, c circumstances) bool {
 // holdWork has the hold values that are due at one device. Writes and reads are in the declared order.
 type holdWork struct {
 	writes, refreshes, reads []*point
-	// lastWrites and lastRefreshes are those of outputs that have repeatedly disconnected the device. They end an attempt.
+	// lastWrites and lastRefreshes are for Outputs whose writes have repeatedly disconnected the device. They are sent after the others.
 	lastWrites, lastRefreshes []*point
-	// observed are the outputs that were read after their last write.
+	// observed are the Outputs that have been read back since their last write. They are read once more before any correction.
 	observed []*point
-	// urgent is true if the reads go first on the line. first is true if an output has not been written in this round.
+	// urgent is true if the reads need priority over other requests on the line, because a confirmation is missing or about to expire.
+	// first is true if writes contains the first attempt for an Output, which goes before most tasks.
 	urgent, first bool
 }
 
@@ -222,19 +237,22 @@ func compareAll(points []*point, c circumstances) iter.Seq2[*point, comparison] 
 func compareOutput(p *point, c circumstances) comparison {
 	inputs := c.holdInputs
 	inputs.readable = p.tag.Readable()
-	// After CLEAR, retry even an Output that is written only once. The device may have refused it because its watchdog had expired.
+	// A user's CLEAR resumes paused watchdogs. Then retry a refused hold value even for an Output that is normally written only once,
+	// because the device may have refused all writes while its watchdog was expired.
 	retry := c.grace == graceAfterClear && p.hold.response == refused
 	inputs.writeOnce = p.writeOnce() && !retry
 	inputs.refreshPeriod = p.tag.RefreshPeriod
 	inputs.refreshes = c.authority != standby && goalOfTag(p, c) == reachHoldValue
 	switch result := compare(p.hold.history, inputs); {
 	case c.skipped[p.tag.TagKey]:
+		// This tag is not written. It counts as safe, so that it does not pause the watchdogs of the device.
 		return comparison{
 			state: unreachable, safe: true, outputProblem: outputProblem{runtimeapi.ReasonSkipped, "another tag writes the same output"},
 		}
 	case p.tag.Problem != "":
 		return comparison{state: unreachable, outputProblem: outputProblem{reasonNotWritable, p.tag.Problem}}
 	case c.service == stopOwed:
+		// The device was taken out of service before it had stopped. It still gets its hold values, but the Unit does not wait for it.
 		return withoutSupervision(result)
 	case c.service == released:
 		return withoutWrites(result, c.link)

@@ -9,15 +9,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
+// While a Unit holds (keeps its equipment stopped), each Output must get and keep its hold value, which is its safe value. due.go decides
+// which writes, refreshes (periodic repetitions) and reads that takes. This file sends them to one device.
+//
+// It distinguishes two kinds of failure. If the device refuses or ignores a single Output, that is recorded for the Output, and the work
+// goes on. If the device does not answer at all, the methods of attempt return an error, and enforce tries the next path. A path is a
+// connection to the device, either direct or through the pod that monitors it (the probe).
+//
+// The driver option Hold gives a request priority over the other requests on the same line.
+
 // maxDelay is how long other writes wait for the hold values of their device.
 const maxDelay = 500 * time.Millisecond
 
-// attempt is one try to do the work for hold values on one path. Its errors mean that the path does not reach the device.
-// A path is a connection to the device, either direct or through its probe. A hold value is the safe value of an Output.
+// attempt is one try to do the due work on one path.
 type attempt struct {
 	*writer
-	mode  *mode
+	mode *mode
+	// round is the writer's round when the attempt began. A new hold or a repeated command begins a new round, in which all hold values are
+	// due again. Results from an earlier round are dropped.
 	round int
+	// route is whether path is the device's usual connection or the fallback.
 	route route
 	path  driver.Device
 }
@@ -31,6 +42,7 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 		a.round = w.hold.round
 		routes = w.hold.paths.routes(w.device)
 	})
+	// Writes and urgent reads can change the reported state, so announce their end. Routine reads and refreshes need no announcement.
 	if work := a.work(); work.hasWrites() || work.urgent {
 		defer w.options.Changes.Notify()
 	}
@@ -54,10 +66,11 @@ func (w *writer) enforce(ctx context.Context, m *mode) {
 		w.hold.paths.recordFailure(w.device, started, w.now(), errs)
 		return
 	}
+	// The device answers again after failed attempts. It may have restarted meanwhile, and lost its hold values.
 	if w.hold.paths.failures > 0 {
 		w.recordReconnect(w.hold.paths.triedAt)
 	}
-	w.hold.paths = paths{triedAt: w.now(), duration: w.now().Sub(started), otherWorked: a.route == otherRoute}
+	w.hold.paths = paths{triedAt: w.now(), duration: w.now().Sub(started), otherRouteWorked: a.route == otherRoute}
 }
 
 // work returns what is due now.
@@ -67,7 +80,8 @@ func (a attempt) work() holdWork {
 	return dueHoldWork(a.points, a.catchUp())
 }
 
-// run writes, refreshes and then reads. If nothing is due, it checks the device.
+// run writes, refreshes and then reads. If nothing is due, it only checks that the device answers. It calls work again after each stage,
+// because each write or reading changes what is due.
 func (a attempt) run(ctx context.Context) error {
 	d := a.device
 	priorityCtx := driver.With(ctx, driver.Options{Hold: true})
@@ -82,7 +96,8 @@ func (a attempt) run(ctx context.Context) error {
 		return d.CheckNow(priorityCtx, a.path)
 	}
 	if work.hasWrites() && len(work.observed) > 0 {
-		// Find all differences first, so that they are corrected in the declared order.
+		// Read the other Outputs before a correction. If several have lost their hold values, they are then all corrected in the declared
+		// order, and not in the order in which the differences happen to be noticed.
 		if err := a.read(driver.WithRead(priorityCtx, driver.ReadOptions{WithoutWaiting: true}), work.observed); err != nil {
 			return err
 		}
@@ -130,17 +145,20 @@ func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error
 	return nil
 }
 
-// write writes one hold value. Before that, it sends a stop command or the end of a pulse that has waited too long.
+// write writes or refreshes one hold value. Many hold values can take long on a slow line, so it first sends one other write, such as a
+// stop command, that has waited for maxDelay.
 func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	var next task
 	a.locked(func() {
 		if !p.evidence.leftAt.IsZero() {
-			// The latch must see that the Output has left its hold value, before this write corrects it.
+			// The Output had its hold value and has left it, which may mean that the stop has failed. Judge that now, because this write is
+			// about to correct the Output and so erase the evidence.
 			a.assessStop(a.now())
 		}
 		next = due(a.points, a.requests, a.catchUp())
 	})
 	overdue := next.action != noAction && a.now().Sub(next.at) >= maxDelay
+	// Most other writes use only the usual path. They keep waiting while this attempt has to use the fallback.
 	if overdue && a.route == usualRoute {
 		a.do(ctx, a.mode, next)
 	}
@@ -150,11 +168,13 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 		return err
 	}
 	t := a.tagsOf(p)[0]
+	// An edit of the config may have removed the hold value since the work was planned.
 	if t.HoldValue == nil {
 		return nil
 	}
 	answering := !a.device.State().Failing
 	result := a.send(ctx, a.path, &request{kind: kind, tag: t, value: *t.HoldValue, epoch: a.mode.epoch})
+	// The state of the Unit or the tag has changed meanwhile. That is no failure of the path, so go on unless ctx has ended.
 	if result.superseded() {
 		return ctx.Err()
 	}
@@ -163,7 +183,8 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 		return result.err
 	}
 	if result.response == unanswered {
-		// Go on with the next output if the device ignores only this one.
+		// Find out whether the whole device is silent, or ignores only this Output. In the second case, go on with the next Output, after a
+		// check that the silence was not an exchange of the device.
 		if a.device.CheckNow(ctx, a.path) != nil {
 			// The device answered before this write, and is silent now. If that repeats, this Output is written after the others.
 			if answering {
@@ -189,7 +210,8 @@ func (a attempt) write(ctx context.Context, kind string, p *point) error {
 	return nil
 }
 
-// read reads outputs. The store passes their readings to the writer.
+// read reads Outputs back. The values do not return here: the store passes them to writer.observe, which records them. So this function
+// records only the reads that have brought no value.
 func (a attempt) read(ctx context.Context, points []*point) error {
 	if len(points) == 0 {
 		return nil
@@ -197,6 +219,7 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 	tags := a.tagsOf(points...)
 	started := a.now()
 	err := a.device.ReadNow(ctx, a.path, tags)
+	// A new subscription has no values yet. That is no failure if the caller chose not to wait for them.
 	postponed := errors.Is(err, driver.ErrPending) && driver.ReadOptionsOf(ctx).WithoutWaiting
 	failed := err != nil && !postponed
 	// A failed read is a failure of the path only if the device does not answer a check either.
@@ -221,6 +244,7 @@ func (a attempt) read(ctx context.Context, points []*point) error {
 	return nil
 }
 
+// tagsOf returns the current tags of points. It takes the lock, because an edit of the config replaces them.
 func (a attempt) tagsOf(points ...*point) []*config.Tag {
 	a.mu.Lock()
 	defer a.mu.Unlock()

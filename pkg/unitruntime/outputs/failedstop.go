@@ -10,10 +10,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 )
 
-// This file connects stopState with commands, devices and the server. Except for failedStop, the callers hold the lock.
-// A stop has failed if readings show that the equipment keeps moving. That is latched: the watchdogs get no values, so that the devices
-// go to their own safe state, until a user sends CLEAR. A probation is the time after a watchdog resumes. In it, a new movement fails the
-// stop at once.
+// Equipment may keep moving although the runtime has stopped it. The last resort is the watchdog of its device: if the runtime pauses the
+// watchdog values, the device goes to its own safe state. But such equipment may start again with the next watchdog value. So:
+//  1. A stop fails if readings show a movement for longer than safeWithin, the time that the equipment has to stop.
+//  2. The failed stop is latched (stop.failed): all watchdogs stay paused, even if the equipment now stands still.
+//  3. A user repairs the fault and sends CLEAR. The runtime sends the stop again, and resumes the watchdogs.
+//  4. Whenever a watchdog resumes, a probation of safeWithin begins. A new movement in this time fails the stop at once.
+//  5. When the equipment has been safe for safeWithin after CLEAR, the runtime reports the stop to the server as proven.
+//
+// The state machine is stopState. This file connects it with users' commands, the devices and the server. The callers of all functions
+// except failedStop hold the lock.
 
 // minPause is how long watchdog values must be withheld to count as a pause. Shorter times are normal: the first hold values of each
 // hold go before the watchdog.
@@ -42,12 +48,14 @@ func (s *stop) adopt(stored *v1alpha1.FailedStop) {
 
 func (s *stop) isLatched(id string) bool { return s.failed != nil && s.failed.ID == id }
 
-// standsStill reports whether the equipment is known to stand still, also during a latch.
+// standsStill reports whether the equipment is known to stand still. It also uses the last readings, because the phase of a failed stop
+// does not change when the movement ends.
 func (s *stop) standsStill() bool {
 	return s.state.phase == stopConfirmed || s.inputs.motion == motionEnded
 }
 
-// clearedStop returns the ID of the failed stop that a user has cleared, until the equipment has proven that it stays stopped.
+// clearedStop returns the ID of a failed stop that a user has cleared, or "". The server sends that stop until it is proven (stages 3 to
+// 5).
 func (m *mode) clearedStop() string {
 	hasFailed := m.desired != nil && m.desired.FailedStop != nil
 	if !hasFailed || m.desired.FailedStop.Latched() {
@@ -67,18 +75,22 @@ func (o *Outputs) followCommands(before *mode, now time.Time) {
 	case s.failed != nil:
 		// Only CLEAR ends a failed stop.
 	case !m.goal.EndsWithHoldValues(), !m.isActive():
+		// The Unit is not being stopped, or another runtime is responsible. So there is no stop to follow.
 		s.state = stopState{}
 	case !before.isActive():
 		// This runtime has just taken over, and continues from the state that the server has stored.
 		s.state = inheritedStop(m.desired.Stop)
+		// The previous runtime had paused the watchdogs, or had not yet proven the stop. So watchdog values may restart the equipment.
 		if s.state.pausesWatchdogs() || m.clearedStop() != "" {
 			s.state.beginProbation(now, m.config.Logic.TimeToStop())
 		}
 	case m.goalNumber != before.goalNumber:
+		// The Unit has a new goal, such as abort after hold.
 		s.state.command(newCommand)
 	case m.desired.Command == "", m.desired.Command == before.desired.Command:
 		// There is no new command.
 	case m.desired.Clear:
+		// CLEAR without a failed stop resumes watchdogs that were paused because the stop was not confirmed.
 		o.clear(now)
 	default:
 		s.state.command(repeatedCommand)
@@ -98,7 +110,8 @@ func (o *Outputs) clear(now time.Time) {
 	}
 }
 
-// advanceStop passes the inputs to the state of the stop, and records a new latch.
+// advanceStop passes new observations to the state machine. It restarts safeWithin or latches a failed stop if the state machine asks for
+// it.
 func (o *Outputs) advanceStop(in stopInputs) {
 	s := &o.stop
 	s.inputs = in
@@ -110,7 +123,7 @@ func (o *Outputs) advanceStop(in stopInputs) {
 	}
 }
 
-// failStop closes the latch, unless it is closed.
+// failStop latches a failed stop and records an event, unless a failed stop is already latched. cause is the reading of the movement.
 func (o *Outputs) failStop(cause contradiction) {
 	s := &o.stop
 	if s.failed != nil {
@@ -122,8 +135,8 @@ func (o *Outputs) failStop(cause contradiction) {
 		Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: cause.readAt, Subject: s.failed.Tag, Message: cause.message,
 		CorrelationID: s.failed.ID,
 	}
-	// Add the event to the record of its run, even a finished one. Do not after a CLEAR, because a user could then add any number of
-	// lines to that record.
+	// Add the event to the record of the run, even if the run has finished. Leave out a failure that follows a CLEAR (the desired state
+	// then has a FailedStop), because repeated CLEARs could add any number of lines to that record.
 	if desired := o.current.desired; desired.Run != nil && desired.FailedStop == nil {
 		event.RunID = desired.Run.ID
 	}
@@ -132,8 +145,9 @@ func (o *Outputs) failStop(cause contradiction) {
 	o.options.Conditions.Changes.Notify()
 }
 
-// scopeGrew reports whether an earlier confirmation of the stop is outdated: the hold plan was edited, a bypass has ended, or a device is
-// back in service. It remembers the present scope for the next call.
+// scopeGrew reports whether the stop now covers something that an earlier confirmation has not checked: the definition of the safe state
+// (hold plan) was edited, a sensor is no longer bypassed, or a device is back in service. bypassed has the tags of the sensors that are
+// bypassed now. The function remembers the present scope for the next call.
 func (o *Outputs) scopeGrew(bypassed []string) bool {
 	m := &o.current
 	s := &o.stop
@@ -150,7 +164,8 @@ func (o *Outputs) scopeGrew(bypassed []string) bool {
 	return edited || returned
 }
 
-// followPauses begins a probation when a watchdog runs again. It reports whether CLEAR would end a pause.
+// followPauses tracks for each device since when its watchdog is paused, and begins a probation when a pause ends. It reports whether any
+// watchdog is paused in a way that a user could end with CLEAR.
 func (o *Outputs) followPauses(now time.Time) (paused bool) {
 	m := &o.current
 	stops := m.goal.EndsWithHoldValues() && m.operates()
@@ -164,9 +179,10 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 		pausedLong := now.Sub(since) >= minPause
 		switch c := w.circumstances(); {
 		case c.link == linkDown && c.stop == stopConfirmed:
-			// Count no pause, so that no probation follows. Otherwise the first values of a device that is switched on again could latch.
+			// The device was disconnected after a confirmed stop, for example switched off. Count no pause, so that no probation follows.
+			// Otherwise its first readings after power-on could fail the stop.
 		case c.link == linkDown, c.awaitsOwedStop():
-			// The watchdog pauses, but CLEAR would not resume it.
+			// The device is disconnected, or is out of service and has not stopped yet. Its watchdog pauses, but CLEAR would not resume it.
 			w.pausedSince = since
 		case !feeds(w.points, c):
 			// The runtime withholds the values. Report that only for a device that answers, and not for a short, normal gap.
@@ -180,6 +196,7 @@ func (o *Outputs) followPauses(now time.Time) (paused bool) {
 			o.stop.state.beginProbation(now, m.config.Logic.TimeToStop())
 		}
 	}
+	// Do not ask for CLEAR while a CLEAR is being carried out.
 	return paused && !o.stop.state.clearing
 }
 
@@ -203,15 +220,18 @@ func (o *Outputs) watchdogMayRestart(check stopCheck, now time.Time) bool {
 	return slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return f.ReadAt.Before(visibleAt) })
 }
 
-// proveStop follows how long the equipment has been safe since a CLEAR. It reports whether that has just become long enough.
+// proveStop measures how long the equipment has been safe without interruption since a CLEAR (stage 5). It returns true once, when that
+// time reaches safeWithin.
 func (o *Outputs) proveStop(now time.Time) bool {
 	s := &o.stop
 	cleared := o.current.clearedStop()
 	switch {
 	case cleared == "", s.failed != nil:
+		// There is nothing to prove, or the stop has failed again.
 		s.proven = ""
 		s.provingSince = time.Time{}
 	case s.proven == cleared:
+		// The stop is already proven.
 	case !s.inputs.safe():
 		s.provingSince = time.Time{}
 	case s.provingSince.IsZero():

@@ -14,21 +14,27 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// feedbackRead is the last attempt to read the tags of safeWhen from a device.
-// safeWhen is the Unit's list of conditions that show that its equipment has stopped, such as "speed below 1".
+// After a stop, sensors must confirm that the equipment stands still. The Unit lists these conditions in safeWhen, such as "speed below 1",
+// and their readings are called feedback. The regular polling may be too slow for that, or its connection may be broken. So this file makes
+// extra reads during a stop.
+
+// feedbackRead is the last extra read at one device. ended is zero while the read is running.
 type feedbackRead struct {
 	began, ended time.Time
 	failed       bool
 }
 
-// due reports whether to read again. readAt is the time of the oldest value, and only values since readAfter count.
+// due reports whether to read a condition's tag again. readAt is the time of its last reading from any source. readAfter is the time from
+// which a reading can show the effect of the last stop command.
 func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bool {
+	// Read no faster than the device's line allows, and pause at least as long as the last read took, so that others can use the line.
 	pause := max(conditions.FeedbackPeriod, d.Pace().Period, r.ended.Sub(r.began))
 	switch {
 	case r.ended.Before(r.began):
 		// The last read is still running.
 		return false
 	case r.failed && isLost(d):
+		// The device is disconnected. Retry rarely, because each attempt blocks the line until it times out.
 		return now.Sub(r.ended) >= lostRetry
 	case readAt.Before(readAfter) && r.began.Before(readAfter):
 		// The values are too old to show the effect of the stop. Read as soon as a reading counts.
@@ -39,12 +45,12 @@ func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bo
 	}
 }
 
-// followFeedback reads the tags of safeWhen on any path while the Unit holds or sends an owed stop, until ctx ends.
-// Each device has its own goroutine, so that a silent one delays no other.
+// followFeedback makes the extra reads until ctx ends. They are needed while the Unit is stopped, and while a single device is owed a stop
+// because it was taken out of service with running equipment. Each device has its own goroutine, so that a silent device delays no other.
 func (o *Outputs) followFeedback(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	// last has an entry without an end while a read is on its way. The lock guards it.
+	// last has the last read of each device. o.mu guards it.
 	last := map[*values.Device]feedbackRead{}
 	changed, cancel := o.modes.Subscribe()
 	defer cancel()
@@ -54,6 +60,7 @@ func (o *Outputs) followFeedback(ctx context.Context) {
 			running.Go(func() {
 				during, end := m.bind(ctx)
 				defer end()
+				// The argument true lets the read fall back to the device's second connection. A canceled read is no failure of the device.
 				failed := !readNow(during, d, list, true) && during.Err() == nil
 				o.locked(func() { last[d] = feedbackRead{began: last[d].began, ended: o.now(), failed: failed} })
 			})
@@ -76,11 +83,14 @@ func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[
 	case !m.isActive():
 		return m, nil
 	case o.stop.round != nil:
+		// The Unit has finished its stop sequence, and its standstill is being supervised.
 		readAfter = o.stop.round.readAfter()
-	case !m.owedStopsAnswer():
+	case !m.canDeliverOwedStop():
+		// Neither the Unit nor a single reachable device is being stopped.
 		return m, nil
 	}
 	now := o.now()
+	// Forget the devices that a new config has removed or replaced.
 	maps.DeleteFunc(last, func(d *values.Device, _ feedbackRead) bool { return m.devices[d.Module().Name] != d })
 	var keys []runtimeapi.TagKey
 	for _, f := range o.options.Conditions.Feedback() {

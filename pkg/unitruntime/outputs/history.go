@@ -15,7 +15,7 @@ const (
 	accepted
 )
 
-// observation is what a reading shows.
+// observation is what a reading shows of an output. nothing means that there is no reading, or that the read has failed.
 type observation uint8
 
 const (
@@ -24,34 +24,47 @@ const (
 	otherValue
 )
 
-// history has the writes and readings of one output during one hold.
-// compare derives from it whether the output has its hold value (its safe value), and when to write or read it again.
+// history has the writes and readings of one output while the Unit holds, that is, while the output must have its safe value (hold value).
+// The function compare derives from it the state of the output, and when to write or read again. The lifecycle is:
+//  1. In the zero value, response is notSent, which makes the first write due.
+//  2. recordWrite stores the response, and discards the last reading, because only a later reading can show the effect.
+//  3. recordReading stores the readings. The hold value confirms the output. Another value is a difference.
+//  4. A difference makes a rewrite due, which leads back to stage 2. There is a budget of maxRewrites rewrites.
+//
+// Some outputs are also refreshed: written periodically, so that the device does not fall back to a value of its own. Refreshes do not use
+// up the budget.
 type history struct {
 	// response and failure belong to the last write, which ended at wroteAt.
 	response response
 	failure  outputProblem
 	wroteAt  time.Time
-	// writes counts the answered writes, and silences the unanswered ones since then.
+	// writes counts the writes that the device has accepted or refused. Setting it to 1 (only the first write) restores the budget.
+	// silences counts the writes in a row that got no response.
 	writes, silences int
-	// interrupted is true if the device may have restarted since the only write of an output that cannot be read.
+	// interrupted is true if the value is unknown after a reconnect: the device may have restarted, and the output can neither be read nor
+	// be written a second time.
 	interrupted bool
 	// firstWriteAt is the end of the first write.
 	firstWriteAt time.Time
-	// refreshedAt is the end of the last refresh. renewedAt is the end of the last accepted write or refresh, or else of the first write.
+	// refreshedAt is the end of the last refresh, successful or not. The next refresh is timed from it.
+	// renewedAt is the end of the last accepted write or refresh, or else of the first write. If it is too old, the device may fall back.
 	refreshedAt, renewedAt time.Time
 
-	// readback is the last value that was requested after the last write, at readAt.
+	// readback is what the newest reading since the last write has shown. readAt is when that reading was requested.
 	readback observation
 	readAt   time.Time
-	// askedAt is the time of the last read after the last write. readFailures counts the failed ones in a row.
-	askedAt      time.Time
+	// askedAt is when the newest read since the last write was requested, even if it brought no value.
+	askedAt time.Time
+	// readFailures counts the failed reads in a row.
 	readFailures int
-	// wasRead is true if the output was read after a write. wasConfirmed is true if it has shown its hold value.
+	// wasRead is true once any read has brought a value, which proves that the output is readable.
+	// wasConfirmed is true once a reading has shown the hold value. A rewrite resets neither flag.
 	wasRead, wasConfirmed bool
 
-	// difference describes the first reading of another value, and differedAt is the time of the last one. The text is not updated,
-	// because each update would rewrite the Unit's status.
+	// difference is the message for the first reading of another value, or "". Later readings do not update the text, because each update
+	// would rewrite the Unit's status.
 	difference string
+	// differedAt is the time of the newest reading of another value.
 	differedAt time.Time
 }
 
@@ -67,7 +80,7 @@ func (h *history) dependsOnRequest() bool {
 // answered reports whether the device has accepted or refused the last write.
 func (h *history) answered() bool { return h.response == accepted || h.response == refused }
 
-// recordWrite records a write that ended at a time.
+// recordWrite records the first write or a rewrite. at is its end.
 func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.response = r
 	h.failure = failure
@@ -87,7 +100,8 @@ func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.writes++
 }
 
-// recordRefresh records a refresh that ended at a time. Readings stay valid, so that the state does not change in each period.
+// recordRefresh records a refresh. at is its end. Unlike recordWrite it keeps the last reading, because a confirmed output would otherwise
+// become unconfirmed in each refresh period.
 func (h *history) recordRefresh(at time.Time, r response) {
 	h.refreshedAt = at
 	// A refresh does not replace the first write, which is due again (notSent) after a user has repeated a command.
@@ -96,12 +110,13 @@ func (h *history) recordRefresh(at time.Time, r response) {
 	}
 	h.renewedAt = at
 	h.response = accepted
+	// The accepted refresh has delivered the hold value, so it counts as the first write if the device has answered no other.
 	h.writes = max(h.writes, 1)
 	h.silences = 0
 	h.interrupted = false
 }
 
-// recordReading records a read that was requested at a time. difference describes an otherValue.
+// recordReading records the result of a read. at is when the read was requested. difference is the message for the result otherValue.
 func (h *history) recordReading(at time.Time, readback observation, difference string) {
 	outdated := at.Before(h.wroteAt) || at.Before(h.askedAt)
 	if h.response == notSent || outdated {
@@ -146,14 +161,16 @@ func (h *history) confirm(at time.Time) {
 		h.difference = ""
 	}
 	h.wasConfirmed = true
-	// Allow all rewrites again after a quiet time, unless the output has differed even after the last allowed one.
+	// Restore the budget if no rewrite was necessary for quietTime. The exception is an output that differed even after the last rewrite of
+	// its budget: rewrites have not helped there, so the runtime does not begin them again.
 	exhausted := h.writes > maxRewrites && h.differedAt.After(h.wroteAt)
 	if !exhausted && at.Sub(h.wroteAt) >= quietTime {
 		h.writes = 1
 	}
 }
 
-// recordReconnect records that the device answers again after a failure that ended at a time. It may have restarted.
+// recordReconnect records that the device answers again, and so may have restarted and lost the hold value. failedAt is the end of the
+// failure. writeOnce is true if the tag's configuration forbids rewrites.
 func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 	switch {
 	case h.wroteAt.After(failedAt):
@@ -166,7 +183,7 @@ func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 		h.writes = 1
 		h.readFailures = 0
 	default:
-		// Forget the writes, so that the hold value is written again.
+		// The write was not accepted, or no reading can show whether the value has survived. Return to stage 1, to write it again.
 		*h = history{wasRead: h.wasRead}
 	}
 }

@@ -5,9 +5,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// In Idle, the runtime writes no Output, so people can move the equipment at its panel. This file notices that.
+// In Idle, the runtime writes no Output, so people can move the equipment at its panel. This file notices such activity in two ways: an
+// Output is not at its hold value (safe value), or a condition of safeWhen, which describes the standstill, is false.
 
-// differs reports whether a number of readings in a row have not shown the hold value of an unwritten Output. The caller holds the lock.
+// differs reports whether an Output that no run has written has left its hold value, in at least the given number of readings in a row. It
+// returns false if the tag cannot be read now, because the count is then outdated. The caller holds the lock.
 func (o *Outputs) differs(p *point, readings int) bool {
 	if !p.unwritten() || p.level.differences < readings {
 		return false
@@ -15,7 +17,8 @@ func (o *Outputs) differs(p *point, readings int) bool {
 	return p.compared() && !o.options.Store.Current(p.tag.TagKey).Status.Bad()
 }
 
-// describeMissingHoldValue leaves out the present value, because each change of it would change the status.
+// describeMissingHoldValue returns the message for such an Output. It leaves out the present value, because each new value would cause an
+// update of the Unit's status.
 func describeMissingHoldValue(t *config.Tag) string {
 	return t.Path() + " does not have its hold value " + physicalrules.Cut(*t.HoldValue)
 }

@@ -13,20 +13,27 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// This file decides when the runtime ends a run by itself, for example because an interlock has tripped. Such a decision is a latch.
-// It takes effect without the server, and stays until the server has acknowledged it.
+// When an interlock trips or a batch reaches its amount, the equipment must stop even if the server is away. So the runtime ends the run by
+// itself. That decision is called a latch, because it stays in force until the server has acknowledged it, even if its cause disappears.
+//
+// A latch either holds the Unit (stops the equipment because of a fault, and lists the causes), or completes the run (the Unit's condition
+// completeWhen is true). This file decides when to create one. safeWhen is the Unit's list of conditions that show a standstill.
 
-// lastSteps is how long after a request to end the program still executes steps. The rest of its time is for the hold values.
+// lastSteps is how long the program still executes the steps of a sequence after its pod was asked to terminate. The remaining 4 s are
+// reserved for writing the safe values of the Outputs.
 const lastSteps = runtimeapi.EndLimit - 4*time.Second
 
 // findings are what the runtime has observed of a run.
 type findings struct {
+	// verdict is the state of the interlocks and of completeWhen.
 	verdict conditions.Verdict
 	// failed are the required devices that have failed.
 	failed []string
-	// lost has a cause for each lost Output, and for each device that has left service while its equipment runs.
+	// lost has a cause for each Output that no longer has its expected value, and for each device that a user has taken out of service
+	// while its equipment runs.
 	lost []runtimeapi.HoldCause
-	// stoppedByOther is true if a previous runtime seems to have sent its stop commands. stopFailed is true while that is latched.
+	// stoppedByOther is true if a previous runtime seems to have stopped the equipment. See suspicion.
+	// stopFailed is true if equipment kept moving after the last stop, and no user has sent CLEAR since.
 	stoppedByOther, stopFailed bool
 }
 
@@ -37,12 +44,14 @@ func (o *Outputs) supervise(ctx context.Context) {
 	for o.options.Conditions.Wait(ctx, wakeup.UntilTick(o.now(), tick), changed) {
 		o.latchIfDue()
 		o.superviseRunOn()
+		// o.waits ends lastSteps after a request to terminate. Fail a sequence that still runs then, so that the safe values follow.
 		if m := o.mode(); m.executes() && o.waits.Err() != nil {
 			o.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil)
 		}
 	}
 }
 
+// latchIfDue judges the run and the stop once. If there is a new latch, or the failed stop has changed, it saves and applies that.
 func (o *Outputs) latchIfDue() {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -54,7 +63,8 @@ func (o *Outputs) latchIfDue() {
 	}
 }
 
-// nextLatch judges the run for a mode, and returns its latch or a new one. The caller holds commitMu.
+// nextLatch returns a new latch if the run must end, and otherwise m.latch, which may be nil. m is a snapshot of the current mode, or a
+// mode that is about to apply. As a side effect, it stores what it has observed in o.current. The caller holds commitMu.
 func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	run := m.run()
 	o.locked(func() { run.StopLate = o.stopIsLate() })
@@ -72,9 +82,11 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 		m.addHiddenCauses(latch, found, now)
 	}
 	if latch == nil && m.seesQuietUnit(found.verdict) {
-		// This runtime will see the next cause begin. So it may execute that sequence, which no previous runtime can have begun.
+		// No cause exists now, so this runtime will witness the beginning of the next one. Only a witness may execute the sequence of a
+		// latch, because it knows that no previous runtime has already executed some of the steps.
 		o.current.witness = true
 	}
+	// Remember which devices had already failed during the run, so that only a new failure cuts a long stop sequence short.
 	if m.holdable() {
 		o.current.failedInRun = found.failed
 	}
@@ -91,11 +103,12 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	latch.At = now
 	latch.InCompleting = m.goal == v1alpha1.SequenceComplete
 	o.options.Log.Info("The runtime ends the run", "latch", latch.ID, "causes", latch.Causes, "completion", latch.Completion)
+	// The metric counts only the holds that the runtime decides without the server's supervision.
 	if latch.Holds() && m.unsupervised(now) {
 		o.options.Metrics.Latches.Inc()
 	}
-	// Report the hold to the monitor now, which restarts the evaluation of safeWhen. A restart after the latch is saved would discard
-	// readings that already show safe equipment.
+	// Report the new state to the monitor of the conditions now, because the monitor then begins to evaluate safeWhen from scratch. If that
+	// happened only after the latch is saved, it would discard readings that already show stopped equipment.
 	latched := *m
 	latched.latch = latch
 	o.options.Conditions.Enter(latched.run())
@@ -115,14 +128,14 @@ func (m *mode) seesQuietUnit(verdict conditions.Verdict) bool {
 	}
 }
 
-// causeOfLatch returns a latch without ID and time, or nil. While the server is in contact, it decides what a failed device means.
-// A program that was asked to end holds the Unit if it has no contact, or if no standby runtime takes over in time.
+// causeOfLatch returns a latch for the first reason to end the run, or nil if the run may go on. The caller adds the ID and the time.
 func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 	hold := func(cause v1alpha1.HoldCause, object, message string) *runtimeapi.Latch {
 		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
 	}
 	verdict := found.verdict
-	// Collect all tripped interlocks now, because some are no longer checked once the Unit holds.
+	// Collect all tripped interlocks now, because some are no longer checked once the Unit holds. Leave out those that a user has bypassed,
+	// and the tolerated ones, which only restrict what users may switch on.
 	var trips []runtimeapi.HoldCause
 	for _, trip := range verdict.Tripped {
 		if !m.desired.Bypassed(trip.Name, now) && !slices.Contains(verdict.Tolerated, trip.Name) {
@@ -131,14 +144,17 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 	}
 	switch manual := m.desired.Manual(); {
 	case !m.holdable():
+		// No run is in progress, or it is already being stopped.
 		return nil
 	case len(trips) > 0:
 		return &runtimeapi.Latch{Causes: trips}
 	case verdict.CounterProblem != "":
+		// The counter that measures the batch cannot be trusted, so the run might never complete.
 		return hold(v1alpha1.HoldCauseInterlock, v1alpha1.ObjectCompleteWhen, "completeWhen: "+verdict.CounterProblem)
 	case m.failedToStart():
 		return hold(v1alpha1.HoldCauseSequence, string(m.execution.Name), m.execution.Describe())
 	case m.unsupervised(now) && len(found.failed) > 0:
+		// Normally the server decides whether a failed device holds the Unit. Without the server, the runtime must.
 		latch := &runtimeapi.Latch{}
 		for _, name := range found.failed {
 			message := "the runtime held the Unit because " + name + " failed while the server was away"
@@ -146,6 +162,7 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		}
 		return latch
 	case m.unsupervised(now) && !m.endRequested.IsZero():
+		// The pod is terminating, and no other runtime has taken over. Equipment must not keep running without a runtime.
 		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime,
 			"the runtime held the Unit because it had to end before a standby runtime took over")
 	case verdict.Completion != "" && manual != nil:
@@ -162,6 +179,7 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 	case found.stoppedByOther:
 		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "a previous runtime may have stopped the equipment: safeWhen is true")
 	case found.stopFailed && m.goal != v1alpha1.SequenceComplete:
+		// The server has accepted a command such as RESTART before it learned that the previous stop had failed.
 		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "the last stop failed just before the command")
 	default:
 		return nil
@@ -171,6 +189,7 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 // addHiddenCauses adds the other causes, such as a power cut, to a latch that names only devices. Users can restart all Units that only
 // devices hold in one step, and would otherwise overlook these causes.
 func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time.Time) {
+	// An interlock with a BlindTag has tripped only because that tag cannot be read, so it also counts as caused by a device.
 	notByDevice := func(c runtimeapi.HoldCause) bool { return c.Cause != v1alpha1.HoldCauseDevice && c.BlindTag == "" }
 	if !latch.Holds() || slices.ContainsFunc(latch.Causes, notByDevice) {
 		return
@@ -183,7 +202,7 @@ func (m *mode) addHiddenCauses(latch *runtimeapi.Latch, found findings, now time
 	}
 }
 
-// lostOutputs returns a cause for the first Outputs that have lost their values in a run. The caller holds the lock.
+// lostOutputs returns a cause for each Output that no longer has its expected value in a run, up to maxCauses. The caller holds the lock.
 func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	const maxCauses = 8
 	if !m.supervisesOutputs() {
@@ -205,13 +224,14 @@ func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	return causes
 }
 
-// unsupervised reports whether the server is away, or can no longer help a program that must end.
+// unsupervised reports whether the runtime cannot count on the server: the server has been silent for too long, or has not moved the Unit
+// to another runtime in time after this pod was asked to terminate.
 func (m *mode) unsupervised(now time.Time) bool {
-	return now.Sub(m.lastContact) > runtimeapi.ContactTimeout || m.endsFor(now) > runtimeapi.SwitchoverLimit
+	return now.Sub(m.lastContact) > runtimeapi.ContactTimeout || m.sinceEndRequest(now) > runtimeapi.SwitchoverLimit
 }
 
-// endsFor returns the time since the program was asked to end, or 0.
-func (m *mode) endsFor(now time.Time) time.Duration {
+// sinceEndRequest returns the time since the program was asked to end, or 0.
+func (m *mode) sinceEndRequest(now time.Time) time.Duration {
 	if m.endRequested.IsZero() {
 		return 0
 	}
@@ -221,9 +241,10 @@ func (m *mode) endsFor(now time.Time) time.Duration {
 // suspicion detects that a previous runtime has stopped the equipment without reaching the server. The Unit would then stay Running with
 // stopped equipment. The sign is that safeWhen, the conditions that show a standstill, is unexpectedly true at a failover.
 type suspicion struct {
-	// pending is true from a desired state in runtimeapi.PhaseFailover until safeWhen was read in another phase.
+	// pending is true while a standstill could be the work of the previous runtime. It is set during a failover, and cleared by the first
+	// conclusive reading of safeWhen after the failover.
 	pending bool
-	// expected is true if a true safeWhen shows no stop: it was true before, or the equipment has not moved yet.
+	// expected is true if a standstill needs no explanation: this runtime has already seen it, or the run has not moved the equipment yet.
 	expected bool
 }
 
@@ -248,6 +269,7 @@ func (s *suspicion) observe(m *mode, feedback []conditions.Feedback) (stopped bo
 		stopped = surprising && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
 		s.expected = true
 	}
+	// This observation was conclusive. Stay suspicious only while the failover lasts, because the previous runtime may still act.
 	s.pending = failover
 	return stopped
 }

@@ -11,11 +11,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file decides which value the runtime expects at each Output and Setpoint: the last one that any runtime has written.
-// An Output that the run has not written must have its hold value. All callers hold the lock.
-// This expected value is called the level of the tag.
+// To notice that a device has dropped a value, or that someone has switched equipment on at its panel, the runtime must know which value to
+// expect at each Output and Setpoint. That value is the level of the tag. A write of this runtime sets the level (point.go). This file sets
+// the levels that have another source:
+//   - After a failover, the level is the last value that a previous runtime has written. The server lists these in the desired state.
+//   - An Output that the present run has not written is called unwritten. Its level is its hold value (safe value), such as "off".
+//
+// A refresh writes a level again periodically, for a device that would otherwise fall back to its own value. All callers hold the lock.
 
-// followLevels applies the events of a transition to the expected values.
+// followLevels updates the levels after a change of the desired state, the config or the runtime's role.
 func (t transition) followLevels() {
 	m := t.after
 	switch {
@@ -25,6 +29,7 @@ func (t transition) followLevels() {
 		m.forgetOwnWrites()
 		m.inheritWrites(t.now)
 	case t.reconfigured():
+		// The new config may have new tags. The list of tags that the previous runtime has refreshed applies only to the previous config.
 		m.refreshed = nil
 		m.inheritWrites(t.now)
 	case t.writesChanged():
@@ -33,6 +38,7 @@ func (t transition) followLevels() {
 	for w, p := range m.points() {
 		switch {
 		case !p.isOutput() || !p.tag.Writable():
+			// Only writable Outputs are expected at their hold values.
 		case w.simulates() && p.level == nil:
 			// Expect no value, because a simulated tag follows a curve until it is written.
 		case m.phase() == phaseIdle:
@@ -60,7 +66,8 @@ func (p *plan) points() iter.Seq2[*writer, *point] {
 	}
 }
 
-// forgetOwnWrites forgets the hold values that this program wrote as a standby runtime, unless that hold still lasts.
+// forgetOwnWrites drops the levels from this program's time as a standby runtime, in which it may have written hold values. The active
+// runtime may have written newer values since. The levels stay if the hold values are still enforced.
 func (m *mode) forgetOwnWrites() {
 	if m.enforced {
 		return
@@ -82,6 +89,7 @@ func (m *mode) inheritWrites(now time.Time) {
 			continue
 		}
 		last, listed := written[p.tag.TagKey]
+		// An Uncertain write got no response. If the tag is not read back either, nothing can show whether the value has arrived.
 		unverifiable := last.Uncertain && !p.compared()
 		switch {
 		case !listed || unverifiable:
@@ -92,8 +100,10 @@ func (m *mode) inheritWrites(now time.Time) {
 		case p.level == nil || p.level.value != last.Value:
 			p.expect(last.Value, now)
 			p.level.uncertain = last.Uncertain
+			// The write may be very recent, so give the device settleTime to show the value.
 			p.level.changes = changes{{last.Value, now.Add(settleTime)}}
-			// The tag is not read back, so the device may have dropped the value unnoticed. A refresh could then restart the equipment.
+			// If a refreshed tag is not read back (blind), the device may have fallen back unnoticed while no runtime refreshed it. Mark
+			// the level as lost, which ends the refreshes, because the next one could restart the equipment.
 			if p.blind() && !m.continuesRefresh(w, p) {
 				p.lose("its refresh was interrupted by an edit or a new runtime", now)
 			}
@@ -101,7 +111,8 @@ func (m *mode) inheritWrites(now time.Time) {
 	}
 }
 
-// inherits reports whether the server's last value of a tag counts.
+// inherits reports whether to take the level of a tag from the server's list. A write of this runtime takes precedence over the list. The
+// value of an Output applies only while the run goes on (the state is Holdable), and that of a Setpoint in every state.
 func (m *mode) inherits(p *point) bool {
 	switch {
 	case p.written || !p.tag.Writable():
@@ -113,12 +124,14 @@ func (m *mode) inherits(p *point) bool {
 	}
 }
 
-// continuesRefresh reports whether the previous runtime has refreshed the same tag until a planned move.
+// continuesRefresh reports whether the refreshes of a tag have had no gap: the previous runtime has handed the Unit over in a planned move,
+// and was refreshing the same tag at the same address until then.
 func (m *mode) continuesRefresh(w *writer, p *point) bool {
 	return m.switchedOver && slices.Contains(m.refreshed, p.checksum(w.device))
 }
 
-// endRun expects the hold value in Idle. If the last step has just written it, the device keeps its time to show it.
+// endRun makes an Output unwritten in Idle, so that its hold value is expected. If the hold value has already been written successfully,
+// the level is kept, because it records how much time the device still has to show that write.
 func (p *point) endRun(now time.Time) {
 	if !p.atHoldValue() || !p.level.reliable() {
 		p.expect(*p.tag.HoldValue, now)
@@ -131,15 +144,18 @@ func (t transition) superviseOutput(p *point) {
 	if p.level != nil && !p.unwritten() {
 		return
 	}
-	isNew := !p.atHoldValue()
-	if isNew {
+	newlyExpected := !p.atHoldValue()
+	if newlyExpected {
 		p.expect(*p.tag.HoldValue, t.now)
 		p.level.unwritten = true
 	}
 	switch {
 	case !t.after.mayDiffer(p):
+		// From now on, another value is a fault.
 		p.level.uncertain = false
-	case isNew || t.leftIdle():
+	case newlyExpected || t.leftIdle():
+		// An uncertain level tolerates other values until a reading shows the hold value. Set the flag only when the supervision begins, so
+		// that a later call does not undo the effect of such a reading.
 		p.level.uncertain = true
 	}
 }
@@ -159,7 +175,8 @@ func (m *mode) mayDiffer(p *point) bool {
 	}
 }
 
-// fallsBackUntilStart reports whether a start step writes a refreshed Output. Nothing refreshes it in Idle, so its device falls back.
+// fallsBackUntilStart reports whether an Output needs refreshes, and a step of the start sequence writes it. Outputs are not refreshed in
+// Idle, so the device shows its own fallback value until that step.
 func (m *mode) fallsBackUntilStart(p *point) bool {
 	return p.tag.RefreshPeriod > 0 && plantconfig.WritesTag(m.config.Logic.Sequences.Steps(v1alpha1.SequenceStart), p.tag.Path())
 }

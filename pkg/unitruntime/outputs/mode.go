@@ -15,6 +15,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
+// The mode combines all that decides what the runtime may write: the desired state from the server, the runtime's own decisions, and the
+// config. This file defines the mode and the questions that other files ask about it. transition.go changes it.
+//
+// To hold a Unit means to stop its equipment, and to give each Output its hold value (safe value). The goal is the sequence of steps that
+// the Unit's state asks for, such as start, hold or abort.
+//
+// During a failover a Unit has two runtime pods, of which only one is active. These predicates describe the role of this pod:
+//
+//	isNamed        the desired state names this pod as active; that state may come from the state file
+//	namedByServer  isNamed, and the server has sent that state since the program started
+//	isActive       isNamed, and this pod has not stepped down for another
+//	inCharge       isActive, and a config is loaded
+//	operates       isActive and namedByServer
+
 // activity is what the runtime does with the equipment.
 type activity uint8
 
@@ -33,9 +47,10 @@ const (
 // epoch, and is cancelled when that ends. So a write of a run cannot follow the hold that ends the run.
 type epoch struct {
 	activity activity
-	// forGoal is the number of the goal.
+	// forGoal is the serial number of the goal (sequencing.goalNumber), so that a second hold gets a new epoch. It is 0 for the activities
+	// waiting and running.
 	forGoal int
-	// revision is that of the desired state at the beginning.
+	// revision is the revision of the desired state when the epoch began. Users' requests with an older revision are refused.
 	revision int64
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -62,37 +77,45 @@ func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) 
 	}
 }
 
-// mode is what the runtime may do at one moment. Its parts are replaced but never changed.
-// So a shallow copy is a consistent snapshot.
+// mode is what the runtime may do at one moment. A change replaces the values that its fields point to, and does not modify them. So a
+// shallow copy is a consistent snapshot.
 type mode struct {
 	*epoch
 	*plan
 	sequencing
-	// preparation is the epoch of users' writes in Idle and Held. START and RESTART do not end it: the run waits for its requests.
+	// preparation is a second epoch, for the Setpoints that users write in Idle and Held. START and RESTART do not cancel these writes. The
+	// run waits for them, because it needs the values.
 	preparation *epoch
 	// pod is the UID of the runtime's own pod.
 	pod string
-	// desired is the current desired state, or nil. fresh is true if it came since the program started.
+	// desired is the current desired state, or nil.
 	desired *runtimeapi.DesiredState
-	fresh   bool
-	latch   *runtimeapi.Latch
-	// skipped are the tags in DesiredState.Skipped.
+	// fresh is true if desired came from the server. It is false if desired was only loaded from the state file after a restart.
+	fresh bool
+	// latch is the runtime's own decision to hold or complete the run, for example after an interlock has tripped, or nil.
+	latch *runtimeapi.Latch
+	// skipped has the tags that must not be written, because another tag writes the same output (DesiredState.Skipped).
 	skipped map[runtimeapi.TagKey]bool
-	// stored is true if the state file has the desired state and the latch.
+	// stored is false while the desired state and the latch are in force but are still being saved to the state file.
 	stored bool
-	// steppedDown is true if another pod has the active runtime. This one only ends its pulses.
+	// steppedDown is true once this pod has given way to another runtime. It then only releases the push buttons (pulses) that it has
+	// pressed.
 	steppedDown bool
 	// enforced is true while Outputs must have their hold values: from the end of a stop sequence until the Unit no longer holds.
 	enforced bool
-	runOn    runOn
-	// lastContact is the time of the last desired state, and leaseEnd the end of its lease.
+	// runOn lists which Outputs keep running during a long stop sequence, like a cooling fan, and which get their hold values early.
+	runOn runOn
+	// lastContact is when the server sent the last desired state.
+	// leaseEnd is when the permission to start equipment (the lease) expires, unless another desired state renews it.
 	lastContact, leaseEnd time.Time
 	// endRequested is when the program was asked to end, or zero.
 	endRequested time.Time
-	// judged is the config that verdict is about.
-	judged  *config.Config
+	// judged is the config with which verdict was computed. After an edit, it briefly differs from the current config.
+	judged *config.Config
+	// verdict is the last evaluation of the interlocks and of the condition that completes the run.
 	verdict conditions.Verdict
-	// failedInRun has the devices that had failed while the Unit could last be held. An override lets a run go on without them.
+	// failedInRun has the devices that had already failed before the run ended, which a user's override can allow. They do not count as a
+	// new fault during the stop sequence.
 	failedInRun []string
 }
 
@@ -126,7 +149,7 @@ func (m *mode) leaseLeft(now time.Time) time.Duration {
 // logic returns the conditions and sequences with the parameters of the run.
 func (m *mode) logic() plantconfig.Logic { return m.config.Logic.With(m.run().Parameters) }
 
-// run returns the Unit's run as its conditions see it.
+// run returns what the monitor of the conditions must know about the present run.
 func (m *mode) run() conditions.Run {
 	run := conditions.Run{State: m.observedState(), Active: m.isActive()}
 	if m.desired == nil {
@@ -139,6 +162,7 @@ func (m *mode) run() conditions.Run {
 		run.ID = stored.ID
 		run.Count = stored.Count
 	}
+	// Before START or RESTART, the server asks for a check of the conditions. Use the parameters of the run that is about to begin.
 	if check := m.desired.Check; check != nil && !isa88.Holdable(m.desired.State) {
 		run.Parameters = check.Parameters
 	}
@@ -154,12 +178,14 @@ func (m *mode) observedState() isa88.State {
 	case m.desired == nil:
 		return ""
 	case isa88.Holds(m.desired.State):
+		// The server has already ended or interrupted the run, so a latch adds nothing.
 		return m.desired.State
 	case m.latch.Holds():
 		return isa88.Holding
 	case m.latch != nil:
 		return isa88.Completing
 	case m.beginsRun() && !m.unfinished():
+		// The start or restart sequence has finished, although the server may not know that yet.
 		return isa88.Running
 	default:
 		return m.desired.State
@@ -175,6 +201,7 @@ func (m *mode) nextActivity() (activity, int) {
 	case m.executes():
 		return stepping, m.execution.goalNumber
 	case m.due:
+		// A sequence is due, but has not begun here. Wait, because the hold values must not overtake its steps.
 		return waiting, 0
 	case m.goal.EndsWithHoldValues():
 		return holding, m.goalNumber
@@ -185,10 +212,11 @@ func (m *mode) nextActivity() (activity, int) {
 	}
 }
 
-// holdable reports whether an interlock or a lost device holds the Unit now.
+// holdable reports whether a fault, such as a tripped interlock or a failed device, would hold the Unit now.
 func (m *mode) holdable() bool {
 	switch m.goal {
 	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
+		// These sequences can move equipment while their steps run. A failed reset sequence (failedToStart) must lead to a hold too.
 		return m.executes() || m.failedToStart()
 	default:
 		return isa88.Holdable(m.observedState())
@@ -199,13 +227,15 @@ func (m *mode) holdable() bool {
 // a PLC may switch Outputs off by itself while equipment stops.
 func (m *mode) supervisesOutputs() bool { return m.holdable() && m.goal != v1alpha1.SequenceComplete }
 
-// stopping reports whether the goal uses the steps of hold, stop or abort.
+// stopping reports whether the goal uses the steps of hold, stop or abort. A Unit without a complete sequence completes with its stop
+// steps.
 func (m *mode) stopping() bool {
 	usesStop := m.goal == v1alpha1.SequenceComplete && len(m.config.Logic.Sequences.Declared(m.goal)) == 0
 	return m.goal.Stops() || usesStop
 }
 
-// stops reports whether a write cannot start equipment: it is the tag's hold value, or a Command that one of the sequences also sends.
+// stops reports whether a write is known to stop equipment: it writes the tag's hold value, or a Command that a step of the given stop
+// sequences also writes.
 func (m *mode) stops(t *config.Tag, value string, sequences ...v1alpha1.SequenceName) bool {
 	if t.HoldValue != nil {
 		return plantconfig.SameValue(value, *t.HoldValue)

@@ -61,7 +61,7 @@ type Options struct {
 	Clock clock.Clock
 	// Events records what happens at the equipment.
 	Events *events.Log
-	// Conditions judges the interlocks and completeWhen. Failed returns the required devices that have failed.
+	// Conditions evaluates the interlocks, and the condition that completes a run. Failed returns the required devices that have failed.
 	Conditions *conditions.Monitor
 	Failed     func() []string
 	// PodUID is the UID of the runtime's own pod. NewID returns a unique ID.
@@ -88,15 +88,16 @@ type Outputs struct {
 	modes notify.Broadcaster
 	// commandsDue wakes the goroutine that repeats stop commands.
 	commandsDue chan struct{}
-	// owedStops notifies when the commands of an owed stop are due.
+	// owedStops wakes the goroutine that sends stop commands to devices that were taken out of service before they had stopped.
 	owedStops notify.Broadcaster
 	// waits is cancelled at shutdown, when no time is left for the waits of a sequence.
 	waits    context.Context
 	endWaits context.CancelFunc
 
-	// commitMu serializes changes of the desired state and the latch with the state file. saved is the state in the file, or empty.
+	// commitMu is held while a new desired state or latch is saved and put in force. Take it before mu.
 	commitMu sync.Mutex
-	saved    State
+	// saved is what this program has last saved to the state file. commitMu guards it.
+	saved State
 
 	// mu guards the other fields, and those of the writers. It is never held while a device or the disk works.
 	mu      sync.Mutex
@@ -143,10 +144,11 @@ func New(options Options) *Outputs {
 	return o
 }
 
-// Apply replaces the hold plan. When it returns, nothing more is sent to previous devices.
+// Apply puts a new config and its devices in force. When it returns, nothing more is sent to the devices that it has replaced.
 func (o *Outputs) Apply(set *values.Set) {
 	previous := o.mode().writers
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}, keyTags: keyTagsOf(set.Config)}
+	// Each device with a written tag needs a writer. Reuse the existing writer, because it knows what was written to the device.
 	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
 	for _, name := range slices.Sorted(maps.Keys(written)) {
 		next.writers[name] = previous[name]
@@ -155,6 +157,7 @@ func (o *Outputs) Apply(set *values.Set) {
 		}
 		next.sortedWriters = append(next.sortedWriters, next.writers[name])
 	}
+	// End the goroutines of removed and replaced devices first, because a writer's device may change only while its goroutine does not run.
 	for name, w := range previous {
 		if next.writers[name] == nil || w.device != set.Devices[name] {
 			w.finish()
@@ -189,6 +192,7 @@ func (o *Outputs) Run(ctx context.Context) {
 
 // Stop ends all writing, and the extra readings for conditions.
 func (o *Outputs) Stop() {
+	// A runtime that has given way to another still ends its own pulses, so that no push button stays pressed.
 	if o.SteppedDown() {
 		o.AwaitPulses()
 	}
@@ -202,25 +206,27 @@ func (o *Outputs) Stop() {
 // AwaitPulses waits until the runtime has tried to end each open pulse. Call it before a new config, which may remove the pulse's tag.
 func (o *Outputs) AwaitPulses() {
 	pressed := func(w *writer) bool {
-		owed := func(p *point) bool { return p.pulse != nil && p.pulse.owed }
+		endNotTried := func(p *point) bool { return p.pulse != nil && p.pulse.owed }
 		if w.device == nil {
 			return false
 		}
 		pressing := w.sending != nil && w.sending.tag.Pulse > 0
-		return pressing || slices.ContainsFunc(w.points, owed)
+		return pressing || slices.ContainsFunc(w.points, endNotTried)
 	}
 	o.await(context.Background(), pulseLimit, func() bool { return !slices.ContainsFunc(o.current.sortedWriters, pressed) })
 }
 
-// AwaitEnd returns when a program that was asked to end may end, at the latest after runtimeapi.EndLimit.
-// Outputs must not keep users' values when nothing supervises them any longer.
-// If the server is in contact, another runtime takes over, or the server requests a hold.
-// If neither happens within runtimeapi.SwitchoverLimit, or there is no contact, the runtime holds the Unit.
+// AwaitEnd is called when the pod is asked to terminate. It returns when the program may exit, at the latest after runtimeapi.EndLimit.
+// Equipment must not keep running without a runtime, so it waits until another runtime has taken over, or the equipment has stopped.
+//
+// Normally the server arranges one of the two. If it has not within runtimeapi.SwitchoverLimit, or is not in contact, the runtime holds the
+// Unit itself (see causeOfLatch).
 func (o *Outputs) AwaitEnd(ctx context.Context) {
 	o.locked(func() { o.current.endRequested = o.now() })
 	if o.await(ctx, lastSteps, o.mayEnd) || ctx.Err() != nil {
 		return
 	}
+	// Time is running out. Cut the running sequence short, so that the remaining seconds are left for the hold values.
 	o.endWaits()
 	if !o.await(ctx, runtimeapi.EndLimit-lastSteps, o.mayEnd) && ctx.Err() == nil {
 		o.options.Log.Info("Time limit reached: the program ends although devices may not have their hold values")
@@ -239,7 +245,7 @@ func (o *Outputs) mayEnd() bool {
 	return holdInForce && o.reportSafeState().AtGoal()
 }
 
-// observe gets readings of one device.
+// observe passes new readings to the writer of their device. The store calls it with the readings of one device at a time.
 func (o *Outputs) observe(readings []values.Reading) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -12,21 +12,29 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 )
 
-// owedStop is the stop of a device that was taken out of service before its equipment had stopped. Until the device has taken this stop,
-// its writer sends hold values and stop commands as in a hold, in any state of the Unit.
+// A user can take a device out of service before its equipment has stopped, for example a drive that lost its connection while it ran. The
+// Unit then goes on without the device, but the runtime still owes the device a stop, in every state of the Unit:
+//  1. The runtime keeps trying to send the device's stop commands and hold values (the safe values of its Outputs), and to end its open
+//     pulses (push buttons that are still pressed).
+//  2. When all of these have had their effect, a device with a watchdog must also pass a probation.
+//  3. The device has now "taken" its stop, and service.go drops the owedStop.
 //
-// A device has taken its stop when it has got its stop commands, has no open pulse, and has its hold values. A device with a watchdog must
-// also pass a probation. safeWhen is the Unit's list of conditions that show a standstill, and safeWithin is the time to reach it.
+// safeWhen is the Unit's list of conditions that show a standstill. safeWithin (TimeToStop) is the time that equipment has to reach it.
+
+// owedStop is the progress of the stop that one device is owed.
 type owedStop struct {
-	// epoch allows the stop commands. It does not depend on the state of the Unit.
-	epoch    *epoch
+	// epoch is the lifetime of the writes of this stop. It is separate from the Unit's epoch, so a change of the Unit's state does not
+	// cancel them.
+	epoch *epoch
+	// commands has the attempts to send the stop commands.
 	commands delivery
-	// due is true if the stop commands are due, and sending while they are on their way.
+	// due is set by judgeOwedCommands to request an attempt. sendOwedStops clears it, and sets sending until the attempt has ended.
 	due, sending bool
-	// failingSince is zero unless the device refuses or contradicts the stop. overdue is true after safeWithin of that.
+	// failingSince is since when the device has been reachable but has not obeyed the stop. Otherwise it is zero.
 	failingSince time.Time
-	overdue      bool
-	probation    probation
+	// overdue is true once failingSince is safeWithin ago.
+	overdue   bool
+	probation probation
 }
 
 // probation tests whether equipment stays stopped while its watchdog is fed. If only the expired watchdog has stopped the equipment, new
@@ -34,7 +42,8 @@ type owedStop struct {
 type probation struct {
 	// running is true while the device shows the effect of its stop. Its watchdog may then get values.
 	running bool
-	// fedSince is zero unless it gets them. fedAt is the last such time.
+	// fedSince is since when the watchdog has been fed without a break. It is zero while the watchdog is not fed.
+	// fedAt is the last time at which it was being fed. It is kept during a break.
 	fedSince, fedAt time.Time
 }
 
@@ -50,7 +59,7 @@ func (s *owedStop) state() v1alpha1.OwedStopState {
 	}
 }
 
-// owedSteps returns the stop sequence up to the last Command of a device.
+// owedSteps returns the stop sequence up to the last step that writes a Command of a device. It is empty if there is no such step.
 func (m *mode) owedSteps(module string) []v1alpha1.Step {
 	steps := m.config.Logic.Sequences.StopSteps(m.goal)
 	return steps[:m.lastCommand(steps, module)+1]
@@ -63,6 +72,7 @@ func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) 
 	if s.due {
 		w.owedStops.Notify()
 	}
+	// An untrusted device responds, but its program is halted or it was exchanged. Its responses prove nothing.
 	answers := !isLost(w.device) && !isUntrusted(w.device)
 	fails := commandsFail || slices.ContainsFunc(w.points, (*point).resistsStop)
 	// Only a device that answers can become overdue. Silence is expected of a device that is out of service.
@@ -81,7 +91,8 @@ func (w *writer) judgeOwedStop(check safeWhenCheck, now time.Time) (taken bool) 
 	return w.judgeProbation(check, now)
 }
 
-// judgeProbation reports whether the equipment has stood still for safeWithin with a running watchdog. A movement closes the latch.
+// judgeProbation reports whether the equipment has stood still for safeWithin with a running watchdog. If the equipment moves instead, the
+// stop fails, which pauses all watchdogs of the Unit until a user sends CLEAR.
 func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool) {
 	p := &w.service.owed.probation
 	safeWithin := w.current.config.Logic.TimeToStop()
@@ -99,7 +110,8 @@ func (w *writer) judgeProbation(check safeWhenCheck, now time.Time) (passed bool
 	return now.Sub(p.fedSince) >= safeWithin
 }
 
-// movement returns a Good value that contradicts an owed stop, or nil.
+// movement returns a reading that shows that the equipment has not stopped, or nil. That is a false condition of safeWhen if the device has
+// stop commands, or an Output that does not keep its hold value.
 func (w *writer) movement(check safeWhenCheck) *contradiction {
 	if f := w.contradictionOfCommands(check); f != nil && len(w.current.owedSteps(w.module)) > 0 {
 		return &contradiction{tag: f.Tag, message: f.Message, readAt: f.ReadAt}
@@ -121,8 +133,10 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 	}
 	d := &s.commands
 	d.recordRecovery(w.device)
+	// stopped and moves are both false if the sensors are missing, unreadable or not yet read again.
 	stopped := w.showsEffectOfCommands(check, d.triedAt)
 	moves := w.contradictionOfCommands(check) != nil
+	// Pass lost as false, because only the failures of a reachable device matter here.
 	failing = moves || d.undeliverable(false)
 	if s.sending {
 		return false, failing
@@ -135,8 +149,9 @@ func (w *writer) judgeOwedCommands(check safeWhenCheck, now time.Time) (taken, f
 		// The first attempt has not ended yet.
 		return false, failing
 	case d.needed:
-		// Accept a refusal if the equipment has stopped, because some PLCs refuse a stop then. Do not if the device has a watchdog: that
-		// may have stopped the equipment, and its next value would start it.
+		// The device has not accepted the commands. A refusal is good enough if the equipment stands still, because some PLCs refuse to
+		// stop what has already stopped. That does not apply with a watchdog: the expired watchdog may be all that keeps the equipment
+		// stopped.
 		harmless := stopped && !w.hasWatchdog()
 		return d.refused() && harmless, failing
 	case stopped:
@@ -153,7 +168,9 @@ func (w *writer) ownFeedback(check safeWhenCheck) []conditions.Feedback {
 	return slices.DeleteFunc(slices.Clone(check.trusted), func(f conditions.Feedback) bool { return moduleOf(f) != w.module })
 }
 
-// showsEffectOfCommands reports whether safeWhen confirms stop commands that were sent at a time.
+// showsEffectOfCommands reports whether safeWhen confirms the stop commands that were sent at sentAt. The conditions at this device and at
+// the devices in service (check.supervised) must all be true, in readings that are late enough to show the effect. Without any condition,
+// or with a missing sensor, nothing is confirmed.
 func (w *writer) showsEffectOfCommands(check safeWhenCheck, sentAt time.Time) bool {
 	all := slices.Concat(w.ownFeedback(check), check.supervised)
 	for _, f := range all {
@@ -174,7 +191,8 @@ func (w *writer) contradictionOfCommands(check safeWhenCheck) *conditions.Feedba
 	return summarize(all).contradiction
 }
 
-// resistsStop reports whether the device does not take the hold value, or the end of a pulse.
+// resistsStop reports whether the device refuses, ignores or does not keep the write that stops this tag: its hold value or the end of its
+// pulse.
 func (p *point) resistsStop() bool {
 	if p.pulse != nil {
 		return p.pulse.undeliverable(false)
@@ -186,6 +204,7 @@ func (p *point) resistsStop() bool {
 // hasHoldValues reports whether no Output needs a further write. The caller holds the lock.
 func (w *writer) hasHoldValues() bool {
 	for p, result := range compareAll(w.points, w.catchUp()) {
+		// An Output that is configured to be written only once needs nothing more after that write, whatever it shows.
 		hasOnlyWrite := p.writeOnce() && p.hold.response == accepted
 		if !result.state.hasHoldValue() && !hasOnlyWrite {
 			return false
@@ -201,8 +220,8 @@ func (o *Outputs) owesStop() bool {
 	return slices.ContainsFunc(o.current.sortedWriters, func(w *writer) bool { return w.service.owed != nil })
 }
 
-// owedStopsAnswer reports whether a device that is owed a stop can be reached. The caller holds the lock.
-func (m *mode) owedStopsAnswer() bool {
+// canDeliverOwedStop reports whether a device that is owed a stop can be reached. The caller holds the lock.
+func (m *mode) canDeliverOwedStop() bool {
 	return slices.ContainsFunc(m.sortedWriters, func(w *writer) bool { return w.service.owed != nil && !isLost(w.device) })
 }
 
@@ -225,7 +244,7 @@ func (o *Outputs) sendOwedStops(ctx context.Context) {
 	}
 }
 
-// sendOwedCommands makes one attempt.
+// sendOwedCommands makes one attempt to send the stop commands. It uses a copy of the mode with the epoch of the owed stop.
 func (w *writer) sendOwedCommands(ctx context.Context, s *owedStop) {
 	ctx, cancel := s.epoch.bind(ctx)
 	defer cancel()

@@ -8,30 +8,47 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
+// When a Unit holds (stops its equipment), the safe values of its outputs must reach each device even if a connection is broken. This file
+// decides on which connection the runtime tries that, and how often.
+//
+// There are up to two paths to a device: the runtime's own, direct connection, and a detour through the probe, which is the pod that
+// monitors the device. A route names a path by its role. A shared device has more clients than connections, so its roles are swapped:
+//
+//	               usualRoute          otherRoute
+//	normal device  direct connection   through the probe
+//	shared device  through the probe   direct connection
+//
+// Independently of a hold, a reader goroutine polls each device on the usual route. The terms for a device in trouble are:
+//   - failing: the last request of the reader has failed.
+//   - lost: the reader has declared the device disconnected. It keeps polling, and so notices when the device is back.
+//   - exchanged: a device with another identity, such as another serial number, answers at the address. It must get no writes.
+//   - unreachable: the attempts of the hold have failed on all routes. This is the only one of these states that this file decides.
+
 const (
-	// maxAttempts is how often all paths must fail before a device is unreachable, unless it is known to be lost.
-	// A device with one connection may refuse a new one until it notices that the connection of a lost probe is dead.
+	// maxAttempts is the number of failed attempts in a row after which a device is unreachable. One is not enough: after a crash of the
+	// probe, a device with a single connection may refuse the runtime until it notices that the probe's connection is dead.
 	maxAttempts = 3
-	// lostRetry is the time between attempts for a lost device. Others may need its line, and its reader notices when it is back.
+	// lostRetry is the time between attempts for a lost device. It is long, because each attempt blocks the line (such as a serial bus) for
+	// other devices until it times out.
 	lostRetry = 10 * time.Second
 )
 
-// paths has the results of the attempts to reach a device during a hold. There are up to two paths: the runtime's own connection, and the
-// probe (the pod that monitors the device). For a shared IOModule the usual path is the probe, and for all others the own connection.
-// Normal requests bypass the probe only if it is unavailable. A hold also does if the probe is busy, or does not reach the device.
+// paths has the results of the attempts to reach one device during a hold. An attempt tries the routes in turn until one works. Failed
+// attempts add up until the device is unreachable. Attempts continue even then, and the first success clears failures and unreachable.
 type paths struct {
-	// triedAt is the end of the last attempt. failures counts the attempts in a row in which all paths failed.
-	triedAt  time.Time
+	// triedAt is the end of the last attempt.
+	triedAt time.Time
+	// failures counts the attempts in a row in which all routes failed.
 	failures int
-	// duration is how long the last attempt took. Pauses grow with it, because others may need the line or the only connection.
+	// duration is how long the last attempt took.
 	duration time.Duration
-	// otherWorked is true if the last attempt succeeded on the other path.
-	otherWorked bool
-	// lost is why the device is unreachable.
-	lost outputProblem
+	// otherRouteWorked is true if the last attempt succeeded on otherRoute.
+	otherRouteWorked bool
+	// unreachable is the error that the Unit's status shows for an unreachable device. It is the zero value until then.
+	unreachable outputProblem
 }
 
-// route is one of the paths to a device.
+// route selects one of the two paths to a device. See the table above.
 type route uint8
 
 const (
@@ -39,13 +56,14 @@ const (
 	otherRoute
 )
 
-// knownLost reports whether the reader of a device has lost it.
+// knownLost reports whether the reader has declared a device disconnected, and its requests still fail.
 func knownLost(d *values.Device) bool {
 	s := d.State()
 	return s.Lost() && s.Failing
 }
 
-// isLost reports whether the reader has lost a device, or found another one. The device may be nil.
+// isLost reports whether the expected device is absent for any reason: it is disconnected, it was exchanged, or d is nil because its
+// configuration cannot be used.
 func isLost(d *values.Device) bool {
 	if d == nil {
 		return true
@@ -53,7 +71,8 @@ func isLost(d *values.Device) bool {
 	return knownLost(d) || d.Exchanged() != nil
 }
 
-// routesOf returns the paths for a step. forHold is true if hold values follow its sequence. Only then is the other path used.
+// routesOf returns the routes for a single write, which has no history of attempts. forHold is true if the write helps to stop equipment,
+// like a stop command. Only such a write may fall back to otherRoute.
 func routesOf(d *values.Device, forHold bool) []route {
 	if forHold {
 		return (&paths{}).routes(d)
@@ -61,44 +80,51 @@ func routesOf(d *values.Device, forHold bool) []route {
 	return []route{usualRoute}
 }
 
-// verify returns an error if a write on a route might reach an exchanged device.
+// verify checks the identity of the device before a write, and returns an error if the write might reach an exchanged device. path is the
+// open connection of the route r.
 func verify(ctx context.Context, d *values.Device, r route, path driver.Device) error {
 	if r == usualRoute {
+		// The usual route carries frequent writes, so save requests by trusting an identity that was read a moment ago.
 		return d.VerifyRecent(ctx)
 	}
+	// VerifyRecent would ask on the usual route, which may be broken. So ask on the connection that the write will use.
 	return d.Verify(ctx, path)
 }
 
-// routes returns the paths to try, the most promising first.
+// routes returns the routes to try, the most promising first.
 func (p *paths) routes(d *values.Device) []route {
 	_, hasOther := d.Module().OtherPath()
-	// If the probe of a shared device is available, it may occupy the only connection. So prefer the own one only after it has worked.
-	otherMayWork := p.otherWorked || !d.Module().Shared
+	// The probe of a shared device may occupy the device's only connection. So a direct connection to a shared device is promising only if
+	// it has worked in the last attempt.
+	otherRouteMayWork := p.otherRouteWorked || !d.Module().Shared
 	switch {
 	case !hasOther:
 		return []route{usualRoute}
 	case d.ProbeAway():
+		// The device is shared, and its probe is unavailable. So begin with the direct connection.
 		return []route{otherRoute, usualRoute}
-	case d.State().Failing && otherMayWork:
+	case d.State().Failing && otherRouteMayWork:
+		// The reader fails on the usual route, so trying that route first would probably waste a timeout.
 		return []route{otherRoute, usualRoute}
 	default:
 		return []route{usualRoute, otherRoute}
 	}
 }
 
-// due reports whether to make an attempt now.
-func (p *paths) due(d *values.Device, now time.Time, tasks holdWork) bool {
+// due reports whether to make an attempt now. work has the writes and reads that the outputs of the device are waiting for.
+func (p *paths) due(d *values.Device, now time.Time, work holdWork) bool {
 	waited := now.Sub(p.triedAt)
 	switch {
 	case p.failures > 0:
 		return waited >= p.retryPause(d)
-	case tasks.sends() || tasks.urgent:
+	case work.sends() || work.urgent:
 		return true
-	case len(tasks.reads) > 0:
-		// These reads are not urgent. Pause as long as the last attempt took, so that others get half of the line's time.
+	case len(work.reads) > 0:
+		// Only routine reads are due. Pause as long as the last attempt took, so that other devices get half of the line's time.
 		return waited >= p.duration
 	case d.State().Failing || d.ProbeAway():
-		// While the reader fails, only attempts show whether write-only outputs can still be reached.
+		// Nothing is to be written or read, but the usual route is in trouble. Make an attempt that only checks the device, because nothing
+		// else shows whether write-only outputs can still be reached.
 		return waited >= 2*readPeriod
 	default:
 		return false
@@ -108,29 +134,32 @@ func (p *paths) due(d *values.Device, now time.Time, tasks holdWork) bool {
 // retryPause returns the time between a failed attempt and the next one.
 func (p *paths) retryPause(d *values.Device) time.Duration {
 	switch {
-	case p.lost == outputProblem{}:
-		// The device does not count as unreachable yet.
+	case p.unreachable == outputProblem{}:
+		// The device does not count as unreachable yet. Retry soon, because the hold is waiting for the result.
 		return retryDelay
 	case isLost(d):
 		return lostRetry
 	case d.ProbeAway():
+		// Without the probe, the runtimes that share the device take turns at its connection. Leave the connection to the others for twice
+		// as long as this runtime has used it: an attempt of 2 s is followed by a pause of 1 s + 4 s.
 		return min(retryDelay+2*p.duration, lostRetry)
 	default:
 		return retryDelay
 	}
 }
 
-// recordFailure records that all paths have failed.
+// recordFailure records an attempt in which all routes have failed, and decides whether the device is now unreachable.
 func (p *paths) recordFailure(d *values.Device, started, now time.Time, errs map[route]error) {
 	p.triedAt = now
 	p.duration = now.Sub(started)
 	p.failures++
+	// One failed attempt is enough if the reader has lost the device too. A device that is already unreachable keeps its first error.
 	mayRetry := p.failures < maxAttempts && !knownLost(d)
-	if p.lost != (outputProblem{}) || mayRetry {
+	if p.unreachable != (outputProblem{}) || mayRetry {
 		return
 	}
-	p.lost = problemOf(errs[usualRoute])
-	if err := errs[otherRoute]; err != nil && problemOf(err) != p.lost {
-		p.lost.message += "; other path: " + driver.CauseOf(err)
+	p.unreachable = problemOf(errs[usualRoute])
+	if err := errs[otherRoute]; err != nil && problemOf(err) != p.unreachable {
+		p.unreachable.message += "; other path: " + driver.CauseOf(err)
 	}
 }

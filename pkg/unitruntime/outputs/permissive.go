@@ -16,6 +16,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 )
 
+// Before the server executes START or RESTART, it asks the runtime whether the equipment may start, by adding a Check to the desired state.
+// The runtime reads the relevant tags again, and answers with the permissive: a list of blockers, which is empty if the Unit may start.
+//
+// Package conditions finds the blockers among the Unit's conditions, such as interlocks. This file adds the tags that do not have their
+// expected value (level): a Setpoint that the device has forgotten, or an Output that is not at its hold value (safe value).
+
 // maxReadbackWait is how long a start waits until a device shows a new value. The command must not expire meanwhile.
 const maxReadbackWait = 5 * time.Second
 
@@ -48,7 +54,7 @@ func (o *Outputs) answerChecks(ctx context.Context) {
 		var result *permissive
 		if m := o.mode(); m.operates() && m.desired.Check != nil {
 			result = &permissive{o.checkPermissive(ctx, m, *m.desired.Check), m.config}
-			// The reported interlocks must not be older than the permissive.
+			// Evaluate the interlocks with the new readings too, so that the reported interlocks are not older than the permissive.
 			o.latchIfDue()
 			wait = recheckPeriod
 		}
@@ -101,7 +107,7 @@ func (o *Outputs) awaitedLevels(check runtimeapi.Check) []v1alpha1.UnitBlocker {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, p := range o.neededLevels(check) {
-		if p.level.awaited() {
+		if p.level.awaitsReadback() {
 			message := p.tag.Path() + " does not show its new value yet. Wait, and send the command again"
 			return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonPermissiveNotMet, Object: p.tag.Path(), Message: message}}
 		}
@@ -109,7 +115,8 @@ func (o *Outputs) awaitedLevels(check runtimeapi.Check) []v1alpha1.UnitBlocker {
 	return nil
 }
 
-// confirmCounter reads tags again until two readings of the counter agree. After one wrong reading, that takes two more.
+// confirmCounter reads the tags again until two readings of the counter that measures the batch agree, so that a single wrong reading does
+// not falsify the amount. After one wrong reading, that takes two more.
 func (o *Outputs) confirmCounter(ctx context.Context, m *mode, keys []runtimeapi.TagKey, since time.Time) {
 	for range 2 {
 		if o.options.Conditions.CounterInDoubt(since) {
@@ -134,6 +141,7 @@ func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 
 // neededLevels returns the Setpoints and Outputs that must have their expected values for a command. The caller holds the lock.
 func (o *Outputs) neededLevels(check runtimeapi.Check) []*point {
+	// In a manual run, the operator takes the equipment over as it is.
 	if check.Manual {
 		return nil
 	}
@@ -154,24 +162,30 @@ func (w *writer) needsLevel(p *point, command v1alpha1.UnitCommandName) bool {
 	}
 	switch {
 	case p.level == nil || p.writeOnce():
+		// No value is expected, or the tag's onDifference tolerates other values.
 		return false
 	case command == v1alpha1.CommandRestart:
+		// RESTART checks only Setpoints, because the hold already supervises the Outputs. Skip a Setpoint that a restart step writes
+		// anyway.
 		return !p.isOutput() && !stepWrites(v1alpha1.SequenceRestart)
 	case p.isOutput():
-		// Skip the Outputs of a lost device. The device has its own blocker, which an override can ignore.
+		// Skip the Outputs of a disconnected device, because the device has its own blocker, which a user can override. Also skip an Output
+		// that shows its device's fallback value until a start step writes it.
 		return !isLost(w.device) && !m.fallsBackUntilStart(p)
 	default:
+		// A Setpoint must have its value at START, unless a start step writes it anyway.
 		return !stepWrites(v1alpha1.SequenceStart)
 	}
 }
 
-// startBlockers returns the Outputs and the Setpoints that refuse a command. The caller holds the lock.
-// differences is the number of readings in a row in which a Setpoint must differ.
+// startBlockers returns a blocker for each needed Output or Setpoint that does not have its expected value. An Output blocks after one
+// reading of another value, and a Setpoint after as many in a row as differences specifies. The caller holds the lock.
 func (o *Outputs) startBlockers(check runtimeapi.Check, differences int) []v1alpha1.UnitBlocker {
 	var blockers []v1alpha1.UnitBlocker
 	for _, p := range o.neededLevels(check) {
 		switch l := p.level; {
 		case len(blockers) >= v1alpha1.MaxBlockers:
+			// The list is full.
 		case p.isOutput():
 			if o.differs(p, 1) {
 				blockers = append(blockers, v1alpha1.UnitBlocker{

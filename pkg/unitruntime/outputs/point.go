@@ -13,65 +13,92 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// lostReadings is the number of Good readings in a row that must differ until a value is lost.
+// A device can drop a value that the runtime has written: it restarts, or someone switches a pump off at its panel. This file remembers
+// what was written to each tag, and compares the readings with it.
+//
+// Terms:
+//   - An Output is a tag that moves equipment. Its hold value is its safe value, such as "off". A hold stops the Unit's equipment.
+//   - The level of an Output or a Setpoint is the value that the runtime expects the device to have.
+//   - A level is lost if the device no longer has that value. This raises an alarm, and for an Output it normally holds a running Unit.
+//   - A refresh writes the level again periodically, for a device that would otherwise fall back to a value of its own.
+//   - A Good reading is a reading with the quality Good. Other readings are not compared with the level.
+
+// lostReadings is the number of Good readings in a row that must differ from a level before the level counts as lost.
 const lostReadings = 2
 
-// causeEdit is why a value is lost that cannot be compared.
+// causeEdit is the message for a level that the runtime gives up after a change of the config. This happens to a tag that is refreshed but
+// not read back, because the tag may now point to an address that never had the value.
 const causeEdit = "an edit has changed the tag or its IOModule"
 
-// point is a tag that is written, and what the runtime knows about it. Its role decides which fields it uses.
+// point is a tag that the runtime writes, together with what the runtime knows about the tag's value at the device.
 type point struct {
 	tag *config.Tag
-	// hold is the history of an Output during the present round of a hold.
-	hold     heldOutput
+	// hold has the attempts to give an Output its hold value. They begin again if a user repeats a command such as HOLD.
+	hold heldOutput
+	// evidence is what the readings of an Output have shown during the whole hold.
 	evidence evidence
-	// level is the expected value of an Output or a Setpoint, or nil. written is true once this runtime has written one.
-	level   *level
+	// level is the expected value of an Output or a Setpoint. It is nil if no particular value is expected.
+	level *level
+	// written is true once this runtime has written the tag, or has begun to enforce its hold value. From then on, the value that the
+	// server remembers from a previous runtime is outdated.
 	written bool
-	// pulse is nil unless a pulse of a Command may have begun and not ended.
-	pulse    *pulse
+	// pulse is set while a Command tag may be "pressed" and must still be set back. Otherwise it is nil.
+	pulse *pulse
+	// watchdog is used only by a tag with the role Watchdog.
 	watchdog watchdog
 }
 
 // heldOutput is an Output while its hold value is enforced.
 type heldOutput struct {
 	history
-	// disconnects counts the writes after which the device no longer answered. If that repeats, the output is written last.
+	// disconnects counts the writes of this Output after which the whole device stopped answering. See goesLast.
 	disconnects int
 }
 
-// evidence is what Good readings have shown of an Output since the Unit began to hold. A repeated command does not erase it.
+// evidence is what readings have shown of an Output since the Unit began to hold. It helps to decide whether the stop has failed, so a user
+// cannot erase it by repeating a command.
 type evidence struct {
+	// wasSafe is true once a reading has shown the hold value.
 	wasSafe bool
-	// leftAt is the first reading of another value after the hold value, or zero.
+	// leftAt is when the Output first showed another value after it had shown its hold value. It is zero again when the Output returns.
 	leftAt time.Time
-	// contradiction is the last reading, or nil if that does not count against the stop.
+	// contradiction is the newest reading that shows that the Output does not obey the stop, or nil.
 	contradiction *contradiction
 }
 
-// level is a value that a device must keep.
+// level is the value that a device is expected to have at one tag. Its lifecycle is:
+//  1. Each write creates a new level (recordWrite). The runtime also creates levels without a write (expect): for the value that a previous
+//     runtime has written, and for the hold value of an Output that the run has not touched.
+//  2. The device gets some time to show the new value. Until then, a reading of another value is no fault.
+//  3. After that time, each reading of another value counts as a difference.
+//  4. After lostReadings differences in a row, the level is lost, and is no longer refreshed.
+//  5. A reading that shows the value clears the differences and the loss, at any stage.
 type level struct {
-	// value is in engineering units. Only readings from writtenAt on can differ from it.
-	value     string
+	// value is the expected value, in engineering units.
+	value string
+	// writtenAt is when the level was created. Earlier readings are ignored.
 	writtenAt time.Time
-	// unwritten is true for the hold value of an Output that no run has written since Idle.
+	// unwritten is true if no write is behind this level: the run has not touched the Output, so its hold value is expected.
 	unwritten bool
-	// changes end with value. They explain the readings of a device that shows writes late.
+	// changes lists the recently written values, with the expected value last. A slow device may still show an earlier entry.
 	changes changes
-	// uncertain is true if the write may not have arrived, until a reading shows the value. previous is then the last certain level, or
-	// nil. It replaces this level if the readings keep differing.
+	// uncertain is true if the device may never have had the value, so that a difference is no loss. Either the write got no response, or
+	// an unwritten Output was allowed to begin the run with another value, as in a manual run. A reading of the value clears the flag.
 	uncertain bool
-	previous  *level
-	// readAt is the time of the last Good reading, and shownAt that of the last one with the value. differences counts those in a
-	// row that changes do not explain.
+	// previous is the last certain level before a write without a response, or nil. It applies again if that write has not arrived.
+	previous *level
+	// readAt is the time of the last Good reading. shownAt is the time of the last Good reading that showed the expected value.
 	readAt, shownAt time.Time
-	differences     int
-	// difference describes the first of them.
+	// differences counts the readings in a row that showed another value, although the device has had enough time.
+	differences int
+	// difference is the message for the first of these readings, such as "wrote 50, but the device reported 0".
 	difference string
-	// lost is why the device no longer has the value since lostAt, or "".
-	lost   string
+	// lost is the message that explains why the level is lost. It is empty while the level is not lost.
+	lost string
+	// lostAt is when the level was found to be lost.
 	lostAt time.Time
-	// renewedAt is the start of the last accepted write or refresh. retryAt is when a refresh that has failed since is due again.
+	// renewedAt is the start of the write, or of the last accepted refresh. The next refresh is due one refresh period later.
+	// retryAt is the earliest time for another attempt after a refresh has failed.
 	renewedAt, retryAt time.Time
 }
 
@@ -83,14 +110,17 @@ func (l *level) reliable() bool {
 	return !l.uncertain && l.lost == ""
 }
 
-// awaited reports whether the last reading has not shown the level, although the device still has time for that.
-func (l *level) awaited() bool { return l.readAt.After(l.shownAt) && l.differences == 0 }
+// awaitsReadback reports whether the last reading showed another value, while the device still had time to show the expected value.
+func (l *level) awaitsReadback() bool { return l.readAt.After(l.shownAt) && l.differences == 0 }
 
-// pulse is a Command that must be set back.
+// pulse is a write of a Command tag that works like a push button: the runtime must release it by writing 0.
 type pulse struct {
+	// endAt is when the button is to be released.
 	endAt time.Time
-	// startedIn is the epoch of a pulse that can start something, or nil. Such a pulse ends with its epoch.
+	// startedIn is set for a pulse that can start equipment. It is the activity (epoch), such as a start sequence, that pressed the button.
+	// If a hold interrupts that activity, the button is released at once. It is nil for a stop button, which gets its full time.
 	startedIn *epoch
+	// delivery has the attempts to write the 0.
 	delivery
 }
 
@@ -100,13 +130,15 @@ func (p *point) unwritten() bool { return p.level != nil && p.level.unwritten }
 
 func (p *point) isLost() bool { return p.level != nil && p.level.lost != "" }
 
-// writeOnce reports whether an Output gets only the first write of its hold value, and holds nothing if it loses a value.
+// writeOnce reports whether the tag's onDifference (Report or Accept) tolerates other values at the device. The runtime then writes the
+// hold value once without correcting it later, and a lost level does not hold the Unit.
 func (p *point) writeOnce() bool { return p.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
-// goesLast reports whether the writes of an Output have repeatedly disconnected the device.
+// goesLast reports whether the writes of an Output have repeatedly disconnected the device. Its hold value is then written last, so that it
+// does not keep the other Outputs from getting theirs.
 func (p *point) goesLast() bool { return p.hold.disconnects > failureThreshold }
 
-// compared reports whether readings show if the device has its level.
+// compared reports whether the runtime compares the readings of the tag with its level.
 func (p *point) compared() bool {
 	return p.tag.Readable() && p.tag.OnDifference != v1alpha1.DifferenceAccept
 }
@@ -122,7 +154,8 @@ func (p *point) atHoldValue() bool {
 // refreshedUnseen reports whether the tag is refreshed, and no reading would show that the device has lost its value.
 func (p *point) refreshedUnseen() bool { return p.tag.RefreshPeriod > 0 && !p.compared() }
 
-// blind reports whether a refresh could start equipment again that has stopped unnoticed.
+// blind reports whether the runtime refreshes a value other than the hold value without reading it back. That needs care: if the equipment
+// has stopped unnoticed, the next refresh starts it again.
 func (p *point) blind() bool {
 	if p.level == nil || !p.refreshedUnseen() {
 		return false
@@ -130,7 +163,7 @@ func (p *point) blind() bool {
 	return !p.atHoldValue()
 }
 
-// lose records that the device no longer has the level.
+// lose records that the device no longer has the level. The first cause is kept.
 func (p *point) lose(cause string, now time.Time) {
 	if p.level.lost == "" {
 		p.level.lost = cause
@@ -138,7 +171,8 @@ func (p *point) lose(cause string, now time.Time) {
 	}
 }
 
-// recordWrite records the result of a write that was sent at a time and has ended now.
+// recordWrite creates a new level or begins a pulse after a write that has, or may have, reached the device. The write began at sentAt and
+// ended at now. faultTime is how long the device may take to show the value.
 func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Time, faultTime time.Duration) {
 	if result.response != accepted && !result.uncertain() {
 		return
@@ -146,14 +180,16 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 	switch {
 	case p.tag.IsLevel():
 		next := &level{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
-		// Carry the differences over, so that frequent writes do not hide that the device shows none of them.
+		// Keep counting the differences of the previous level. Otherwise each write would reset the count, and a tag that is written often
+		// would never be found lost.
 		if p.compared() && p.level.reliable() {
 			next.changes = p.level.changes
 			next.differences = p.level.differences
 			next.difference = p.level.difference
 		}
 		next.changes = next.changes.with(r.value, now.Add(faultTime))
-		// The write may not have arrived. Remember the last certain level, to return to it if the readings differ.
+		// A write without a response may not have arrived. So remember the last certain level, to which observe returns if the readings
+		// differ. Such a write does not end an earlier loss either.
 		if next.uncertain && p.level != nil {
 			next.previous = p.level
 			if p.level.uncertain {
@@ -165,20 +201,22 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 		p.level = next
 		p.written = true
 	case p.tag.Pulse > 0 && !plantconfig.SameValue(r.value, "0"):
-		// A pulse has begun, like a pressed button. The write of 0 that ends it is now owed.
+		// The button is now pressed. The flags of the delivery mean that the write of 0 has been neither tried nor accepted yet.
 		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), delivery: delivery{owed: true, needed: true}}
+		// needsLease marks the writes that can start equipment, because only those need the server's permission (the lease).
 		if r.needsLease {
 			p.pulse.startedIn = r.epoch
 		}
 	}
 }
 
-// expect sets a level that this runtime has not just written. Its refresh is due at once.
+// expect sets a level without a write. The time of the last refresh is unknown, so renewedAt is backdated to make a refresh due at once.
 func (p *point) expect(value string, now time.Time) {
 	p.level = &level{value: value, changes: changes{{value: value}}, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod)}
 }
 
-// checksum identifies a tag and where and how it writes. A new runtime compares checksums to detect an edit since the last refresh.
+// checksum identifies a tag with its address, scaling and device. A runtime that takes over continues a refresh without readback only if
+// the previous runtime has reported the same checksum, which shows that no edit came in between.
 func (p *point) checksum(d *values.Device) uint32 {
 	if d == nil {
 		return 0
@@ -187,12 +225,14 @@ func (p *point) checksum(d *values.Device) uint32 {
 	return crc32.ChecksumIEEE(fmt.Appendln(nil, p.tag.TagKey, p.tag.Channel, p.tag.Scaling, module.UID, probeapi.DeviceOf(&module.Spec)))
 }
 
-// observe compares a Good reading with the level. Differences lose the level only if it is supervised.
+// observe compares a Good reading with the level (stages 2 to 5 of its lifecycle). supervised is true for a Setpoint, and for an Output
+// during a run. If it is false, as for an Output in Idle, differences are counted but the level is not marked as lost.
 func (p *point) observe(r values.Reading, supervised bool) {
 	l := p.level
 	if l == nil || !p.compared() {
 		return
 	}
+	// Ignore a reading from before the write, and a reading that is not newer than the last one.
 	if r.At.Before(l.writtenAt) || !r.At.After(l.readAt) {
 		return
 	}
@@ -200,7 +240,7 @@ func (p *point) observe(r values.Reading, supervised bool) {
 	shows := func(value string) bool { return p.tag.Shows(r.Raw, value) }
 	// explained is true if the device may only be slow to show the recent writes.
 	explained := l.changes.explain(r.At, shows)
-	// If the device shows the value, clear the differences, the uncertainty and the loss.
+	// The device shows the value. Reset the fields that are not listed here: the differences, the uncertainty and the loss.
 	if shows(l.value) {
 		*l = level{
 			value: l.value, writtenAt: l.writtenAt, unwritten: l.unwritten, changes: l.changes,
@@ -220,9 +260,9 @@ func (p *point) observe(r values.Reading, supervised bool) {
 	case l.differences < lostReadings:
 		// Wait for another reading, because a single one may be wrong.
 	case l.uncertain && l.unwritten:
-		// The Output may differ until it has shown its hold value.
+		// The Output was allowed to begin the run with another value. It is supervised only after it has shown its hold value once.
 	case l.uncertain:
-		// The uncertain write has not arrived.
+		// The readings show that the write without a response has not arrived. Expect the value from before that write again.
 		p.level = l.previous
 	case supervised:
 		p.lose(l.difference, r.At)

@@ -11,7 +11,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// maxExplained limits the outputs whose errors are in a reported state. The server limits its size.
+// This file describes the state of the outputs to others: ReportedState to the server, and the other exported methods to the rest of the
+// runtime, such as its alarms.
+//
+// Terms:
+//   - The desired state is what the server asks for. A latch is the runtime's own decision to hold or complete a run.
+//   - A hold value is the safe value that an Output must have after a run.
+//   - The verdict is the last evaluation of the interlocks and the other conditions.
+//   - The runtime is drained if no driver still has a write that an earlier state of the Unit allowed.
+
+// maxExplained is the number of Outputs that get an error message in a reported state, because the server limits the size of the report.
+// An Output that shows a wrong value (ReasonNotKept) always gets its message.
 const maxExplained = 64
 
 // ReportedState returns the current desired state and the state of the outputs.
@@ -26,6 +36,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.Latch = m.latch
 	reported.FailedStop = o.stop.failed
 	reported.HoldPlan = m.config.HoldPlan
+	// Report a handover only after the last write has ended, because the server then lets the next runtime start equipment.
 	reported.SteppedDown = m.steppedDown && drained
 	reported.IsActiveRuntime = m.namedByServer()
 	reported.Interlocks = m.verdict.Tripped
@@ -50,6 +61,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 			reported.UndecidedInterlocks = append(reported.UndecidedInterlocks, interlock.Name)
 		}
 	}
+	// Show users in advance what would refuse the next START or RESTART.
 	switch m.observedState() {
 	case isa88.Idle:
 		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandStart}, lostReadings)
@@ -64,6 +76,8 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
 		for _, p := range w.points {
+			// List the tags that are rewritten periodically but not read back. After a planned move, the next runtime continues only the
+			// listed ones, because it cannot check whether the device still has the value.
 			if p.refreshedUnseen() && !p.isLost() {
 				reported.Progress.Refreshed = append(reported.Progress.Refreshed, p.checksum(w.device))
 			}
@@ -73,18 +87,23 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	return reported
 }
 
-// applied reports whether the runtime has done all that it can for the desired state.
+// applied reports whether the runtime has done all that it can for the desired state. The server waits for that before it advances the
+// Unit, for example from Holding to Held.
 func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 	switch {
 	case !m.fresh || !m.stored:
+		// The desired state is only the one from before a restart of the program, or is still being saved.
 		return false
 	case m.steppedDown || m.unfinished():
+		// Another runtime has taken over, or the sequence has not finished.
 		return false
 	case slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable }):
+		// A reachable Output lacks its hold value. Unreachable Outputs do not count, because the runtime can do no more for them.
 		return false
 	case reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending:
 		return false
 	default:
+		// The runtime must hold exactly if the server asks for that. The two differ after a latch that the server has not stored yet.
 		return isa88.Holds(m.desired.State) == m.holds()
 	}
 }
@@ -103,12 +122,13 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 			case confirmed:
 				reported.Confirmed++
 			case sent:
+				// The device has accepted the hold value, but the Output cannot be read back.
 				reported.Sent = append(reported.Sent, p.tag.TagKey)
 			default:
 				entry := entryOf(p.tag, c.outputProblem)
 				entry.Unreachable = c.state == unreachable
-				// After a confirmed stop, an Output that merely cannot be reached is reported as unobserved: no reading contradicts the
-				// stop.
+				// If an Output becomes unreachable after the stop was confirmed, report it only as unobserved, because no reading
+				// contradicts the stop.
 				onlyMissing := entry.Unreachable && p.hold.difference == ""
 				wasConfirmed := o.stop.state.phase == stopConfirmed && entry.Supervised()
 				if wasConfirmed && onlyMissing {
@@ -124,7 +144,8 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	return reported
 }
 
-// addProblems adds the values that are out of range and the watchdogs that fail. The caller holds the lock.
+// addProblems reports the device's failing watchdogs, and the hold values and values of steps that are outside the range that the device
+// has reported. A watchdog that is paused on purpose does not count as failing. The caller holds the lock.
 func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 	if w.device == nil {
 		return
@@ -143,6 +164,7 @@ func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
 			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.tag, p.watchdog.failure))
 		}
 	}
+	// Check each step that writes to this device. A step has either a fixed value or the name of a parameter of the run.
 	parameters := v1alpha1.ParameterValues(w.current.config.Logic.Parameters, w.current.run().Parameters)
 	for _, r := range w.current.config.References {
 		if p := w.byKey[r.Tag]; r.Write != nil && p != nil {
@@ -159,8 +181,8 @@ func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
 	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
 }
 
-// LostValues returns an alarm for each output that may have lost its value, unless that makes the equipment not safe. The Unit has one
-// alarm for that.
+// LostValues returns an alarm for each tag whose device may no longer have the written value. It leaves out the Outputs that lack their
+// hold value, because the Unit has one common alarm for equipment that is not safe.
 func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -174,12 +196,14 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 		c := w.catchUp()
 		supervised := o.current.supervisesOutputs() && !w.outOfService()
 		for p, result := range compareAll(w.points, c) {
+			// The Output still shows its hold value, but the device no longer accepts the periodic writes that keep it there.
 			if result.lapsed && result.state == confirmed {
 				add(p.tag, c.now, "the hold value is not refreshed: "+lapseCause(p.tag.RefreshPeriod),
 					"The device may leave its safe state. Find out why it accepts no writes.")
 			}
 		}
 		for _, p := range w.points {
+			// A Setpoint must keep its value in every state. An Output must do so only during a run, and while its device is in service.
 			watched := !p.isOutput() || supervised
 			if watched && p.isLost() {
 				add(p.tag, p.level.lostAt, p.level.lost, "Find out what changed the value. Write it again if you still want it.")
@@ -192,11 +216,12 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 // Standing is what the runtime knows about its Unit and about its own role.
 type Standing struct {
 	// State is that of the desired state, or Holding or Completing after the runtime's own decision. It is empty without a desired state.
-	State   isa88.State
+	State isa88.State
+	// Latched is true if the runtime has decided by itself to hold the Unit.
 	Latched bool
 	// InContact is true while the desired state is recent.
 	InContact bool
-	// Fencing is true while another runtime may still operate the Unit.
+	// IsActiveRuntime is false for a standby runtime. Fencing is true while another runtime may still operate the Unit.
 	IsActiveRuntime, Fencing bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
@@ -205,7 +230,8 @@ type Standing struct {
 	RunID, BatchID string
 	Manual         bool
 	Parameters     []v1alpha1.ParameterValue
-	// StopFailed is true while a failed stop is latched.
+	// StopFailed is true from when the equipment fails to stop until a user sends CLEAR.
+	// HasSafeWhen is true if the Unit has conditions that show a standstill.
 	StopFailed, HasSafeWhen bool
 }
 
@@ -231,6 +257,7 @@ func (o *Outputs) HoldingDevices() []string {
 		case cause.Cause == v1alpha1.HoldCauseDevice:
 			devices = append(devices, cause.Object)
 		case blind != nil:
+			// An interlock has tripped only because its tag has no value. So the real cause is the device of that tag.
 			devices = append(devices, blind.IOModule)
 		default:
 			return nil

@@ -14,6 +14,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 )
 
+// At the end of each run, the runtime records a result for the journal: the outcome, the counted amount, and the final values of the
+// Unit's most important tags (key values). Liquid still flows while a valve closes, so the result waits until the equipment is at rest. It
+// waits at most for safeWithin, the time that the Unit's equipment has to stop.
+
 const (
 	// defaultKeyValues is the number of key values of a Unit that names none.
 	defaultKeyValues = 4
@@ -23,18 +27,20 @@ const (
 	maxResultAge = time.Hour
 )
 
-// runResult follows the end of a run until its result is recorded.
-// The result is an event with the outcome, the counted amount, and the final values of the Unit's most important tags (key values).
+// runResult follows one run until its result is recorded. STOP, ABORT or a completion sets outcome. The end of that sequence sets
+// stoppedAt, and the result is then pending. When the equipment is at rest, the result is recorded. A new run resets all fields.
 type runResult struct {
 	runID string
-	// outcome is Complete, Stopped or Aborted, or empty while the run can continue. why is its reason.
+	// outcome is Complete, Stopped or Aborted. It is empty while the run can continue, which includes Held.
 	outcome isa88.State
-	why     string
-	// finished is true once the server has stored the outcome. Later commands do not change it.
+	// why is the reason for the outcome, as the journal shows it.
+	why string
+	// finished is true once the server has stored the outcome. Until then, a later command such as ABORT can replace the outcome.
 	finished bool
-	// stoppedAt is when the last sequence of the run has ended, or zero.
+	// stoppedAt is when the last sequence of the run ended. It is zero before that, and in a runtime that is not the active one.
 	stoppedAt time.Time
-	recorded  bool
+	// recorded prevents a second result for the same run.
+	recorded bool
 }
 
 // follow updates the result after a change of the mode.
@@ -79,7 +85,9 @@ func (r *runResult) setOutcome(m *mode) {
 // pending reports whether the result only waits for the equipment to come to rest.
 func (r *runResult) pending() bool { return !r.stoppedAt.IsZero() && !r.recorded }
 
-// stopIsLate reports whether a stop is overdue, or a device does not take it. The caller holds the lock.
+// stopIsLate reports whether the equipment may have missed its stop: a write has failed, the time to stop is over, or a device does not
+// respond as it should. The counter of the batch uses this to tell an overrun from the normal flow while a valve closes. The caller holds
+// the lock.
 func (o *Outputs) stopIsLate() bool {
 	if !o.current.goal.EndsWithHoldValues() {
 		return false
@@ -96,7 +104,8 @@ func (o *Outputs) stopIsLate() bool {
 	return overdue || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
 }
 
-// missesStop reports whether the device cannot be reached, or does not take a hold value or the end of a pulse.
+// missesStop reports whether the device cannot be reached, or does not take a write that makes it safe: the hold value of an Output, or
+// the end of a pulse. A device that is out of service (released) gets no stop, and so misses none.
 func (w *writer) missesStop() bool {
 	if w.device == nil || w.service.state == released {
 		return false
@@ -122,7 +131,8 @@ func (o *Outputs) recordResults(ctx context.Context) {
 	}
 }
 
-// recordResultAtRest reads the key values and records the result, unless the equipment still has time to come to rest.
+// recordResultAtRest reads the key values and records the result if the equipment is safe and the counted amount no longer rises. After
+// safeWithin, it records the result in any case.
 func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
 	m := o.mode()
 	began := o.now()
@@ -145,13 +155,15 @@ func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
 		return
 	}
 	o.locked(func() {
+		// The reads ran without the lock. Record nothing if a command or a new run has changed the result meanwhile.
 		if o.result == result && ctx.Err() == nil {
 			o.recordResult()
 		}
 	})
 }
 
-// recordResultIfFinished records a pending result at once, because RESET or a new run is about to change the values.
+// recordResultIfFinished records a pending result at once if the Unit is in a state that ends a run, such as Complete. It is called before
+// the Unit leaves that state, because RESET or a new run is about to change the values.
 func (o *Outputs) recordResultIfFinished() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -168,6 +180,7 @@ func (o *Outputs) recordResult() {
 	}
 	result.recorded = true
 	count := o.options.Conditions.FinishCount()
+	// A runtime that starts long after the run must not report the present values as the result.
 	if finishedAt := o.current.desired.RunFinishedAt; !finishedAt.IsZero() && o.now().Sub(finishedAt) > maxResultAge {
 		return
 	}
@@ -196,7 +209,8 @@ func (o *Outputs) recordResult() {
 	o.options.Events.Add(event)
 }
 
-// keyTagsOf returns the tags of completeWhen and of the key values. By default, these are the first with an alarm or a range, or a unit.
+// keyTagsOf returns the tags whose values are in a result: the Unit's key values, and the tag of its completeWhen condition. A Unit that
+// names no key values gets up to defaultKeyValues tags: first those with an alarm or a range, then those with a unit of measure, then any.
 func keyTagsOf(c *config.Config) []*config.Tag {
 	var tags []*config.Tag
 	add := func(t *config.Tag) {

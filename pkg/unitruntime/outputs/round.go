@@ -12,36 +12,51 @@ import (
 	"github.com/fieldplane/fieldplane/apis/scalar"
 )
 
-// round is the work to stop the equipment for one goal. It begins at the end of the goal's sequence, or with a repeated command.
-// It tracks which devices have accepted their stop commands, and how much time the equipment has left to make safeWhen true.
+// When a run ends, for example by HOLD, a sequence of steps sends stop commands to the devices. A device may miss its command, or the
+// equipment may keep moving. This file tracks which devices need their commands again, and how much time the equipment has left.
 //
-// The goal is the sequence that ends the run, such as hold or abort. safeWhen is the Unit's list of conditions that show a standstill. A
-// repetition is a further run of the stop sequence, for the devices that have missed or ignored their commands.
+// Terms:
+//   - The goal is the sequence that ends the run: hold, stop, abort or complete.
+//   - safeWhen is the Unit's list of conditions that show a standstill, such as "speed below 1". Here, equipment is safe if they are true.
+//   - The time to stop is how long safeWhen may take to become true (safeWithin in the Unit's spec).
+//   - A repetition is a run of the stop sequence during a round, only for the devices whose commands are due.
+//   - A device's commands are owed until one attempt to send them has ended, and needed until the device has accepted them.
+
+// round is the work to stop the equipment for one goal. A round begins when the goal's sequence has ended or failed. A new round replaces
+// it when a user repeats the command, as with a second HOLD.
 //
 //	sequence | repetition, if commands are owed | time to stop ............ | overdue
-//	         ^ the round begins                 ^ since                     ^ deadline
+//	         ^ the round begins                 ^ clockStart                ^ deadline
+//
+// At first, the equipment is neither safe nor unsafe. Readings that show safeWhen set safeSince. If they do not come by the deadline, or
+// the equipment starts again, notSafe is set instead and further repetitions follow.
 type round struct {
-	// command is the DesiredState.Command that the round has served.
+	// command is the ID of the user's last command when the round began. Another ID in the desired state begins a new round.
 	command string
-	// deliveries has the devices that get stop commands, by the name of their IOModule.
+	// deliveries has the attempts for each device that gets stop commands, by the name of its IOModule.
 	deliveries map[string]*delivery
-	// firstStep is the index at which the first repetition goes on after a failed step.
+	// firstStep is the index of the step at which the first repetition resumes a failed sequence.
 	firstStep int
-	// since is when the time to stop began. It is zero until the stop sequence has run once.
-	since time.Time
-	// stopped is true once the stop sequence has run. Later repetitions do not extend the time to stop. repeating is true during one.
-	stopped, repeating bool
-	// late is true if the hold had ended before this runtime took over, until this runtime sends commands.
-	late bool
-	// wroteAt is the time of the last command. Earlier readings do not show its effect.
+	// clockStart is the beginning of the time to stop. It is zero while that time waits for the first run of the stop sequence.
+	clockStart time.Time
+	// sequenceRan is true once the stop sequence has had its first run, or is in it. Later repetitions do not extend the time to stop.
+	// repeating is true while a repetition is in progress.
+	sequenceRan, repeating bool
+	// arrivedLate is true if the Unit was already in a final state, such as Held, when this runtime took over. The equipment has then had
+	// its time to stop under the previous runtime. The flag is cleared by a repetition, or when the time begins again.
+	arrivedLate bool
+	// wroteAt is the time of the last stop command, or at first the beginning of the round. Earlier readings cannot confirm the stop.
 	wroteAt time.Time
-	// responded is true if readings can no longer show the state from before the last command. That is known once a reading has shown
-	// unsafe equipment, or the sequence has waited long enough for the next scan of the PLC.
-	responded bool
-	// safeSince is zero unless the equipment is safe. notSafe is true from when it should be safe until it is.
+	// effectVisible is true if readings need not wait for the PLC's next scan after the last stop command. Either a reading has failed to
+	// show safeWhen, so that a safe reading would be a real change, or the sequence has already waited long enough.
+	effectVisible bool
+	// safeSince is when readings confirmed safeWhen. It is zero while the equipment is not known to be safe.
 	safeSince time.Time
-	notSafe   bool
-	// lacksSensor is true if a sensor of safeWhen is bypassed or out of service. The stop commands then get all their repetitions.
+	// notSafe is set if safeWhen is not true although it should be, or if a device does not take a command. It is cleared when safeSince
+	// is set.
+	notSafe bool
+	// lacksSensor is true if a sensor of safeWhen is bypassed or out of service. The stop commands then get all their repetitions, because
+	// no reading can show that they have worked.
 	lacksSensor bool
 }
 
@@ -51,6 +66,7 @@ func (m *mode) commandedModules(goal v1alpha1.SequenceName) map[string]bool {
 	for _, step := range m.config.Logic.Sequences.StopSteps(goal) {
 		switch t := m.plan.command(step); {
 		case t == nil:
+			// The step writes no Command. It is a wait, for example.
 		case m.skipsCommands(t.IOModule), m.outOfService(t.IOModule):
 		default:
 			modules[t.IOModule] = true
@@ -59,7 +75,8 @@ func (m *mode) commandedModules(goal v1alpha1.SequenceName) map[string]bool {
 	return modules
 }
 
-// skipsCommands reports whether a Command of a device belongs to another Unit.
+// skipsCommands reports whether this Unit must send no stop commands to a device. The server lists a tag in m.skipped if another tag owns
+// the same physical output. One skipped Command excludes the whole device.
 func (m *mode) skipsCommands(module string) bool {
 	for key := range m.skipped {
 		t := m.config.Tag(key)
@@ -80,7 +97,8 @@ func owingRound(m *mode, now time.Time) *round {
 	return r
 }
 
-// newRound returns the round for the goal of a mode. It credits what the goal's sequence has done.
+// newRound returns the first round for the goal. It starts with all stop commands owed, and then takes off those that the goal's sequence
+// has already sent or made unnecessary.
 func newRound(m *mode, now time.Time) *round {
 	r := owingRound(m, now)
 	e := m.execution
@@ -88,29 +106,33 @@ func newRound(m *mode, now time.Time) *round {
 		// No sequence has run for this goal. An empty execution has done no steps.
 		e = &execution{}
 	}
-	// Trust the waits of the sequence only if its last command is not recent. A wait that ended at once may have seen the earlier state.
+	// A PLC needs up to settleTime to show the effect of a command. A finished sequence has not always waited that long, because an
+	// "until" step ends at once if the state from before the command satisfies it.
 	recent := func(w *writer) bool { return now.Sub(w.commandedAt) < settleTime }
-	r.responded = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
+	r.effectVisible = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
+	// completing is true if the Unit declares its own complete sequence, and this runtime was the one to execute it.
 	completing := !m.stopping() && !m.inherited()
 	switch {
 	case m.arrivedLate():
-		r.late = true
+		// The commands stay owed, because this runtime does not know which of them the previous runtime has delivered.
+		r.arrivedLate = true
 	case completing && e.Phase != v1alpha1.SequenceFailed:
 		// The complete sequence has run to its end. Only a false safeWhen makes the stop commands due.
 		for _, d := range r.deliveries {
 			*d = delivery{recovered: now}
 		}
 	case m.stopping() && e.Step > 0:
+		// This runtime has executed some or all steps of a hold, stop or abort sequence.
 		r.credit(m, e, now)
 	}
 	// Begin the time to stop, unless it must wait for a repetition that sends the owed commands.
-	if !r.owes() || r.late {
-		r.since = now
+	if !r.owes() || r.arrivedLate {
+		r.clockStart = now
 	}
 	return r
 }
 
-// credit records the commands of a stop sequence that has ended or failed.
+// credit records the stop commands that the execution e of the goal's sequence has sent, so that they are no longer owed.
 func (r *round) credit(m *mode, e *execution, now time.Time) {
 	// done is the number of steps that need no other attempt. e.Step counts from 1, and includes a failed step. A failed write or wait
 	// must run again. An "until" step that has timed out need not, because a repetition goes on after a timeout anyway.
@@ -120,6 +142,7 @@ func (r *round) credit(m *mode, e *execution, now time.Time) {
 	}
 	r.firstStep = done
 	for module, d := range r.deliveries {
+		// A device has accepted all its commands if the last of them is among the finished steps.
 		remaining := m.lastCommand(e.steps, module) >= done
 		if !remaining {
 			d.record(now, writeResult{response: accepted})
@@ -128,7 +151,7 @@ func (r *round) credit(m *mode, e *execution, now time.Time) {
 			d.record(now, *e.failedWrite)
 		}
 	}
-	r.stopped = !r.owes()
+	r.sequenceRan = !r.owes()
 }
 
 // lastCommand returns the index of the last step that writes a Command of a device, or -1.
@@ -141,20 +164,23 @@ func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
 	return -1
 }
 
-// repeated returns the round for a repeated command. Moving equipment keeps its deadline, so that users cannot postpone the alarm.
+// repeated returns the round that replaces r when a user repeats the command. All stop commands are owed again.
 func (r *round) repeated(m *mode, standsStill bool, now time.Time) *round {
 	next := owingRound(m, now)
 	switch {
-	case !standsStill && !r.since.IsZero():
-		next.since = r.since
-		next.stopped = true
+	case !standsStill && !r.clockStart.IsZero():
+		// Moving equipment keeps its deadline, so that users cannot postpone the alarm by repeating HOLD.
+		next.clockStart = r.clockStart
+		next.sequenceRan = true
 	case !next.owes():
-		next.since = now
+		// There are no stop commands to wait for, so the new time to stop begins at once.
+		next.clockStart = now
 	}
 	return next
 }
 
-// follow adapts the round to an edit. An edit is not a command: only a false safeWhen makes stop commands due.
+// follow adapts the round to an edit of the config, which may add or remove devices. An edit must not act like a user's command. So an
+// added device is not owed its stop commands, and gets them only if safeWhen is not true.
 func (r *round) follow(m *mode, now time.Time) {
 	modules := m.commandedModules(m.goal)
 	maps.DeleteFunc(r.deliveries, func(module string, _ *delivery) bool { return !modules[module] })
@@ -165,20 +191,20 @@ func (r *round) follow(m *mode, now time.Time) {
 		// Allow all repetitions again, because the edit may have corrected the commands.
 		r.deliveries[module].resetRepetitions()
 	}
-	if r.since.IsZero() && len(modules) == 0 {
-		r.since = now
+	if r.clockStart.IsZero() && len(modules) == 0 {
+		r.clockStart = now
 	}
 }
 
-// remove takes a device out of the round.
+// remove drops a device that has left service. If the time to stop was waiting only for this device's commands, the time begins now.
 func (r *round) remove(module string, now time.Time) {
 	delete(r.deliveries, module)
 	if !r.owes() && !r.repeating {
-		r.since = cmp.Or(r.since, now)
+		r.clockStart = cmp.Or(r.clockStart, now)
 	}
 }
 
-// hasStopped reports whether a device has no stop commands, or they have had their effect.
+// hasStopped reports whether a device needs no further stop commands: either it has none, or they are delivered and safeWhen is true.
 func (r *round) hasStopped(module string) bool {
 	d := r.deliveries[module]
 	if d == nil {
@@ -187,7 +213,7 @@ func (r *round) hasStopped(module string) bool {
 	return !d.needed && !r.safeSince.IsZero()
 }
 
-// owe makes the stop commands of a device due again, if it has had them.
+// owe makes the stop commands of a device due again. It ignores a device that has no stop commands.
 func (r *round) owe(module string) {
 	if d := r.deliveries[module]; d != nil {
 		d.owed = true
@@ -202,7 +228,7 @@ func (r *round) unanswered(module string) bool {
 	return r.deliveries[module].needed && r.deliveries[module].silences > 0
 }
 
-// owes reports whether the first attempt for a device has not ended.
+// owes reports whether any device still waits for the end of the first attempt to send its stop commands.
 func (r *round) owes() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(r.deliveries)), func(d *delivery) bool { return d.owed })
 }
@@ -220,7 +246,8 @@ func (r *round) delivered() bool {
 // showsStandstill reports whether the equipment is safe, and no stop command is about to change its state.
 func (r *round) showsStandstill() bool { return !r.safeSince.IsZero() && !r.retries() }
 
-// retries reports whether safe equipment is about to get the stop commands that it has missed. It may still react to them.
+// retries reports whether a device has not answered its stop commands, and no attempt has ended since the equipment became safe. The next
+// attempt may reach the device, and the equipment may react with a state that is not safe, such as Stopping.
 func (r *round) retries() bool {
 	for module, d := range r.deliveries {
 		if r.unanswered(module) && !d.triedAt.After(r.safeSince) {
@@ -232,15 +259,15 @@ func (r *round) retries() bool {
 
 // readAfter returns the time from which a reading can show the safe state. A PLC shows the effect of a command only after its next scan.
 func (r *round) readAfter() time.Time {
-	if r.responded || len(r.deliveries) == 0 {
+	if r.effectVisible || len(r.deliveries) == 0 {
 		return r.wroteAt
 	}
 	return r.wroteAt.Add(settleTime)
 }
 
-// over reports whether the time to stop is over at a time.
+// over reports whether the time to stop has run out at the given time.
 func (r *round) over(at time.Time, timeToStop time.Duration) bool {
-	return !r.since.IsZero() && at.Sub(r.since) >= timeToStop
+	return !r.clockStart.IsZero() && at.Sub(r.clockStart) >= timeToStop
 }
 
 // timeHasBegun reports whether the time to stop is running or over. Its beginning can be in the future: see endRepetition.
@@ -249,38 +276,40 @@ func (r *round) timeHasBegun(now time.Time) bool { return r.over(now, 0) }
 // deadline returns the end of the time to stop, or zero if that is not known yet. r may be nil.
 func (r *round) deadline(timeToStop time.Duration) time.Time {
 	switch {
-	case r == nil || r.since.IsZero():
+	case r == nil || r.clockStart.IsZero():
 		return time.Time{}
-	case r.late:
+	case r.arrivedLate:
 		// The equipment has already had its time under the previous runtime.
-		return r.since
+		return r.clockStart
 	default:
-		return r.since.Add(timeToStop)
+		return r.clockStart.Add(timeToStop)
 	}
 }
 
 // restartTime begins the time to stop again, if it has begun. r may be nil.
 func (r *round) restartTime(now time.Time) {
 	if r != nil && r.timeHasBegun(now) {
-		r.since = now
-		r.late = false
+		r.clockStart = now
+		r.arrivedLate = false
 	}
 }
 
-// beginRepetition records that the stop sequence runs, and returns the index of its first step.
+// beginRepetition records that a repetition begins, and returns the index of its first step. Only the first repetition resumes a failed
+// sequence in the middle, and only if commands are owed. All others begin at index 0.
 func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstStep int) {
 	if r.owes() {
 		firstStep = r.firstStep
 	}
 	r.firstStep = 0
-	hasTime := r.late || !r.over(now, timeToStop)
-	if !r.stopped && hasTime {
-		// Suspend the time to stop until the sequence has run, because the equipment may pass through unsafe states such as Stopping.
-		r.since = time.Time{}
+	hasTime := r.arrivedLate || !r.over(now, timeToStop)
+	if !r.sequenceRan && hasTime {
+		// This is the first run of the stop sequence, and the equipment is not overdue under this runtime. Cancel the time to stop,
+		// because the steps may lead through unsafe states such as Stopping. endRepetition begins the time again.
+		r.clockStart = time.Time{}
 	}
-	r.stopped = true
+	r.sequenceRan = true
 	r.repeating = true
-	r.late = false
+	r.arrivedLate = false
 	return firstStep
 }
 
@@ -289,30 +318,32 @@ func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstS
 // For example, after the steps "write stop, wait 5s", the time to stop begins 5 s after the write.
 func (r *round) endRepetition(steps []v1alpha1.Step, now time.Time) {
 	r.repeating = false
-	if !r.since.IsZero() {
+	if !r.clockStart.IsZero() {
 		return
 	}
-	r.since = now
+	r.clockStart = now
 	for _, step := range slices.Backward(steps) {
 		if step.Write != nil {
 			break
 		}
+		// A step is either a fixed wait or an "until" with a timeout. Take the duration that is set.
 		timeout := ptr.Deref(step.Until, v1alpha1.UntilStep{}).Timeout
 		longestWait := cmp.Or(step.Wait, timeout, &scalar.Duration{})
-		r.since = r.since.Add(longestWait.Duration)
+		r.clockStart = r.clockStart.Add(longestWait.Duration)
 	}
 }
 
-// record records the end of an attempt for a device.
+// record records the result of an attempt to send the stop commands of one device.
 func (r *round) record(module string, result writeResult, now time.Time) {
 	d := r.deliveries[module]
 	if d == nil {
 		return
 	}
+	// Require new readings after the first attempt and after accepted commands. A failed retry leaves the readings valid.
 	if d.owed || result.response == accepted {
 		r.wroteAt = now
 		// If this only repeats accepted commands for equipment that is known to be unsafe, the next safe reading is a real change.
-		r.responded = r.notSafe && !d.needed
+		r.effectVisible = r.notSafe && !d.needed
 	}
 	// An accepted command can change the state of the equipment, so new readings must prove the safe state again. The exception is a
 	// command that is repeated only as a precaution, because a sensor is missing.

@@ -10,25 +10,33 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
-// A run-on is a hold or stop sequence that can take longer than physicalrules.MaxStopTime, for example to cool a heater.
-// It delays only the Outputs that it still has to write.
+// Normally, the Outputs get their hold values (their safe values) when the steps of a hold or stop sequence have ended. But some sequences
+// are long: "heater off, wait 5 minutes, fan off". An unrelated valve must not stay open for these minutes.
+//
+// A sequence that can take longer than physicalrules.MaxStopTime (10 s) is called a run-on. During a run-on, only the Outputs that the
+// remaining steps write keep their values. All others are enforced early: the runtime writes their hold values and keeps checking them.
+//
+//	0 s     the first step switches the heater off
+//	9 s     the hold values of the heater and the valve are enforced; the fan keeps running
+//	5 min   the last step switches the fan off, and all hold values are enforced
 
-// runOnDelay is how long a run-on delays the other Outputs. It leaves a second for their writes.
+// runOnDelay is when a run-on enforces the Outputs that no remaining step writes. It leaves the last second of MaxStopTime for the writes.
 const runOnDelay = physicalrules.MaxStopTime - time.Second
 
-// runOn is the state of the Outputs until all hold values are enforced. Its maps are replaced but never changed.
+// runOn is the state of the Outputs during the steps of a hold, stop or abort sequence. At all other times it is the zero value. Its maps
+// are replaced but never changed, because copies of the mode share them.
 type runOn struct {
-	// since is when the first of the present stop sequences began, or zero.
+	// since is when the steps began. It stays if another sequence takes over, as with ABORT during a hold sequence.
 	since time.Time
-	// running has the Outputs that a run-on still has to write. They keep their values, and are refreshed.
+	// running has the tags that the remaining steps write, like the fan. These Outputs keep the values of the run.
 	running map[runtimeapi.TagKey]bool
-	// enforced has the Outputs that no longer wait for the end of the steps.
+	// enforced has the Outputs that already get their hold values, like the valve. It is empty until runOnDelay has passed.
 	enforced map[runtimeapi.TagKey]bool
-	// dueAt is when further Outputs are enforced, or zero.
+	// dueAt is since plus runOnDelay while a run-on waits for that time, and otherwise zero.
 	dueAt time.Time
 }
 
-// duration returns the longest time of the waits, timeouts and pulses of a sequence.
+// duration returns how long a sequence can take: the sum of its waits, timeouts and pulses.
 func (p *plan) duration(name v1alpha1.SequenceName) time.Duration {
 	sequences := p.config.Logic.Sequences
 	total := sequences.TotalWait(name)
@@ -40,7 +48,7 @@ func (p *plan) duration(name v1alpha1.SequenceName) time.Duration {
 	return total
 }
 
-// runsOn reports whether a run-on delays hold values now.
+// runsOn reports whether the steps of a run-on are being executed now.
 func (m *mode) runsOn() bool {
 	if m.phase() != phaseStopSteps || !m.executes() {
 		return false
@@ -48,7 +56,7 @@ func (m *mode) runsOn() bool {
 	return m.execution.duration > physicalrules.MaxStopTime
 }
 
-// followRunOn decides which Outputs get their hold values during the steps. The caller holds the lock.
+// followRunOn updates the runOn state after each change of the mode, which includes each new step. The caller holds the lock.
 func (t transition) followRunOn() {
 	m := t.after
 	previous := t.before.runOn
@@ -57,7 +65,8 @@ func (t transition) followRunOn() {
 		return
 	}
 	m.runOn = runOn{since: cmp.Or(previous.since, t.now), enforced: previous.enforced}
-	// A sequence that interrupts a run-on must not postpone its hold values.
+	// If a short sequence, such as abort, interrupts a run-on before dueAt, keep that deadline. The hold values would otherwise come later
+	// than without the interruption.
 	interrupts := m.executes() && !previous.dueAt.IsZero()
 	if !m.runsOn() && !interrupts {
 		return
@@ -71,7 +80,7 @@ func (t transition) followRunOn() {
 	}
 }
 
-// enforceOtherOutputs makes the hold value of each Output due that the steps no longer write.
+// enforceOtherOutputs adds each Output that no remaining step writes to runOn.enforced. An enforced Output stays enforced.
 func (m *mode) enforceOtherOutputs() {
 	enforced := map[runtimeapi.TagKey]bool{}
 	for w, p := range m.points() {
@@ -99,7 +108,7 @@ func (e *execution) remainingWrites() map[runtimeapi.TagKey]bool {
 	return tags
 }
 
-// superviseRunOn applies the passing of time and new faults to a run-on.
+// superviseRunOn is called periodically. It cuts a long stop sequence short after a fault, and enforces the hold values at dueAt.
 func (o *Outputs) superviseRunOn() {
 	m := o.mode()
 	now := o.now()
@@ -107,6 +116,7 @@ func (o *Outputs) superviseRunOn() {
 	case m.holdEndsSooner(now) && m.hasFault(o.options.Failed(), now):
 		o.options.Log.Info("A fault ends the stop sequence; the hold sequence follows")
 		o.update(func(current *mode) {
+			// m is an earlier copy. The same epoch means that the same sequence is still running.
 			if current.epoch == m.epoch {
 				current.changeToHoldSteps(now)
 			}
@@ -117,7 +127,8 @@ func (o *Outputs) superviseRunOn() {
 	}
 }
 
-// holdEndsSooner reports whether the stop sequence runs on, and the whole hold sequence is shorter than the rest of it.
+// holdEndsSooner reports whether a run-on after STOP would end sooner if the whole hold sequence replaced its remaining steps. For
+// example, 4 minutes of cooling are left, and the hold sequence takes 5 s.
 func (m *mode) holdEndsSooner(now time.Time) bool {
 	if !m.runsOn() {
 		return false
@@ -136,10 +147,12 @@ func (m *mode) hasFault(failed []string, now time.Time) bool {
 	return slices.ContainsFunc(m.verdict.Tripped, inEffect) || slices.ContainsFunc(failed, isNew)
 }
 
-// changeToHoldSteps replaces the stop sequence by the hold sequence, which is the Unit's declared reaction to a fault.
+// changeToHoldSteps replaces the stop sequence by the hold sequence, which is the Unit's declared reaction to a fault. The Unit's goal is
+// still to stop. goalNumber ties running steps to a goal, so the first increment cancels the steps of the stop sequence.
 func (m *mode) changeToHoldSteps(now time.Time) {
 	m.goalNumber++
 	m.begin(v1alpha1.SequenceHold, now)
-	// Increase the number again, so that the hold steps do not count as the goal's sequence. Its stop commands then stay due.
+	// The second increment detaches the hold steps from the goal. So they do not count as the stop sequence, and the commands of the stop
+	// sequence are still sent afterwards.
 	m.goalNumber++
 }

@@ -7,16 +7,21 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 )
 
+// safeWhen is the Unit's list of conditions that show that its equipment has stopped, such as "speed below 1". Not every condition always
+// counts: a user may bypass a broken sensor, or take a device out of service for a repair. This file sorts the conditions accordingly.
+//
+// Each condition (a conditions.Feedback) is met, false, blind (without a usable value), or still waiting for a reading or for its delay.
+
 // safeWhenCheck is the state of safeWhen at one moment.
-// safeWhen is the Unit's list of conditions that show that its equipment has stopped. A condition is blind if it has no usable value.
 type safeWhenCheck struct {
-	// trusted are the conditions that are not bypassed. bypassed has the tag of each other one.
-	trusted  []conditions.Feedback
+	// trusted are the conditions that no user has bypassed.
+	trusted []conditions.Feedback
+	// bypassed has the tag paths of the bypassed conditions.
 	bypassed []string
 	// supervised are the trusted conditions, except those of a device that is out of service or belongs to another Unit. People may make
 	// these false on purpose.
 	supervised []conditions.Feedback
-	// summary is that of the supervised conditions.
+	// summary sums up the supervised conditions.
 	summary
 	// lacksSensor is true if a sensor is bypassed or out of service, so that the others cannot show the effect of stop commands.
 	lacksSensor bool
@@ -38,9 +43,11 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 		case !m.outOfService(module):
 			check.supervised = append(check.supervised, f)
 		case m.writers[module] != nil:
-			// No sensor is lacking: this one shows the equipment of a device that is out of service, and so is not part of the Unit's
-			// stop.
+			// The device is out of service, and is one that the Unit writes to, such as a drive. Its sensor shows the device's own
+			// equipment, which has left the Unit's stop too. So the remaining equipment lacks no sensor.
 		case f.False, f.Blind:
+			// The device is out of service and is only read, such as a flow meter. So it observes the equipment of other devices, and does
+			// not confirm that this equipment has stopped.
 			check.lacksSensor = true
 		}
 	}
@@ -50,11 +57,12 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 
 // summary is the state of several conditions of safeWhen.
 type summary struct {
-	// met is true if all are met. doubted is true if one is false or blind.
+	// met is true if all conditions are met, or if there are none.
+	// doubted is true if any condition is false or blind. Both fields are false while a condition only waits.
 	met, doubted bool
-	// contradiction is the newest one that a Good value shows to be false, or nil.
+	// contradiction is the false condition with the latest reading, or nil.
 	contradiction *conditions.Feedback
-	// messages describes those that are not met.
+	// messages describes each condition that is not met.
 	messages []string
 }
 
@@ -77,8 +85,8 @@ func summarize(feedback []conditions.Feedback) summary {
 	return s
 }
 
-// predates reports whether a condition is too old to show the effect of a command. Either it was read too early, or the device's program
-// has not shown since the command that it runs. A stopped PLC keeps returning its last values.
+// predates reports whether the reading of a condition is too old to show the effect of a command that was sent at sentAt. The reading must
+// be from visibleAt or later. The device's program must also have run since sentAt, because a stopped PLC keeps returning its last values.
 func predates(f conditions.Feedback, sentAt, visibleAt time.Time) bool {
 	return f.ReadAt.Before(visibleAt) || f.Device.AliveAt().Before(sentAt)
 }
@@ -91,8 +99,8 @@ func moduleOf(f conditions.Feedback) string {
 	return f.Device.Module().Name
 }
 
-// StopSensors returns the supervised tags of safeWhen after a confirmed stop. The safe state raises no alarm if one of them fails.
-// So they need alarms of their own.
+// StopSensors returns the tags of the supervised conditions while the stop is confirmed, and otherwise nil. These tags need their own
+// alarms, because a confirmed stop raises no alarm if a sensor fails later.
 func (o *Outputs) StopSensors() []runtimeapi.TagKey {
 	o.mu.Lock()
 	defer o.mu.Unlock()

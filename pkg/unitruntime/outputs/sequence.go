@@ -10,7 +10,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// Only the runtime that sees a state begin executes its sequence. All others hold the Unit, or pursue the safe state without the steps.
+// A Unit can declare a sequence of steps for states such as Starting and Holding: "open the valve, wait, start the pump". This file
+// decides which sequence is required, and whether this runtime may execute it. steps.go executes the steps.
+//
+// No sequence may run twice, and a runtime that takes over in the middle of a state does not know which steps were done. So only the
+// runtime that has seen the state begin executes the sequence. Any other runtime reports the sequence as failed. A failed start then holds
+// the Unit. After a failed stop sequence, the runtime still sends the stop commands and the hold values (the safe values of the Outputs).
+//
+// Two sources ask for a sequence: the desired state from the server, and a latch. A latch is the runtime's own decision to hold or
+// complete the run, for example because an interlock has tripped.
 
 // Why a runtime does not execute a sequence.
 const (
@@ -18,35 +26,42 @@ const (
 	refusalExpired   = "it did not begin within 10s of the command"
 )
 
-// sequencing is the part of a mode that decides about steps.
+// sequencing is the part of the runtime's mode that decides about steps.
+//
+// A new goal increases goalNumber, sets due, and determines refusal. When the sequence begins, due is cleared and execution is set. The
+// execution ends as Done or Failed, and stays until the next goal.
 type sequencing struct {
-	// goal is the sequence that the desired state or the latch asks for, or "". It also stays in the state after the sequence.
+	// goal is the sequence that the desired state or the latch asks for, or "". It is hold in both Holding and Held, and likewise for
+	// stop, abort and complete.
 	goal v1alpha1.SequenceName
-	// goalNumber increases with each goal, and with each new episode of a hold.
+	// goalNumber increases with each new goal. It also distinguishes two holds in a row.
 	goalNumber int
-	// due is true until the sequence of goal begins or is not needed. refusal is why this runtime must not execute it, or "".
-	due     bool
+	// due is true until the sequence of goal begins, or turns out not to be needed.
+	due bool
+	// refusal is why this runtime must not execute the sequence of goal, or "".
 	refusal string
 	// execution is the current or last sequence for goal, or nil.
 	execution *execution
-	// witness is true once this program has supervised the Unit without a cause to hold or complete it. So it sees later causes begin.
+	// witness is true once this process has seen the Unit without any cause for a latch. A later cause is then known to be new, so no
+	// previous runtime can have begun its sequence.
 	witness bool
-	// switchedOver is true if this program became the active runtime by a planned move.
+	// switchedOver is true if this process became the active runtime by a planned move. Such a move never interrupts a sequence.
 	switchedOver bool
-	// refreshed is runtimeapi.Progress.Refreshed of the previous runtime, until the next config.
+	// refreshed has checksums of the tags that the previous runtime wrote periodically without reading them back. After a planned move,
+	// this runtime continues those writes. A new config clears the list.
 	refreshed []uint32
 }
 
-// execution is a sequence and its progress. It is replaced but never changed.
+// execution is a sequence and its progress. It is replaced but never changed, because copies of the mode share it.
 type execution struct {
 	v1alpha1.SequenceStatus
 	steps []v1alpha1.Step
 	began time.Time
-	// duration is the longest time of its waits, timeouts and pulses.
+	// duration is how long the sequence can take: the sum of its waits, timeouts and pulses.
 	duration time.Duration
-	// goalNumber is that of the goal for which it began.
+	// goalNumber is the value of sequencing.goalNumber when the sequence began.
 	goalNumber int
-	// failedWrite is the result of the step at which it failed, if that is a write.
+	// failedWrite is the result of the write that made the sequence fail, or nil.
 	failedWrite *writeResult
 }
 
@@ -75,17 +90,20 @@ func (s sequencing) beginsRun() bool {
 	return s.goal == v1alpha1.SequenceStart || s.goal == v1alpha1.SequenceRestart
 }
 
-// unfinished reports whether steps keep the state from ending.
+// unfinished reports whether the Unit must not advance yet, for example from Starting to Running. That is so while the sequence is due or
+// running, and after a failed start.
 func (s sequencing) unfinished() bool {
 	hasSteps := s.due || s.executes()
 	return hasSteps || s.failedToStart()
 }
 
-// goalOf returns the sequence that a desired state and a latch ask for, and whether the latch does. Both may be nil.
+// goalOf returns the required sequence. byLatch is true if it comes from the latch, and not from the server. Both arguments may be nil.
+// The order of priority is abort, stop, hold, complete, and then the rest.
 func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1alpha1.SequenceName, byLatch bool) {
 	if desired == nil {
 		return "", false
 	}
+	// HoldOf maps both Holding and Held to Held, and so on.
 	switch final := isa88.HoldOf(desired.State); {
 	case final == isa88.Aborted:
 		return v1alpha1.SequenceAbort, false
@@ -98,6 +116,7 @@ func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1a
 	case final == isa88.Complete:
 		return v1alpha1.SequenceComplete, false
 	case latch != nil:
+		// A latch that does not hold the run completes it.
 		return v1alpha1.SequenceComplete, true
 	default:
 		return v1alpha1.UnitState(desired.State).Sequence(), false
@@ -108,7 +127,7 @@ func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1a
 func (m *mode) schedule(before *mode, now time.Time) {
 	goal, byLatch := goalOf(m.desired, m.latch)
 	if goal != m.goal {
-		// STOP lets the steps of a hold end. Only ABORT interrupts them.
+		// A new goal drops the running steps. The exception is STOP during a hold sequence, which waits until those steps have ended.
 		stopAfterHold := goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold
 		if !stopAfterHold || !m.executes() {
 			m.execution = nil
@@ -126,6 +145,7 @@ func (m *mode) schedule(before *mode, now time.Time) {
 	}
 }
 
+// isNewEpisode reports whether the server has begun another hold. Episode is the server's ID of a hold.
 func isNewEpisode(before, after *runtimeapi.DesiredState) bool {
 	return before.Episode != "" && before.Episode != after.Episode
 }
@@ -135,10 +155,11 @@ func (m *mode) beginIfReady(byLatch bool, now time.Time) {
 	sequences := m.config.Logic.Sequences
 	byServer := isa88.Transient(m.desired.State) && m.desired.Steps != runtimeapi.StepsNone
 	hasSteps := len(sequences.Steps(m.goal)) > 0
-	// The active runtime may still execute the hold sequence after STOP.
+	// Even if STOP has no steps, the active runtime may still be finishing the steps of a hold.
 	finishesHold := m.goal == v1alpha1.SequenceStop && len(sequences.Steps(v1alpha1.SequenceHold)) > 0
 	switch {
 	case !byLatch && !byServer:
+		// The Unit is already in a final state such as Held, or the server asks for no steps, as after STOP in Idle.
 		m.due = false
 	case !m.isNamed():
 		// A standby runtime keeps the sequence due, and so waits. Its hold values must not overtake the steps of the active runtime.
@@ -146,6 +167,7 @@ func (m *mode) beginIfReady(byLatch bool, now time.Time) {
 	case !hasSteps:
 		m.due = false
 	case !m.executes():
+		// No earlier steps are running. Otherwise the sequence stays due until they have ended.
 		m.begin(m.goal, now)
 	}
 }
@@ -181,6 +203,7 @@ func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
 	case !sawBegin:
 		return refusalInherited
 	case m.goal.EndsWithHoldValues():
+		// A sequence that ends the run never expires. Only a late start would surprise people at the equipment.
 		return ""
 	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.ContactTimeout:
 		// The age is checked here too, because a desired state may have expired on its way from the server.
@@ -190,10 +213,10 @@ func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
 	}
 }
 
-// inherited reports whether the state began before this runtime was in charge.
+// inherited reports whether the Unit's present state began before this runtime was in charge.
 func (m *mode) inherited() bool { return m.refusal == refusalInherited }
 
-// arrivedLate reports whether the state also ended before this runtime was in charge: the Unit is Held, for example, not Holding.
+// arrivedLate reports whether this runtime has inherited a stop whose sequence is over: the Unit is Held, for example, not Holding.
 func (m *mode) arrivedLate() bool {
 	return m.inherited() && isa88.HoldOf(m.desired.State) == m.desired.State
 }

@@ -11,7 +11,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file decides what the runtime writes to a device that a user takes out of service. All callers hold the lock.
+// A user can take a device out of service, for example to repair a drive. The runtime must then leave the device alone, because people
+// work there. But it must not leave equipment running that the Unit has started. This file decides when a device is released to those
+// people, and what may still be written to it. All callers hold the lock.
+//
+// Terms:
+//   - The override is the user's request to take the device out of service. The serviceState may follow it later.
+//   - The stop of a device consists of its stop commands and its hold values (the safe values of its Outputs). The device has taken its
+//     stop when these writes have arrived and had their effect.
+//   - A round tracks the stop commands of the whole Unit after a run has ended.
+//   - A watchdog is a tag that the runtime writes periodically. If the writes pause, the device stops its equipment. When they resume, the
+//     runtime watches for some time (the probation) whether the equipment starts again.
 
 var errOutOfService = &driver.Error{
 	Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has not taken its stop since"),
@@ -26,27 +36,30 @@ type serviceState uint8
 const (
 	// inService: the device takes part in runs and stops.
 	inService serviceState = iota
-	// stopOwed: it gets only its stop, in any state of the Unit. Then its watchdogs run on probation.
+	// stopOwed: the device has left service before it had taken its stop. The runtime keeps sending the stop, in any state of the Unit.
 	stopOwed
-	// released: people work there. It gets only its watchdogs, and the refreshes of hold values that it shows.
+	// released: people may work on the device. The runtime only feeds its watchdogs, and refreshes hold values that the device still
+	// shows.
 	released
 )
 
-// service is the state of one device.
+// service is the state of one device. During a run, started collects what the run has switched on. When the Unit stops, unstopped takes
+// over until the device has taken its stop. An override in the first period holds the Unit, and one in the second leads to stopOwed.
 type service struct {
 	state serviceState
 	// started has the Outputs that the present run may have switched on, and the Commands that it may have sent.
 	started map[runtimeapi.TagKey]bool
 	// unstopped is true from the beginning of a stop until the device has taken it.
 	unstopped bool
-	// owed is set in the state stopOwed.
+	// owed has the progress of the stop in the state stopOwed, and is nil in the other states.
 	owed *owedStop
 }
 
 // outOfService reports whether the device takes no part in the Unit's runs and stops.
 func (w *writer) outOfService() bool { return w.service.state != inService }
 
-// outOfService is the same for any device of the Unit, also one that is only read.
+// outOfService reports whether the named device takes no part in runs and stops. A device that is only read has no writer and nothing to
+// stop, so its override applies at once.
 func (p *plan) outOfService(module string) bool {
 	if w := p.writers[module]; w != nil {
 		return w.outOfService()
@@ -65,6 +78,7 @@ func (w *writer) serviceForbids(r *request) bool {
 	case r.needsLease:
 		return w.hasOverride() || w.outOfService()
 	case r.kind == kindStep && w.service.state == stopOwed:
+		// The steps of the owed stop are recognized by their own epoch.
 		return r.epoch != w.service.owed.epoch
 	case r.kind == kindStep, r.kind == kindHold:
 		return w.service.state == released
@@ -73,12 +87,13 @@ func (w *writer) serviceForbids(r *request) bool {
 	}
 }
 
-// recordValue records that a run has sent a value. uncertain is true if the device may still have the previous one.
+// recordValue updates started after a run has written a tag. uncertain is true if the write may not have arrived.
 func (s *service) recordValue(p *point, isHoldValue, uncertain bool) {
 	switch {
 	case p.tag.Role == v1alpha1.TagRoleSetpoint:
 		// A Setpoint starts no equipment.
 	case isHoldValue && !uncertain:
+		// The run has certainly switched the Output off again.
 		delete(s.started, p.tag.TagKey)
 	case s.started == nil:
 		s.started = map[runtimeapi.TagKey]bool{p.tag.TagKey: true}
@@ -87,24 +102,26 @@ func (s *service) recordValue(p *point, isHoldValue, uncertain bool) {
 	}
 }
 
-// inheritService continues from what the server has stored. A device that it does not list may have left service unnoticed.
+// inheritService sets the state of the device when this runtime takes over, from what the previous runtime has reported to the server.
 func (w *writer) inheritService() {
 	m := &w.current
-	w.enterService(inService)
+	w.setServiceState(inService)
 	for _, stored := range m.desired.OutOfService {
 		switch {
 		case stored.Name != w.module:
 			continue
 		case stored.OwedStop == "":
-			w.enterService(released)
+			w.setServiceState(released)
 		default:
-			w.enterService(stopOwed)
+			w.setServiceState(stopOwed)
 			w.beginHold()
 		}
 		return
 	}
+	// The server does not list the device, so the previous runtime has not reported an override. If there is one, release the device at
+	// once only if the Unit's equipment is known to have stopped.
 	if w.hasOverride() && m.desired.Stop == v1alpha1.StopConfirmed {
-		w.enterService(released)
+		w.setServiceState(released)
 		return
 	}
 	// The previous runtime may not have finished a sequence, and the values that it has written may have started equipment.
@@ -116,9 +133,10 @@ func (w *writer) inheritService() {
 	}
 }
 
-// followService makes the next transition of each device.
+// followService moves each device to the serviceState that it must have now.
 func (o *Outputs) followService(check safeWhenCheck, now time.Time) {
 	for _, w := range o.current.sortedWriters {
+		// Forget what the run has started once the run is over.
 		if o.current.phase() == phaseIdle || o.current.holds() {
 			w.service.started = nil
 		}
@@ -148,17 +166,20 @@ func (w *writer) nextServiceState(check safeWhenCheck, now time.Time) serviceSta
 	case !w.hasOverride():
 		return inService
 	case w.outOfService(), !m.inCharge():
+		// The device is already released, or has just taken its owed stop. Or this runtime is not the one that must stop it.
 		return released
 	case w.awaitsSequence():
 		// Delay the user's request until the Unit's sequence has stopped the equipment.
 		return inService
 	case w.sharesOutput():
-		// Owe no stop, because it would outlast the present state. Only in this state does the server report which outputs belong to
-		// another Unit.
+		// An output of the device belongs to another Unit. The server lists such outputs only during the Unit's present state. An owed
+		// stop would outlast that list, and could then write to the other Unit's output.
 		return released
 	case w.service.unstopped, w.hasOpenPulse():
+		// The equipment may still run, or a Command is still set, like a pressed button.
 		return stopOwed
 	case w.mayRestOnWatchdog(now):
+		// A released device gets watchdog values, which could start the equipment. The owed stop tests that first.
 		return stopOwed
 	default:
 		return released
@@ -172,7 +193,8 @@ func (w *writer) mayRestOnWatchdog(now time.Time) bool {
 	return paused || onProbation
 }
 
-// awaitsSequence reports whether the equipment at the device must still be stopped together with the rest, in the declared order.
+// awaitsSequence reports whether the device must stay in service, so that the Unit's sequence can stop all equipment in the declared
+// order. That is so until a stop sequence has ended, and during a run that has started, or is just starting, equipment at the device.
 func (w *writer) awaitsSequence() bool {
 	m := &w.current
 	if m.goal.EndsWithHoldValues() {
@@ -194,8 +216,8 @@ func (w *writer) hasWatchdog() bool {
 	return slices.ContainsFunc(w.points, func(p *point) bool { return p.tag.Role == v1alpha1.TagRoleWatchdog })
 }
 
-// enterService sets the state, and wakes all that depends on it.
-func (w *writer) enterService(state serviceState) {
+// setServiceState enters a state. It cancels the writes of a previous owed stop, and resets the other fields of service.
+func (w *writer) setServiceState(state serviceState) {
 	if owed := w.service.owed; owed != nil {
 		owed.epoch.cancel()
 	}
@@ -207,10 +229,10 @@ func (w *writer) enterService(state serviceState) {
 	w.options.Changes.Notify()
 }
 
-// leaveService takes the device out of the Unit's stop. An owed stop continues the attempts that were made.
+// leaveService enters stopOwed or released, and removes the device from the Unit's round.
 func (w *writer) leaveService(next serviceState, now time.Time) {
 	w.options.Log.Info("A device is out of service", "ioModule", w.module, "stopOwed", next == stopOwed)
-	w.enterService(next)
+	w.setServiceState(next)
 	r := w.stop.round
 	switch {
 	case next != stopOwed:
@@ -218,6 +240,7 @@ func (w *writer) leaveService(next serviceState, now time.Time) {
 		// No stop of the Unit is in progress, so the owed stop begins with all its writes due.
 		w.beginHold()
 	case r.deliveries[w.module] != nil:
+		// The owed stop continues from the attempts that the round has made.
 		w.service.owed.commands = *r.deliveries[w.module]
 	}
 	if r != nil {
@@ -225,10 +248,12 @@ func (w *writer) leaveService(next serviceState, now time.Time) {
 	}
 }
 
-// returnToService adds the device to the Unit's stop. Unless they are owed, only a false safeWhen makes its stop commands due.
+// returnToService enters inService, and forgets what the Outputs showed while the device was out of service. If the Unit is stopped, the
+// device gets its hold values and joins the round. It gets its stop commands at once if its stop was still owed, and otherwise only if the
+// sensors do not show a standstill.
 func (w *writer) returnToService(owed bool, now time.Time) {
 	m := &w.current
-	w.enterService(inService)
+	w.setServiceState(inService)
 	w.forgetHold()
 	for _, p := range w.points {
 		p.evidence = evidence{}
@@ -241,16 +266,18 @@ func (w *writer) returnToService(owed bool, now time.Time) {
 	}
 }
 
-// recordStopsTaken finds the devices that can now leave service without being owed a stop.
+// recordStopsTaken clears unstopped for each device that has taken its stop. Such a device can be released at once.
 func (o *Outputs) recordStopsTaken() {
 	r := o.stop.round
 	for _, w := range o.current.sortedWriters {
 		switch {
 		case !w.service.unstopped:
 		case !o.current.goal.EndsWithHoldValues():
-			// A user has ended the hold with an override. Only a lost device still counts as not stopped.
+			// A user has made the Unit go on although the device had not taken its stop. From now on, the device counts as not stopped
+			// only while it cannot be reached.
 			w.service.unstopped = isLost(w.device)
 		case r == nil:
+			// The stop sequence has not ended yet.
 		case o.stop.state.phase == stopConfirmed:
 			w.service.unstopped = false
 		default:
@@ -259,7 +286,7 @@ func (o *Outputs) recordStopsTaken() {
 	}
 }
 
-// abandonedEquipment returns a cause for each device that was taken out of service although the run has started equipment there.
+// abandonedEquipment returns a cause to hold the Unit for each device that has an override although the run has started equipment there.
 func (m *mode) abandonedEquipment() []runtimeapi.HoldCause {
 	var causes []runtimeapi.HoldCause
 	for _, w := range m.sortedWriters {
@@ -271,7 +298,7 @@ func (m *mode) abandonedEquipment() []runtimeapi.HoldCause {
 	return causes
 }
 
-// reportService returns runtimeapi.ReportedState.OutOfService.
+// reportService lists the devices that are out of service. The server stores the list for the next runtime.
 func (m *mode) reportService() []v1alpha1.DeviceOutOfService {
 	if m.desired != nil && !m.inCharge() {
 		// A runtime without a config must not erase what the server has stored.

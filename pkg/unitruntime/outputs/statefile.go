@@ -28,16 +28,19 @@ const saveTime = time.Second
 type State struct {
 	// Desired is the current desired state. It also identifies the Unit.
 	Desired *runtimeapi.DesiredState `json:"desired,omitempty"`
-	Latch   *runtimeapi.Latch        `json:"latch,omitempty"`
-	// FailedStop is nil unless one is latched.
+	// Latch is the runtime's own decision to hold or complete the run, or nil.
+	Latch *runtimeapi.Latch `json:"latch,omitempty"`
+	// FailedStop is set from when the equipment fails to stop until a user sends CLEAR.
 	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 }
 
-// sameTask reports whether both states ask for the same writes. States without a desired state never are the same.
+// sameTask reports whether both states ask for the same writes to the devices, so that the caller can skip a slow save. It returns false
+// if either has no desired state.
 func (s State) sameTask(other State) bool {
 	if s.Desired == nil || other.Desired == nil {
 		return false
 	}
+	// Comparing the pointers is enough, because these values are replaced but never changed.
 	if s.Latch != other.Latch || s.FailedStop != other.FailedStop {
 		return false
 	}
@@ -59,7 +62,7 @@ func (s State) sameTask(other State) bool {
 type StateFile struct {
 	path  string
 	clock clock.Clock
-	// busy has one element during a save, even if Save has already returned.
+	// busy has one element while the file is being written. It keeps a second save from starting after Save has given up on a slow disk.
 	busy chan struct{}
 }
 
@@ -153,6 +156,7 @@ func (f *StateFile) write(s State) error {
 	if err := os.Rename(f.path+".next", f.path); err != nil {
 		return err
 	}
+	// Sync the directory too, so that the rename survives a power cut.
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

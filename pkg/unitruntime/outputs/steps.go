@@ -20,9 +20,21 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
+// This file executes the steps of a Unit's sequences, such as "open the valve, wait until the flow is above 5, start the pump". Steps run
+// in two ways:
+//   - execute runs a sequence once, and ends at the first failed step.
+//   - sendStopCommands repeats the stop sequence for devices that have missed or ignored their commands, and goes on after failures.
+//
+// Terms:
+//   - The mode is a snapshot of what the runtime may do. Its epoch ends when the activity changes, which cancels the running step.
+//   - Hold values are the safe values of the Outputs. They are written after each sequence that ends a run.
+//   - forHold marks the reads and writes of such a sequence. They have priority, and may use both paths to a device: the direct connection
+//     and the probe pod.
+//   - A pulse is a Command that is set back after a time, like a push button.
+
 const (
-	// A step that waits reads its tag every minPoll at first. The pause grows with the time that it has waited, up to maxPoll.
-	// It is that time divided by pollShare: 500 ms after 10 s.
+	// An "until" step reads its tags less often the longer it waits. The pause is the time waited so far divided by pollShare, but between
+	// minPoll and maxPoll: 100 ms at first, 500 ms after 10 s, and 1 s from 20 s on.
 	minPoll   = 100 * time.Millisecond
 	maxPoll   = time.Second
 	pollShare = 20
@@ -35,9 +47,11 @@ func (o *Outputs) runSequences(ctx context.Context) {
 	for ctx.Err() == nil {
 		m := o.mode()
 		during, end := m.bind(ctx)
+		// Send nothing until the mode is stored in the state file. Then execute the sequence, or else the stop commands that are due.
+		// Sleep if there was nothing to do.
 		if m.activity == stepping && m.stored {
 			o.execute(during, m)
-		} else if !m.stored || !o.repeat(during, m) {
+		} else if !m.stored || !o.repeatStopCommands(during, m) {
 			select {
 			case <-ctx.Done():
 			case <-modeChanged:
@@ -48,16 +62,17 @@ func (o *Outputs) runSequences(ctx context.Context) {
 	}
 }
 
-// execute executes the steps of a mode. Unless ctx ends, it ends the mode's epoch.
+// execute runs the steps of m.execution in order, and records the sequence as Done or Failed. If ctx ends first, it records neither.
 func (o *Outputs) execute(ctx context.Context, m *mode) {
-	// A user's value or a step of an interrupted sequence must not arrive after the first step.
+	// Wait for canceled writes to end, because a user's value or a step of an interrupted sequence must not arrive after the first step.
 	o.await(ctx, DrainTime, o.drained)
 	e := m.execution
-	if problem := o.checkAgain(ctx, m); problem != "" && ctx.Err() == nil {
+	if problem := o.recheckPermissive(ctx, m); problem != "" && ctx.Err() == nil {
 		o.advance(m.epoch, v1alpha1.SequenceFailed, 0, problem, nil)
 		return
 	}
-	// Apply the rules of the stop sequence to all steps that stop, also if they replace a missing complete sequence.
+	// name selects the rules for the writes in sendStep. A Unit without a complete sequence completes with its stop steps, and these must
+	// follow the rules of a stop.
 	name := e.Name
 	if m.stopping() {
 		name = v1alpha1.SequenceStop
@@ -89,8 +104,9 @@ func (o *Outputs) execute(ctx context.Context, m *mode) {
 	o.advance(m.epoch, v1alpha1.SequenceDone, e.Steps, "", nil)
 }
 
-// checkAgain checks the permissive before the first step of a start or restart. It returns what forbids the steps, or "".
-func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
+// recheckPermissive repeats the check whether the equipment may start, because the plant may have changed since the server accepted START
+// or RESTART. It returns what forbids the start, or "". Other sequences need no check.
+func (o *Outputs) recheckPermissive(ctx context.Context, m *mode) string {
 	command := v1alpha1.CommandStart
 	if m.execution.Name == v1alpha1.SequenceRestart {
 		command = v1alpha1.CommandRestart
@@ -109,8 +125,9 @@ func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
 	return strings.Join(problems, "; ")
 }
 
-// repeat runs the stop sequence for the devices whose commands are due, and reports whether any were.
-func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
+// repeatStopCommands runs the stop sequence for the devices whose commands are due. It returns false if no commands were due.
+func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode) bool {
+	// r tracks the commands of the present stop. It stays nil if none are due, or if m is outdated.
 	var r *round
 	var due map[string]bool
 	var first int
@@ -120,7 +137,8 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 		if len(o.stop.due) > 0 && o.current.epoch == m.epoch {
 			r = o.stop.round
 			due = o.stop.due
-			firstRun = !r.stopped && !r.late
+			// If this runtime took over a finished stop (arrivedLate), the first run was the previous runtime's.
+			firstRun = !r.sequenceRan && !r.arrivedLate
 			first = r.beginRepetition(m.config.Logic.TimeToStop(), o.now())
 		}
 	})
@@ -149,8 +167,11 @@ type stopAttempt struct {
 	record func(module string, result writeResult, now time.Time)
 }
 
-// sendStopCommands makes an attempt. It skips hold values, and goes on after a timeout. After a failed command, its device gets no later
-// one: that may depend on it, as a strobe depends on its code.
+// sendStopCommands runs the waits of a.steps, and the Commands for the devices in a.modules. It skips the steps that write Outputs,
+// because the hold values are enforced separately. It goes on after a wait has timed out.
+//
+// After a failed command, the same device gets no further command in this attempt. The commands may depend on each other: if "command code
+// = stop" has failed, "execute" would execute the previous code.
 func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, a stopAttempt) {
 	waits, cancel := o.limitWaits(ctx, m, a.firstRun)
 	defer cancel()
@@ -182,6 +203,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, a stopAttempt) 
 // limitWaits returns the context for the waits between stop commands. Long waits, such as minutes of cooling, get their full time only in
 // the first run of the sequence. In a repetition they end after MaxStopTime. A shutdown of the program also ends them.
 func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (context.Context, context.CancelFunc) {
+	// idleWait (one hour) stands for no limit.
 	limit := idleWait
 	sequence := v1alpha1.SequenceStop
 	if m.goal.Stops() {
@@ -198,7 +220,8 @@ func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (conte
 	}
 }
 
-// advance records the progress of the sequence of an epoch. It returns false if the epoch has ended before. failedWrite may be nil.
+// advance records the progress of the sequence that runs in epoch e. If e has ended, it records nothing and returns false. step counts
+// from 1, and is 0 for a failure before the first step. failedWrite is nil unless a write has failed.
 func (o *Outputs) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *writeResult) (current bool) {
 	var name v1alpha1.SequenceName
 	o.update(func(m *mode) {
@@ -247,11 +270,12 @@ func (p *plan) target(key runtimeapi.TagKey) (*config.Tag, *values.Device, error
 	}
 }
 
-// writeStep executes a step of a sequence that writes, records it as an event, and waits for the end of its pulse.
+// writeStep executes a write step, and records it as an event. If the step begins a pulse, writeStep also waits for the end of the pulse.
 func (o *Outputs) writeStep(
 	ctx context.Context, e *epoch, sequence v1alpha1.SequenceName, step *v1alpha1.Step, event runtimeapi.Event,
 ) writeResult {
 	m := o.mode()
+	// Assume that the write can start equipment (needsLease). sendStep clears the flag if the write can only stop equipment.
 	r := &request{kind: kindStep, value: step.Write.Value, epoch: e, forHold: sequence.EndsWithHoldValues(), needsLease: true}
 	result := o.sendStep(ctx, m, sequence, step.Write, r)
 	if errors.Is(result.err, errOutOfService) && !r.needsLease {
@@ -269,7 +293,7 @@ func (o *Outputs) writeStep(
 	return m.writers[r.tag.IOModule].awaitPulse(ctx, r.tag, r.tag.Pulse+stepTime(m.devices[r.tag.IOModule], m))
 }
 
-// sendStep completes the request of a step, checks it, and sends it.
+// sendStep checks the tag and the value of a step, and sends the request r. It sets r.tag, and may clear r.needsLease.
 func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep, r *request) writeResult {
 	t, d, err := m.target(runtimeapi.ParseTagKey(step.Tag))
 	if err != nil {
@@ -283,13 +307,14 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 		}
 		r.needsLease = false
 	}
+	// A complete sequence may also start equipment. Only its hold values and the Commands of the stop sequence need no lease.
 	if sequence == v1alpha1.SequenceComplete && m.stops(t, step.Value, v1alpha1.SequenceStop) {
 		r.needsLease = false
 	}
 	during := ctx
 	limits, _ := d.KnownRange(t)
 	if r.forHold {
-		// A silent device must not keep the others from their hold values for long.
+		// Limit the time, and do not ask the device for its range. A silent device must not delay the hold values of the others for long.
 		var cancel context.CancelFunc
 		during, cancel = context.WithTimeout(driver.With(ctx, driver.Options{Hold: true}), stepTime(d, m))
 		defer cancel()
@@ -302,7 +327,8 @@ func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.Seque
 	return m.writers[t.IOModule].submit(during, d, r)
 }
 
-// awaitPulse waits until the pulse of a Command has ended. It fails if that is refused, or gets no answer twice or within a time.
+// awaitPulse waits until the writer has set a pulsed Command back. It returns a failure if the device refuses that write, leaves it
+// unanswered twice, or if the limit passes.
 func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Duration) writeResult {
 	var open bool
 	var failure outputProblem
@@ -380,6 +406,7 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 			// Read again when the condition's delay ends. On a slow line, a full pause would move that reading past the timeout.
 			pause = min(pause, end.Sub(o.now()))
 		}
+		// inTime is false after the timeout or a cancellation. A condition that is met at the same moment still counts.
 		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())
 		select {
 		case <-condition.Met():
@@ -392,7 +419,8 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 	}
 }
 
-// readNow reads tags on the first path that works. The store passes the readings on. It returns false if no path works.
+// readNow reads tags on the first path that works, and reports whether any did. It returns no values, because the store delivers the
+// readings to the conditions and the writers. It does not read from exchanged hardware, or through a driver that hangs (Stalled).
 func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold bool) bool {
 	if forHold {
 		ctx = driver.With(ctx, driver.Options{Hold: true})

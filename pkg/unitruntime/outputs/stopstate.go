@@ -8,12 +8,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// A pump that was told to stop may keep running, or its sensor may fail. The runtime's last resort is to pause the watchdogs: it no longer
+// writes the changing value that the devices expect, so that they go to their own safe state. This file decides when to do that.
+//
+// Terms:
+//   - Equipment stands still if the Unit's safeWhen conditions, such as "speed below 1", are true, and no reading shows an Output away
+//     from its hold value (its safe value). Equipment moves if a reading of Good quality contradicts either.
+//   - safeWithin is the time that the equipment has to stop.
+//   - CLEAR is the user's command to resume paused watchdogs.
+
 // settlingTime is how long equipment must stand still until its earlier movements no longer count.
 const settlingTime = time.Minute
 
-// stopPhase is how far a stop has come. safeWithin is the time that the equipment has to stop. If it shows no standstill by then, the
-// watchdogs get no values, so that the devices stop by themselves.
-// Only Good readings of a movement can fail the stop, which is latched until CLEAR.
+// stopPhase is how far a stop has come. Missing readings can only make a stop overdue, which ends by itself at a standstill. Readings of a
+// movement can make it fail, which only CLEAR ends.
 //
 //	    ┌──────────── moves again ─────────┬─────────────────────────┐
 //	    ▼                                  │                         │
@@ -33,11 +41,11 @@ const (
 	stopRunning stopPhase = iota
 	// stopOverdue: all watchdogs pause until the equipment stands still.
 	stopOverdue
-	// stopReached: the equipment stands still, but hold values are missing.
+	// stopReached: the equipment stands still, but not all Outputs are known to have their hold values.
 	stopReached
-	// stopConfirmed: the equipment has shown its whole safe state. Missing values do not change that.
+	// stopConfirmed: the equipment has stood still with all hold values. The phase stays if readings fail later.
 	stopConfirmed
-	// stopFailed: the latch is closed. All watchdogs pause until CLEAR.
+	// stopFailed: the equipment has kept moving or has started again. All watchdogs pause until CLEAR.
 	stopFailed
 )
 
@@ -60,7 +68,7 @@ type contradiction struct {
 	tag     runtimeapi.TagKey
 	message string
 	readAt  time.Time
-	// delivered is true if the devices have accepted or refused the stop.
+	// delivered is true if the devices have answered the writes that should stop them. So the movement is not due to a lost request.
 	delivered bool
 	// neverSafe is true for an Output that has not shown its hold value yet.
 	neverSafe bool
@@ -73,11 +81,12 @@ type stopInputs struct {
 	motion     motion
 	// contradiction is set with motionSeen.
 	contradiction contradiction
-	// leftAt is the last time at which an Output left its hold value, if it still differs. The equipment may not have stood still before.
+	// leftAt is the latest time at which an Output that still differs has left its hold value, or zero. It reveals that one Output has
+	// started again, even if the equipment as a whole has never stood still.
 	leftAt time.Time
 	// held is true if each supervised Output has its hold value.
 	held bool
-	// timeOver is true after safeWithin.
+	// timeOver is true if safeWithin has run out. The caller keeps that deadline.
 	timeOver bool
 	// voided is true if an earlier confirmation no longer proves anything, for example because a device is halted.
 	voided bool
@@ -86,22 +95,27 @@ type stopInputs struct {
 // safe reports whether all supervised equipment shows its safe state.
 func (in stopInputs) safe() bool { return in.motion == motionEnded && in.held }
 
-// stopState is the state machine that decides about the pause of the watchdogs and the latch. It reads no clock and no device.
+// stopState is the state machine of a stop. It reads no clock and no device. The zero value is a stop that has just begun.
 //
-// Equipment may stand still only because its watchdog has expired, and then starts again with the next watchdog value. Two periods, each
-// as long as safeWithin, deal with that. In a probation, which follows each pause of a watchdog, a new movement fails the stop at once. In
-// a trial, which follows CLEAR and includes a probation, the watchdogs run even if the equipment is not safe.
+// Equipment may stand still only because its watchdog has expired, and then starts again with the next watchdog value. So a probation of
+// safeWithin follows each pause of a watchdog. If the equipment starts during the probation, the stop fails at once.
+//
+// CLEAR goes through two stages:
+//   - Clearing: the runtime sends the stop again, and paused watchdogs stay paused.
+//   - Trial: all watchdogs run for safeWithin, even if the equipment is not safe. A probation runs at the same time.
 type stopState struct {
 	phase stopPhase
+	// moved is the total time of the movements. The stop fails when the total reaches safeWithin.
 	moved movingTime
 	// stillSince is when the equipment last came to a standstill, or zero.
 	stillSince time.Time
-	// relapsed is true if it has moved after a standstill. Such a movement counts even if a device has not got the stop.
+	// relapsed is true if the equipment has moved after a standstill. Movements then count even if a device has not received the stop.
 	relapsed bool
-	// probationEnd is the time until which a new movement latches at once: the watchdogs may have started the equipment.
+	// probationEnd is the end of the last probation, or zero.
 	probationEnd time.Time
-	// clearing is true from CLEAR until its stop has had an effect. Then all watchdogs run until trialEnd.
+	// clearing is true from CLEAR until the trial begins, or until safeWithin runs out.
 	clearing bool
+	// trialEnd is the end of the last trial, or zero.
 	trialEnd time.Time
 }
 
@@ -117,7 +131,8 @@ func inheritedStop(stored v1alpha1.StopState) stopState {
 	}
 }
 
-// stored returns the part of the state that outlives the runtime.
+// stored returns the phase in the form that the server stores for the next runtime. stopFailed is stored as overdue, because the failure
+// itself has a separate field in the Unit's status.
 func (s *stopState) stored() v1alpha1.StopState {
 	switch {
 	case s.phase == stopConfirmed:
@@ -133,7 +148,7 @@ func (s *stopState) pausesWatchdogs() bool { return s.phase == stopOverdue || s.
 
 func (s *stopState) standsStill() bool { return s.phase == stopReached || s.phase == stopConfirmed }
 
-// observe makes the next transition. It reports whether safeWithin begins again.
+// observe advances the state with new observations. It returns true if the caller must give the equipment a new safeWithin.
 func (s *stopState) observe(in stopInputs) (restartTime bool) {
 	if s.phase == stopFailed {
 		return false
@@ -152,9 +167,11 @@ func (s *stopState) observe(in stopInputs) (restartTime bool) {
 	}
 	switch {
 	case s.phase == stopConfirmed && in.voided:
+		// The equipment must prove its safe state again, and gets time for that.
 		s.phase = stopRunning
 		restartTime = true
 	case s.phase == stopConfirmed:
+		// Keep the confirmation, because no reading contradicts it.
 	case in.motion == motionEnded:
 		s.observeStandstill(in)
 	case in.motion == motionUnknown && !restartTime:
@@ -177,6 +194,8 @@ func (s *stopState) observeMovement(in stopInputs) (restartTime bool) {
 	} else {
 		s.moved.interrupt(in.now)
 	}
+	// The resumed watchdog may have started the equipment in two ways: the equipment moves after a standstill, or a single Output has left
+	// its hold value since the probation began.
 	probationStart := s.probationEnd.Add(-in.safeWithin)
 	outputLeftHoldValue := !in.leftAt.Before(probationStart)
 	started := movesAgain || outputLeftHoldValue
@@ -193,6 +212,7 @@ func (s *stopState) observeMovement(in stopInputs) (restartTime bool) {
 	return false
 }
 
+// observeStandstill enters stopReached, or stopConfirmed if the Outputs also have their hold values.
 func (s *stopState) observeStandstill(in stopInputs) {
 	if !s.standsStill() {
 		s.stillSince = in.now
@@ -218,8 +238,10 @@ func (s *stopState) followClock(in stopInputs) {
 	}
 }
 
-// command records a user's stop command. Stopped equipment gets new time, because it may react with a state that is not safe, such as
-// Stopping. For moving equipment, a repeated command resets nothing.
+// command records a user's HOLD, STOP or ABORT. repeated is true for a second HOLD, for example, and false for ABORT after HOLD.
+//
+// Equipment that stands still begins a new stop, because it may react to the command with a state that is not safe, such as Stopping.
+// Moving equipment keeps its total after a repeated command, so that users cannot postpone the failure.
 func (s *stopState) command(repeated bool) {
 	if s.standsStill() || !repeated {
 		s.moved = movingTime{}
@@ -230,8 +252,8 @@ func (s *stopState) command(repeated bool) {
 	}
 }
 
-// clear records CLEAR. Equipment that stands still gets its stop before the watchdogs run again, so that a reaction to the stop does not
-// look like a start by a watchdog.
+// clear records CLEAR. Equipment that stands still first gets the stop again, so that its reaction to the stop does not look like a start
+// by a watchdog. If the equipment moves or cannot be observed, the trial begins at once.
 func (s *stopState) clear(in stopInputs) {
 	next := stopState{clearing: true}
 	if s.pausesWatchdogs() {
@@ -256,20 +278,24 @@ func (s *stopState) beginProbation(now time.Time, safeWithin time.Duration) {
 
 // movingTime adds up the time in which readings show a movement.
 type movingTime struct {
+	// earlier is the total of the movements that have ended.
 	earlier time.Duration
 	// since is the beginning of the present movement, or zero. readAt is its last reading.
 	since, readAt time.Time
 }
 
-// total returns the sum up to the last reading. So only a reading can close the latch, not the passing of time.
+// total returns the time of all movements. The present movement counts only up to its last reading, so that the mere passing of time
+// cannot fail a stop.
 func (t *movingTime) total() time.Duration { return t.earlier + max(t.readAt.Sub(t.since), 0) }
 
+// extend begins a movement now, or continues the present movement up to the reading at readAt.
 func (t *movingTime) extend(readAt, now time.Time) {
 	t.since = cmp.Or(t.since, now)
 	t.readAt = readAt
 }
 
-// interrupt ends the present movement. Its last reading counts for at most one period.
+// interrupt ends the present movement, and adds it to earlier. The movement counts until now, but at most for one readPeriod (1 s) after
+// its last reading. For example, a movement that began at 0 s, was last read at 3 s and is interrupted at 9 s counts as 4 s.
 func (t *movingTime) interrupt(now time.Time) {
 	if !t.since.IsZero() {
 		untilNextReading := t.total() + readPeriod

@@ -6,20 +6,25 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// outputSurvey is what all supervised Outputs show of a stop.
-// It is one input of stopState. The other is safeWhen, the Unit's conditions that show that its equipment has stopped.
+// Two sources show whether equipment has stopped: the Unit's safeWhen conditions, such as "speed below 1", and its Outputs, which must
+// read back their hold values (their safe values). This file sums up the Outputs, and merges them with the result of safeWhen.
+//
+// A contradiction is a reading of Good quality that differs from the safe state, such as a valve that is still open. It counts as a
+// movement of the equipment. It is "delivered" if the devices have answered the writes that should stop them.
+
+// outputSurvey sums up the supervised Outputs. These are all Outputs except those that are out of service or belong to another Unit.
 type outputSurvey struct {
 	// missing counts the Outputs that are not known to have their hold value. pending counts those whose first attempt has not ended.
 	missing, pending int
 	// unanswered counts the hold values that a device has neither accepted nor refused.
 	unanswered int
-	// unobserved counts the Outputs that differed, and have no usable reading now.
+	// unobserved counts the Outputs that last showed another value than their hold value, and have no usable reading now.
 	unobserved int
-	// untrustedDevices counts the devices that are halted or exchanged.
+	// untrustedDevices counts the devices whose readings prove nothing, because their program is halted or the hardware was exchanged.
 	untrustedDevices int
-	// newest is the last recent reading that contradicts a hold value, or the zero value.
+	// newest is the latest contradiction that is recent and from a trusted device. Its readAt is zero if there is none.
 	newest contradiction
-	// leftAt is as in stopInputs.
+	// leftAt is the latest time at which an Output that still differs has left its hold value, or zero.
 	leftAt time.Time
 }
 
@@ -27,7 +32,7 @@ type outputSurvey struct {
 func (o *Outputs) surveyOutputs() outputSurvey {
 	var s outputSurvey
 	if !o.drained() {
-		// Count a running write as a missing hold value, because it may still change an Output.
+		// A driver still has a write from before the stop. Count it as a missing hold value, because it may yet change an Output.
 		s.missing++
 	}
 	for _, w := range o.current.sortedWriters {
@@ -61,12 +66,13 @@ func (s *outputSurvey) addState(p *point, state state) {
 	}
 }
 
-// addEvidence adds the contradiction of an Output. Only a trusted device's readings since a time show a movement.
+// addEvidence adds the last contradiction of an Output, if it has one. Readings from before since are too old to show a movement.
 func (s *outputSurvey) addEvidence(p *point, trusted bool, since time.Time) {
 	s.leftAt = times.Later(s.leftAt, p.evidence.leftAt)
 	switch found := p.evidence.contradiction; {
 	case found == nil:
 	case !trusted || found.readAt.Before(since):
+		// The reading does not prove that the equipment moves now, but no later reading has shown the hold value either.
 		if p.hold.difference != "" {
 			s.unobserved++
 		}
@@ -75,7 +81,7 @@ func (s *outputSurvey) addEvidence(p *point, trusted bool, since time.Time) {
 	}
 }
 
-// addOutputs completes inputs that have the result of safeWhen.
+// addOutputs merges the survey into inputs that so far describe only safeWhen. The Outputs can make the result worse, but never better.
 func (in *stopInputs) addOutputs(s outputSurvey) {
 	in.held = s.missing == 0
 	in.leftAt = s.leftAt
@@ -86,12 +92,13 @@ func (in *stopInputs) addOutputs(s outputSurvey) {
 	case in.contradiction.delivered:
 		// Keep the contradiction from safeWhen, which already counts as a movement.
 	case !s.newest.readAt.IsZero():
-		// An Output contradicts its hold value. That it was never safe is an excuse only if safeWhen shows no movement either.
+		// An Output contradicts its hold value. neverSafe means that the Output is still on its way there, so the equipment has not
+		// started again. Drop that excuse if safeWhen shows a movement too.
 		in.contradiction = s.newest
 		in.contradiction.neverSafe = s.newest.neverSafe && in.motion != motionSeen
 		in.motion = motionSeen
 	case in.motion != motionEnded:
-		// Keep the result of safeWhen. The remaining cases only weaken motionEnded.
+		// safeWhen shows no standstill, so keep its result. In the cases below it shows one, but the Outputs leave a doubt.
 	case s.unobserved > 0:
 		in.motion = motionUnknown
 	case s.pending > 0:

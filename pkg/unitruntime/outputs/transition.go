@@ -11,16 +11,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// The mode is everything that decides what the runtime may write: the desired state from the server, the config, the progress of a
+// sequence, and the latch (the runtime's own decision to end a run). This file applies a change of the mode. After HOLD, for example, it
+// cancels the writes of the run. When the hold sequence has ended, it makes the hold values (the safe values of the Outputs) due.
+//
+// Terms:
+//   - An epoch is a period with one activity, such as running or executing a sequence. Its end cancels its writes.
+//   - The mode "holds" after the sequence of a hold, stop, abort or completion has ended.
+//   - A round is one effort to bring the equipment to a standstill while the mode holds. It tracks the stop commands and their deadline.
+
 // transition is one change of the mode. Its predicates name the events that a change can contain.
 type transition struct {
 	before, after *mode
 	now           time.Time
 }
 
-// becameActive reports whether the runtime now has a config and is active, if only by its state file.
+// becameActive reports whether this runtime has just become the active one with a config. After a restart of the program, the desired
+// state that names it may come from the state file.
 func (t transition) becameActive() bool { return t.after.inCharge() && !t.before.inCharge() }
 
-// tookOver reports whether the runtime is now in charge by a desired state from the server.
+// tookOver is like becameActive, but the desired state must come from the server (fresh).
 func (t transition) tookOver() bool {
 	confirmed := func(m *mode) bool { return m.inCharge() && m.fresh }
 	return confirmed(t.after) && !confirmed(t.before)
@@ -28,10 +38,12 @@ func (t transition) tookOver() bool {
 
 func (t transition) reconfigured() bool { return t.after.plan != t.before.plan }
 
+// holdPlanChanged reports whether a hold now does something else: its settings were edited, or the server excludes other tags from it.
 func (t transition) holdPlanChanged() bool {
 	return t.after.config.HoldPlan != t.before.config.HoldPlan || !maps.Equal(t.after.skipped, t.before.skipped)
 }
 
+// writesChanged reports whether the server's list of the last written values has changed.
 func (t transition) writesChanged() bool {
 	return t.before.desired == nil || !slices.Equal(t.after.desired.Written, t.before.desired.Written)
 }
@@ -52,7 +64,8 @@ func (t transition) holdStepsEnded() bool {
 	return t.epochEnded()
 }
 
-// keepsHoldValues reports whether a further stop sequence follows one that has ended. It must not delay the hold values of the first.
+// keepsHoldValues reports whether the hold values must be enforced even during a hold, stop or abort sequence. That is so if an earlier
+// such sequence has ended, as with ABORT in Held. The second sequence must not suspend or delay the hold values that follow the first.
 func (t transition) keepsHoldValues() bool {
 	if !t.after.goal.Stops() || t.after.steppedDown {
 		return false
@@ -62,7 +75,8 @@ func (t transition) keepsHoldValues() bool {
 
 func (t transition) holdValuesBegan() bool { return t.after.enforced && !t.before.enforced }
 
-// update changes the mode, and applies all consequences. It is the only place where an epoch or a round of the hold begins.
+// update calls change on the mode, and applies all consequences under the same lock. It first decides about the sequence, then about the
+// epoch and the hold values, and last judges the stop with the new mode.
 func (o *Outputs) update(change func(*mode)) {
 	defer o.options.Changes.Notify()
 	defer o.modes.Notify()
@@ -100,8 +114,10 @@ func (o *Outputs) update(change func(*mode)) {
 	o.assessStop(t.now)
 }
 
-// followEpoch begins an epoch for each new activity or goal. An epoch is a period whose writes are canceled when it ends. Setpoints that
-// users write in Idle or Held have their own epoch, the preparation. It outlasts the start of a run, because the run needs these values.
+// followEpoch replaces the epoch if the activity or its goal has changed, or if this runtime has stepped down for another one.
+//
+// Setpoints that users write in Idle or Held belong to a second epoch, the preparation. The preparation outlasts the start of a run,
+// because the run needs these values.
 func (t transition) followEpoch(revision int64) {
 	m := t.after
 	activity, goal := m.nextActivity()
@@ -111,6 +127,7 @@ func (t transition) followEpoch(revision int64) {
 			return
 		}
 		m.cancel()
+		// Keep the preparation only if this runtime goes on to Starting, Restarting or Running (the holdable states).
 		if !m.operates() || !isa88.Holdable(m.observedState()) {
 			m.preparation.cancel()
 		}
@@ -121,8 +138,7 @@ func (t transition) followEpoch(revision int64) {
 	}
 }
 
-// followRound begins a round for a new hold or a repeated command: all hold values and stop commands are due again.
-// The caller holds the lock.
+// followRound begins, adapts or ends the round. With each new round, all hold values are due again. The caller holds the lock.
 func (o *Outputs) followRound(t transition) {
 	m := t.after
 	if t.holdValuesBegan() {
@@ -132,14 +148,18 @@ func (o *Outputs) followRound(t transition) {
 	}
 	switch previous := o.stop.round; {
 	case !m.holds():
+		// There is no round during a run or a sequence. Hold values can still begin here, if a stop sequence directly follows a hold
+		// sequence.
 		o.stop.round = nil
 		if t.holdValuesBegan() {
 			m.beginHold()
 		}
 	case previous == nil || t.epochEnded():
+		// The mode has begun to hold, or holds for a new goal.
 		o.stop.round = newRound(m, t.now)
 		m.beginHold()
 	case m.desired.Command != "" && m.desired.Command != previous.command:
+		// A user has sent another command with the same goal, such as a second HOLD.
 		o.stop.round = previous.repeated(m, o.stop.standsStill(), t.now)
 		m.beginHold()
 	case t.holdPlanChanged():
@@ -153,17 +173,20 @@ func (p *plan) beginHold() {
 	}
 }
 
-// inheritPulses makes the end of each pulse due, because a previous runtime may have begun it. The caller holds the lock.
+// inheritPulses makes the end of each pulse due. A pulse is a Command that the runtime sets and then sets back, like a push button. The
+// previous runtime may have ended while the button was pressed. The caller holds the lock.
 func (m *mode) inheritPulses(now time.Time) {
 	for w, p := range m.points() {
 		switch {
 		case p.tag.Pulse == 0 || m.skipped[p.tag.TagKey]:
+			// The tag has no pulse, or its output belongs to another tag.
 		case m.desired.State == isa88.Idle && w.service.state == inService:
 			// The runtime writes no Commands in Idle.
 		case w.service.state == released:
 			// Write nothing, because people may be working on the device.
 		default:
-			// The empty epoch is never the current one, so the pulse counts as an interrupted start.
+			// Assume the worst case, a start button. The empty epoch is never the current one, so the pulse ends at once. If the Unit
+			// holds, the stop commands are then sent again.
 			p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}
 		}
 	}

@@ -15,6 +15,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
+// This file handles the values that users write, such as a new speed from the console. Users may write while the Unit is Running. They may
+// write Setpoints also in Idle and Held, to prepare the next run.
+//
+// Each write needs the lease, the server's short-lived permission for this runtime to start equipment. Each write also belongs to an
+// epoch, a period such as one run. The end of the epoch cancels the write, so that a user's value cannot arrive after a hold.
+
 // Write writes users' values. It refuses the whole request unless the mode allows each of them. Otherwise each write has its own result.
 // Writes to one device are sent in the order of the request, writes to different devices concurrently.
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
@@ -35,6 +41,7 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 	defer o.locked(func() { m.requests-- })
 	ctx, cancel := m.bind(ctx)
 	defer cancel()
+	// Group the indices of the writes by device. Unknown tags share the group "", and each gets an error as its result.
 	byModule := map[string][]int{}
 	for i, write := range request.Writes {
 		module := ""
@@ -61,7 +68,8 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 	return runtimeapi.WriteResponse{Results: results}, nil
 }
 
-// beginRequest counts a request if it is allowed. It returns the mode with the epoch of the request.
+// beginRequest checks a request, and counts it as in progress in its epoch. It returns a copy of the mode with that epoch. The caller must
+// decrement m.requests when the request ends.
 func (o *Outputs) beginRequest(request runtimeapi.WriteRequest) (*mode, *wire.Error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -70,6 +78,7 @@ func (o *Outputs) beginRequest(request runtimeapi.WriteRequest) (*mode, *wire.Er
 		return nil, refusal
 	}
 	if m.desired.State != isa88.Running {
+		// Use the epoch that START and RESTART do not end, because the run needs these Setpoints.
 		m.epoch = m.preparation
 	}
 	m.requests++
@@ -85,6 +94,7 @@ func (m *mode) awaitsSetpoints() bool {
 func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time) *wire.Error {
 	switch {
 	case m.latch.Holds():
+		// A latch is the runtime's own decision to hold or complete the run. The server may not know of it yet.
 		return conflict("the runtime holds the Unit: %s", m.latch.Causes[0].Message)
 	case !m.fresh:
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
@@ -98,6 +108,7 @@ func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time)
 	case m.awaitsSetpoints():
 		return conflict("Setpoints from before the start are still being written; try again")
 	case request.Revision != 0 && request.Revision < m.revision:
+		// The server accepted the request before the present epoch began. Revision 0 disables this check.
 		return conflict("the Unit has restarted since the request; write again if you still want the values")
 	}
 	for _, write := range request.Writes {
@@ -128,9 +139,11 @@ func (m *mode) checkWrite(t *config.Tag, value string, now time.Time) *wire.Erro
 		// A write that stops equipment is allowed despite interlocks.
 		return nil
 	case t.Role == v1alpha1.TagRoleCommand && plantconfig.SameValue(value, "0"):
+		// Writing 0 only sets a Command back, like releasing a button.
 		return nil
 	}
-	// A tolerated interlock is tripped, but lets the run continue. Users may then switch on only the tags that it allows.
+	// A manual run may begin although an interlock is tripped, for example to drain a tank that is too full. The interlock is then
+	// tolerated. Until it clears, users may switch on only the tags that it allows.
 	for _, interlock := range m.config.Logic.Interlocks {
 		restricts := slices.Contains(m.verdict.Tolerated, interlock.Name) && !m.desired.Bypassed(interlock.Name, now)
 		if restricts && !slices.Contains(interlock.Allows, t.Path()) {
@@ -153,6 +166,8 @@ func (m *mode) writeUserValue(ctx context.Context, write runtimeapi.TagWrite) wr
 	if err := t.CheckRange(write.Value, slices.Concat(t.Limits, d.Range(ctx, t))); err != nil {
 		return invalid(reasonOutOfRange, "%w", err)
 	}
+	// If the epoch has ended (m.ctx), that may have canceled the verification. Go on to submit, which refuses the write with the real
+	// cause.
 	if err := d.Verify(ctx, d.Driver); err != nil && m.ctx.Err() == nil {
 		return writeResult{notSent, err}
 	}

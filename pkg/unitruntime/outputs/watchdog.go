@@ -9,17 +9,24 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// watchdog is the history of a tag with a changing value. The device uses it to check that this runtime works.
+// A device can expect a tag, its watchdog, to change periodically. If the changes end, the device assumes that the runtime has failed, and
+// stops its equipment. To feed a watchdog is to write its next value. The runtime also pauses the feeding on purpose, as a last resort if
+// a device does not take its stop commands or its hold values (the safe values of its Outputs).
+
+// watchdog is the history of the writes to one watchdog tag.
 type watchdog struct {
 	// count is the number of values that the device has accepted.
 	count uint64
-	due   time.Time
-	// failure explains why the last value failed. failingSince is the start of the first of the failed attempts in a row.
-	failure      outputProblem
+	// due is when to write the next value. Zero means at once.
+	due time.Time
+	// failure is the problem that the Unit's status shows. The next accepted value clears it.
+	failure outputProblem
+	// failingSince is the start of the first failed write since the last accepted value, or zero.
 	failingSince time.Time
 }
 
-// nextValue returns the value after count others: a bool toggles, and an integer counts up from 0 to the largest value of its type.
+// nextValue returns the value to write after count accepted values. A bool toggles. An integer counts 1, 2, 3 and so on, and continues
+// with 0 after the largest value of its type.
 func nextValue(dataType driver.DataType, count uint64) string {
 	next := count + 1
 	if dataType == driver.Bool {
@@ -31,7 +38,7 @@ func nextValue(dataType driver.DataType, count uint64) string {
 	return strconv.FormatUint(next, 10)
 }
 
-// record records the result of a write that began at a time.
+// record records the result of a write, and schedules the next write. faultTime is how long the device may be silent until it is lost.
 func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, result writeResult) {
 	switch {
 	case result.superseded():
@@ -41,8 +48,8 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 	default:
 		dog.due = started.Add(min(period, retryDelay))
 		dog.failingSince = cmp.Or(dog.failingSince, started)
-		// Report silence only after faultTime. A lost device has its own alarm by then, so this reports one that ignores only the
-		// watchdog.
+		// Report a refusal at once, but silence only after faultTime. A device that is completely silent has its own alarm by then. So
+		// this report is for a device that answers other requests, and ignores only the watchdog.
 		ignored := started.Sub(dog.failingSince) > faultTime+retryDelay
 		if result.response == refused || ignored {
 			dog.failure = outputProblem{result.outcome(), result.problem().message}
@@ -50,27 +57,29 @@ func (dog *watchdog) record(started time.Time, period, faultTime time.Duration, 
 	}
 }
 
-// feeds reports whether the device may rely on this runtime. Only then its watchdogs get new values. The conditions are:
-//   - A desired state since the start of the program names this pod as the active runtime. A replaced one must not vouch for the next.
-//   - The device answers, and was not exchanged.
-//   - No failed stop is latched. A device that is owed a stop shows its effect.
-//   - While the Unit holds, the stop is not overdue, and the device takes its stop commands and hold values. Otherwise it must use its own
-//     safe state. This does not apply to a device that is out of service, nor after CLEAR: some devices take no write until they are fed.
-//
-// A lost server does not stop watchdogs, because the runtime can still hold the Unit.
+// feeds reports whether the watchdogs of one device get new values. points are the written tags of the device. The first case that applies
+// decides. A lost server does not pause the watchdogs, because the runtime can still stop the equipment by itself.
 func feeds(points []*point, c circumstances) bool {
 	switch {
 	case c.authority < fenced:
+		// This is a standby runtime, or the server has not confirmed it as the active one since the program started. Its values could hide
+		// a failure of the runtime that is really active.
 		return false
 	case c.link == linkDown, c.stop == stopFailed:
+		// The device is lost or exchanged. Or the equipment has failed to stop, and a user must first send the command CLEAR.
 		return false
 	case c.service == stopOwed:
+		// The device was taken out of service before it had stopped. Feed it only while it shows that it has stopped.
 		return !c.awaitsOwedStop()
 	case c.service == released, c.grace == graceAfterClear:
+		// A device that is out of service takes no part in the Unit's stop. After CLEAR, all devices are fed for a while, because some
+		// accept no other write until their watchdog runs.
 		return true
 	case c.stop == stopOverdue, c.link == linkIgnoresStop:
+		// The equipment has not stopped in time, or the device does not answer its stop commands. Let the watchdog stop the equipment.
 		return false
 	}
+	// Check the Outputs that must have their hold values now. During a run there are none.
 	for p, result := range compareAll(points, c) {
 		if !result.safe && !tolerates(p, result, c) {
 			return false
@@ -83,17 +92,20 @@ func feeds(points []*point, c circumstances) bool {
 func tolerates(p *point, result comparison, c circumstances) bool {
 	taken := p.hold.response == accepted
 	if p.writeOnce() && taken {
+		// The tag's onDifference setting allows another value after the one accepted write.
 		return true
 	}
 	if result.write {
+		// A write of the hold value is due, and goes before the watchdog.
 		return false
 	}
 	unreadable := result.reason == string(runtimeapi.DeviceUnreadable) && p.hold.readFailures > 0
 	if unreadable && c.stop == stopConfirmed {
+		// Failed reads do not undo a stop that was already confirmed.
 		return true
 	}
-	// Keep feeding while the Output can be observed and has time left. If the watchdog stopped the equipment, that would look safe, and
-	// start again with the next value.
+	// Keep feeding if the hold value was sent, the Output can be read, and the equipment still has time to stop. An early pause would hide
+	// whether the hold value works: the watchdog would stop the equipment, and its next value could start the equipment again.
 	visible := result.state != unreachable && p.tag.Readable()
 	tried := taken || p.hold.difference != ""
 	observed := visible && tried

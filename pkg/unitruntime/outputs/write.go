@@ -18,6 +18,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
+// This file takes one write to the driver. The Unit may be held while "pump on" still waits for its turn, and that write must then not be
+// sent. So admit checks each write at the last moment.
+//
+//	step, user's value:           submit → enqueue → (the writer's goroutine) serve → write → send → admit → driver
+//	watchdog, pulse, refresh:     feed, endPulse or refresh → write → send → admit → driver
+//
+// Terms:
+//   - An epoch is a period with one activity, such as a run or a sequence. Its end supersedes (cancels) its writes.
+//   - The lease is the server's permission to start equipment. It expires within seconds, so that two runtimes never both have it.
+//   - A path is a connection to the device, either direct or through its probe pod. A route selects the usual path or the other one.
+//   - A hold value is the safe value of an Output. A level is the value that a device is expected to keep at a tag.
+
 // Reasons of writes that were not sent. Drivers have more reasons.
 const (
 	// reasonNotFound: the Unit has no such tag.
@@ -65,13 +77,14 @@ type request struct {
 	tag  *config.Tag
 	// value is in engineering units.
 	value string
-	// epoch is the one that allows the write. needsLease is true if the write can start something.
-	epoch      *epoch
+	// epoch is the period in which the write is allowed.
+	epoch *epoch
+	// needsLease is true if the write can start equipment.
 	needsLease bool
-	// forHold is true if the write goes first on the line, and may take the other path.
+	// forHold is true if the write helps to stop equipment. It has priority on a shared line, and may use either path.
 	forHold bool
 
-	// ctx, at and done are set while the request waits for the writer.
+	// enqueue sets these fields: ctx is the requester's context, at is when the request was queued, and done receives the result.
 	ctx  context.Context
 	at   time.Time
 	done chan writeResult
@@ -90,23 +103,25 @@ func invalid(reason driver.Reason, format string, args ...any) writeResult {
 	return writeResult{refused, &driver.Error{Reason: reason, Err: fmt.Errorf(format, args...)}}
 }
 
-// resultOf classifies the error of a driver's Write.
+// resultOf classifies the error of a driver's Write. The class decides about the retries of hold values and stop commands: a refused write
+// is repeated only a few times, but an unanswered one without a limit. notSent allows an attempt on the other path.
 func resultOf(err error) writeResult {
 	e, typed := errors.AsType[*driver.Error](err)
 	switch {
 	case err == nil:
 		return writeResult{response: accepted}
 	case driver.ReasonOf(err) == driver.ReasonDeviceBusy:
-		// The device asks for another attempt.
+		// "Busy" is no refusal, because the device asks for another attempt.
 		return writeResult{unanswered, err}
 	case typed && e.Answered:
 		return writeResult{refused, err}
 	case values.Answered(err):
-		// A driver or a probe refused the value, and the device has not seen it.
+		// A driver or a probe has rejected the value. The path works, but the device itself has given no answer.
 		return writeResult{unanswered, err}
 	case !driver.MaybeDone(err):
 		return writeResult{notSent, err}
 	case errors.Is(err, context.Canceled):
+		// In this case and the following ones, the request may have reached the device. They differ only in the reported error.
 		return writeResult{unanswered, errCanceled}
 	case !typed:
 		return writeResult{unanswered, &driver.Error{Reason: driver.LinkReason(err), Err: err}}
@@ -127,6 +142,7 @@ func (r writeResult) problem() outputProblem {
 	return problemOf(r.err)
 }
 
+// outcome returns one word for metrics and logs: Done, Uncertain, or the reason of the failure.
 func (r writeResult) outcome() string {
 	if r.uncertain() {
 		return "Uncertain"
@@ -153,7 +169,8 @@ func (w *writer) submit(ctx context.Context, d *values.Device, r *request) write
 	return writeResult{notSent, errNoLease}
 }
 
-// enqueue waits for the result of a request. It withdraws one that the writer has not begun within a time.
+// enqueue queues a request for the writer's goroutine, and waits for the result. It withdraws the request if the goroutine has not taken
+// it when the timeout or ctx ends.
 func (w *writer) enqueue(ctx context.Context, timeout time.Duration, r *request) writeResult {
 	r.ctx = ctx
 	r.at = w.now()
@@ -190,7 +207,8 @@ func (w *writer) dequeue(r *request) bool {
 	return i >= 0
 }
 
-// do does a task. ctx cancels each task except a request, which has its own epoch.
+// do executes a task in the writer's goroutine. ctx ends with the current epoch. A queued request does not use ctx, because it may belong
+// to another epoch: a Setpoint that was requested in Idle must survive START.
 func (w *writer) do(ctx context.Context, m *mode, next task) {
 	switch next.action {
 	case serveRequest:
@@ -204,7 +222,8 @@ func (w *writer) do(ctx context.Context, m *mode, next task) {
 	}
 }
 
-// serve sends a request that still waits. It ends if the requester gives up, or if ctx ends because the device is closed.
+// serve sends a queued request, unless the requester has withdrawn it. The write is canceled if the requester gives up, or if ctx ends
+// because the connection is being closed.
 func (w *writer) serve(ctx context.Context, r *request) {
 	// If the connection closes, leave a valid request in the queue for the next one.
 	forNextConnection := ctx.Err() != nil && !r.epoch.ended()
@@ -217,13 +236,14 @@ func (w *writer) serve(ctx context.Context, r *request) {
 	r.done <- w.write(during, r)
 }
 
-// feed writes the next value of a watchdog.
+// feed writes the next value of a watchdog, the changing tag from which the device knows that the runtime works.
 func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 	r := &request{kind: kindWatchdog, epoch: m.epoch}
 	w.locked(func() {
 		r.tag = p.tag
 		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
-		// Give the watchdog priority during a stop sequence, so that the reads of conditions and waiting steps do not crowd it out.
+		// Give the watchdog the highest priority during a stop sequence, so that the reads of conditions and waiting steps do not crowd it
+		// out. The steps run before the stop has a round, and again while the round repeats them.
 		stepsRun := w.stop.round == nil || w.stop.round.repeating
 		if m.goal.EndsWithHoldValues() && stepsRun {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
@@ -234,7 +254,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 	w.locked(func() { p.watchdog.record(started, r.tag.Period, w.device.Tolerance().FaultTime, result) })
 }
 
-// endPulse sets a Command back.
+// endPulse ends a pulse, like releasing a push button: it writes 0 to the Command, or false if the declared or last read type is bool.
 func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 	r := &request{kind: kindPulse, value: "0", epoch: m.epoch, forHold: true}
 	w.locked(func() { r.tag = p.tag })
@@ -244,6 +264,7 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 	result := w.write(driver.With(ctx, driver.Options{Hold: true}), r)
 	interrupted := ctx.Err() != nil || result.superseded()
 	if interrupted && result.response != accepted {
+		// The device is not at fault, so count no failed attempt. The end of the pulse stays due.
 		return
 	}
 	defer w.options.Changes.Notify()
@@ -256,7 +277,9 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 	// Make the stop commands due again if the pulse could start equipment: a start button that was still pressed may have undone them.
 	switch {
 	case p.pulse.startedIn == nil:
+		// The pulse could not start equipment.
 	case w.service.state == stopOwed:
+		// The device is out of service, and has a stop that is separate from the Unit's.
 		w.service.owed.commands.owed = true
 	case w.stop.round != nil:
 		w.stop.round.owe(w.module)
@@ -264,7 +287,8 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
 	p.pulse = nil
 }
 
-// refresh writes a level again. It only keeps what the device has: otherwise it could start equipment that someone has switched off.
+// refresh writes a level again, for a device that falls back to its own value without periodic writes. A refresh must only preserve a
+// value that the device still has. Otherwise it could start equipment that someone has switched off.
 func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	r := &request{kind: kindRefresh, epoch: m.epoch}
 	var kept *level
@@ -282,8 +306,10 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	}
 	began := w.now()
 	limits, _ := w.device.KnownRange(r.tag)
+	// ok stays true while each stage succeeds: the check of the range, the readback and the write.
 	ok := r.tag.CheckRange(r.value, slices.Concat(r.tag.Limits, limits)) == nil
-	// Read the tag first, and write only if the device still shows the value.
+	// If the tag can be compared with readings, check the device's identity and read the tag. ReadNow passes the reading to the point.
+	// Write only if that reading shows the level.
 	if ok && compared {
 		ok = w.device.VerifyRecent(ctx) == nil && w.device.ReadNow(ctx, w.device.Driver, []*config.Tag{r.tag}) == nil
 		w.locked(func() { ok = ok && p.hasShown(kept, began) })
@@ -299,7 +325,7 @@ func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
 	}
 }
 
-// hasShown reports whether a level is still current, and the last reading has shown it since a time.
+// hasShown reports whether l is still the point's level, a reading at or after since has shown it, and no later reading has differed.
 func (p *point) hasShown(l *level, since time.Time) bool {
 	shown := l.differences == 0 && !l.shownAt.Before(since)
 	return shown && p.level == l
@@ -337,7 +363,7 @@ func (w *writer) onRoute(r route, use func(path driver.Device) error) error {
 	}
 }
 
-// send gives one value to a driver, if the mode allows it at that moment.
+// send converts a value and gives it to the driver of one path, if admit allows the write at that moment.
 func (w *writer) send(ctx context.Context, path driver.Device, r *request) (result writeResult) {
 	defer func() { w.options.Metrics.Writes.WithLabelValues(r.kind, result.outcome()).Inc() }()
 	t := r.tag
@@ -351,6 +377,7 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 	if err != nil {
 		return invalid(reasonInvalid, "%q %s", r.value, err)
 	}
+	// Wait until this write cannot overtake an earlier write that the probe has not answered.
 	if !w.device.AwaitProbeWrite(ctx, path) {
 		return writeResult{notSent, errSuperseded}
 	}
@@ -367,7 +394,8 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 	r.sentAt = sentAt
 	d := w.device
 	err = d.Try(ctx, 0, func(ctx context.Context) (err error) {
-		// If the driver panics, its write has no known result.
+		// Record the result inside this function, because Try returns early if the driver hangs, and the write must stay registered until
+		// it really ends. The preset error is recorded if the driver panics.
 		err = device.ErrStalled
 		defer func() { w.recordSent(d, p, r, resultOf(err), sentAt) }()
 		return path.Write(ctx, channel, raw)
@@ -386,13 +414,16 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 func (w *writer) admit(r *request) (*point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// A runtime that has handed the Unit over to another one may only end its pulses.
 	replaced := w.current.steppedDown && r.kind != kindPulse
 	switch p := w.pointOf(r.tag); {
 	case r.epoch.ended() || replaced:
 		return nil, errSuperseded
 	case p == nil || w.serviceForbids(r):
+		// An edit has changed or removed the tag, or the device has been taken out of service.
 		return nil, errSuperseded
 	case w.sending != nil:
+		// The driver hangs in an earlier write, which this write must not overtake.
 		return nil, errLocked
 	case r.needsLease && w.current.leaseLeft(w.now()) == 0:
 		return nil, errNoLease
@@ -402,7 +433,7 @@ func (w *writer) admit(r *request) (*point, error) {
 	}
 }
 
-// recordSent records the end of a write that was admitted for a device.
+// recordSent records the result of an admitted write, and allows the next write. d is the device as it was when the write began.
 func (w *writer) recordSent(d *values.Device, p *point, r *request, result writeResult, sentAt time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -410,6 +441,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	if r.kind != kindRefresh {
 		p.recordWrite(r, result, sentAt, w.now(), d.Tolerance().FaultTime)
 	}
+	// Remember what the run may have started, in case a user takes the device out of service.
 	mayHaveArrived := result.response == accepted || result.uncertain()
 	if r.needsLease && mayHaveArrived {
 		w.service.recordValue(p, w.current.stops(r.tag, r.value), result.uncertain())
@@ -429,7 +461,8 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	}
 }
 
-// whileLeased returns a context that also ends with the lease. A write may wait for its line or its connection until then.
+// whileLeased returns a context that also ends when the lease expires. So a write that waits in the driver for its line or connection is
+// not sent after another runtime may have taken over. The loop checks again after each wait, because the server renews the lease.
 func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {

@@ -14,51 +14,69 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
+// A write of a run, such as "pump on", must never arrive after the "pump off" that ends the run. And a silent device must not delay the
+// others. So each device has one writer, which sends one write at a time. This file has the writer's loop, and keeps the writer's
+// knowledge up to date after edits, reconnects and readings.
+//
+// Terms:
+//   - A point is a written tag with its history. Its level is the value that the device is expected to keep.
+//   - A hold value is the safe value of an Output. After a run has ended, the writer enforces the hold values: it writes them, reads them
+//     back and corrects them. A new round of this work begins with each hold, and when a user repeats the command.
+//   - A task is any other write: a user's value, a step, a watchdog value, the end of a pulse or a refresh.
+//   - A pulse is a Command that is set back after a time, like a push button.
+//   - A refresh repeats a level for a device that would otherwise fall back to its own value. A point is blind if it is refreshed with
+//     another value than its hold value, and no reading would show such a fallback.
+
 // readPeriod is the time between two reads of an output while the Unit holds, if its line has time for that.
 const readPeriod = time.Second
 
-// writer does all writes to one device, in its own goroutine. It outlives the device's connections.
-//
-// It has two kinds of work. While the Unit holds, it enforces the hold values, which are the safe values of the Outputs. Every other write
-// is a task: a user's value, a step, the end of a pulse, a watchdog value or a refresh.
+// writer does all writes to one device, in its own goroutine. apply gives it a config, and start starts the goroutine. If an edit replaces
+// the connection, the sequence is finish, apply and start, so the writer keeps its history. At shutdown, it is finish and close.
 type writer struct {
 	*Outputs
 	// module is the name of the IOModule.
 	module string
 	// woken notifies the goroutine of a request.
 	woken chan struct{}
-	// running is the context of the goroutine. end cancels it and waits. end is nil while the goroutine does not run.
+	// running is the context of the goroutine.
 	running context.Context
-	end     func()
+	// end cancels the goroutine and waits for it. end is nil while no goroutine runs.
+	end func()
 	// device is nil if the IOModule cannot be used, and unusable is the cause. They change only while the goroutine does not run.
 	device   *values.Device
 	unusable error
 
-	// points begins with the Outputs in the declared order. outputs is their number.
-	points  []*point
+	// points has all written tags of the device. The Outputs come first, in the declared order.
+	points []*point
+	// outputs is the number of Outputs, so points[:outputs] are the tags with a hold value.
 	outputs int
 	byKey   map[runtimeapi.TagKey]*point
-	// requests wait for the goroutine, the oldest first.
+	// requests are the steps and users' values that wait for the goroutine, the oldest first.
 	requests []*request
 	// sending is the write that the driver has, or nil. It stays while a driver hangs, so that no later write overtakes it.
-	sending     *request
+	sending *request
+	// commandedAt is the end of the last write of a Command tag. The device needs a moment to show its effect.
 	commandedAt time.Time
 	hold        deviceHold
-	service     service
-	// pausedSince is zero unless the Unit holds, and the watchdogs of the device get no values.
+	// service is whether a user has taken the device out of service, and whether the device must still be stopped.
+	service service
+	// pausedSince is since when the device's watchdogs have got no values during a stop. It is zero if there is no such pause.
 	pausedSince time.Time
 }
 
 // deviceHold is the state of one device during one round of a hold.
 type deviceHold struct {
-	// reconnected is the end of the last failure of the device that the outputs have recorded, and resumed that of its last halt.
+	// reconnected is the end of the device's last connection failure, and resumed is when its halted program last ran again. Both are the
+	// times that the writer has already handled, so that it reacts to each event only once.
 	reconnected, resumed time.Time
-	paths                paths
-	// round increases with each round.
+	// paths has the results of the attempts to reach the device, directly or through its probe.
+	paths paths
+	// round numbers the rounds, so that the late result of a write from an earlier round can be ignored.
 	round int
 }
 
-// apply sets the tags of a new config. held are those with a hold value, in the declared order. The caller holds the lock.
+// apply takes the device and the tags from a new config. all are the written tags, and held are those of them with a hold value, in the
+// declared order. A tag keeps its point unless its role has changed. The caller holds the lock.
 func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) {
 	d := set.Devices[module]
 	edit := editOf(w.device, d)
@@ -80,6 +98,7 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 			p = &point{tag: t}
 		}
 		p.edit(t, edit, w.now())
+		// Make the next watchdog value due at once.
 		p.watchdog.due = time.Time{}
 		w.points = append(w.points, p)
 		w.byKey[t.TagKey] = p
@@ -90,9 +109,11 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 type deviceEdit uint8
 
 const (
+	// sameWrites: the edit does not affect writes.
 	sameWrites deviceEdit = iota
 	// otherWrites: the same device is written with other settings.
 	otherWrites
+	// otherDevice: the writes may now reach different hardware, so earlier results prove nothing.
 	otherDevice
 )
 
@@ -110,6 +131,8 @@ func editOf(before, after *values.Device) deviceEdit {
 
 // edit sets a new version of the tag, and forgets what no longer applies.
 func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
+	// Forget that the hold value was written if the tag now has another target or hold value. Also forget it if the write settings have
+	// changed and no reading has confirmed the value, because the device may respond differently to the new request.
 	sameTag := p.tag.SameHold(t) && p.tag.Access == t.Access
 	moved := !sameTag || device == otherDevice
 	responseOutdated := device == otherWrites && p.hold.dependsOnRequest()
@@ -120,7 +143,8 @@ func (p *point) edit(t *config.Tag, device deviceEdit, now time.Time) {
 	sameRequest := sameTag && device == sameWrites
 	refreshGoesOn := sameRequest && p.tag.RefreshPeriod > 0
 	p.tag = t
-	// The tag is not read back, so it is unknown whether the edited target has the value. A refresh could start equipment.
+	// Give up the level of a blind point unless exactly the same refresh continues. It is unknown whether the edited target has the value,
+	// so a refresh could start equipment.
 	if p.blind() && !refreshGoesOn {
 		p.lose(causeEdit, now)
 	}
@@ -158,13 +182,13 @@ func (w *writer) close() {
 	w.unusable = driver.ConfigurationError("the runtime has closed the device")
 }
 
-// run does what is due until ctx ends. The first hold values of a round go before all other writes except the end of a pulse.
-// Afterwards they take turns: on a slow line, a watchdog or a refresh is always due.
+// run does the tasks and the work for hold values as they become due, until ctx ends.
 func (w *writer) run(ctx context.Context) {
 	changed, unsubscribe := w.modes.Subscribe()
 	defer unsubscribe()
 	for didTask := false; ctx.Err() == nil; {
 		m, next, work := w.next()
+		// Cancel the write if the Unit's activity changes meanwhile, for example from running to holding.
 		during, end := m.bind(ctx)
 		didTask = next.goesBefore(work, didTask)
 		if didTask {
@@ -188,7 +212,11 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// goesBefore reports whether a task goes before the work for hold values, which may be nil. afterTask is true if the last write was a task.
+// goesBefore reports whether to do the task now, instead of the work for hold values. work is nil if no such work is due. afterTask is
+// true if the previous turn was a task.
+//
+// The end of a pulse goes first, and then the first write of each hold value. After that, tasks and hold values take turns, because on a
+// slow line a watchdog value or a refresh is always due.
 func (t task) goesBefore(work *holdWork, afterTask bool) bool {
 	switch {
 	case t.action == noAction:
@@ -200,7 +228,8 @@ func (t task) goesBefore(work *holdWork, afterTask bool) bool {
 	}
 }
 
-// next returns the mode, the write that is due now, and the work for hold values if an attempt is due.
+// next returns a copy of the mode and what is due now. The task has noAction if no task is due. work is nil if no work for hold values is
+// due, or while the mode is still being saved to the state file.
 func (w *writer) next() (m *mode, next task, work *holdWork) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -218,14 +247,15 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 		next = first
 	}
 	if next.action == feedWatchdog && !w.pausedSince.IsZero() {
-		// The watchdog resumes after a pause, which may restart the equipment. Let assessStop begin to watch for that (the probation)
-		// first.
+		// The watchdog is about to resume after a pause, which may restart the equipment. Call assessStop before the write, so that such a
+		// restart already counts as a failed stop.
 		w.assessStop(c.now)
 	}
 	return m, next, work
 }
 
-// pause returns the time until the next write. It is at most a tick if the state of the device can make one due.
+// pause returns how long the goroutine may sleep: until the next task, but at most one tick if it has hold values, refreshes, watchdogs or
+// an open pulse. Such writes can become due through a reading or a reconnect, and these events do not wake the goroutine.
 func (w *writer) pause() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -239,6 +269,7 @@ func (w *writer) pause() time.Duration {
 	if c.enforcesAny() {
 		limit = tick
 	} else if slices.ContainsFunc(w.points, timed) {
+		// Wake at the same moment as the other loops, which saves CPU.
 		limit = wakeup.UntilTick(w.now(), tick)
 	}
 	if next.action == noAction {
@@ -247,8 +278,8 @@ func (w *writer) pause() time.Duration {
 	return min(limit, max(next.at.Sub(w.now()), 0))
 }
 
-// catchUp records that the device has reconnected, runs again, was exchanged, or may have fallen back. It returns the present
-// circumstances. The caller holds the lock.
+// catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, an exchange
+// of the hardware, or a gap in the refreshes. It returns the snapshot from which the next write is decided. The caller holds the lock.
 func (w *writer) catchUp() circumstances {
 	if d := w.device; d != nil {
 		// Write all hold values again, because a restarted program or another device may not have them.
@@ -264,7 +295,8 @@ func (w *writer) catchUp() circumstances {
 			p.pulse.recordRecovery(w.device)
 		}
 		if c.service == released && p.hold.response == notSent {
-			// A released device gets no hold values. Record one as written, so that no write is due and readings count from now on.
+			// The device is out of service, and gets no hold values. Record the hold value as written anyway, because the history ignores
+			// all readings before the first write.
 			p.hold.recordWrite(c.now, accepted, outputProblem{})
 		}
 		if p.blind() && goalOfTag(p, c) == keepLevel {
@@ -292,17 +324,20 @@ func (w *writer) pointOf(t *config.Tag) *point {
 	return nil
 }
 
-// beginHold makes all hold values and the ends of all pulses due. The caller holds the lock.
+// beginHold begins a round: all hold values and the ends of all open pulses are due again. The caller holds the lock.
 func (w *writer) beginHold() {
 	w.hold = deviceHold{resumed: w.hold.resumed, round: w.hold.round + 1}
 	w.forgetHold()
 	switch w.service.state {
 	case released:
+		// The device is out of service, and people may be working on it.
 		return
 	case stopOwed:
+		// The device has left service before it had stopped. Its separate stop begins again too.
 		w.service.owed.commands = delivery{owed: true, needed: true}
 		w.service.owed.probation = probation{}
 	case inService:
+		// If the device leaves service from now on, it must first be stopped.
 		w.service = service{unstopped: true}
 	}
 	for _, p := range w.points {
@@ -311,19 +346,22 @@ func (w *writer) beginHold() {
 			p.level = nil
 			p.written = true
 		}
+		// If attempts to end a pulse have failed, try again at once and allow all retries.
 		if p.pulse != nil && !p.pulse.owed {
 			p.pulse.delivery = delivery{owed: true, needed: true}
 		}
 	}
 }
 
+// forgetHold erases the writes and readings of all hold values, which makes their first write due again.
 func (w *writer) forgetHold() {
 	for _, p := range w.points[:w.outputs] {
 		p.hold = heldOutput{}
 	}
 }
 
-// recordReconnect records that the device answers after a failure that ended at a time. The caller holds the lock.
+// recordReconnect records at each Output that the device answers again, and may have restarted. failedAt is the end of the failure. The
+// caller holds the lock.
 func (w *writer) recordReconnect(failedAt time.Time) {
 	if failedAt.After(w.hold.reconnected) {
 		w.hold.reconnected = failedAt
@@ -333,7 +371,7 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 	}
 }
 
-// observe records readings. The caller holds the lock.
+// observe compares new readings with the hold values and the levels. The caller holds the lock.
 func (w *writer) observe(readings []values.Reading) {
 	goals := w.goals()
 	inRun := w.current.supervisesOutputs()
@@ -347,6 +385,7 @@ func (w *writer) observe(readings []values.Reading) {
 		}
 		// Ignore readings during a write, because they may show the old or the new value.
 		if r.Good && !w.isWriting(p) {
+			// A Setpoint can lose its level in any state of the Unit, but an Output only during a run.
 			p.observe(r, inRun || !p.isOutput())
 		}
 		// If this very reading has shown the value to be lost, wake the supervision, which may have to hold the Unit.
@@ -365,6 +404,8 @@ func (w *writer) isWriting(p *point) bool {
 	return w.sending.tag.TagKey == p.tag.TagKey && w.sending.kind != kindRefresh
 }
 
+// observeHoldValue records a reading of an Output whose hold value is enforced. p.hold decides when to write again. p.evidence decides
+// whether the equipment has failed to stop, and outlasts a new round.
 func (w *writer) observeHoldValue(p *point, r values.Reading) {
 	switch {
 	case r.Raw == nil:
@@ -379,16 +420,19 @@ func (w *writer) observeHoldValue(p *point, r values.Reading) {
 	}
 }
 
-// recordContradiction records a reading that differs from the hold value, if it counts against the stop.
+// recordContradiction records a reading that differs from the hold value as evidence that the equipment has not stopped.
 func (w *writer) recordContradiction(p *point, r values.Reading, difference string) {
 	first := p.evidence.contradiction == nil
 	afterWrite := p.hold.answered() && !r.At.Before(p.hold.wroteAt)
 	switch {
 	case !r.Good || p.writeOnce():
+		// The reading is unreliable, or the tag's onDifference setting allows another value.
 		return
 	case w.device == nil:
+		// The device has been closed since the reading.
 		return
 	case r.At.Before(p.hold.readAt):
+		// A newer reading is already recorded.
 		return
 	case p.evidence == evidence{} && !afterWrite:
 		// Ignore a reading from before the hold value was written, because it may still show the value of the run.
@@ -398,6 +442,7 @@ func (w *writer) recordContradiction(p *point, r values.Reading, difference stri
 		tag: p.tag.TagKey, message: p.tag.Path() + " does not keep its hold value: " + difference, readAt: r.At,
 		delivered: true, neverSafe: !p.evidence.wasSafe,
 	}
+	// The Output had its hold value, and has just left it.
 	if first && p.evidence.wasSafe {
 		p.evidence.leftAt = r.At
 		// Wake the supervision now, because a write may correct the Output before the next tick.

@@ -32,7 +32,8 @@ const (
 // maxFollows limits the "more follows" loop of FC 43/14. Valid devices need fewer rounds, and broken ones may never stop.
 const maxFollows = 8
 
-// device is one unit ID behind an endpoint.
+// device implements driver.Device for one IOModule. It talks to one unit ID behind an endpoint (a host and port). Other IOModules may share
+// the endpoint and the unit. This file has the check, which shows whether the device is alive, the identification, and single reads.
 type device struct {
 	endpoint       *endpoint
 	unit           *unit
@@ -43,30 +44,37 @@ type device struct {
 	connectDelay   time.Duration
 	requestDelay   time.Duration
 	limits         readLimits
-	evidence       evidence
+	// evidence collects the deviations from the protocol that "device doctor" reports.
+	evidence evidence
 	// identifies is true for each category of FC 43/14 that the device has answered last time.
 	identifies [identifyRegular + 1]atomic.Bool
 	// otherFraming reports whether older IOModules use another framing at the same address.
 	otherFraming func() bool
-	// cost is the time for a response, period the desired time between two checks, and usedAt the time when tags were last read or written.
-	// endpoint.mu guards them.
+	// cost is the measured time of one request, and period the desired time between two checks. endpoint.mu guards both, and usedAt.
 	cost, period time.Duration
-	usedAt       time.Time
-	// probe is the read for Check. declared is true if the user declared its channel.
-	probe    request
+	// usedAt is when tags were last read or written. On an overloaded line, the checks of unused devices are slowed down first.
+	usedAt time.Time
+	// probe is the read that Check usually sends.
+	probe request
+	// declared is true if probe reads a channel that the user has declared, and false if it reads holding register 0 as a default.
 	declared bool
 	channels channelList
-	verify   bool
-	scan     bool
-	joins    joins
-	tracker  *backoff.Tracker
-	plans    *plans.Cache[layout, []span]
-	release  func()
-	closed   atomic.Bool
-	// recycled has results of earlier reads of all devices.
+	// verify and scan are Config.Verify and Config.Scan.
+	verify bool
+	scan   bool
+	// joins remembers which neighbouring addresses the device has refused to return in one request.
+	joins joins
+	// tracker remembers the requests that the device ignores, and decides when to try them again.
+	tracker *backoff.Tracker
+	// plans caches the address ranges of a list of channels, so that a repeated read need not parse the addresses again.
+	plans *plans.Cache[layout, []span]
+	// release gives up this device's share of the endpoint and of the channel list.
+	release func()
+	closed  atomic.Bool
+	// recycled has slices of samples that callers have handed back. Reads reuse them to save allocations.
 	recycled *driver.SamplePool
 
-	// responses counts the responses to reads of tags.
+	// responses numbers the responses to reads of tags. Samples with the same number come from the same response.
 	responses atomic.Uint32
 
 	writes   address.WriteSettings
@@ -116,7 +124,8 @@ func (d *device) checkRequest(n int) request {
 	return others[start-attempt/2]
 }
 
-// check sends the n-th alternative of the check. It implements backoff.Tracker.Ask.
+// check sends the read that checkRequest(n) returns. It implements backoff.Tracker.Ask. If trial is not zero, the device may ignore the
+// read, and trial is the time to wait for it.
 func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.Answer, error) {
 	started := time.Now()
 	r := d.checkRequest(n)
@@ -127,8 +136,8 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 		_, err = d.fetchAgainIfBusy(ctx, r, purpose{trial: trial})
 	}
 	if driver.ReasonOf(err) == driver.ReasonNotMeasured && d.endpoint.keepsMissing(d, err) {
-		// Report the unit as silent, although this check measured nothing. Otherwise waiting for late replies could hide its fault for
-		// ever.
+		// The check has no result, for example because it had to wait for late replies. But the unit has missed its last requests, so
+		// report it as silent. Otherwise such waits could hide its fault for ever.
 		err = d.endpoint.silenceOf(d.unit)
 	}
 	if rangeOf(r) == rangeOf(d.probe) {
@@ -146,7 +155,7 @@ func (d *device) check(ctx context.Context, n int, trial time.Duration) (driver.
 		// Without declared channels, the check reads holding register 0. The device need not have it, so a refusal is no problem.
 		return d.describeLoad(driver.Answer{Health: driver.HealthNormal}), nil
 	}
-	// The device responded. Only the channel is Bad.
+	// A refusal shows that the device is alive. So the check succeeds, and only its message reports the refused channel.
 	answer := driver.Answer{
 		Reason:  failure.Reason,
 		Message: fmt.Sprintf("the device responds, but refuses to read %s: %v", r, failure.Err),
@@ -183,7 +192,8 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	// The low bits of the conformity level are the highest category that the device supports.
 	if conformity&0x0F >= identifyRegular {
 		if _, err := d.identify(ctx, identifyRegular, objects); err != nil && !alwaysRefused(err) {
-			// Leave the product empty. If its code replaced its name this time, the device would seem to have been exchanged.
+			// The request for the product name has failed only this time. Leave the product empty instead of falling back to the product
+			// code, because a different text would look as if the device had been exchanged.
 			return id, nil
 		}
 	}

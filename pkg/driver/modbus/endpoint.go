@@ -15,14 +15,23 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
 
+// An endpoint is one host and port. It is either a single Modbus device, or a gateway with many devices on a serial bus. This file decides
+// when each request may use the endpoint, and for how long. exchange is the entry point. The terms are:
+//   - A unit is one physical device behind the endpoint, addressed by its Modbus unit ID.
+//   - The type device is one IOModule. Several IOModules can describe the same unit.
+//   - The line is the lock that lets one request use the connection at a time.
+//   - A slot is the time for which a request may wait for its response. It is the timeout of the IOModule, unless slot changes it.
+//   - A hold writes the values that bring equipment into its safe state.
+//   - A check is the periodic read that shows whether a device is alive.
+
 const (
 	// maxStale is how many replies to older requests are ignored before the connection fails.
 	maxStale = 8
 	// maxRemembered is how many unanswered requests are remembered to recognize late replies.
 	maxRemembered = 16
-	// A slot is the time for which one request may use the line. minSlot is its minimum when many silent units share a line.
+	// minSlot is the shortest slot when many silent units share one timeout.
 	minSlot = 50 * time.Millisecond
-	// listenPeriod is how often a request looks for the late reply that it waits for.
+	// listenPeriod is how often a Modbus RTU request tries again while it must wait for the late reply to an older request.
 	listenPeriod = 100 * time.Millisecond
 )
 
@@ -30,51 +39,58 @@ const (
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 // unit is the state of one unit ID. endpoint.mu guards it.
+//
+// A new unit is neither responsive nor suspect. A response makes it responsive, and clears the records of earlier failures. A timeout makes
+// it suspect and not responsive. The two flags have different uses: suspect lowers the priority of the unit's requests and shortens their
+// slots, whereas a unit that is not responsive must not take the line between the requests of a hold.
 type unit struct {
-	id      byte
+	id byte
+	// devices counts the IOModules that use this unit ID.
 	devices int
-	// suspect is true if the unit did not respond to the last request.
+	// suspect is true if the last request has timed out, or the gateway has reported that it cannot reach the unit.
 	suspect bool
-	// excusable is true if the unit is suspect only because it had a short slot while the whole endpoint was silent.
+	// excusable is true if a suspect unit has missed only shortened slots. If the gateway turns out to have been busy with another unit,
+	// the suspicion ends.
 	excusable bool
-	// slow is true if a reply came after a shortened slot. The unit then gets its full timeout.
+	// slow becomes true when a reply arrives after its slot. The unit then gets its full timeout, until it misses the full timeout too.
 	slow bool
-	// blockingTime is how long the unit blocked the line when it last did not respond. Gateways wait for a missing unit.
+	// blockingTime is how long the gateway waited for this unit when the unit last failed to respond.
 	blockingTime time.Duration
-	// responsive is true if the unit responded to the last request. It is not the opposite of suspect: a unit that was never asked is
-	// neither. responsiveToHolds is like responsive, but stays true if the unit misses a timeout that is shorter than the default.
+	// responsive is true if the unit has responded to its last request. responsiveToHolds is the same, except that it stays true if the
+	// unit misses a timeout below the default. A hold waits longer, so such a unit may still respond to the hold.
 	responsive, responsiveToHolds bool
 	// misses is the number of unanswered requests since the last response.
-	misses  int
+	misses int
+	// askedAt is when the last request to the unit ended.
 	askedAt time.Time
-	// ambiguousSince is when a check first gave up its wait for the late replies to the unanswered requests, or zero.
+	// ambiguousSince is when keepsMissing first saw a check that could not be used because Modbus RTU replies were missing, or zero.
 	ambiguousSince time.Time
-	// gatewayCode is the gateway's last exception 10 or 11 since the unit's last response, or 0. gatewayMisses is the value of misses at
-	// that time.
-	gatewayCode   byte
+	// gatewayCode is the exception (10 or 11) with which the gateway has last reported that it cannot reach the unit, or 0.
+	gatewayCode byte
+	// gatewayMisses is the value of misses at the time of that exception. It shows how old the exception is.
 	gatewayMisses int
-	// models has its own lock.
+	// models caches where the unit has its SunSpec models. It has its own lock.
 	models models
 }
 
-// endpoint is the connection to a host:port and the line behind it.
+// endpoint is the connection to a host and port, which all units behind that address share.
 //
-// A silent unit blocks the line for its timeout. These rules keep the other units connected, and still detect in time that the whole
-// endpoint is silent:
-//   - Holds, which bring equipment into its safe state, go first and always get their full timeout.
+// A request to a dead unit blocks the line until its timeout. These rules keep the other units working, and still detect in time that the
+// whole endpoint is dead:
+//   - Holds go first and always get their full timeout.
 //   - Units that responded last time go next.
-//   - After a unit has failed, all silent or doubtful units share one timeout.
+//   - Suspect units divide one timeout among themselves. While the whole endpoint may be dead (liveness.inDoubt), all units do.
 //   - A late reply is recognized by its transaction ID and ignored. Its unit then gets the full timeout. For RTU, see serialLine.
-//   - If a request does not get the line, that counts against the device only if nothing behind the endpoint responded meanwhile.
+//   - If a request does not get the line, that counts against its device only if no unit has responded meanwhile.
 //
-// A gateway handles one request at a time. While it waits for a missing unit, no other unit can respond. So the time of a request starts
-// when the gateway has finished the earlier ones, and silent units are asked less often (load.go).
+// While a gateway waits for a missing unit, no other unit can respond. So the slot of a request starts only when the gateway has finished
+// the earlier requests, and silent units are asked less often (load.go).
 //
-// Deadlines are enforced by the kernel, so this code uses the real time.
+// The kernel enforces the deadlines of sockets, so this code uses the real time instead of an injected clock.
 type endpoint struct {
 	address string
 	framing Framing
-	// serial is nil for Modbus TCP.
+	// serial keeps the unanswered requests for Modbus RTU. It is nil for Modbus TCP.
 	serial *serialLine
 	// order shows which of two endpoints was opened first.
 	order uint64
@@ -86,7 +102,8 @@ type endpoint struct {
 	framer      framer
 	conn        connection
 	lastTraffic time.Time
-	// hasHarmlessNoise is true if a frame has followed other bytes. Such bytes then no longer show that the peer has another protocol.
+	// hasHarmlessNoise becomes true when a valid frame follows bytes that form no frame, such as the banner of a serial server. From then
+	// on, such bytes are no evidence that the peer speaks another protocol.
 	hasHarmlessNoise bool
 	// handedOver is true from Shutdown to the next request. Another program may use the line meanwhile.
 	handedOver bool
@@ -96,9 +113,9 @@ type endpoint struct {
 	devices map[*device]struct{}
 	load    load
 	backlog backlog
-	// gatewayWait is how long the gateway waits for a missing unit, measured by its exceptions 0x0A and 0x0B. It is valid for slowFor
-	// after the last one, at exceptionAt.
+	// gatewayWait is how long the gateway waits for a missing unit before it sends exception 10 or 11, or zero if that is unknown.
 	gatewayWait time.Duration
+	// exceptionAt is the time of the last such exception. gatewayWait is forgotten when exceptionAt is older than slowFor.
 	exceptionAt time.Time
 	liveness    liveness
 }
@@ -167,19 +184,23 @@ type query struct {
 
 // purpose describes why a request is sent.
 type purpose struct {
-	// trial is how long a read waits for its response if the device may ignore it, or zero. It implies optional.
+	// trial is zero for an ordinary request. A trial is a read of addresses that the device may ignore, and the value is its timeout. A
+	// trial is always optional.
 	trial time.Duration
-	// optional is true if a timeout does not count, because many devices do not know the function.
+	// optional is true if a working device may ignore the request, such as a request for its identity. A timeout is then no fault.
 	optional bool
-	// proven is true if the device has answered this optional request last time. It is then as safe as any other.
+	// proven is true if the device has answered this optional request last time, so the request is unlikely to block the line.
 	proven bool
 	// more is true if other requests follow at once. The connection then stays open even with closeAfterPoll.
 	more bool
-	// precaution is true for a read before a write that a hold can do without.
+	// precaution is true for a read that only safeguards the write that follows. A hold skips such a read rather than wait long.
 	precaution bool
 }
 
 // exchange sends a query and parses its reply. d's timeout starts when it gets the line.
+//
+// With Modbus RTU, an attempt returns errMustWait while the reply could be confused with the late reply to an older request. exchange then
+// tries again, as long as the caller has time.
 func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	if d.otherFraming() {
 		return driver.ConfigurationError(
@@ -214,7 +235,7 @@ func (d *device) mayWaitLonger(ctx context.Context, q query, started time.Time) 
 	return true
 }
 
-// attempt waits for the line, and sends a query at most once.
+// attempt waits for the line, sends a query, and releases the line.
 func (e *endpoint) attempt(ctx context.Context, d *device, q query) error {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
@@ -234,10 +255,11 @@ func (e *endpoint) attempt(ctx context.Context, d *device, q query) error {
 	if errors.Is(err, errMustWait) {
 		return err
 	}
-	e.recordAnswer(ctx, d, q, err)
+	e.recordResponsiveness(ctx, d, q, err)
 	if interruption := line.Interruption(ctx, q.writes, err); interruption != nil {
 		err = interruption
 	}
+	// closeAfterPoll frees the only connection of a device for other clients. Keep the connection while more requests are coming.
 	pollEnded := d.closeAfterPoll && !q.more
 	if pollEnded && !e.line.HasWaiters() {
 		e.drop()
@@ -263,7 +285,8 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 		if hold {
 			return false
 		}
-		// Keep waiting if holds have used the line and this unit answered last time. The silence may only be that of their dead units.
+		// Keep waiting if holds have used the line and this unit is not suspect. The holds may have asked only dead units, so the silence
+		// shows nothing about this unit.
 		if e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit) {
 			return false
 		}
@@ -283,7 +306,8 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 		if err = e.line.Acquire(waitCtx, request); err != nil || hold {
 			break
 		}
-		// If the unit has failed meanwhile, the others go first. Otherwise they would wait for one timeout for each of its requests.
+		// We have the line. But if the unit has become suspect during the wait, give the line back and queue again with the lower priority.
+		// Otherwise the working units would wait one timeout for each queued request of the dead unit.
 		failedMeanwhile := request.Class != line.Suspect && e.isSuspect(d.unit)
 		if !failedMeanwhile && !e.mustAwaitGateway(d.unit) {
 			break
@@ -301,7 +325,7 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("the line to %s stayed busy", e.address)}
 }
 
-// mustAwaitGateway reports whether u is silent and the gateway still works on older requests. A late reply can change this at any time.
+// mustAwaitGateway reports whether u is suspect and the gateway probably still works on requests that have timed out.
 func (e *endpoint) mustAwaitGateway(u *unit) bool { return e.busyFor() > 0 && e.isSuspect(u) }
 
 // awaitGateway waits while mustAwaitGateway is true. It returns false if ctx ends or waiting is hopeless.
@@ -334,7 +358,8 @@ func (e *endpoint) disconnectAfterPoll(d *device) {
 	}
 }
 
-// keepsMissing reports whether the last three requests of a unit have had no response in time. err is why its check measured nothing.
+// keepsMissing reports whether a check without a result should count as a timeout, because the unit has missed its last three requests. err
+// is why the check has no result, for example a busy line.
 func (e *endpoint) keepsMissing(d *device, err error) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -367,6 +392,7 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	}
 	mayBeIgnored := q.optional && !q.proven
 	risky := !d.unit.responsive || mayBeIgnored
+	// d.cost is the measured time of one request, including the pause between requests.
 	respondsSlowly := d.cost-e.pause() > d.timeout/4
 	return line.Request{
 		Class:   line.ClassOf(ctx, q.writes, suspect),
@@ -404,8 +430,9 @@ func (e *endpoint) slot(ctx context.Context, d *device, trial time.Duration) tim
 	return min(timeout, max(minSlot, timeout/time.Duration(max(1, sharers))))
 }
 
-// tolerableTimeout limits the timeout of a unit that may be absent to that of the units that respond. Otherwise they would fail while
-// they wait for the line. The caller holds mu.
+// tolerableTimeout returns the timeout of d, but limits it if the unit is not responsive. The limit is the shortest timeout among the
+// responsive devices, and at least the default. Otherwise an absent unit with a timeout of 10 s would block the line for so long that its
+// working neighbours with a timeout of 1 s would fail. The caller holds mu.
 func (e *endpoint) tolerableTimeout(d *device) time.Duration {
 	timeout := d.timeout
 	for other := range e.devices {

@@ -9,27 +9,37 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// liveness shows whether any unit behind an endpoint responds. A gateway handles one request at a time, so one dead unit can make all
-// others look silent. This file has the records that distinguish a dead unit from a dead gateway. endpoint.mu guards them.
+// A Modbus gateway passes one request at a time to the devices (units) on its serial bus. If a unit is switched off, the gateway may wait
+// for it much longer than our timeout, and meanwhile all other units look silent too. This file keeps the records that distinguish a dead
+// unit from a busy or dead gateway. For example, with a timeout of 1 s and a gateway that waits for 2 s:
 //
-// A unit is suspect if it has missed its last request. Its next requests may then get a shortened timeout, so that they block the line
-// less. A suspect unit is excusable if it has missed only shortened timeouts, because a busy gateway can explain that.
+//	0 s    We ask unit 1, which is switched off.
+//	1 s    The request times out. Unit 1 is now "suspect". The endpoint is "in doubt", because the gateway itself may be dead.
+//	       We ask unit 2. While the endpoint is in doubt, timeouts are shortened, so that all units are tried soon.
+//	1.3 s  That request times out too. Unit 2 is suspect, but also "excusable", because it has missed only a shortened timeout.
+//	2 s    The gateway gives up on unit 1, and the late reply of unit 2 arrives. The doubt ends, and unit 2 is no longer suspect.
+//	       Unit 1 stays suspect, and its blockingTime is 2 s. After its next timeout, we expect the gateway to be busy that long.
+
+// liveness is what the replies and timeouts of all units show about their endpoint. endpoint.mu guards it.
 type liveness struct {
-	// inDoubt is true if a unit has stopped responding, and no unit has responded since.
-	inDoubt   bool
+	// inDoubt becomes true when a unit that was not suspect misses its full timeout. The next reply of any unit resets it.
+	inDoubt bool
+	// lastReply is the time of the last reply of any unit, or zero if there was none yet.
 	lastReply time.Time
-	// firstSilent is the first unit with a timeout since lastReply. severalSilent is true if another one has had a timeout too.
-	firstSilent   *unit
+	// firstSilent is the first unit with a timeout since lastReply, or nil.
+	firstSilent *unit
+	// severalSilent is true if a second unit has had a timeout since lastReply.
 	severalSilent bool
 	// repeatsID is true once a reply has shown that the endpoint copies the transaction ID of a request into its reply.
 	repeatsID bool
 	// echoes is positive if the line sends each request back to us before its reply. An echo sets it to echoMemory, and each reply without
 	// an echo subtracts 1. So a single lost echo does not change the result.
 	echoes int
-	// noisy is true if a request has got only bytes that are no frame.
+	// noisy becomes true when a request gets bytes that form no frame, and no reply. Only the advice of "device doctor" uses it.
 	noisy bool
 	// readyAt is when the last connection began to accept requests. Silence before that time does not count.
-	readyAt     time.Time
+	readyAt time.Time
+	// connectedAt is when the last connection was opened.
 	connectedAt time.Time
 }
 
@@ -39,7 +49,7 @@ func (e *endpoint) currentLiveness() liveness {
 	return e.liveness
 }
 
-// knowsEcho reports whether the line has shown whether it echoes requests.
+// knowsEcho reports whether we know if the line echoes requests. We do once we have seen an echo, or a reply.
 func (e *endpoint) knowsEcho() bool {
 	link := e.currentLiveness()
 	return link.echoes > 0 || !link.lastReply.IsZero()
@@ -60,17 +70,20 @@ func (e *endpoint) recordNoise() {
 	e.liveness.noisy = true
 }
 
-// backlog describes the unanswered requests since the last reply. A gateway may still work on them.
+// backlog describes the requests that have timed out since the last reply. We have given them up, but a gateway may still work on them.
+// recordSilence begins a backlog, and the next frame ends it (endBacklog).
 type backlog struct {
-	// blocker is the unit of the first request, and since is when that was sent.
+	// blocker is the unit of the first of these requests, or nil if there is no backlog.
 	blocker *unit
-	since   time.Time
-	// busyUntil is when the gateway should have finished.
+	// since is when the request to blocker was sent.
+	since time.Time
+	// busyUntil is when the gateway will probably have finished, or zero if there is no estimate.
 	busyUntil time.Time
 }
 
-// recordAnswer records whether the unit responded, also if its request was interrupted.
-func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err error) {
+// recordResponsiveness records whether the unit has responded to a request. Unlike recordSuspicion, it is also called for a request that
+// was interrupted. Silence after an optional request does not count, because a working unit may ignore such a request.
+func (e *endpoint) recordResponsiveness(ctx context.Context, d *device, q query, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	d.unit.askedAt = time.Now()
@@ -92,7 +105,8 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 	}
 }
 
-// gatewayMemory is the number of unanswered requests that one exception of the gateway explains.
+// gatewayMemory is how many further timeouts of a unit are reported as "the gateway cannot reach the unit" after the gateway has last said
+// so. Later timeouts are reported as plain timeouts, because the gateway itself may have failed since.
 const gatewayMemory = 10
 
 // recordException records a frame in which the gateway reports that it cannot reach a unit (exception 10 or 11), even if the frame is late.
@@ -111,7 +125,8 @@ func (e *endpoint) recordException(body []byte) {
 	}
 }
 
-// silenceOf returns the error for a unit that does not respond. It is the same whether the gateway's exception comes in time or late.
+// silenceOf returns the error for a unit that does not respond: UnitNotResponding if the gateway has recently reported that it cannot reach
+// the unit, and otherwise a timeout. So the reason does not depend on whether the gateway's report comes before or after our timeout.
 func (e *endpoint) silenceOf(u *unit) *driver.Error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -126,8 +141,9 @@ func (e *endpoint) silenceOf(u *unit) *driver.Error {
 	}
 }
 
-// nothingAnsweredSince reports whether the whole endpoint has been silent since t, although its connection was ready. If the waiting unit
-// responded last time, at least two units must have timed out, because a single one may just be dead.
+// nothingAnsweredSince reports whether the whole endpoint has been silent since t, although its connection was ready. The caller then
+// reports the unit of a waiting request as silent, without asking that unit. If the waiting unit is not suspect, the evidence must be
+// stronger: at least two units must have timed out, because one dead unit shows nothing about the gateway.
 func (e *endpoint) nothingAnsweredSince(t time.Time, waiting *unit) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -138,8 +154,8 @@ func (e *endpoint) nothingAnsweredSince(t time.Time, waiting *unit) bool {
 	return e.liveness.inDoubt && silentThroughout
 }
 
-// listeningSince returns the time from which a request that waits since t could get a response. No response is possible while the gateway
-// is busy with a silent unit.
+// listeningSince returns the later of t and the estimated end of the gateway's backlog. For a request that has waited since t, silence
+// counts only from then, because no unit can respond while the gateway waits for a missing unit.
 func (e *endpoint) listeningSince(t time.Time) time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -149,8 +165,9 @@ func (e *endpoint) listeningSince(t time.Time) time.Time {
 	return t
 }
 
-// recordResult records whether the unit is suspect after a request. slot is the time that the request was allowed to take.
-func (e *endpoint) recordResult(d *device, slot, elapsed time.Duration, failure *driver.Error) {
+// recordSuspicion records whether the unit is suspect after a request. slot is the time that the request was allowed to take, and elapsed
+// the time that it took. A refusal counts as a response.
+func (e *endpoint) recordSuspicion(d *device, slot, elapsed time.Duration, failure *driver.Error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -165,12 +182,13 @@ func (e *endpoint) recordResult(d *device, slot, elapsed time.Duration, failure 
 		d.unit.blockingTime = elapsed
 		e.gatewayWait = elapsed
 	case failure.Reason == driver.ReasonTimeout:
-		e.recordTimeout(d, slot)
+		e.suspectAfterTimeout(d, slot)
 	}
 }
 
-// recordTimeout records that a request got no reply within slot, which may be shorter than the device's timeout. The caller holds mu.
-func (e *endpoint) recordTimeout(d *device, slot time.Duration) {
+// suspectAfterTimeout makes a unit suspect that has not replied within slot. slot is less than d.timeout if the timeout was shortened. The
+// caller holds mu.
+func (e *endpoint) suspectAfterTimeout(d *device, slot time.Duration) {
 	if e.liveness.firstSilent == nil {
 		e.liveness.firstSilent = d.unit
 	} else if e.liveness.firstSilent != d.unit {
@@ -193,8 +211,10 @@ func (e *endpoint) recordTimeout(d *device, slot time.Duration) {
 // maxBlocked limits how long a gateway is expected to wait for a missing unit.
 const maxBlocked = 5 * time.Second
 
-// recordReply records that something behind the endpoint responded, so the gateway has finished the earlier requests. If the gateway was
-// busy until now, that explains the silence of the excusable units, and they are no longer suspect.
+// recordReply records a reply of any unit, which ends the doubt about the endpoint.
+//
+// gatewayWasBusy is true if the reply was late or slow. A busy gateway explains the silence of the excusable units, so they are then no
+// longer suspect. matchesRequest is false if the reply has a transaction ID that we do not know.
 func (e *endpoint) recordReply(gatewayWasBusy, matchesRequest bool) {
 	e.endBacklog(gatewayWasBusy)
 	e.mu.Lock()
@@ -214,7 +234,8 @@ func (e *endpoint) recordReply(gatewayWasBusy, matchesRequest bool) {
 	e.liveness.repeatsID = e.liveness.repeatsID || matchesRequest
 }
 
-// endBacklog records that a frame has come, and how long the first unanswered request has blocked the gateway.
+// endBacklog is called for each reply. The gateway works in order, so it has finished the request that began the backlog. The age of the
+// backlog becomes the blockingTime of that request's unit.
 func (e *endpoint) endBacklog(gatewayWasBusy bool) {
 	e.conn.silentSince = time.Time{}
 	e.conn.followsSilence = false
@@ -232,7 +253,7 @@ func (e *endpoint) endBacklog(gatewayWasBusy bool) {
 	}
 }
 
-// recordSilence records that a unit did not respond in time.
+// recordSilence adds a request that has timed out to the backlog, and estimates until when the gateway stays busy with it.
 func (e *endpoint) recordSilence(u *unit, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -240,7 +261,8 @@ func (e *endpoint) recordSilence(u *unit, sent time.Time) {
 	if time.Since(e.exceptionAt) > slowFor {
 		e.gatewayWait = 0
 	}
-	// Estimate from earlier failures how long the gateway will wait for this unit, and add a quarter as a margin.
+	// There are two estimates of how long the gateway will wait: the time for which this unit blocked it last time, and gatewayWait, which
+	// is used only for the first request of a backlog. The larger estimate applies, plus a quarter as a margin.
 	expected := time.Duration(0)
 	if u.suspect {
 		expected = u.blockingTime

@@ -8,15 +8,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Many devices on one slow serial line can need more time for their checks than the line has. This file measures that load, and lengthens
-// the period of the checks, first for devices whose tags no Unit uses.
+// Each device is checked periodically with a read that shows whether it is alive. Many devices on one slow serial line can need more time
+// for these checks than the line has. The load is the share of the line's time that the checks take: 20 devices that each need 50 ms once
+// per second cause a load of 1. This file measures the load, and lengthens the period of the checks, first for devices whose tags are not
+// used.
 
 const (
 	// maxLoad is the share of a line's time for checks. The rest is for tags.
 	maxLoad = 0.5
-	// relief is the load, relative to maxLoad, below which checks become more frequent again.
+	// relief is a hysteresis: checks become more frequent again only if the load then stays below relief * maxLoad.
 	relief = 0.8
-	// maxUnusedSlowdown limits how much devices without tags are slowed down before the others are.
+	// maxUnusedSlowdown is the factor by which unused devices are slowed down before used devices are slowed down too.
 	maxUnusedSlowdown = 8
 	// maxSlowdown limits the effect of wrong measurements.
 	maxSlowdown = 64
@@ -45,11 +47,14 @@ type slowdown struct{ used, unused int }
 
 // load is the state of the load on a line. endpoint.mu guards it.
 type load struct {
+	// slowdown is the slowdown that is in effect.
 	slowdown slowdown
-	// next is the slowdown according to the last measurements, and agreements is their number.
-	next       slowdown
+	// next is the slowdown that the last measurement asks for.
+	next slowdown
+	// agreements counts the measurements in a row that have asked for next. At minAgreements, next takes effect.
 	agreements int
-	at         time.Time
+	// at is the time of the last measurement.
+	at time.Time
 	// reported is the load in messages. It changes only in large steps, so that the status is not updated all the time.
 	reported float64
 }

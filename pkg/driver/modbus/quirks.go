@@ -28,13 +28,16 @@ const maxTimeout = 30 * time.Second
 // advice for the command "device doctor". It never changes how tags are read.
 type evidence struct {
 	mu sync.Mutex
-	// answered is true after the first response to a check. ignoredOn is the start of the connection of the last ignored check.
-	answered  bool
+	// The next three fields detect a device that needs time after a connect (see recordCheck).
+	//
+	// answered becomes true with the first response to a check, which ends the detection.
+	answered bool
+	// ignoredOn identifies the last connection whose first check was ignored, by the time at which that connection was opened.
 	ignoredOn time.Time
-	// warmUp is the age of that connection at its first answered check.
+	// warmUp is how old that connection was when the device first answered on it, or zero.
 	warmUp          time.Duration
 	registers, bits blockEvidence
-	// wrongSize is the shortest read whose reply had the wrong size, with its length.
+	// wrongSize describes the shortest read whose reply had the wrong size. wrongSizeLength is the length of that read, or 0 if none had.
 	wrongSize       quirk.Finding
 	wrongSizeLength uint16
 	// verified are the findings of the last verification of the channels.

@@ -14,21 +14,25 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
-// A read turns channels into spans, which are ranges of registers or bits. It joins neighbouring spans into blocks, and sends one request
-// for each block.
+// This file reads many channels with few requests, because each request is slow on a serial bus. A span is the range of registers or bits
+// that one value occupies. A block is a list of neighbouring spans that one request reads. For example, floats at holding:0, holding:2 and
+// holding:50 are three spans, and form the two blocks 0-3 and 50-51.
+//
+// SunSpec devices group their registers into models, whose addresses differ between devices and must be searched first (sunspec.go).
 
 const (
 	// maxNumber is the number of registers of the longest number.
 	maxNumber = 4
-	// splitFor is how long a refused block is read in two requests. After that the device may have changed.
+	// splitFor is how long a refused block is read in two parts. Then the whole block is tried again, because the device may have changed.
 	splitFor = 10 * time.Minute
-	// maxRememberedRuns limits the memory per device.
-	maxRememberedRuns = 4096
+	// maxRememberedReads limits the size of each map that remembers how a device has treated earlier reads.
+	maxRememberedReads = 4096
 	// maxBusyPause is how long to wait before a busy device is asked again.
 	maxBusyPause = 200 * time.Millisecond
 )
 
-// readLimits limit one read: its length, and the unused elements between two values.
+// readLimits are the settings that limit one request. registers and bits are its maximum length. gap is how many unused addresses it may
+// include between two values. bitsFromZero is for devices that return bits from address 0, whatever is asked.
 type readLimits struct {
 	registers, bits, gap int
 	bitsFromZero         bool
@@ -69,7 +73,8 @@ func (l readLimits) splits(r request) bool {
 	return int(r.quantity) > max(l.registers, maxNumber)
 }
 
-// fetchLongText reads a text that needs several requests until it gets the same one twice. It may change between two requests.
+// fetchLongText reads a text that is too long for one request. The text may change between two requests, and the result would mix the old
+// and the new text. So the whole text is read until two results in a row are equal.
 func (d *device) fetchLongText(ctx context.Context, r request, p purpose) ([]byte, error) {
 	const maxReads = 4
 	var previous []byte
@@ -117,7 +122,7 @@ func (d *device) fetchBitsFromZero(ctx context.Context, r request, p purpose) ([
 
 func bitAt(raw []byte, i int) byte { return raw[i/8] >> (i % 8) & 1 }
 
-// span is a range of elements in one table with the channels that need them.
+// span is a range of n registers or bits in one table, starting at the address first. channels take their values from this range.
 type span struct {
 	table    address.Table
 	function byte
@@ -136,8 +141,9 @@ func spanOf(r request, channels ...channelRead) span {
 	return span{table: r.Table, function: r.function, first: int(r.Offset), n: int(r.quantity), channels: channels}
 }
 
-// followsInModel reports whether all registers from end to the span are in the span's SunSpec model. Such a gap is safe to read, because a
-// device has all registers of its models. Values then come in one response with their scale factors.
+// followsInModel reports whether the gap between a block that ends at the address end and the span is inside the span's SunSpec model. Such
+// a gap is safe to read, because a device has all registers of its models. Reading across it returns a value and its scale factor in the
+// same response.
 func (s *span) followsInModel(end int) bool {
 	at := s.channels[0].request.position
 	return at != nil && at.first < end
@@ -170,6 +176,8 @@ func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driv
 	return d.readTracked(ctx, channels, &backoff.Tracker{Timeout: d.timeout})
 }
 
+// readTracked returns one sample for each channel. It gets the spans from the cache or computes them, joins them into blocks, and lets
+// tracker read the blocks. tracker may skip a block that the device has ignored before.
 func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tracker *backoff.Tracker) ([]driver.Sample, error) {
 	defer d.endpoint.disconnectAfterPoll(d)
 	began := time.Now()
@@ -177,7 +185,8 @@ func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tra
 	all, planned := d.plans.Get(channels, layout{d.addressing, d.wordOrder}, samples)
 	var idChannels []driver.Channel
 	if !planned {
-		// The IDs of SunSpec models are read together with their values, because the device may have moved the models.
+		// Add a channel for the ID and length of each SunSpec model in use. confirmModels uses these extra samples to detect that the
+		// device has moved a model. They are cut off before the samples are returned.
 		idChannels = headChannels(channels)
 		samples = append(samples, make([]driver.Sample, len(idChannels))...)
 		ignored, err := d.findModels(ctx, idChannels, tracker)
@@ -216,8 +225,8 @@ func (d *device) readTracked(ctx context.Context, channels []driver.Channel, tra
 	return samples[:len(channels)], nil
 }
 
-// spans returns the sorted ranges that the channels need. It stores errors of invalid channels and ignored tables in samples. It returns
-// only errors of the link.
+// spans returns the sorted ranges that the channels need. ignored has an error for each SunSpec model whose search the device has ignored.
+// A channel that is invalid or is in such a model gets no span, but an error in samples. Only a failed link makes spans itself fail.
 func (d *device) spans(ctx context.Context, channels []driver.Channel, samples []driver.Sample, ignored tableErrors) ([]span, error) {
 	indexes := map[addressRange]int{}
 	var all []span
@@ -328,6 +337,7 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 		refuse(block, samples, refused)
 		return nil
 	}
+	// One wrong address makes the device refuse the whole block. Read the two parts separately, so that the other values stay readable.
 	at := splitIndex(block)
 	d.joins.split(block[at], time.Now())
 	if err := d.readBlock(ctx, block[:at], samples, p); err != nil {
@@ -352,6 +362,7 @@ func (d *device) fetchAgainIfBusy(ctx context.Context, r request, p purpose) ([]
 	return raw, err
 }
 
+// setDelay records in the samples of a block how long after the start of the read their request began.
 func setDelay(block []span, samples []driver.Sample, delay time.Duration) {
 	for _, s := range block {
 		for i := range s.channels {
@@ -401,7 +412,7 @@ func splitIndex(block []span) int {
 // joins remembers where a device has refused to join ranges.
 type joins struct {
 	mu sync.Mutex
-	// splits are the positions across which nothing is read, with the time of the split.
+	// splits has the addresses at which a new block must begin, each with the time of the refusal.
 	splits map[startAddress]time.Time
 }
 
@@ -425,7 +436,7 @@ func (j *joins) isSplit(s *span, now time.Time) bool {
 func (j *joins) split(s span, now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.splits == nil || len(j.splits) >= maxRememberedRuns {
+	if j.splits == nil || len(j.splits) >= maxRememberedReads {
 		j.splits = map[startAddress]time.Time{}
 	}
 	j.splits[startAddress{s.function, s.first}] = now

@@ -23,12 +23,17 @@ const (
 
 // rewriter serves devices that cannot write a value by itself: they accept only whole blocks of registers, or no single bits. It reads the
 // neighbours of the value, inserts the value, and writes all of them back (read-modify-write).
+//
+// Some devices confirm a write at once, but show the new value in reads only later. If we stop a pump and then write its neighbour, the
+// read could still show the running pump, and writing that back would restart the pump. So rewriter remembers its recent writes, and waits
+// until reads show them.
 type rewriter struct {
 	device *device
 	// lock is a mutex whose wait can be canceled. It is held from the read to the end of the write, and guards the other fields.
-	lock   chan struct{}
+	lock chan struct{}
+	// recent has the writes of the last settleTime that no read has shown yet.
 	recent []change
-	// reads counts the answered reads of the present write.
+	// reads counts the successful read requests during the current call of write.
 	reads int
 }
 
@@ -40,7 +45,8 @@ type change struct {
 	at            time.Time
 }
 
-// write sends a block that has one new value. data is the result of device.encode for that value.
+// write changes one value by writing its whole block. plan describes the block: which ranges must be read first, and which registers have
+// constants. r is the address of the value, and data is the result of device.encode.
 func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, data []byte) error {
 	select {
 	case w.lock <- struct{}{}:
@@ -133,7 +139,7 @@ func (c change) shownIn(values []uint16, reads []address.Block) bool {
 	return true
 }
 
-// read returns the constants and the present values of a block. A coil is 0 or 1.
+// read returns one number for each register or coil of a block: the configured constant, or the value from the device. A coil is 0 or 1.
 func (w *rewriter) read(ctx context.Context, plan *address.Rewrite) ([]uint16, error) {
 	values := make([]uint16, plan.Count)
 	for offset, value := range plan.Constants {

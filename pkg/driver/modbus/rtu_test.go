@@ -170,7 +170,7 @@ func TestTrialsOverRTULetOtherReadsGoFirst(t *testing.T) {
 		now = now.Add(toleratedDelay(timeout) + listenPeriod)
 		assert.False(t, line.mustWait(healthy, query{}, now))
 		assert.True(t, line.mustWait(ignored, trial, now))
-		now = now.Add(hopelessDelay)
+		now = now.Add(ignoredRetryDelay)
 		assert.False(t, line.mustWait(ignored, trial, now))
 	}
 }

@@ -7,33 +7,38 @@ import (
 	"time"
 )
 
-// This file decides to which request a Modbus RTU reply belongs. A reply has no address and no number. So after a timeout, the late reply
-// to one read could pass for the reply to the next, and a tag would get the value of another register.
+// This file decides to which request a Modbus RTU reply belongs. The reply to a read has the ID of the device (unit), the function and the
+// size of the data, but no register address and no request number. Suppose that a read of register 10 times out, and we then read register
+// 20. The late reply to the first read would pass for the second reply, and a tag would get the value of the wrong register.
 //
-// For each request, mustWait delays it while a reply that looks like its own is still expected, add records it, and attribute judges each
-// frame that arrives. A request whose reply is no longer expected is called overdue. With a timeout of 1 s:
+// So unanswered requests are kept in groups whose replies look the same (lookalikes). Each request takes three steps: mustWait delays it
+// while a similar reply is still expected, add puts it into a group, and attribute judges each frame that arrives. With a timeout of 1 s,
+// an unanswered request goes through these stages:
 //
-//	 0 s    the request is sent
-//	 1 s    the caller gets a timeout; a reply is now late, but still expected, so similar requests wait
-//	 2.5 s  the request is overdue; similar requests are sent again, but their replies are only likelyReply
-//	12.5 s  the request is forgotten
+//	 0 s    The request is sent. Its reply is "expected".
+//	 1 s    The caller gets a timeout. A reply is now "late", but still expected, so similar requests wait.
+//	 2.5 s  The request is "overdue", and counts as "ignored". Similar requests are sent again, but get at best a likelyReply.
+//	12.5 s  The group is removed, and no longer casts doubt on other replies.
 //
-// In every frame, byte 0 is the unit ID, and byte 1 is the function. An optional request is one that the unit may ignore without a fault.
+// In every frame, byte 0 is the unit ID, and byte 1 is the function. rtuHead is the length of these two bytes. An optional request is a
+// request that the unit may ignore without a fault.
 
 const (
-	// A reply may take lateTimeouts times the timeout, and at least minLate. With the default period, the other values of its unit do not
-	// become too old while they wait for that long.
+	// A reply is expected for lateTimeouts times the timeout, and at least for minLate. This is short enough that, with the default period,
+	// the other tags of the unit do not become too old while their reads wait.
 	lateTimeouts = 2.5
 	minLate      = 2500 * time.Millisecond
-	// After a late reply, the replies of that unit may take twice as long as that one, but at most maxLate. This applies for slowFor.
+	// A unit that has replied late may do so again. So for the time slowFor, its replies are expected for twice its longest delay, but at
+	// most for maxLate.
 	maxLate = 20 * time.Second
 	slowFor = 10 * time.Minute
-	// overdueFor is how long a request is remembered after its reply should have come.
+	// overdueFor is how long a group is kept after it has become overdue.
 	overdueFor = 10 * time.Second
-	// Optional requests wait optionalDelay longer than others, so that the others go first. The retry of a request that the unit has
-	// ignored waits hopelessDelay longer, which leaves time for a whole read. Otherwise such retries could block the unit all the time.
+	// optionalDelay is how much longer an optional request waits for a missing reply, so that the ordinary requests go first.
 	optionalDelay = 2 * listenPeriod
-	hopelessDelay = time.Second
+	// ignoredRetryDelay replaces optionalDelay for the retry of an ignored request. Such a retry will probably stay unanswered, and make
+	// similar requests wait again. The delay leaves time for a whole read of the other tags between two retries.
+	ignoredRetryDelay = time.Second
 )
 
 // toleratedDelay returns how long a reply may take.
@@ -57,14 +62,15 @@ type serialLine struct {
 	usedAt time.Time
 }
 
-// serialUnit is a unit that has got requests.
+// serialUnit is what we know about the replies of one unit. It is created with the first request to the unit.
 type serialUnit struct {
+	// unanswered has the groups of requests whose replies are missing, oldest first.
 	unanswered []*lookalikes
-	// silent is true if no frame of the unit has come since the last request that it must answer.
+	// silent becomes true when a request is sent that is not optional, and false when any frame of the unit arrives.
 	silent bool
-	// ignored are the requests that have become overdue, and have had no reply since.
+	// ignored has the requests that have become overdue, and have had no reply since. The key is the bytes of the request.
 	ignored map[string]bool
-	// rightSize reports for a read whether its last reply had the requested size.
+	// rightSize has an entry for each read that has returned data. The value is true if the last reply had the requested size.
 	rightSize map[string]bool
 	// latency is the longest recent time for a reply that was not late.
 	latency time.Duration
@@ -76,32 +82,39 @@ type serialUnit struct {
 	lateAt       time.Time
 }
 
-// lookalikes are unanswered requests whose replies begin with the same bytes.
+// lookalikes is a group of unanswered requests whose replies begin with the same bytes, and so cannot be distinguished. Each request raises
+// count, and each reply lowers it. Normally a group has one request, and ends with its reply. A group grows only through requests that do
+// not wait: the reads of a silent unit, and the writes of a hold, which brings equipment into its safe state.
 type lookalikes struct {
+	// prefix is the bytes with which all replies of the group begin.
 	prefix []byte
 	// count is the number of replies that are missing.
 	count int
-	// request is the last of the requests. firstSent and sent are the times of the first and the last one.
-	request         []byte
+	// request is the newest request of the group.
+	request []byte
+	// firstSent is when the oldest request of the group was sent, and sent is when the newest was sent.
 	firstSent, sent time.Time
-	// outdated counts the unanswered writes after which another value was written to the same address.
+	// outdated is how many of the missing replies confirm a write that a later write has replaced. For example, after unanswered writes of
+	// 0 and 1, we write 0 again. The late reply to the first 0 does not show that the register is 0 now.
 	outdated int
 	// lastReply is the last frame that was counted as a reply to one of the requests.
 	lastReply []byte
-	// hopeless is true if the last request is the retry of one that the unit has ignored. A reply is then unlikely, so the wait for it is
-	// not extended, and once overdue it casts no doubt on other replies.
-	hopeless bool
-	// The requests become overdue at overdueAt, when limit has passed since the last request or reply.
-	limit     time.Duration
+	// retriesIgnored is true if the newest request is the retry of an ignored request. A reply is then unlikely. So the group gets no extra
+	// time for a slow unit, and once overdue it casts no doubt on other replies.
+	retriesIgnored bool
+	// limit is how long replies are expected after the last request or reply of the group.
+	limit time.Duration
+	// overdueAt is the end of that time.
 	overdueAt time.Time
 }
 
-// fits reports whether a frame of the unit can be a reply to the requests. An exception shows only their function.
-func (l *lookalikes) fits(frame []byte) bool {
+// matchesFrame reports whether a frame of the unit can be a reply to the group. An exception has neither a size nor an address, so it
+// matches every group with the same function.
+func (l *lookalikes) matchesFrame(frame []byte) bool {
 	return frame[1] == l.prefix[1]|functionException || bytes.HasPrefix(frame, l.prefix)
 }
 
-// resembles reports whether a reply with a prefix can be a reply to the requests.
+// resembles reports whether a reply that begins with prefix could be confused with a reply to the group.
 func (l *lookalikes) resembles(prefix []byte) bool {
 	return bytes.HasPrefix(prefix, l.prefix) || bytes.HasPrefix(l.prefix, prefix)
 }
@@ -166,12 +179,13 @@ func (u *serialUnit) prefixOf(request []byte) []byte {
 	return replyPrefix(request)
 }
 
-// isHopeless reports whether a request is another trial of an ignored one.
-func (u *serialUnit) isHopeless(request []byte, q query) bool {
+// isIgnoredRetry reports whether a request is optional, and the unit has ignored the same request before.
+func (u *serialUnit) isIgnoredRetry(request []byte, q query) bool {
 	return q.optional && u.ignored[string(request)]
 }
 
-// mustWait reports whether the reply to a request would be ambiguous. A silent unit is read anyway, so that its fault is found in time.
+// mustWait reports whether a request must not be sent yet, because a reply that looks like its own is still expected. The reads of a silent
+// unit never wait, because waiting would delay the detection of a dead unit.
 func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,8 +197,8 @@ func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 		return false
 	}
 	var delay time.Duration
-	if u.isHopeless(request, q) {
-		delay = hopelessDelay
+	if u.isIgnoredRetry(request, q) {
+		delay = ignoredRetryDelay
 	} else if q.optional {
 		delay = optionalDelay
 	}
@@ -195,7 +209,7 @@ func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 	})
 }
 
-// add records a request before it is sent, and returns it with its lookalikes.
+// add records a request before it is sent, and returns the group that the request has joined.
 func (s *serialLine) add(request []byte, q query, timeout time.Duration, now time.Time) *lookalikes {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -233,22 +247,22 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 	own.count++
 	own.request = request
 	own.sent = now
-	own.hopeless = u.isHopeless(request, q)
+	own.retriesIgnored = u.isIgnoredRetry(request, q)
 	own.limit = max(own.limit, toleratedDelay(timeout))
-	if !own.hopeless {
+	if !own.retriesIgnored {
 		own.limit = max(own.limit, min(maxLate, 2*u.recentDelay(now)))
 	}
 	own.overdueAt = now.Add(own.limit)
 	return own
 }
 
-// forgetOld removes answered and old requests, and remembers those that the unit has ignored.
+// forgetOld marks overdue requests as ignored. Then it removes the groups that have all their replies, or have long been overdue.
 func (u *serialUnit) forgetOld(now time.Time) {
 	// Limit the memory of both maps. Their entries are learned again from later requests.
-	if len(u.ignored) >= maxRememberedRuns {
+	if len(u.ignored) >= maxRememberedReads {
 		clear(u.ignored)
 	}
-	if len(u.rightSize) >= maxRememberedRuns {
+	if len(u.rightSize) >= maxRememberedReads {
 		clear(u.rightSize)
 	}
 	for _, l := range u.unanswered {
@@ -259,7 +273,9 @@ func (u *serialUnit) forgetOld(now time.Time) {
 	u.unanswered = slices.DeleteFunc(u.unanswered, func(l *lookalikes) bool { return l.count == 0 || now.Sub(l.overdueAt) > overdueFor })
 }
 
-// attribute records a frame that has come between earliest and now. current is the result of add, or nil between two requests.
+// attribute finds the group to which a frame belongs, counts the frame as its reply, and returns what that means for the request in
+// progress. current is the group of that request, or nil between two requests. The frame has arrived at some time between earliest and now.
+// These times differ if the frame was waiting in the socket.
 func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now time.Time) attribution {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -269,10 +285,11 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 	}
 	u.silent = false
 	expected, overdue := u.possibleCauses(frame, current, now)
-	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.hopeless })
+	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.retriesIgnored })
 	fitsCurrent := slices.Contains(expected, current)
 	switch {
 	case fitsCurrent && len(expected) > 1:
+		// The frame may belong to the current request or to another expected group, so it is counted for neither.
 		if isRead(current.request[1]) {
 			// Shorten the prefix to unit and function, so that all such reads wait. Otherwise two refused reads, whose exceptions look the
 			// same, could keep each other ambiguous for ever.
@@ -280,16 +297,19 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 		}
 		return ambiguousReply
 	case fitsCurrent && fitsOverdue:
+		// The only other candidates are overdue, and a reply to them is unlikely.
 		return u.attributeToCurrent(frame, current, likelyReply, now)
 	case fitsCurrent:
 		return u.attributeToCurrent(frame, current, ownReply, now)
 	case len(expected) == 1:
+		// The frame is the late reply to exactly one older group.
 		u.recordLate(expected[0], frame, earliest, now)
 		// Extend the wait, because more late replies may be queued behind this one.
 		expected[0].overdueAt = now.Add(expected[0].limit)
 	case len(expected) > 1:
 		// The frame fits several older requests, so all of them stay unanswered.
 	case len(overdue) > 0:
+		// The frame is even later than expected. Count it for the newest overdue group, which assumes the shortest delay.
 		u.recordLate(overdue[len(overdue)-1], frame, earliest, now)
 	case current == nil:
 		// No request explains the frame, and none is in progress. Ignore the frame.
@@ -307,7 +327,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 // possibleCauses returns the groups of unanswered requests to which a frame can be the reply. The current group is never overdue.
 func (u *serialUnit) possibleCauses(frame []byte, current *lookalikes, now time.Time) (expected, overdue []*lookalikes) {
 	for _, l := range u.unanswered {
-		if l.count == 0 || !l.fits(frame) {
+		if l.count == 0 || !l.matchesFrame(frame) {
 			continue
 		}
 		if l == current || now.Before(l.overdueAt) {
@@ -322,8 +342,8 @@ func (u *serialUnit) possibleCauses(frame []byte, current *lookalikes, now time.
 // sameAddress reports whether two writes or their replies have the same unit, function and address.
 func sameAddress(a, b []byte) bool { return bytes.Equal(a[:rtuHead+2], b[:rtuHead+2]) }
 
-// attributeToCurrent records a frame that fits the current request. atBest is the result if no other reply is missing, and the frame itself
-// raises no doubt.
+// attributeToCurrent counts a frame as a reply to the current group, and decides whether the current request may use the frame. atBest is
+// the result in the normal case: the frame was the only missing reply, has the right size, and does not look like a duplicate.
 func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, atBest attribution, now time.Time) attribution {
 	read := isRead(current.request[1])
 	current.count--
@@ -354,7 +374,8 @@ func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, atBes
 	return ambiguousReply
 }
 
-// recordReply records a reply that was not late. It may be a copy if it equals the last reply, and came sooner than the unit can answer.
+// recordReply records a reply that was not late. It reports whether the frame may be a duplicate of the previous reply: it has the same
+// bytes, and has arrived in less than about half the time that the previous reply took.
 func (u *serialUnit) recordReply(frame []byte, latency time.Duration) (mayBeCopy bool) {
 	mayBeCopy = bytes.Equal(frame, u.lastReply) && latency < u.lastLatency/2+time.Millisecond
 	u.lastReply = frame

@@ -21,16 +21,23 @@ const (
 )
 
 var (
-	// errMustWait means that a request was not sent, and errAmbiguous that its reply was not used.
-	errMustWait  = errors.New("may still respond to an older request")
+	// errMustWait means that a Modbus RTU request was not sent, because its reply could be confused with a reply that is still missing.
+	errMustWait = errors.New("may still respond to an older request")
+	// errAmbiguous and errMayBeEcho mean that the request was sent and a frame has arrived, but the frame cannot be trusted.
 	errAmbiguous = errors.New("the reply may belong to an older request")
 	errMayBeEcho = errors.New("the reply may be an echo of the request")
 )
 
-// transaction is the modbus.ClientHandler for one request over the endpoint's connection.
+// transaction sends one request over the endpoint's connection and waits for the reply. The Modbus library calls it as a
+// modbus.ClientHandler.
 //
-// Its main work is to find the reply among all that arrives: late replies to older requests, noise, and the echo of the request, which some
-// serial lines return. Modbus TCP has transaction IDs for that. For Modbus RTU, serialLine decides.
+// Behind a gateway or serial server, the next bytes that arrive need not be the reply. They can also be:
+//   - a late reply to an older request that has timed out, perhaps from another unit (a device behind the gateway)
+//   - an echo, which is a copy of the request that some serial lines return before the reply
+//   - noise, which is bytes that form no frame, such as the banner of a serial server
+//
+// With Modbus TCP, the transaction ID identifies the reply. Modbus RTU has no such ID, so endpoint.serial keeps a list of the unanswered
+// requests and judges each frame. endpoint.serial is nil for Modbus TCP.
 type transaction struct {
 	modbus.Packager
 	query    query
@@ -38,14 +45,15 @@ type transaction struct {
 	device   *device
 	ctx      context.Context
 	deadline time.Time
-	// slot is the time for a response. It starts again when the gateway has finished an older request.
+	// slot is the time that the unit gets for its response. Each late reply restarts this time (see recordFrame).
 	slot time.Duration
 
 	frames frameReader
 	sent   time.Time
 	// echoed is true if the line has returned the request.
 	echoed bool
-	// received is true if at least a part of a reply came.
+	// received is true if at least a part of the reply has arrived, or data that rules out mere silence. The caller needs it after a
+	// timeout: a connection that was only silent can stay open, but a connection that stopped in the middle of a reply cannot.
 	received bool
 	// reply is the PDU of the reply that Send has returned, or nil.
 	reply *modbus.ProtocolDataUnit
@@ -82,6 +90,7 @@ func (t *transaction) Send(request []byte) ([]byte, error) {
 	e.conn.requests++
 	if err != nil {
 		if t.ctx.Err() != nil {
+			// The caller has given up, but the device will still reply. The pause before the next request must allow for that reply.
 			e.expectReply(t.device)
 		}
 		return nil, err
@@ -113,7 +122,8 @@ func (t *transaction) awaitNumbered() ([]byte, error) {
 	return nil, errTooManyStale
 }
 
-// awaitSerial returns the Modbus RTU frame that only the request can have caused.
+// awaitSerial returns the Modbus RTU frame that is the reply to the request, and skips the replies to other requests. current is the group
+// of unanswered requests whose replies look like ours, including our request.
 func (t *transaction) awaitSerial(current *lookalikes) ([]byte, error) {
 	e := t.endpoint
 	for range maxStale {
@@ -129,7 +139,8 @@ func (t *transaction) awaitSerial(current *lookalikes) ([]byte, error) {
 		}
 		found := e.serial.attribute(frame, current, time.Now(), time.Now())
 		t.recordFrame(found != otherReply, true)
-		// The frame may be the late reply to an older request. If so, our own reply follows it, so listen for a second one.
+		// A likelyReply could also be a very late reply to an older request. Our real reply would then follow, so listen for a second
+		// frame. If one arrives, neither frame is used.
 		if found == likelyReply && t.hasSecondReply(current) {
 			found = ambiguousReply
 		}
@@ -144,7 +155,8 @@ func (t *transaction) awaitSerial(current *lookalikes) ([]byte, error) {
 	return nil, errTooManyStale
 }
 
-// hasSecondReply listens for as long as the unit usually needs, and reports whether another reply to the request has come.
+// hasSecondReply reports whether another frame arrives that could be the reply to the request. It listens a quarter longer than the unit
+// usually needs for a reply.
 func (t *transaction) hasSecondReply(current *lookalikes) bool {
 	e := t.endpoint
 	id := t.device.unit.id
@@ -156,7 +168,7 @@ func (t *transaction) hasSecondReply(current *lookalikes) bool {
 			return false
 		}
 		e.serial.attribute(frame, nil, time.Now(), time.Now())
-		if frame[0] == id && current.fits(frame) {
+		if frame[0] == id && current.matchesFrame(frame) {
 			return true
 		}
 	}
@@ -191,10 +203,12 @@ func (t *transaction) nextFrame() ([]byte, error) {
 	}
 }
 
-// recordFrame records a reply to this request, or to another one. expected is false if no request explains it.
+// recordFrame records that a reply has arrived, which shows that the endpoint is alive. own is true for the reply to this request. expected
+// is false if the frame belongs neither to this request nor to a known older request.
 func (t *transaction) recordFrame(own, expected bool) {
 	e := t.endpoint
 	t.received = own
+	// Once a valid frame has followed noise, noise from this peer does not mean that it speaks another protocol.
 	e.hasHarmlessNoise = e.hasHarmlessNoise || t.frames.noise > 0
 	// Only a prompt reply to this very request shows that the gateway was idle.
 	gatewayWasBusy := !own || time.Since(t.sent) > minSlot
@@ -205,7 +219,8 @@ func (t *transaction) recordFrame(own, expected bool) {
 	}
 }
 
-// explain returns the error of a request whose connection has failed with err before the reply was complete.
+// explain is called when reading has failed with err, usually a timeout, before the reply was complete. It examines the bytes that did
+// arrive, sets t.received, and records a timeout. It returns err, or errNotModbus if the peer seems to speak another protocol.
 func (t *transaction) explain(err error) error {
 	e := t.endpoint
 	// Do not record noise during the first request, because a serial server may greet a new connection with a banner.
@@ -235,7 +250,7 @@ func (t *transaction) explain(err error) error {
 	return err
 }
 
-// recordTimeout records that no reply came.
+// recordTimeout records that no reply came, and remembers the request, so that recordLateReply can recognize its reply later.
 func (t *transaction) recordTimeout() {
 	e := t.endpoint
 	e.recordSilence(t.device.unit, t.sent)
@@ -252,9 +267,11 @@ func (e *endpoint) recordLateReply(reply []byte) bool {
 	for i := range e.conn.unanswered {
 		if r := &e.conn.unanswered[i]; r.unit != nil && r.id == transactionID(reply) {
 			e.mu.Lock()
+			// The request needed more time than it got, so exempt the unit from shortened timeouts.
 			r.unit.slow = true
 			function := reply[headerSize]
 			code := reply[len(reply)-1]
+			// If the gateway reports that it cannot reach the unit, the delay shows how long the gateway waits for a missing unit.
 			if function&functionException != 0 && exceptions[code].reason == driver.ReasonUnitNotResponding {
 				e.gatewayWait = min(maxBlocked, time.Since(r.sent))
 			}
@@ -267,7 +284,8 @@ func (e *endpoint) recordLateReply(reply []byte) bool {
 	return false
 }
 
-// discardUnread reads what a Modbus RTU line has sent since the last request. None of that is the reply to the next one.
+// discardUnread reads and drops all that a Modbus RTU line has sent since the last request, so that none of it can pass for the reply to
+// the next request. Late replies among the data are still recorded, because other requests may be waiting for them.
 func (e *endpoint) discardUnread() error {
 	if e.serial == nil {
 		return nil

@@ -14,23 +14,31 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
 
-// flushWait is how long a serial server may take to send what it has kept for an earlier program.
+// This file sends one request over the TCP connection of an endpoint, and decides when that connection is opened and closed. The peer is a
+// device, or a gateway with several devices (units) on a serial bus. One dead unit must not cost the other units their connection, so a
+// single timeout does not close it.
+//
+// send is the entry point. Its caller has acquired the endpoint's line, which is the lock that lets one request run at a time.
+
+// flushWait is how long a new Modbus RTU connection waits before its first request. A serial server may have buffered replies for its
+// previous client, and needs this time to deliver them, so that we can discard them.
 const flushWait = 100 * time.Millisecond
 
-// connection is the state of one TCP connection. Its zero value is a closed connection.
+// connection is the state of one TCP connection. connect fills it, and drop resets it to the zero value, which is a closed connection.
 type connection struct {
 	socket net.Conn
 	reader *bufio.Reader
-	// requests counts the requests that have ended. listenedAt is when the connection was last read.
-	requests   int
+	// requests counts the requests that have ended on this connection, with or without a reply.
+	requests int
+	// listenedAt is when we last stopped reading the socket. A frame that we find later has arrived after this time.
 	listenedAt time.Time
-	// readyAt is when the device accepts requests.
+	// readyAt is the end of the delay between the connect and the first request. It is zero if no delay is needed.
 	readyAt time.Time
-	// silentSince is when the first unanswered request since the last reply was sent.
+	// silentSince is when the first request that has timed out since the last reply was sent. Each reply resets it to zero.
 	silentSince time.Time
 	// followsSilence is true until the first reply, if the peer was unreachable before this connection.
 	followsSilence bool
-	// unanswered is a ring buffer of the last requests that timed out.
+	// unanswered is a ring buffer of the last requests that have timed out. It shows to which unit a late reply belongs.
 	unanswered     [maxRemembered]unansweredRequest
 	nextUnanswered int
 }
@@ -46,11 +54,13 @@ type dialFailure struct {
 	device *device
 	at     time.Time
 	err    *driver.Error
-	hold   bool
+	// hold is true if the dial was for a hold, whose timeout can be longer than the timeout of the device.
+	hold bool
 }
 
-// recentDialFailure returns the dial failure of another device while d waited, or just before. It is valid for all devices of the endpoint,
-// so that they do not each wait for a timeout. A device never counts its own failure twice.
+// recentDialFailure returns the error of another device's dial, if that dial has failed while d waited for the line, or just before. All
+// devices of an endpoint dial the same address, so they need not each spend a timeout to find the same failure. A device never gets its own
+// failure again, because one failed dial would then count twice.
 func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSince time.Time) error {
 	f := e.dialFailure
 	if f.err == nil || f.device == d {
@@ -74,12 +84,17 @@ func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waitingSinc
 
 // timeBudget is the time that one request may take.
 type timeBudget struct {
-	// slot is the time for the response. backlog is added while the gateway is busy with older requests.
+	// slot is the time that the unit gets for its response. backlog is the time that the gateway probably still needs for older requests,
+	// before it begins with this request.
 	slot, backlog time.Duration
-	deadline      time.Time
+	// deadline is when the request times out. It starts as now + slot + backlog, and prepareConnection may move it.
+	deadline time.Time
 }
 
-// send connects if necessary, and sends one request. A device may have closed an unused connection. Only then is a read sent again.
+// send connects if necessary, and sends one request.
+//
+// Many devices close an idle connection, and we may notice that only when the next request fails. In this one case, a read is sent again on
+// a new connection. So the loop runs at most twice.
 func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 	if err := e.awaitPause(ctx); err != nil {
 		return err
@@ -111,7 +126,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 		}
 		result := e.roundTrip(ctx, d, q, budget)
 		if result.err == nil {
-			e.recordResult(d, budget.slot, result.elapsed, nil)
+			e.recordSuspicion(d, budget.slot, result.elapsed, nil)
 			return nil
 		}
 		closedWhileUnused := reused && result.unansweredBecause(driver.ReasonConnectionLost)
@@ -153,7 +168,8 @@ func (e *endpoint) mayRepeat(q query) bool {
 	if q.writes {
 		return false
 	}
-	// With RTU, the second attempt must wait for the reply to the first. An optional request is not worth that.
+	// With Modbus RTU, a repeated request may have to wait for the lost reply to the first request, because both replies look the same. An
+	// optional request is not worth that delay.
 	return e.serial == nil || !q.optional
 }
 
@@ -185,7 +201,7 @@ func (e *endpoint) handleFailure(ctx context.Context, d *device, q query, slot t
 		e.afterFailure(driver.RequestTimeout(ctx, d.timeout), result)
 	}
 	if !q.optional && !errors.Is(ctx.Err(), context.Canceled) {
-		e.recordResult(d, slot, result.elapsed, failure)
+		e.recordSuspicion(d, slot, result.elapsed, failure)
 	}
 	if driver.IsSilence(failure) {
 		return e.silenceOf(d.unit)
@@ -208,8 +224,10 @@ func (e *endpoint) awaitReady(ctx context.Context) bool {
 	return closed || sleepUntil(ctx, e.conn.readyAt)
 }
 
-// afterFailure closes the connection, except after a clean timeout: late replies are recognized, and other units keep their
-// connection. After two timeouts without any reply, it closes the connection too, because the peer may have lost it.
+// afterFailure decides whether a failed request closes the connection:
+//   - After a timeout without any byte of a reply, the connection stays. Other units still need it, and a late reply is recognized.
+//   - After two timeouts' time without a reply from any unit, it is closed, because the peer may have lost the connection.
+//   - After any other failure, it is closed at once, because the connection is broken or is in the middle of a frame.
 func (e *endpoint) afterFailure(timeout time.Duration, result outcome) {
 	silent := result.unansweredBecause(driver.ReasonTimeout)
 	patience := timeout * 19 / 10 // just under two timeouts
@@ -227,7 +245,7 @@ func (e *endpoint) afterFailure(timeout time.Duration, result outcome) {
 	}
 }
 
-// connect dials and returns the deadline for the request.
+// connect opens the connection. It returns the end of the timeout that the dial shares with the first request.
 func (e *endpoint) connect(ctx context.Context, d *device) (time.Time, error) {
 	socket, deadline, err := e.dialer.Connect(ctx, d.timeout, func(failure *driver.Error) {
 		e.dialFailure = dialFailure{device: d, at: time.Now(), err: failure, hold: driver.OptionsOf(ctx).Hold}
@@ -262,7 +280,8 @@ func (e *endpoint) readyTime(now time.Time) time.Time {
 	return now.Add(delay)
 }
 
-// followsOtherProgram reports whether another program may have used the serial line last.
+// followsOtherProgram reports whether another program may have used the serial line last. That is possible after Shutdown has freed the
+// line for others, and before our very first request.
 func (e *endpoint) followsOtherProgram() bool { return e.handedOver || e.serial.lastUse().IsZero() }
 
 // drop closes the connection.
@@ -293,7 +312,8 @@ func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, budget tim
 		Packager: e.framer.packager(d.unit.id), query: q, endpoint: e, device: d, ctx: ctx, deadline: budget.deadline, slot: budget.slot,
 	}
 	err := q.do(t)
-	// If there is both a reply and an error, the library has rejected the data of the reply.
+	// The Modbus library checks the data of a reply after the transaction has received it. So if there is both a reply and an error, the
+	// library has rejected the data. Only such errors are replaced here.
 	switch {
 	case err == nil || t.reply == nil:
 	case q.writes:

@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	// bufferSize applies to both directions. 64 KiB each would need 130 MB more for a probe with 500 servers.
+	// bufferSize is the chunk size that we offer for both directions. It is small, because buffers of 64 KiB would need 130 MB more in a
+	// probe with 500 servers.
 	bufferSize = 8192
 	// minBufferSize is the smallest size that a peer may offer (OPC 10000-6, 7.1.2.4).
 	minBufferSize = 8192
@@ -88,11 +89,18 @@ func isValidKey(key *rsa.PublicKey) bool {
 	return odd && exponentInRange
 }
 
-// channel is a secure channel of OPC UA with its own TCP connection. It is not related to driver.Channel. Requests may be sent
-// concurrently. Replies are matched by the request ID; late replies are ignored. chunk.go describes the messages.
+// channel is a secure channel of OPC UA with its own TCP connection. It is not related to driver.Channel.
+//
+// openChannel exchanges Hello (HEL) and Acknowledge (ACK), and gets a security token (OPN), which has the keys for all ordinary messages
+// (MSG). Then one goroutine receives, and another renews the token. The channel ends with close (CLO), with an error message of the server
+// (ERR), or with any other failure. It is never opened again.
+//
+// A message travels in one or more chunks (chunk.go). Requests may be sent concurrently. Replies are matched by their request ID, and late
+// replies are ignored.
 type channel struct {
 	conn     net.Conn
 	security security
+	// lifetime is the lifetime that we request for each security token.
 	lifetime time.Duration
 	// opening is the algorithm for OpenSecureChannel messages.
 	opening *uapolicy.EncryptionAlgorithm
@@ -108,7 +116,7 @@ type channel struct {
 	sendMu   sync.Mutex // guards sending, so that sequence numbers are in order
 	sequence uint32
 
-	// renewal is nil between renewals.
+	// renewal is the request for a new security token that is in progress, or nil.
 	renewal atomic.Pointer[renewal]
 	renewer sync.WaitGroup
 
@@ -117,7 +125,8 @@ type channel struct {
 	// withinChunk is true while only a part of a chunk has arrived.
 	withinChunk atomic.Bool
 
-	mu       sync.Mutex
+	mu sync.Mutex
+	// current is the newest security token. previous is kept, because replies may still use it after a renewal.
 	current  *token
 	previous *token
 	// pending has the requests that wait for a reply, and parts the chunks of their replies so far. Both are by request ID.
@@ -126,11 +135,12 @@ type channel struct {
 	partBytes  int // bytes in parts
 	unexpected int // unexpected bytes since the last expected reply
 	received   int // bytes in all replies
-	err        error
-	// silentSince is when the oldest request without any later response was sent.
+	// err is the first failure, which has closed the channel. It is nil while the channel works.
+	err error
+	// silentSince is when the first request since the server's last response was sent. Each response resets it to zero.
 	silentSince time.Time
-	// publishID is the ID of the last Publish request. The server answers that request whenever it has notifications, so the response does
-	// not show that the server handles other requests.
+	// publishID is the ID of the last Publish request, which fetches the notifications of a subscription. Such requests do not affect
+	// silentSince: the server delays them on purpose, and their responses do not show that it handles other requests.
 	publishID uint32
 
 	done chan struct{} // closed when the reader has ended
@@ -185,6 +195,7 @@ func (c *channel) hello(ctx context.Context, endpoint string) error {
 	if err := c.conn.SetDeadline(deadline); err != nil {
 		return err
 	}
+	// If ctx is canceled, a deadline in the past interrupts the blocked read or write.
 	stop := context.AfterFunc(ctx, func() { _ = c.conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 
@@ -303,6 +314,7 @@ func (c *channel) receive(kind string, final byte, message []byte, last *uint32)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// Even a late reply shows that the server responds.
 	if id != c.publishID {
 		c.silentSince = time.Time{}
 	}

@@ -13,16 +13,24 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// PLCs allow few OPC UA sessions, and a small PLC needs seconds for one login. So IOModules share a session, and the driver gives it up
+// only with good reason. This file decides when a session is opened, kept and replaced. do is the entry point for all calls.
+//
+// A hold writes the values that bring equipment into its safe state. Its calls are urgent, and its caller repeats them if they fail. The
+// connect limit restricts how many servers the driver connects to at the same time. A slot is the permission for one such connect.
+
 const (
 	// credentialsPeriod is how often the credentials are checked while a connection is open.
 	credentialsPeriod = time.Second
-	// firstBackoff and maxBackoff limit the delay after a server has refused us. The server may count attempts and lock the user. A
-	// returning device must be Online within 15 s, so the delay must be shorter.
+	// After a server has refused a login, the next attempt is delayed, because the server may count attempts and lock the user. The delay
+	// doubles from firstBackoff to maxBackoff. maxBackoff is short, because a repaired device must be Online within 15 s.
 	firstBackoff = time.Second
 	maxBackoff   = 8 * time.Second
-	// openBound is how many timeouts it may take to open a session, besides the slowSteps. Waiting calls still end with their own timeout.
+	// An attempt to open a session may take openBound request timeouts, plus the computing time for the slowSteps. A call that waits for
+	// the attempt still ends after its own timeout.
 	openBound = 10
-	// slowSteps is the number of steps in which a server computes: two tokens, CreateSession and ActivateSession.
+	// slowSteps is the number of steps in which a server may compute for long: opening two channels (the first is for the list of
+	// endpoints), CreateSession and ActivateSession.
 	slowSteps = 4
 )
 
@@ -41,8 +49,12 @@ var backedOff = map[driver.Reason]bool{
 
 var errShutDown = &driver.Error{Reason: driver.ReasonConnectionLost, Err: errClosed}
 
-// connection is shared by all devices with the same endpoint, security and identity. It has at most one session. A separate goroutine opens
-// the session, and continues if the caller gives up.
+// connection is shared by all devices with the same endpoint, security and identity. It is in one of four states:
+//
+//	idle         The next call starts an attempt.
+//	opening      attempt is set. A goroutine opens the session, and continues even if all waiting calls give up.
+//	open         current is set, until the session fails, is outdated, or its credentials change. Then the connection is idle again.
+//	backing off  The server has refused the last attempt. Until notBefore, calls get refusal without a new attempt.
 type connection struct {
 	opener opener
 	// connectPosition is the connection's position among all that wait for a slot to connect.
@@ -52,12 +64,13 @@ type connection struct {
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 
-	// browsing has one element while the session is being browsed, because it has few continuation points.
+	// browsing is a lock that allows one browse at a time, because a server keeps only few unfinished browses for each session.
 	browsing chan struct{}
-	stalls   stalls
-	// readLimit is the number of channels per read after the server closed a connection because of a large one, or 0.
+	// stalls has the nodes that reads leave out, because the server does not respond for them.
+	stalls stalls
+	// readLimit limits the attributes of one Read request. It is 0 (no limit) until a large request makes the server close the connection.
 	readLimit atomic.Int32
-	// responses counts the responses to reads.
+	// responses numbers the responses to reads. Samples with the same number come from the same response.
 	responses atomic.Uint32
 	monitor   *monitor
 	// presented is the certificate that the server last presented, or nil.
@@ -65,42 +78,51 @@ type connection struct {
 
 	mu      sync.Mutex
 	current *session
-	// lost is a session whose connection was lost. The server may keep it until lostUntil.
+	// lost is the last session whose TCP connection has failed, or nil. The server may keep that session until lostUntil, so the next
+	// attempt tries to resume it.
 	lost      *session
 	lostUntil time.Time
 	attempt   *attempt
-	hold      atomic.Pointer[recentHold]
+	// hold has the time and the timeout of the last call of a hold, or is nil.
+	hold atomic.Pointer[recentHold]
 	// checkedAt is when the credentials were last read.
 	checkedAt time.Time
-	// unreachable is true if the last attempt found no OPC UA server, or the session was closed because of silence.
+	// unreachable is true if the last attempt found no OPC UA server, or the session was closed because of silence. Such a server gets its
+	// slot after the other servers.
 	unreachable bool
-	// tried is true after the first attempt that has dialed.
+	// tried becomes true when the first attempt that has got a slot ends.
 	tried bool
-	// patience is how long the server may compute for each step of the next attempt. It is short after a quick handshake: silence is then
-	// more likely a network failure.
+	// patience is how long the server may compute for each step of the next attempt. It starts as slowHandshake. After a login, it is at
+	// most twice the measured time: if a quick server is silent for longer, the network has probably failed, and a new attempt is better.
 	patience time.Duration
-	// refusal is the last error. Until notBefore, it is returned without a new attempt. refusedBy is the digest of the refused credentials.
-	refusal   error
+	// refusal is the error with which the server has last refused a login. A successful login clears it.
+	refusal error
+	// refusedBy is the digest of the credentials that were refused.
 	refusedBy [32]byte
+	// notBefore is the end of the current delay, and backoff is its length.
 	notBefore time.Time
 	backoff   time.Duration
 }
 
-// attempt is an attempt to open a session. Many calls may wait for it.
+// attempt is an attempt to open a session. Many calls may wait for it. It first waits for a slot, then dials (connecting), then logs in
+// (acknowledged). At the end, it sets either session or err, and closes done.
 type attempt struct {
 	done    chan struct{}
 	session *session
 	err     error
-	// connecting is true once the attempt has a slot of the connect limit. unreachable is the connection's value at its start.
-	connecting  atomic.Bool
+	// connecting becomes true when the attempt has got its slot.
+	connecting atomic.Bool
+	// unreachable is a copy of connection.unreachable from the start of the attempt.
 	unreachable bool
-	// first is true if nothing is known about the server yet. acknowledged is true once it has answered a Hello.
-	first        bool
+	// first is true if no earlier attempt of this connection has dialed.
+	first bool
+	// acknowledged becomes true when the server answers the Hello, which is the first message of a connection.
 	acknowledged atomic.Bool
 	started      time.Time
 	patience     time.Duration
-	// timeout is the request timeout. forHold is true if it is that of a hold.
+	// timeout is the request timeout for this attempt.
 	timeout time.Duration
+	// forHold is true if timeout comes from a hold instead of the IOModule.
 	forHold bool
 	cancel  context.CancelCauseFunc
 }
@@ -140,7 +162,8 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	if a == nil {
 		return s, false, err
 	}
-	// A call that has joined an older attempt gets a second chance. A hold does not need one, because it repeats its calls itself.
+	// joined is true if an ordinary call waits for an attempt that an earlier call has started. Holds are excluded from the two allowances
+	// below, because the caller of a hold retries by itself.
 	joined := a.started.Before(called) && !driver.OptionsOf(ctx).Hold
 	select {
 	case <-a.done:
@@ -151,8 +174,8 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 		return a.session, true, a.err
 	case <-ctx.Done():
 	}
-	// The caller has run out of time. If the attempt has not even got a slot to connect, that shows nothing about the server. But a server
-	// that was already unreachable keeps its error.
+	// The caller has run out of time. If the attempt is still waiting for its slot, the server was not asked, so report NotMeasured. A
+	// server that was already unreachable gets a timeout instead, so that the wait does not hide its fault.
 	if !a.connecting.Load() && !a.unreachable {
 		return nil, true, c.noFreeSlot(ctx, "connect to")
 	}
@@ -164,7 +187,7 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	return nil, true, linkError(ctx.Err(), c.opener.hostPort, "")
 }
 
-// noFreeSlot returns the error of a call that has ended while it waited for others.
+// noFreeSlot returns the error of a call that has ended while it waited for its turn. This error does not count against the server.
 func (c *connection) noFreeSlot(ctx context.Context, action string) error {
 	err := fmt.Errorf("no free slot to %s %s: %w", action, c.opener.hostPort, ctx.Err())
 	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: err}
@@ -292,7 +315,7 @@ func (c *connection) open(ctx context.Context, a *attempt, lost *session) {
 
 // connect waits for a slot and opens the session.
 func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, lost *session) (*session, error) {
-	// Suspect servers get a slot last. A hold, which writes safe values, must not be delayed like that.
+	// Servers that were unreachable get a slot last, so that they do not delay working servers. A hold is too urgent for that rule.
 	suspect := a.unreachable && !a.forHold
 	slot, err := c.opener.driver.connects.Acquire(ctx, c.opener.hostPort, suspect, &c.connectPosition)
 	if err != nil {
@@ -309,7 +332,8 @@ func (c *connection) connect(ctx context.Context, a *attempt, secrets secrets, l
 		if err != nil {
 			return nil, err
 		}
-		// A slow dial has lost its slot. Get one again, because the handshake costs both sides much more than the dial.
+		// A dial that takes long gives its slot up, so that dead hosts do not block other connects. Get a slot again, because the handshake
+		// costs both sides much more than the dial.
 		if err := slot.Reacquire(ctx); err != nil {
 			_ = conn.Close()
 			return nil, err
@@ -343,7 +367,8 @@ func (c *connection) recordFailure(err error, secrets secrets) {
 	}
 }
 
-// release closes a session in the background. The caller holds mu.
+// release stops using a session, and closes it in the background. If its TCP connection has failed, the server cannot learn of the close,
+// so the session is remembered for resuming. The caller holds mu.
 func (c *connection) release(s *session) {
 	if c.current == s {
 		c.current = nil
@@ -355,7 +380,7 @@ func (c *connection) release(s *session) {
 	c.workers.Go(func() { s.end(c.opener.config.Timeout) })
 }
 
-// drop closes the connection after a failure. The session itself may continue on a new connection.
+// drop closes the TCP connection of a session after a failure. The login stays on the server, and the next attempt can resume it.
 func (c *connection) drop(s *session, cause *driver.Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -370,7 +395,8 @@ func (c *connection) drop(s *session, cause *driver.Error) {
 // errOutdated means that something that the session has stored about the server has changed, usually by a download of a new PLC program.
 var errOutdated = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the server has changed its namespaces or data types")}
 
-// replace ends an outdated session. All that the driver has stored about the server ends with it, also the subscription.
+// replace logs out of an outdated session, so that the next call opens a new one. Unlike drop, it discards all that the driver has cached
+// about the server, and the subscription.
 func (c *connection) replace(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -379,10 +405,13 @@ func (c *connection) replace(s *session) {
 	}
 }
 
-// seemsLost reports whether a connection should be closed after a timeout. A late reply is recognized by its ID, so one timeout is no
-// reason. After two without any reply, the peer may have lost the connection.
+// seemsLost reports whether the TCP connection should be closed after a call has timed out. One timeout is no reason, because a late reply
+// is recognized by its ID and does no harm. But after two timeouts without any reply, the server may have lost the connection.
+//
+// For example, with a timeout of 1 s, the limit is 1.9 s of silence. If the server has needed 3 s for our handshake, it is 4 s.
 func (c *connection) seemsLost(ctx context.Context, s *session, timeout time.Duration) bool {
 	almostTwoTimeouts := timeout * 19 / 10
+	// After a recent hold, wait at least the hold's timeout, so that a call with a short timeout does not close the hold's session.
 	limit := max(almostTwoTimeouts, c.holdTimeout())
 	// Also allow the time of one handshake: a slow server may be busy with that of another client, and reconnecting would add one more.
 	busyLimit := max(limit, timeout+min(s.handshake, slowHandshake))
@@ -405,8 +434,11 @@ const (
 	repeatable
 )
 
-// do calls f with the session, within timeout in total. The session may be outdated, or the server may have closed it. Only then, and only
-// if f is repeatable, do calls f again with a new session.
+// do opens the session if necessary and calls f, both within timeout. A hold gets extra time to connect. If f fails, do decides whether the
+// session can stay.
+//
+// A repeatable f is called a second time, with a new session, in two cases: the session was outdated, or the server had closed an existing
+// session without our noticing.
 func (c *connection) do(ctx context.Context, timeout time.Duration, rule repetition, f func(context.Context, *session) error) error {
 	timeout = driver.RequestTimeout(ctx, timeout)
 	if driver.OptionsOf(ctx).Hold {
@@ -429,8 +461,8 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, rule repetit
 		if failure.Answered || errors.Is(ctx.Err(), context.Canceled) {
 			return failure
 		}
-		// Keep the session, which still works. A server with one connection may refuse the next one for a moment, and would then miss the
-		// other writes of a hold.
+		// The reply was complete, but had no usable result. Keep the session, which still works. A server that allows only one connection
+		// may refuse a new connection for a moment, and would then miss the remaining writes of a hold.
 		if errors.Is(err, errNoWriteResult) || errors.Is(err, errNoReadResults) {
 			return failure
 		}
@@ -441,6 +473,7 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, rule repetit
 			}
 			return failure
 		case driver.ReasonConfigurationError, driver.ReasonServerNotRunning:
+			// A new session would get the same error.
 			return failure
 		case driver.ReasonNotMeasured:
 			if failure == errOutdated {
@@ -458,7 +491,8 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, rule repetit
 	}
 }
 
-// doDespiteRenewal is do for a repeatable f. It retries f after each timeout that a token renewal causes. A hold retries by itself.
+// doDespiteRenewal is do for a repeatable f. The channel renews its security token periodically, and a small PLC answers nothing while it
+// computes the new token. So f is called again after each timeout during a renewal, except for a hold, whose caller retries by itself.
 func (c *connection) doDespiteRenewal(ctx context.Context, timeout time.Duration, f func(context.Context, *session) error) error {
 	for {
 		var blocked bool

@@ -30,15 +30,19 @@ const (
 // expiringWithin is how long before its end a certificate is reported as expiring.
 const expiringWithin = 30 * 24 * time.Hour
 
-// device is one IOModule's share of a session.
+// device implements driver.Device for one IOModule. IOModules with the same server, security and identity share one connection and its
+// session. This file has the check, which shows whether the server is alive, and the write.
 type device struct {
+	// indexes translates the namespace indexes in the IOModule's addresses into those of the current session.
 	indexes
 	driver.SamplePool
 	connection *connection
 	timeout    time.Duration
 	channels   []driver.Channel
-	// lostAt is the end of the last read that a working session has not answered. It is nil after a successful read.
-	lostAt  atomic.Pointer[time.Time]
+	// lostAt is when a read last got no response from a server that had responded until then. A successful read resets it to nil. A second
+	// such loss in a row suggests that the read itself is the cause (see lostAgain).
+	lostAt atomic.Pointer[time.Time]
+	// release gives up this device's share of the connection.
 	release func()
 	// polls is true if the device must not subscribe.
 	polls bool
@@ -60,9 +64,11 @@ func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 		if err != nil {
 			return err
 		}
+		// Record the session's namespaces, so that Namespaces reports them even if no tag is read.
 		d.observe(s)
 		answer, err = d.answer(s, samples[0])
 		answer = withMode(answer, samples[1:])
+		// Add what reads have shown about the server: that it refreshes only subscribed values, or that its subscription misses changes.
 		evidence := d.connection.monitor.currentEvidence()
 		answer.NeedsSubscription = evidence.needsSubscription()
 		if evidence.missed != "" && !d.polls {
@@ -139,8 +145,8 @@ func (d *device) LoggingIn() bool {
 // Certificate implements driver.Certified.
 func (d *device) Certificate() *driver.Certificate { return d.connection.presented.Load() }
 
-// advertisedElsewhere returns a message if a server advertises another host than the configured one (akri#624). This driver is not
-// affected, but other clients may be.
+// advertisedElsewhere returns a message if a server advertises another address than the configured one, and "" otherwise. This driver
+// always dials the configured address, but clients that follow the advertised address may fail.
 func advertisedElsewhere(advertised, hostPort string) string {
 	other, err := ParseEndpoint(advertised)
 	if err != nil || strings.EqualFold(other, hostPort) {
@@ -179,6 +185,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		}
 		preparedIn = s
 		request = writeRequest{attribute: at.attribute()}
+		// OPC UA writes one element of an array as an array of length 1, so wrap the value if the address names an element.
 		if request.value, err = v.Encode(); err == nil && at.parts != nil {
 			request.value = elementOf(request.value, len(at.parts[0].Index))
 		}
@@ -211,6 +218,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 			if err != nil {
 				return err
 			}
+			// A request that was built without a read has no index range, so it would overwrite the whole node.
 			if at.parts != nil && request.elements == "" {
 				return deviceError(driver.ReasonNotSupported, "a part of a value cannot be written while the server ignores reads of it")
 			}
@@ -219,17 +227,21 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		if err := driver.MayWrite(ctx); err != nil {
 			return err
 		}
+		// The monitor watches for values that the server does not refresh. It must not take our own write for evidence.
 		d.connection.monitor.expectChange(request.attribute)
 		if err := s.write(ctx, request, timeout); err != nil {
 			return err
 		}
 		d.connection.monitor.recordWritten(request.attribute)
+		// The node has responded, so reads need no longer leave it out.
 		d.connection.stalls.end(request.node)
 		return nil
 	}))
 }
 
-// locationOf returns the location of an address in a session. If its namespace is missing, it reads the server's namespaces again.
+// locationOf returns the location of an address: the node that has the value, and the parts (elements, members or a bit) within that node.
+// text is the address as the user has written it, and a is its parsed form. If the namespace of the address is unknown, locationOf first
+// reads the namespaces again, because a server may add some during a session.
 func (d *device) locationOf(ctx context.Context, s *session, text string, a address.Address) (*location, error) {
 	if _, missing := d.resolve(s, a); missing != nil {
 		if err := s.readNamespaces(ctx, d.timeout); err != nil {
@@ -269,7 +281,8 @@ func (d *device) writeTarget(ctx context.Context, s *session, text string, a add
 		if a.Shorter() == nil || !isUnknown(err) {
 			return at, t, err
 		}
-		// The server has no node with the whole text, such as s=Levels[2]. Try the shorter readings, such as element 2 of s=Levels.
+		// An address such as s=Levels[2] can be the name of a node, or element 2 of the node s=Levels. The server has no node with the
+		// whole name, so search for the shorter name.
 		resolved := address.Address{Node: at.node}
 		if err := d.locate(ctx, s, map[locationKey]address.Address{keyOf(text, resolved): resolved}); err != nil {
 			return nil, 0, err
@@ -352,6 +365,7 @@ func (s *session) write(ctx context.Context, request writeRequest, timeout time.
 	if err != nil {
 		return err
 	}
+	// The response must have exactly one result, which is a status code of 4 bytes.
 	if d.count(4) != 1 {
 		return errNoWriteResult
 	}

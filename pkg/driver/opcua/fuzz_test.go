@@ -133,7 +133,7 @@ func FuzzNotifications(f *testing.F) {
 		if results, err := (&decoder{b: response}).itemResults(1); err == nil {
 			assert.True(t, results[0].sampling >= 0 && results[0].sampling <= maxRevised)
 		}
-		scheduled := &caller{Schedule: driver.Schedule{Period: time.Second}}
+		scheduled := &readerState{Schedule: driver.Schedule{Period: time.Second}}
 		element := &location{parts: []address.Part{{Index: []uint32{1}}}}
 		it := &item{state: itemNotified, entries: []*entry{{reader: scheduled}, {reader: scheduled, location: element}}}
 		w := &worker{monitor: &monitor{byHandle: map[uint32]*item{1: it}}}

@@ -30,17 +30,18 @@ const (
 	// settleTime is how long a server gets to refresh a value after an item was created, besides one sampling interval. Its first
 	// notification may still have an old value.
 	settleTime = time.Second
-	// notifyTime is how long a new item may have no notification. After that its value is read.
+	// notifyTime is how long readers wait for the first notification of a new item. After that, they get the results of plain reads.
 	notifyTime = 4 * time.Second
-	// lateTime is how long a server may keep a sampled change to itself, although it sends messages. Delays of the link do not count.
+	// lateTime is how long a server may take from sampling a change to sending its notification. After that, the change counts as missed.
 	lateTime = 2 * time.Second
-	// maxNotified is the size of the largest encoded value that is kept. Larger values are read.
+	// maxNotified is the size in bytes of the largest notified value that is stored. Larger values are fetched with plain reads.
 	maxNotified = 2 << 10
 	// maxChanges is the number of changes that are kept for a channel between two reads.
 	maxChanges = 32
 )
 
-// itemState is the state of a monitored item.
+// itemState is the state of a monitored item. An item goes through the states in this order, and the code compares them with >=. A
+// notification with a new value returns a doubted item to itemNotified. The end of the subscription returns each item to itemAbsent.
 type itemState int
 
 const (
@@ -56,21 +57,26 @@ type item struct {
 	attribute
 	entries []*entry
 	state   itemState
-	// deadline is when an absent item is requested, or when the notification of a doubted one is overdue. Zero means no wait.
+	// deadline depends on the state:
+	//   - itemAbsent: the earliest time to ask the server for the item again after a refusal. Zero means at once.
+	//   - itemDoubted: the time by which the server must have sent the missing notification. Zero means that the last read agreed again.
 	deadline time.Time
 	// doubt is the read that has made the item doubted.
 	doubt *sample
-	// handle identifies the notifications.
+	// handle is our number for the item, which the server repeats in notifications. serverID is the server's number, needed to delete it.
 	handle, serverID uint32
-	// wanted is the sampling interval that the readers need. asked is the one in the request, and sampling the one in the response.
+	// These are three sampling intervals: the readers need wanted now, we have requested asked, and the server has granted sampling.
 	wanted, asked, sampling time.Duration
-	// liveAt is when the server has had the time to refresh the value. readableAt is when reads count even before that, or zero.
+	// liveAt is when the server has had enough time to refresh the value. readableAt is when readers get the results of plain reads even if
+	// the item is not live. A zero readableAt means that no such time is set, so readers keep waiting.
 	liveAt, readableAt time.Time
 
-	// latest is the encoded value of the last notification, or nil if there is none or it is too large. It has arrived at changedAt.
-	latest    []byte
+	// latest is the encoded value of the last notification, or nil if there is none or it is too large.
+	latest []byte
+	// changedAt is when a notification has last brought a new value. It is zero before the first notification.
 	changedAt time.Time
-	// unmonitored is the value that was last read without a monitored item.
+	// unmonitored is the value that was last read without a monitored item. If the value jumps as soon as it is monitored, the server may
+	// have kept it frozen.
 	unmonitored observation
 }
 
@@ -108,12 +114,13 @@ func (it *item) fallBack(from time.Time) {
 	}
 }
 
-// compare compares a read with the last notification, and reports whether the server has failed to notify a change.
+// checkAgainstRead compares the result of a read with the last notification, and reports whether the server has failed to notify a change.
 //
-// One difference is no proof, because the notification may be on its way. So it only makes the item doubted, and sets a deadline. The
-// change counts as missed if a later read still differs, although all messages up to that deadline have arrived. completeAt is the time up
-// to which they have.
-func (it *item) compare(read sample, requestedAt, completeAt time.Time) (missed bool) {
+// One difference is no proof, because the notification may be on its way. So the first difference only makes the item doubted, and sets a
+// deadline. The change counts as missed if a later read still differs, although all messages up to the deadline have arrived. completeAt is
+// the time up to which all messages have arrived, and requestedAt is when the read was sent.
+func (it *item) checkAgainstRead(read sample, requestedAt, completeAt time.Time) (missed bool) {
+	// A notification that has arrived during the read may be newer than the read, so a difference would show nothing.
 	notifiedBefore := it.latest != nil && it.changedAt.Before(requestedAt)
 	if !it.live(requestedAt) || !notifiedBefore {
 		return false
@@ -121,12 +128,14 @@ func (it *item) compare(read sample, requestedAt, completeAt time.Time) (missed 
 	notified := notifiedValue(it.latest)
 	same := sameValue(read, notified) || sameText(read, notified)
 	if same || !usable(driver.StatusCode(notified.status)) {
-		// Cancel the deadline, but leave a doubted item doubted. A value that alternates equals a frozen notification at times.
+		// Cancel the deadline, but leave a doubted item doubted. If a value alternates between 0 and 1 and its notifications have stopped,
+		// half of the reads still agree with the last notification.
 		it.deadline = time.Time{}
 		return false
 	}
 	awaitsNotification := it.state == itemDoubted && !it.deadline.IsZero()
-	// A Bad read starts the time again, because a gateway may take any time to notify that it has lost a device.
+	// Set the deadline at the first difference. Each Bad read moves the deadline, because a gateway may take any time to notify that it has
+	// lost a device.
 	if !awaitsNotification || read.bad() {
 		it.deadline = time.Now().Add(it.sampling + lateTime)
 		it.doubt = new(read)
@@ -135,7 +144,8 @@ func (it *item) compare(read sample, requestedAt, completeAt time.Time) (missed 
 	return completeAt.After(it.deadline)
 }
 
-// usable reports whether a notification can replace a read. An overloaded server samples less often than it has promised.
+// usable reports whether a notification with this status can replace a read. GoodOverload cannot, because it means that the server samples
+// less often than it has promised.
 func usable(status driver.StatusCode) bool {
 	return !status.Bad() && ua.StatusCode(status)&statusCodeMask != ua.StatusGoodOverload
 }
@@ -172,28 +182,30 @@ func (it *item) store(encoded []byte, value sample, now time.Time) {
 	}
 }
 
-// entry is a channel of one reader.
+// entry is one channel of one reader, which is a caller of Read. Several entries can share an item, such as the bits of one word.
 type entry struct {
-	reader    *caller
-	channel   driver.Channel
-	location  *location
-	item      *item
+	reader   *readerState
+	channel  driver.Channel
+	location *location
+	item     *item
+	// usedUntil is when the entry is removed, unless another read extends the time.
 	usedUntil time.Time
 	// reads counts all reads, and unchanged those since the last notified change.
 	reads, unchanged uint32
-	// latest is the channel's part of item.latest. Only readers with a schedule have it.
-	latest  driver.Sample
+	// latest is the last notified value, converted for this channel. It is set only for readers that read periodically.
+	latest driver.Sample
+	// changes has the notified values that the reader has not received yet, oldest first.
 	changes []change
-	// before is the value before the changes, or nil without any.
+	// before is the value that preceded changes[0]. It is nil while changes is empty.
 	before *driver.Sample
 }
 
-// needsComparison reports whether a read must check the notified value. Each value has its turn once in a number of rounds.
+// needsComparison reports whether this read must ask the server, to check the notified value. Each value has its turn once in rounds reads.
 func (e *entry) needsComparison(rounds uint32) bool {
 	if e.item.state == itemDoubted {
 		return true
 	}
-	// The handle spreads the items over the rounds.
+	// Adding the handle gives the items different turns, so that they are not all compared in the same read.
 	hasTurn := (e.reads+e.item.handle)%rounds == 0
 	// Also compare once soon after the last notified change, because the notifications may have stopped rather than the value.
 	stoppedChanging := e.unchanged == minRounds
@@ -212,10 +224,12 @@ func (e *entry) changesAt(now time.Time) *driver.Changes {
 	return changes
 }
 
-// change is a value that the server has sampled after a time.
+// change is a notified value that waits for the next read.
 type change struct {
 	sample driver.Sample
-	after  time.Time
+	// after is the earliest time at which the value can have changed. The exact time is unknown.
+	after time.Time
+	// served is true once a read has taken the change. The change is removed only when a read succeeds.
 	served bool
 }
 

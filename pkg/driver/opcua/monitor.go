@@ -11,22 +11,33 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// A client can get an OPC UA value in two ways. It can send a Read request. Or it can add a monitored item to its subscription: the server
+// then samples the value, and publishes each change as a notification. Neither way is reliable with real servers. Some servers refresh a
+// value from the PLC only while it is monitored, so a Read returns a frozen value. Others silently stop notifying. So the driver monitors
+// each value that it reads, and checks the notifications with Read requests. The terms are:
+//   - A reader is a caller of Read. A scheduled reader repeats its read in each period, and only such a reader gets notified values.
+//   - An entry is one channel of one reader. All entries for the same value share one item.
+//   - An item is live once it has notified a value, and the server has had the time to refresh that value.
+//   - An item is readable if the result of a Read request may be used: the item is live, or the driver has stopped waiting for that.
+//   - A pending sample means "no trustworthy value yet". Readers get it while the item is not readable.
+
 const (
-	// The server samples ten times in a period, and publishes five times, within these limits.
+	// We ask the server to sample ten times and to publish five times in each period of a reader, within these limits.
 	minSampling   = 50 * time.Millisecond
 	maxSampling   = time.Second
 	minPublishing = 50 * time.Millisecond
 	maxPublishing = 200 * time.Millisecond
-	// unscheduledSampling is the sampling interval for a single read.
+	// unscheduledSampling is the sampling interval for a reader without a period.
 	unscheduledSampling = 100 * time.Millisecond
 	// Some servers stop notifying. To detect that, a reader compares about comparedPerSecond notified values per second with a read. The
 	// time between two comparisons of the same value is kept between minRounds and maxRounds periods.
 	comparedPerSecond = 300
 	minRounds         = 3
 	maxRounds         = 30
-	// keptFor is how long after its next read was due a channel stays monitored. It exceeds the longest read.
+	// keptFor is how long a channel stays monitored after its next read was due. It is longer than any read, so that a channel does not
+	// expire while it is being read.
 	keptFor = time.Minute
-	// writtenFor is how long after a write a hold reads the value back without waiting for its item.
+	// writtenFor is how long a write is remembered for readsBack.
 	writtenFor = 5 * time.Second
 	// minTimeout is the shortest timeout of the worker's requests.
 	minTimeout = time.Second
@@ -35,40 +46,42 @@ const (
 	maxQueued  = 16 << 20
 )
 
-// monitor keeps a monitored item for each value that the devices of a connection read. Some servers refresh only such values.
+// monitor keeps a monitored item for each value that the devices of a connection read.
 //
-// A read passes the monitor twice. First, serve answers as many channels as possible from notifications. The device reads the others, and
-// admit then adds items for them, and withholds the results that may be old. Meanwhile a worker (subscription.go) creates the items in the
-// server, and passes their notifications to notify.
-//
-// A reader is a caller of Read, usually one that repeats its read in each period. An entry is one channel of one reader. All entries for
-// the same value share one item. item.go explains when an item is live, and when it is readable.
+// A read passes the monitor twice. First, serve answers as many channels as possible from notifications. The device sends a Read request
+// for the other channels. Then admit adds items for these channels, and withholds the results that may be frozen. Meanwhile a worker
+// (subscription.go) creates the items in the server, and passes their notifications to notify.
 type monitor struct {
 	timeout time.Duration
 	// wake notifies the worker of new items.
 	wake chan struct{}
 
 	mu sync.Mutex
-	// session is nil while none is attached. previous is the last one.
+	// session is the session in use, from attach to detach, and otherwise nil. previous is the same, but detach does not clear it, so that
+	// the next attach can recognize a resumed session.
 	session, previous *session
 	// stop ends the worker and waits for it. It is nil without a worker.
 	stop func()
 
+	// items has all items, and byAttribute finds them by the value that they monitor.
 	items       []*item
 	byAttribute map[attribute]*item
-	byHandle    map[uint32]*item
-	lastHandle  uint32
-	readers     map[readerKey]*caller
+	// byHandle has only the items that the server has or is creating. A handle is our number for an item, which notifications repeat.
+	byHandle   map[uint32]*item
+	lastHandle uint32
+	readers    map[readerKey]*readerState
 	// entries counts the channels of all readers, and queued the bytes of their changes.
 	entries int
 	queued  int
 	// obsolete are the server's IDs of items that must be deleted.
 	obsolete []uint32
 
-	// subscription is the server's ID, or nil.
+	// subscription is the server's ID of our subscription, or nil if there is none.
 	subscription atomic.Pointer[uint32]
-	timing       timing
-	// completeAt is a time before which all notifications have arrived.
+	// timing has the subscription's keep-alive interval, and the lifetime for which the server keeps it without hearing from us.
+	timing timing
+	// completeAt is the time up to which all notifications are known to have arrived. The server's messages advance it, also the empty
+	// keep-alives. So a value without a new notification was still valid at about this time.
 	completeAt time.Time
 
 	// written has the time of each write that the server has recently acknowledged.
@@ -79,25 +92,26 @@ type monitor struct {
 	evidence evidence
 }
 
-// readerKey identifies a reader. Reads without a schedule share the one without a name.
+// readerKey identifies a reader. All reads of a device that have no schedule share one reader, whose name is empty.
 type readerKey struct {
 	device *device
 	name   string
 }
 
-// caller has the channels of one reader.
-type caller struct {
+// readerState has the entries of one caller of Read.
+type readerState struct {
 	driver.Schedule
 	entries map[driver.Channel]*entry
-	// bound has the namespaces with which the addresses were resolved.
+	// bound has the namespace URI of each index, as it was when the addresses of the entries were resolved to nodes.
 	bound []string
-	// listed has the entries of lastList. It is nil after a change of entries.
+	// lastList and listed cache the last argument and result of entriesOf. Adding or removing an entry resets listed to nil.
 	lastList []driver.Channel
 	listed   []*entry
 }
 
-// entriesOf returns the entry of each channel, or nil. The result is kept, because a reader repeats its list.
-func (r *caller) entriesOf(channels []driver.Channel) []*entry {
+// entriesOf returns the entry of each channel, with nil for a channel without an entry. It caches the result, because a reader passes the
+// same list in each period.
+func (r *readerState) entriesOf(channels []driver.Channel) []*entry {
 	// A repeated list is recognized by its length and its address in memory, so that its channels need not be compared.
 	sameLength := len(r.listed) > 0 && len(channels) == len(r.listed)
 	if sameLength && &channels[0] == &r.lastList[0] {
@@ -111,10 +125,11 @@ func (r *caller) entriesOf(channels []driver.Channel) []*entry {
 	return r.listed
 }
 
-func (r *caller) scheduled() bool { return r.Period > 0 }
+func (r *readerState) scheduled() bool { return r.Period > 0 }
 
-// sampling returns the interval at which the server should sample the reader's values.
-func (r *caller) sampling(forCondition bool) time.Duration {
+// sampling returns the interval at which the server should sample the reader's values. The values of a condition, such as an interlock, get
+// the shortest interval.
+func (r *readerState) sampling(forCondition bool) time.Duration {
 	switch {
 	case forCondition:
 		return minSampling
@@ -129,7 +144,8 @@ func newMonitor(timeout time.Duration) *monitor {
 	return &monitor{timeout: max(timeout, minTimeout), wake: make(chan struct{}, 1), written: map[attribute]time.Time{}}
 }
 
-// attach begins to use a new session. Items and their changes stay if the server has kept the subscription, and so has refreshed them.
+// attach begins to use a new session. Usually it discards all items and readers. They stay only if the session was resumed with the same
+// namespaces within the lifetime of its subscription. The server has then kept refreshing the values, so readers need not wait again.
 func (m *monitor) attach(s *session) {
 	m.detach()
 	m.mu.Lock()
@@ -148,7 +164,7 @@ func (m *monitor) attach(s *session) {
 	m.items = nil
 	m.byAttribute = map[attribute]*item{}
 	m.byHandle = map[uint32]*item{}
-	m.readers = map[readerKey]*caller{}
+	m.readers = map[readerKey]*readerState{}
 	m.entries = 0
 	m.queued = 0
 	m.evidence.items = 0
@@ -187,22 +203,26 @@ func (m *monitor) startWorker() {
 	}
 }
 
-// readerOf returns the reader of a call. It begins again if a namespace has changed. The caller holds mu.
-func (m *monitor) readerOf(ctx context.Context, d *device) *caller {
+// readerOf returns the reader of a call. It creates a reader without entries on the first call, after a change of the schedule, and after a
+// change of the namespaces, because the addresses may then mean other nodes. The caller holds mu.
+func (m *monitor) readerOf(ctx context.Context, d *device) *readerState {
 	schedule := driver.ReadOptionsOf(ctx).Schedule
 	key := readerKey{d, schedule.Reader}
 	bound, _ := d.observe(m.session)
 	r := m.readers[key]
 	sameSchedule := r != nil && r.Schedule == schedule
 	if !sameSchedule || !slices.Equal(r.bound, bound) {
-		r = &caller{Schedule: schedule, entries: map[driver.Channel]*entry{}, bound: bound}
+		r = &readerState{Schedule: schedule, entries: map[driver.Channel]*entry{}, bound: bound}
 		m.readers[key] = r
 	}
 	return r
 }
 
-// serve returns the samples that need no request, and the indexes of the other channels. Those have only their Changes.
-// When the samples have reached the reader, the caller must pass changed to acknowledge.
+// serve answers a read from notifications as far as possible.
+//
+// samples has one element for each channel. unread has the indexes of the channels that still need a Read request. Their samples have no
+// value yet, but may have Changes, which are the values that were notified since the previous read. changed has the entries with Changes.
+// The caller passes changed to acknowledge once the whole read has succeeded.
 func (m *monitor) serve(
 	ctx context.Context, d *device, s *session, channels []driver.Channel,
 ) (samples []driver.Sample, unread []int, changed []*entry) {
@@ -210,7 +230,7 @@ func (m *monitor) serve(
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// An empty reader has no entries, so all its channels are read.
-	r := &caller{}
+	r := &readerState{}
 	hasItems := s == m.session && len(m.items) > 0
 	if hasItems && !driver.ReadOptionsOf(ctx).WithoutSubscription {
 		r = m.readerOf(ctx, d)
@@ -236,6 +256,7 @@ func (m *monitor) serve(
 			samples[i] = e.latest
 			samples[i].Age = age
 		case !e.item.readable(now) && !m.readsBack(ctx, e.item):
+			// A Read request could return a frozen value now, so do not send one.
 			samples[i] = driver.PendingSample()
 		default:
 			unread = append(unread, i)
@@ -248,19 +269,19 @@ func (m *monitor) serve(
 	return samples, unread, changed
 }
 
-// acknowledge removes the changes that a reader has received. Those of a failed read stay for the next one.
+// acknowledge removes the changes that a reader has received. A failed read does not call it, so the next read gets the changes again.
 func (m *monitor) acknowledge(changed []*entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, e := range changed {
-		// A new session may have discarded the item.
+		// Skip an item that attach has discarded meanwhile, because its changes no longer count in m.queued.
 		if m.byAttribute[e.item.attribute] == e.item {
 			m.dropChanges(e, func(c change) bool { return c.served })
 		}
 	}
 }
 
-// ageOf returns how old the notified value of an entry is at most, and whether its reader may get it.
+// ageOf returns how old the notified value of an entry is at most. current is true if this value may replace a Read request.
 func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, current bool) {
 	it := e.item
 	if !m.notifies(e) || e.reader.Polled {
@@ -274,13 +295,15 @@ func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, current boo
 	// All notifications up to completeAt have arrived, and the server may have sampled the value one interval before that. The age is never
 	// 0, because 0 would mean that the value was read during this call.
 	age = max(now.Sub(m.completeAt)+it.sampling, time.Nanosecond)
-	// The usual age counts too, so that a reader does not change between notifications and reads all the time.
+	// The age rises and falls with each message, normally up to usualAge. Test usualAge too, so that a reader with a short period always
+	// uses Read requests instead of switching back and forth.
 	usualAge := 2*m.timing.keepAlive + it.sampling
 	// Accept an age of at most one and a half periods, so that the value is still Good when the next read ends.
 	return age, max(age, usualAge) <= e.reader.Period*3/2
 }
 
-// notifies reports whether an entry gets notifications. After a missed change, the items only make the server refresh its values.
+// notifies reports whether notifications are passed to an entry. Once the server has failed to notify a change, no notification is trusted.
+// The items then stay only to make the server refresh its values.
 func (m *monitor) notifies(e *entry) bool { return e.reader.scheduled() && m.evidence.missed == "" }
 
 // recordWritten records that the server has acknowledged a write.
@@ -301,7 +324,8 @@ func (m *monitor) readsBack(ctx context.Context, it *item) bool {
 	return written && time.Since(at) <= writtenFor
 }
 
-// dropChanges removes the oldest changes as long as they match. The caller holds mu.
+// dropChanges removes changes from the front of an entry's queue, up to the first change that does not match. The last removed value
+// becomes e.before, the value that precedes the remaining changes. The caller holds mu.
 func (m *monitor) dropChanges(e *entry, matches func(change) bool) {
 	for ; len(e.changes) > 0 && matches(e.changes[0]); e.changes = e.changes[1:] {
 		m.queued -= e.changes[0].size()
@@ -323,7 +347,9 @@ type readResult struct {
 	reply           sample
 }
 
-// admit monitors the values of a Read request, and replaces the samples that may be old.
+// admit decides which results of a Read request the reader may get. It adds an item for each value that has none, and compares each result
+// with the last notification. If a result may be frozen, admit changes its element of samples: to pending while the item is still awaited,
+// or to Uncertain if no item helps and the server is known to freeze values.
 func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt time.Time, results []readResult, samples []driver.Sample) {
 	if len(results) == 0 || driver.ReadOptionsOf(ctx).WithoutSubscription {
 		return
@@ -333,7 +359,8 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 	// A device that only polls gets no items.
 	if d.polls {
 		for _, result := range results {
-			// If the value that seemed frozen changes without an item, the server does not need a subscription after all.
+			// evidence.suspect is the value that made us believe that the server freezes values. If this value changes although it is not
+			// monitored, that belief was wrong.
 			if result.attribute == m.evidence.suspect.attribute && m.byAttribute[result.attribute] == nil {
 				m.evidence.recordUnmonitored(&m.evidence.suspect, result.reply)
 			}
@@ -364,7 +391,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 		}
 		e.usedUntil = now.Add(r.Period + keptFor)
 		it := e.item
-		missedChange := it.compare(result.reply, requestedAt, m.completeAt)
+		missedChange := it.checkAgainstRead(result.reply, requestedAt, m.completeAt)
 		if missedChange && m.evidence.missed == "" {
 			m.evidence.missed = printable(result.channel.Address)
 		}
@@ -383,8 +410,9 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 	}
 }
 
-// entryOf returns the entry of a channel, and adds it and its item if necessary. It returns nil if there are too many.
-func (m *monitor) entryOf(r *caller, result readResult, sampling time.Duration, requestedAt time.Time) *entry {
+// entryOf returns the entry of a channel. It creates the entry, and its item if necessary, if the channel is new or its address now leads
+// to another value. It returns nil if maxEntries is reached. The caller holds mu.
+func (m *monitor) entryOf(r *readerState, result readResult, sampling time.Duration, requestedAt time.Time) *entry {
 	if e := r.entries[result.channel]; e != nil {
 		moved := e.item.attribute != result.attribute || e.location != result.location
 		if !moved {
@@ -397,6 +425,7 @@ func (m *monitor) entryOf(r *caller, result readResult, sampling time.Duration, 
 	it := m.byAttribute[result.attribute]
 	if it == nil {
 		it = &item{attribute: result.attribute, wanted: sampling}
+		// The worker creates no items during the pause after a failure, so let the reader use Read requests at once.
 		if m.failures.paused(requestedAt) {
 			it.fallBack(requestedAt)
 		}
@@ -419,17 +448,18 @@ func (m *monitor) entryOf(r *caller, result readResult, sampling time.Duration, 
 	return e
 }
 
-// notify records a notification. The caller holds mu.
+// notify stores a notification in its item, and queues the change for each scheduled reader of the item. The caller holds mu.
 func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 	it := m.byHandle[handle]
 	if it == nil {
 		return
 	}
 	settling := !it.live(now)
-	// The first notification may have an old value, however late it arrives.
+	// changedAt is zero before the first notification. That notification may still have the frozen value, so it is not queued as a change.
 	mayBeOld := it.changedAt.IsZero()
 	value := notifiedValue(encoded)
 	it.store(encoded, value, now)
+	// store does not keep a value that is too large. Readers get such a value with Read requests.
 	if it.latest == nil {
 		return
 	}
@@ -450,11 +480,13 @@ func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 		if len(e.changes) == 0 {
 			e.before = new(before)
 		}
+		// The exact time of the change is unknown. The earliest possible time is one sampling interval before completeAt.
 		m.queue(e, change{sample: e.latest, after: m.completeAt.Add(-it.sampling)})
 	}
 }
 
-// queue keeps a change for the next read. The caller holds mu.
+// queue keeps a change for the next read, so that the reader also sees values that lasted less than its period. If too many changes are
+// queued, it drops one. The caller holds mu.
 func (m *monitor) queue(e *entry, c change) {
 	e.changes = append(e.changes, c)
 	m.queued += c.size()
@@ -489,7 +521,8 @@ func (m *monitor) forget(it *item, now time.Time) {
 	it.unmonitored = observation{}
 }
 
-// sweep removes the channels that are no longer read, and the items that must be created again. The caller holds mu.
+// sweep removes the entries that are no longer read, and then the items and readers without entries. It also gives up the server's item if
+// a new reader needs faster sampling, so that the worker creates the item again. The caller holds mu.
 func (m *monitor) sweep(now time.Time) {
 	releaseIfExpired := func(e *entry) bool {
 		if now.Before(e.usedUntil) {
@@ -517,7 +550,7 @@ func (m *monitor) sweep(now time.Time) {
 		}
 		return unused
 	})
-	maps.DeleteFunc(m.readers, func(_ readerKey, r *caller) bool { return len(r.entries) == 0 })
+	maps.DeleteFunc(m.readers, func(_ readerKey, r *readerState) bool { return len(r.entries) == 0 })
 }
 
 // publishing returns the publishing interval that the readers need. The caller holds mu.

@@ -14,6 +14,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
+// This file turns the channels of a read into OPC UA attributes, and their values into samples. Two things complicate that:
+//   - An address can name a part of a node: an array element, a member of a structure, or a bit. The driver must first ask the server which
+//     node has that part. The result is called a location, and the session caches it. A whole node usually has a nil location.
+//   - A download of a new PLC program can renumber the namespaces or change the layout of a structure while the session stays open. The
+//     driver would then return wrong values. So each read also checks that these are unchanged (readChecked).
+
 // Read implements driver.Device. It uses as few requests as the server allows, each within the device's timeout. Status and source time
 // come from the server.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
@@ -27,7 +33,7 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 	return samples, nil
 }
 
-// readMonitored takes what it may from the subscription, and reads the other channels.
+// readMonitored takes the values that are fresh enough from the subscription, and sends Read requests for the other channels.
 func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (samples []driver.Sample, err error) {
 	isValid := func(c driver.Channel) bool {
 		_, invalid := parseChannel(c)
@@ -41,7 +47,7 @@ func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (
 		}
 		return samples, nil
 	}
-	// Each request has its own timeout, so they use the outer context.
+	// Ignore the context that do passes, because it ends after one timeout. A read may need many requests, each with its own timeout.
 	err = d.connection.do(ctx, d.timeout, repeatable, func(_ context.Context, s *session) error {
 		served, unread, changed := d.connection.monitor.serve(ctx, d, s, channels)
 		if err := d.readChannels(ctx, s, channels, unread, served, firstPass); err != nil {
@@ -159,8 +165,10 @@ const (
 	secondPass
 )
 
-// readChannels reads the channels with some indexes, and sets their samples. It checks the server's namespaces even if there are no
-// indexes, because the meaning of notifications depends on them too.
+// readChannels reads channels[i] into samples[i] for each i in indexes. It collects the attributes, reads them, and converts the replies.
+// Then it locates the addresses that still need a location, and calls itself once more for those channels.
+//
+// It sends a request even if indexes is empty, because values from the subscription are also valid only while the namespaces are unchanged.
 func (d *device) readChannels(
 	ctx context.Context, s *session, channels []driver.Channel, indexes []int, samples []driver.Sample, pass readPass,
 ) error {
@@ -207,6 +215,7 @@ func (d *device) readChannels(
 		return err
 	}
 	changes := map[int]*driver.Changes{}
+	// known collects the results whose nodes exist. Only those are added to the subscription.
 	known := results[:0]
 	for _, r := range results {
 		r.reply = replies[r.position]
@@ -257,6 +266,7 @@ func (d *device) readChannels(
 func (d *device) readChecked(ctx context.Context, s *session, values []attribute, results []readResult) ([]sample, error) {
 	// members has the location of each structure of which a member is read, by its position in values.
 	members := map[int]*location{}
+	// checks has the attributes that reveal a download: the sources, from which the layouts were learned, and last the namespace array.
 	var checks attributeList
 	for _, r := range results {
 		if r.location.isMember() && members[r.position] == nil {

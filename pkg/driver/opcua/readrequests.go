@@ -14,14 +14,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// This file divides a read into Read requests that the server accepts, and finds the nodes that hold up a request. Such nodes stall: later
-// reads leave them out until they respond again (stalls.go). readAttributes is the entry point.
+// This file divides a read into Read requests. readAttributes is the entry point. It handles three ways in which a request can fail:
+//   - The server refuses the request as too large. The request is repeated with fewer attributes (readBatch.record).
+//   - The request is "stuck": the server answers other requests, but not this one. Typically the server is a gateway, and one PLC behind it
+//     is dead. Each node is then read with its own request (readStuck). The nodes without a response "stall", which means that later reads
+//     leave them out until they respond again (stalls.go).
+//   - The request is "lost": the server closes the connection, or stops responding altogether. If that happens twice in a row, the request
+//     is probably the cause, so later reads use smaller requests or leave its nodes out (recordLoss).
 
 const (
 	// minReadLimit is the size below which recordLoss does not shrink requests. The loss of a small request is no evidence against its
 	// size, because a large request may have closed the connection that both use.
 	minReadLimit = 25
-	// limitKept is how long a session keeps the size of its reads. A server may refuse a size only while it is busy.
+	// limitKept is how long a session keeps the size limit of its requests. Then it learns the limit again, because a server may have
+	// refused a size only while it was busy.
 	limitKept = 10 * time.Minute
 	// Reads of single nodes are sent in waves of 2, 4, 8 and so on, up to maxWave. After each wave, a request for the server's state tests
 	// whether the server still responds. That request is delayed by up to waveGap, so that it does not overtake the wave.
@@ -31,7 +37,8 @@ const (
 
 // readBatch is the number of attributes in one Read request of a session. Many devices may share it.
 type readBatch struct {
-	mu        sync.Mutex
+	mu sync.Mutex
+	// learnedAt is when the server has last reported its limit, or refused a size. It is zero before that.
 	learnedAt time.Time
 	batch     batch
 }
@@ -95,7 +102,7 @@ type nodeReader struct {
 	examining bool
 }
 
-// flight is a Read request that runs in the background. Its result is valid once ended is true. Then done is closed.
+// flight is a Read request that runs in the background. When it ends, it sets samples, err and took, then sets ended, and closes done.
 type flight struct {
 	ended   atomic.Bool
 	done    chan struct{}
@@ -160,17 +167,22 @@ func (r *nodeReader) responds(ctx context.Context, within time.Duration) bool {
 	return f.err == nil
 }
 
-// readSingly sends a request for each attribute, without waiting for the previous ones. It stops if they fill the server's queue.
-// The requests outlast the call. The caller must pass them to endStalls.
+// readSingly sends one request for each attribute, without waiting for the responses. Each dead node occupies a position in the server's
+// queue. So the requests go out in growing waves, and readSingly stops if the server no longer responds.
+//
+// The result has one flight for each attribute, or nil if its request was not sent. The caller must pass the flights to endStalls, because
+// they are still running.
 func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*flight {
 	flights := make([]*flight, len(attributes))
-	// Shuffle the nodes to spread the dead ones evenly. Then no wave has many more dead nodes than the server has already coped with.
+	// The nodes of a dead PLC are usually neighbours in the list. Shuffle them, so that one wave does not suddenly bring many more dead
+	// nodes than the server has coped with so far.
 	order := rand.New(rand.NewPCG(0, 0)).Perm(len(attributes)) //nolint:gosec // The order is no secret, and must be repeatable.
 	for wave := 2; len(order) > 0; wave = min(2*wave, maxWave) {
 		n := min(wave, len(order))
 		for _, i := range order[:n] {
 			flights[i] = r.start(r.ctx, attributes[i:i+1])
 		}
+		// This call is only a short wait, so that the test below does not overtake the wave.
 		flights[order[n-1]].succeeds(waveGap)
 		order = order[n:]
 		if len(order) > 0 && !r.responds(ctx, r.timeout) {
@@ -185,6 +197,8 @@ func (r *nodeReader) readSingly(ctx context.Context, attributes []attribute) []*
 
 // readStuck reads each attribute with its own request, and stores the result for attributes[i] in samples[indexes[i]]. Nodes without a
 // response stall. If a node is only slow, its late response ends the stall.
+//
+// The samples of a stalled node are pending until badAt, and Bad after that.
 func (r *nodeReader) readStuck(ctx context.Context, attributes []attribute, indexes []int, samples []sample, badAt time.Time) {
 	singles := r.readSingly(ctx, attributes)
 	end := time.Now().Add(r.patience)
@@ -257,7 +271,8 @@ func (d *device) readAttributes(ctx context.Context, s *session, all []attribute
 // patienceFor returns the time after which a request is overdue. period is 0 for a read that is not repeated.
 // For example, with a period of 1 s and a timeout of 5 s it is 0.5 s, or 1.6 s if a recent response took 0.8 s.
 func (r *nodeReader) patienceFor(period time.Duration) time.Duration {
-	// Wait only half a period or timeout, so that single reads can still deliver values before the previous ones are three periods old.
+	// Wait only half of the period or the timeout, whichever is shorter. The reads of single nodes that follow need time too, and must
+	// deliver new values before the previous values are three periods old.
 	usual := r.timeout / 2
 	if period != 0 {
 		usual = min(r.timeout, period) / 2
@@ -273,8 +288,11 @@ func (d *device) lostAgain(f *flight) bool {
 	return previous != nil && !f.started.Before(*previous)
 }
 
-// recordLoss keeps a request that closes the connection or blocks the server from doing that in each period.
-// It halves the size of later reads if the size may be the cause. Otherwise a repeated loss makes the nodes stall.
+// recordLoss changes later reads after a failed request, so that the same request does not break the connection in each period. repeated is
+// true if the previous read was lost too. oversized is true if the server has reported a message that is too large.
+//
+// If a large request has closed the connection, later requests get half its size. If the size is no explanation, a repeated loss makes all
+// nodes of the request stall. A single loss without such a report changes nothing, because the network may be the cause.
 func (r *nodeReader) recordLoss(attributes []attribute, repeated, oversized bool) {
 	mayBeTooLarge := len(attributes) > minReadLimit && r.session.failure() != nil
 	sizeIsSuspect := repeated || oversized
@@ -288,12 +306,14 @@ func (r *nodeReader) recordLoss(attributes []attribute, repeated, oversized bool
 	}
 }
 
-// isStuck reports whether a request with n attributes is overdue or has failed, although the server answers a later one.
+// isStuck waits for the request f, which has n attributes. It reports whether f is overdue or has failed although the server answers a
+// request for its state. deadline is when f times out.
 func (r *nodeReader) isStuck(ctx context.Context, f *flight, n int, deadline time.Time) bool {
 	if f.succeeds(r.patience) {
 		return false
 	}
 	serverResponds := r.responds(ctx, max(time.Until(deadline), r.timeout/4))
+	// If the server is silent altogether, no single node is at fault. If it responds, give f a last moment, because f may only be slow.
 	if !serverResponds || f.succeeds(waveGap) {
 		return false
 	}
@@ -306,8 +326,8 @@ func (r *nodeReader) isStuck(ctx context.Context, f *flight, n int, deadline tim
 	return f.err != nil && !mayShrink
 }
 
-// store stores the samples of a response at their indexes. Nodes that are Bad in an overdue response stall, because a gateway has probably
-// waited for them.
+// store copies f.samples[i], which is the value of attributes[i], to samples[indexes[i]]. Both slices may be longer than the response.
+// Nodes that are Bad in an overdue response stall, because a gateway has probably waited for them until its own timeout.
 func (r *nodeReader) store(f *flight, attributes []attribute, indexes []int, samples []sample) {
 	usable := true
 	request := r.responses.Add(1)

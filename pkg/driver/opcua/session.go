@@ -42,45 +42,54 @@ var tokenTypes = map[IdentityKind]ua.UserTokenType{
 	Certificate: ua.UserTokenTypeCertificate,
 }
 
-// session is an activated session with its own channel.
+// session is a login at an OPC UA server, together with the secure channel (one TCP connection) that carries its requests.
+//
+// opener.open creates a session, and end closes it. If the TCP connection breaks, the server keeps the login for sessionTimeout. The next
+// open can then resume it: it builds a new session value with a new channel, and activates the old login there.
 type session struct {
 	*channel
 	// table has the server's namespaces.
 	table atomic.Pointer[namespaceTable]
 	// serials are the nodes with serial numbers, or nil if they are not known.
 	serials atomic.Pointer[[]attribute]
-	// secrets is the digest of the credentials when the session was opened.
+	// secrets is the digest of the credentials with which the session was opened. A different digest later shows that they have changed.
 	secrets [sha256.Size]byte
 
-	// Data to resume the session on another channel.
-	offer       *ua.EndpointDescription
+	// offer is the server's description of the endpoint that we use. It lists the accepted ways to log in.
+	offer *ua.EndpointDescription
+	// certificate is the server's certificate. It can be empty with policy None.
 	certificate []byte
-	nonce       []byte
-	// reads is the number of channels per read.
-	reads     readBatch
+	// nonce is the server's latest random challenge. The next activation must include it, also when it resumes the session.
+	nonce []byte
+	// reads is how many attributes one Read request may have.
+	reads readBatch
+	// locations caches which node has the value of an address that names an element, a member or a bit.
 	locations *locations
-	// latency is the duration of the first read.
+	// latency estimates the round-trip time of the link. It is the duration of the session's first read.
 	latency time.Duration
-	// handshake is how long the server has needed for the token and the login.
+	// handshake is how long the server has computed to open the channel and the session. A small PLC can need seconds.
 	handshake time.Duration
-	// resumed is true if the driver tried to resume the session on another channel. It tries only once, because some servers then close the
-	// connection.
+	// resumed is set on a lost session when open tries to resume it. There is only one try, because some servers close the connection
+	// instead of refusing, and would do so each time.
 	resumed bool
 }
 
 // secrets are the current credentials.
 type secrets struct {
 	password string
+	// userKeys is the certificate and key of the user, if the identity is Certificate.
 	userKeys *Application
-	// application is nil if the credentials have none.
+	// application is the certificate and key that identify this client. It is nil if the credentials have none.
 	application *Application
-	trust       trust
+	// trust decides which server certificates are accepted.
+	trust trust
 	// binding lists the servers that may receive the password or the proof of the user's key.
 	binding binding
 	digest  [sha256.Size]byte
 }
 
-// readSecrets reads the configured credentials with their binding to hostPort, and our certificate at options.ApplicationKey if it exists.
+// readSecrets reads the credentials that c names: the trusted certificates, the user's password or key with the list of servers that may
+// receive it, and our client certificate if there is one. All that it reads goes into the digest.
 func readSecrets(c Config, hostPort string, options Options) (secrets, error) {
 	s := secrets{trust: trust{thumbprint: c.TrustedThumbprint}}
 	digest := sha256.New()
@@ -146,7 +155,7 @@ type opener struct {
 	dial     Dial
 	// presented receives the server's certificate before it is verified.
 	presented func(certificate []byte)
-	// acknowledged is optional. It is called when the server has answered a Hello.
+	// acknowledged is called when the server has answered the Hello, which is the first message of a connection. It may be nil.
 	acknowledged func()
 	// patience is how long the server may compute for one step of the handshake.
 	patience time.Duration
@@ -225,10 +234,12 @@ func (o opener) open(ctx context.Context, secrets secrets, lost *session) (s *se
 		s.end(o.config.Timeout)
 		return nil, o.explain(atStep(err, o.hostPort, "opening the session"), secured)
 	}
-	// Subtract the four round trips, so that a slow link does not count as a slow server.
+	// Subtract four round trips (OpenSecureChannel, CreateSession, ActivateSession and the first read), so that a slow link does not count
+	// as a slow server.
 	s.handshake = max(0, time.Since(c.acknowledgedAt)-4*s.latency)
 	if resumes && slices.Equal(lost.namespaces(), s.namespaces()) {
-		// Keep the known locations of addresses, because the subscription goes on and its changes were decoded with them.
+		// A resumed session keeps the changes that its subscription has reported and that no reader has fetched yet. These changes were
+		// decoded with the cached locations, so keep the locations too.
 		s.locations = lost.locations
 	}
 	return s, nil
@@ -261,8 +272,8 @@ var refusesNone = map[driver.Reason]bool{
 	driver.ReasonSecurityModeRejected: true, driver.ReasonClientCertificateRejected: true, driver.ReasonConnectionLost: true,
 }
 
-// endpointsEncrypted asks a server that refuses policy None, with each trusted certificate that may be its own. refusal is the error of the
-// first attempt.
+// endpointsEncrypted gets the endpoints of a server that refuses channels without security. A secure channel needs the server's certificate
+// in advance, so each trusted server certificate is tried in turn. refusal is the error of the attempt without security.
 func (o opener) endpointsEncrypted(ctx context.Context, s security, trust trust, refusal error) ([]*ua.EndpointDescription, error) {
 	var first error
 	for _, certificate := range trust.serverCertificates() {
@@ -331,7 +342,7 @@ func securities(endpoints []*ua.EndpointDescription) []string {
 // authenticated.
 func (o opener) choose(offers []*ua.EndpointDescription) (*ua.EndpointDescription, error) {
 	wanted := string(o.config.SecurityPolicy) + "/" + string(o.config.SecurityMode)
-	// A server with several addresses may offer the same endpoint at each.
+	// A server with several network addresses may offer the same security at each. Prefer the offer for the address that we have dialed.
 	var elsewhere *ua.EndpointDescription
 	for _, e := range offers {
 		if securityOf(e) != wanted {
@@ -384,7 +395,8 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 	if secured.policy == PolicyNone {
 		offers := withOurTransport(response.ServerEndpoints)
 		if s.offer, err = o.choose(offers); err != nil {
-			// Some servers do not repeat their endpoints. Use the usual policy ID.
+			// Some servers do not repeat their endpoints here. Go on with an empty offer, for which tokenPolicy assumes the usual anonymous
+			// login.
 			s.offer = &ua.EndpointDescription{Server: &ua.ApplicationDescription{}}
 		}
 		// With policy None, the response may lack the certificate that encrypts the password. Look in the chosen endpoint, then among the
@@ -510,6 +522,7 @@ func (o opener) identity(
 		if err != nil {
 			return nil, nil, err
 		}
+		// The encrypted form is the length, the password and the server's nonce. The nonce prevents a replay.
 		plain := binary.LittleEndian.AppendUint32(nil, uint32(len(secrets.password)+len(nonce)))
 		plain = append(append(plain, secrets.password...), nonce...)
 		if token.Password, err = algorithm.Encrypt(plain); err != nil {
@@ -540,7 +553,8 @@ func (o opener) identity(
 	}
 }
 
-// checkWeakPassword refuses a password that neither the channel nor the token's policy protects, unless IOModule and binding allow that.
+// checkWeakPassword refuses to send a password that neither the channel nor the token's policy encrypts properly. An exception needs two
+// permissions: the IOModule sets allowInsecureAuth, and the binding in the credentials names this endpoint.
 func (o opener) checkWeakPassword(secured security, policy SecurityPolicy, bound binding) error {
 	form := "in clear text"
 	if policy != PolicyNone {

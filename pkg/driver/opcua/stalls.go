@@ -15,12 +15,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// An OPC UA server can be a gateway to several PLCs. If one PLC is dead, the gateway holds up every Read request that includes a node of
+// that PLC, and so the values of the working PLCs would be lost too. Such a node is called stalled. Its lifecycle is:
+//   - A read finds that the node does not respond, and calls stall.
+//   - Later reads leave the node out (leaveOut). Its samples are pending at first, and then Bad.
+//   - A goroutine reads one stalled node at a time in the background (retryStalled). Such a read is called a trial.
+//   - A usable response or a successful write ends the stall. A response is usable unless it is both slow and Bad.
+
 const (
 	// A trial is a read of a stalled node in the background. trialPause is the time after a failed one. A gateway may handle only few
 	// requests at once, and each trial blocks one of them.
 	trialPause = 4 * time.Second
-	// A node is no longer tried if no read has wanted it for stallKept. A slow response is expected again for slowestKept.
-	stallKept   = time.Hour
+	// stallKept is how long a stalled node is remembered after the last read that has asked for it.
+	stallKept = time.Hour
+	// slowestKept is how long the time of a slow response is remembered.
 	slowestKept = time.Minute
 )
 
@@ -38,8 +46,10 @@ type stalls struct {
 	mu sync.Mutex
 	// nodes is nil while the goroutine retryStalled does not run. The first stalled node creates the map and starts the goroutine.
 	nodes map[nodeID]*stall
-	// slowest is the longest time of a usable response since about slowestAt.
-	slowest   time.Duration
+	// slowest is the longest time that a usable response has recently taken. Reads allow twice this time before they search for stalled
+	// nodes, so that the nodes of a server that is only slow do not stall.
+	slowest time.Duration
+	// slowestAt is when a response has last taken more than half of slowest.
 	slowestAt time.Time
 }
 
@@ -63,7 +73,8 @@ func unanswered(badAt time.Time) sample {
 	return sample{status: ua.StatusBadNoCommunication, unanswered: errNoResponse}
 }
 
-// leaveOut sets the samples of stalled nodes, and returns the other attributes with their indexes.
+// leaveOut sets the samples of stalled nodes, and returns the remaining attributes with their indexes in all. A read of "device doctor"
+// (examining) leaves nothing out.
 func (r *nodeReader) leaveOut(all []attribute, samples []sample) ([]attribute, []int) {
 	r.stalls.mu.Lock()
 	defer r.stalls.mu.Unlock()
@@ -87,7 +98,7 @@ func (s *stalls) end(node nodeID) {
 	delete(s.nodes, node)
 }
 
-// slowestRecent returns the longest time that a usable response has recently taken.
+// slowestRecent returns the longest time that a usable response has recently taken. Recording 0 only lets an old time expire.
 func (s *stalls) slowestRecent() time.Duration { return s.recordDuration(0) }
 
 // recordDuration records the time of a usable response, and returns the longest recent one.
@@ -198,7 +209,8 @@ func (r *nodeReader) retry(attributes []attribute) bool {
 	return r.endStalls(r.readSingly(r.ctx, attributes), attributes)
 }
 
-// endStalls ends the stall of each node as soon as its single read is answered. It reports whether one was.
+// endStalls waits for requests that run in the background: singles[i] reads only attributes[i]. It ends the stall of each node as soon as
+// its usable response arrives, and reports whether any stall has ended.
 func (r *nodeReader) endStalls(singles []*flight, attributes []attribute) bool {
 	var answered atomic.Bool
 	var waiting sync.WaitGroup

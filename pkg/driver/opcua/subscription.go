@@ -13,6 +13,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
+// This file keeps the OPC UA subscription of a session alive. A subscription has one monitored item for each value that readers (the
+// callers of Read) need. The client sends a Publish request, and the server answers with the changes of these values, or with an empty
+// keep-alive message if nothing has changed.
+//
+// Small controllers may refuse a subscription, or even close the connection. The worker then pauses, and readers fall back to plain Read
+// requests. Each pass of worker.run is the life of one subscription: delete the previous one, subscribe, and record why it has ended.
+
 const (
 	// maintainPeriod is the time between two rounds of the worker.
 	maintainPeriod = 3 * time.Second
@@ -20,10 +27,11 @@ const (
 	minPublishPause = 10 * time.Millisecond
 	// createTimeouts is the number of request timeouts that the server gets to create a subscription or items.
 	createTimeouts = 3
-	// The pause after a refusal doubles from firstPause to maxPause. Single items are requested again after itemPause.
+	// The pause before the next subscription doubles with each failure, from firstPause to maxPause.
 	firstPause = 5 * time.Second
 	maxPause   = 5 * time.Minute
-	itemPause  = time.Minute
+	// itemPause is the time until an item that the server has refused is requested again.
+	itemPause = time.Minute
 	// stableAfter is how long a subscription must work until earlier failures no longer count.
 	stableAfter = time.Minute
 )
@@ -34,9 +42,12 @@ var (
 	errMissingMessage   = errors.New("a message is missing")
 )
 
-// failures decides when to subscribe after a failure. It outlasts sessions, because a server may close the connection instead of refusing.
+// failures decides when to subscribe again after a failure. It is kept across sessions, because a server may close the connection instead
+// of refusing. Without a pause, we would then break each new session in the same way.
 type failures struct {
-	count     int
+	// count is the number of failures since the last subscription that has lasted for stableAfter.
+	count int
+	// pause is the length of the last pause, and notBefore is its end.
 	pause     time.Duration
 	notBefore time.Time
 }
@@ -59,12 +70,13 @@ type worker struct {
 	session *session
 	// interval is the publishing interval that was requested.
 	interval time.Duration
-	batch    batch
+	// batch is how many items one request may create or delete.
+	batch batch
 	// began is when the subscription was created, or zero.
 	began time.Time
 }
 
-// run subscribes while there are items, until ctx or the session ends.
+// run subscribes while there are items, until ctx or the session ends. afterFailure is true if an earlier subscription has failed.
 func (w *worker) run(ctx context.Context, afterFailure bool) {
 	if afterFailure {
 		// Wait briefly, so that the call that has opened the session can finish. Subscribing may make the server close the connection
@@ -110,6 +122,7 @@ func (w *worker) unsubscribe(ctx context.Context) {
 	}
 }
 
+// hasWork removes the items that are no longer read, and reports whether an item should be created now.
 func (w *worker) hasWork() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -153,9 +166,11 @@ func (w *worker) subscribe(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// end records why a subscription has ended, or has not begun.
+// end cleans up after a subscription has ended, or could not be created. It marks all items as absent from the server. If the subscription
+// itself was at fault, it also counts a failure, which may start a pause.
 func (w *worker) end(ctx context.Context, cause error) {
 	status, fromServer := errors.AsType[ua.StatusCode](cause)
+	// Some statuses mean that the session is gone. Close its connection, so that the next call opens a new one.
 	if fromServer && meaningOf(status).reason == driver.ReasonConnectionLost {
 		w.session.fail(cause)
 	}
@@ -192,9 +207,12 @@ func (w *worker) end(ctx context.Context, cause error) {
 	}
 }
 
-// causedBySubscription reports whether a failure concerns subscriptions, and not the link.
+// causedBySubscription reports whether the server has a problem with subscriptions. It returns false for a failure of the network, after
+// which we should subscribe again without a pause. fromServer is true if the server has returned an error status. worked is true if the
+// subscription has delivered messages for a while.
 func (w *worker) causedBySubscription(ctx context.Context, fromServer, worked bool) bool {
-	// This comes first, because the next session may already have ended ctx.
+	// Test the session before ctx. If the server has closed the connection, a new session may already have stopped this worker and canceled
+	// ctx, and the failure must still count.
 	if closed := w.session.failure(); closed != nil {
 		// Blame the subscription if it has never worked, because a server may close the connection at a request that it does not support.
 		return !worked && driver.ReasonOf(linkError(closed, "", "")) != driver.ReasonTimeout
@@ -210,12 +228,14 @@ func (w *worker) causedBySubscription(ctx context.Context, fromServer, worked bo
 	return err == nil || isStatus(err)
 }
 
-// receive keeps one Publish request at the server, which every server accepts. It returns why the subscription has ended.
+// receive sends Publish requests and applies their responses. It sends one request at a time, because every server accepts that. Each
+// request acknowledges the previous message. receive returns why the subscription has ended.
 func (w *worker) receive(ctx context.Context, id uint32) error {
 	var numbers sequence
 	var received []*ua.SubscriptionAcknowledgement
 	for heardAt := time.Now(); ctx.Err() == nil; {
 		w.mu.Lock()
+		// A working server sends at least a keep-alive within keepAlive + timeout. Give up after twice that time without a message.
 		limit := 2 * (w.timing.keepAlive + w.timeout)
 		w.mu.Unlock()
 		requestedAt := time.Now()
@@ -234,6 +254,7 @@ func (w *worker) receive(ctx context.Context, id uint32) error {
 		case m.ended != nil:
 			return m.ended
 		case !numbers.accept(m):
+			// The sequence numbers show that changes may have been lost. A new subscription delivers all current values again.
 			return errMissingMessage
 		default:
 			heardAt = time.Now()
@@ -249,7 +270,9 @@ func (w *worker) receive(ctx context.Context, id uint32) error {
 	return ctx.Err()
 }
 
-// apply records a message. It may have been on its way for any time, so it only shows the state at the time of its request.
+// apply passes the notifications of a message to the monitor, and advances completeAt, the time up to which all notifications have arrived.
+// The network may have delayed the message for any time. So completeAt is based on when we sent the Publish request, and not on when the
+// message arrived.
 func (w *worker) apply(m message, requestedAt time.Time) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -266,7 +289,8 @@ func (w *worker) apply(m message, requestedAt time.Time) error {
 	return nil
 }
 
-// maintain makes the server's items match the readers.
+// maintain deletes the items that readers no longer need from the server, and creates the missing items. It returns errObsolete if the
+// whole subscription should end, because it is empty or a new reader needs a shorter publishing interval.
 func (w *worker) maintain(ctx context.Context, id uint32) error {
 	w.mu.Lock()
 	w.sweep(time.Now())
@@ -296,8 +320,9 @@ func (w *worker) maintain(ctx context.Context, id uint32) error {
 	return nil
 }
 
-// takeDue gives handles to the next items to create. The server may not accept all items, so those with the shortest sampling interval go
-// first. These include the values of conditions, such as interlocks.
+// takeDue selects the next batch of items to create, and marks them as requested. Each item gets a new handle, which is the number that
+// identifies its notifications. The server may not accept all items, so those with the shortest sampling interval go first. These include
+// the values of conditions, such as interlocks.
 func (w *worker) takeDue() (items []*item, requests []itemRequest) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -333,6 +358,8 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 	}
 	// Subtract the latency, so that only a slow server shrinks the batch, and not a slow link.
 	w.batch.adjust(time.Since(started) - w.session.latency)
+	// repeat is true if the server has refused only the size of the request. The items are then requested again at once, in smaller
+	// batches.
 	repeat := false
 	if refused && tooLarge(err) {
 		repeat = w.batch.shrink(len(items))

@@ -1,7 +1,10 @@
 // Package line decides which request uses a connection next, for devices and serial buses that handle one request at a time.
 //
-// Such a connection is called a line. The requests of a hold, which brings equipment into its safe state, go first and can interrupt a
-// request that takes too long. Requests to devices that did not respond last time go last, but never starve.
+// Such a connection is called a line. Many devices can share one line, for example behind a Modbus gateway. A request to a dead device then
+// blocks all other devices until its timeout. So the requests wait in a priority queue:
+//   - A hold writes the values that bring equipment into its safe state. Its requests go first, and can interrupt a request that takes too
+//     long.
+//   - A suspect device has not responded to its last request. Ordinary requests to such a device go last, but never starve.
 package line
 
 import (
@@ -17,19 +20,21 @@ import (
 // Class is the priority of a request.
 type Class int
 
-// Classes, from first to last. A suspect device did not respond last time.
+// The classes, from the most urgent to the least urgent. A smaller number means a higher priority.
 const (
 	// HoldWrite and HoldRead are the requests of a hold to a device that responds.
 	HoldWrite Class = iota
 	HoldRead
-	// delayed is a Condition or Healthy request that has waited for a HoldSuspect. So holds of dead devices cannot take all the time.
+	// delayed is the class to which Release promotes a Condition or Healthy request that has waited while a HoldSuspect request had the
+	// line. Without this promotion, the retries of a hold to dead devices could keep all working devices off the line.
 	delayed
 	// HoldSuspect is a request of a hold to a suspect device.
 	HoldSuspect
 	// Condition is the read of a condition, such as an interlock.
 	Condition
-	// Healthy and Suspect are all other requests.
+	// Healthy is any other request to a device that responds.
 	Healthy
+	// Suspect is any other request to a suspect device.
 	Suspect
 )
 
@@ -54,19 +59,22 @@ func ClassOf(ctx context.Context, writes, suspect bool) Class {
 func (c Class) forHold() bool { return c <= HoldRead || c == HoldSuspect }
 
 const (
-	// maxOvertakes is how many requests in a row may overtake a later class. Without a limit, a busy gateway would never notice that a
-	// unit is back. It does not apply to HoldWrite.
+	// maxOvertakes is how many requests in a row may overtake a waiting request of a less urgent class. Without a limit, a suspect device
+	// on a busy line would never be asked, and its return would go unnoticed. preventStarvation has the exceptions.
 	maxOvertakes = 8
-	// A device counts as dead after deadAfter unanswered requests. Further ones do not lower its priority.
+	// deadAfter is the number of unanswered requests after which a device counts as dead. All dead devices have the same priority.
 	deadAfter = 4
-	// PollPeriod is how often a waiting request decides whether it gives up or interrupts the current one.
+	// PollPeriod is how often a waiting request decides whether to give up, or to interrupt the request that has the line.
 	PollPeriod = 50 * time.Millisecond
-	// reservedFor is how long risky requests wait after a request of a hold. Otherwise one could start between any two outputs.
+	// reservedFor is how long risky requests (see Request.Risky) must wait after each request of a hold. A hold writes its outputs one by
+	// one. Without the reservation, a risky request could take the line between two writes, and block the second write.
 	reservedFor = 200 * time.Millisecond
-	// A request that takes at least quickPeriod is long. After a long request, slow requests wait for up to quickPeriod, as long as quick
-	// ones keep arriving within followUp of each other. Otherwise a read with ten requests would wait ten times for a slow device.
+	// A read of a quick device may consist of ten requests, and the line is free for a moment after each. If a slow device got the line in
+	// each of these moments, the read would wait ten times for the slow device. So after a request that has taken quickPeriod or longer,
+	// slow requests (see Request.Slow) let quick requests go first for up to one quickPeriod.
 	quickPeriod = 250 * time.Millisecond
-	followUp    = 10 * time.Millisecond
+	// followUp is how long the line is then kept free after a quick request, so that the next request of the same read can arrive.
+	followUp = 10 * time.Millisecond
 )
 
 var (
@@ -78,36 +86,41 @@ var (
 // Request describes a request that needs the line.
 type Request struct {
 	Class Class
-	// Timeout is the request timeout. Usual is the time that the device is known to need, or zero.
+	// Timeout is the request timeout. Usual is the time that the device usually needs for a response, or zero if that is unknown.
 	Timeout, Usual time.Duration
-	// Risky is true if the request may well take its whole timeout.
+	// Risky is true if the request is likely to get no response, and so to block the line for its whole timeout.
 	Risky bool
-	// Slow is true if the request lets quick ones go first, unless it is for a hold or a condition.
+	// Slow is true if the request is expected to take long. See quickPeriod. Slow has no effect on the wait of a hold or a condition.
 	Slow bool
 	// Misses is the number of requests in a row that the device did not answer.
 	Misses int
 	// AskedAt is the time of the last request to the device, or zero.
 	AskedAt time.Time
-	// Hopeless reports whether the request should stop waiting. It may be nil.
+	// Hopeless is called in each PollPeriod of the wait. If it returns true, Acquire gives up with ErrHopeless. It may be nil.
 	Hopeless func() bool
-	// Interrupt cancels the context of the request. It may be nil.
+	// Interrupt cancels the context of the request when a hold needs the line. If it is nil, the request cannot be interrupted.
 	Interrupt context.CancelCauseFunc
 }
 
 // goesBefore reports whether r overtakes an older request.
 func (r Request) goesBefore(older Request) bool {
 	if r.Class == HoldSuspect && older.Class == HoldSuspect {
-		// Prefer the device with fewer misses, so that one that has ignored a single write does not wait for all dead ones.
+		// Prefer the device with fewer misses. A device that has ignored a single write probably still works, so its hold should not wait
+		// for the timeouts of all dead devices.
 		return r.Misses < min(older.Misses, deadAfter)
 	}
 	if r.Class == Suspect && older.Class == Suspect {
-		// Prefer the device that was asked longest ago. These requests soon give up, so by arrival the same ones could lose each time.
+		// Prefer the device that was asked longest ago. Suspect requests often give up before their turn, and later join the queue again at
+		// its end. In the order of arrival, the same devices could therefore miss their turn each time.
 		return r.AskedAt.Before(older.AskedAt)
 	}
 	return r.Class < older.Class
 }
 
-// Interruption returns the error of a request that failed with err because a hold interrupted it, or nil. A write stays uncertain.
+// Interruption returns the error to report instead of err if a hold has interrupted the request. Otherwise it returns nil.
+//
+// An interrupted read is NotMeasured, so it does not count against the device. An interrupted write is a Timeout, because the caller must
+// know that the device may have executed the write.
 func Interruption(ctx context.Context, writes bool, err error) error {
 	switch {
 	case !errors.Is(context.Cause(ctx), errInterrupted) || !driver.MaybeDone(err):
@@ -120,18 +133,23 @@ func Interruption(ctx context.Context, writes bool, err error) error {
 }
 
 // Line is a lock with priorities. Its zero value is ready to use.
+//
+// Acquire adds a request to waiting. Whenever the line is free, grant moves one request from waiting to current. That request has the line
+// until its caller calls Release.
 type Line struct {
 	mu sync.Mutex
-	// current has had the line since started. It is nil if the line is free.
+	// current is the request that has the line, or nil if the line is free.
 	current *waiter
+	// started is when current got the line.
 	started time.Time
 	// waiting is in the order of arrival.
 	waiting []*waiter
-	// overtakes counts the requests in a row that went before a waiting one.
+	// overtakes counts the requests in a row that got the line while other requests kept waiting. See maxOvertakes.
 	overtakes int
 	// reservedUntil is when risky requests may start again after the request of a hold.
 	reservedUntil time.Time
-	// longEndedAt and quickEndedAt are the ends of the last requests that took at least quickPeriod, and that were quick.
+	// longEndedAt is the end of the last request that took at least quickPeriod. quickEndedAt is the end of the last request that took
+	// less, and was not marked as Slow.
 	longEndedAt, quickEndedAt time.Time
 	// previous is the class that had the line last.
 	previous Class
@@ -164,7 +182,7 @@ func (l *Line) Acquire(ctx context.Context, r Request) error {
 	return nil
 }
 
-// poll reports whether w has the line. It interrupts a request that has blocked a hold for too long.
+// poll reports whether w has the line. If w belongs to a hold, poll also interrupts a request that has had the line for too long.
 func (l *Line) poll(w *waiter) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,19 +198,20 @@ func (l *Line) poll(w *waiter) bool {
 	return false
 }
 
-// patience returns how long the current request may take while a hold waits.
+// patience returns how long the current request may have the line before a waiting hold interrupts it. This is at least MinHoldTimeout, and
+// at least one and a half times the usual response time, so that a device that is only slow can finish.
 func patience(hold, current Request) time.Duration {
 	limit := driver.MinHoldTimeout
 	if current.Class <= HoldRead || current.Class == hold.Class {
-		// Give another hold at least the timeout of the waiting one. Otherwise the holds of two slow devices would interrupt each other for
-		// ever.
+		// The current request belongs to a hold that is no less important, so allow it the timeout of the waiting hold. Otherwise the holds
+		// of two slow devices would interrupt each other for ever.
 		limit = max(limit, hold.Timeout)
 	}
 	// Add PollPeriod, so that a request with exactly this timeout ends by itself and is not interrupted.
 	return max(limit, current.Usual*3/2) + PollPeriod
 }
 
-// leave removes a waiter. If it got the line at the same moment, it passes the line on.
+// leave removes a request that gives up waiting. If the request has got the line at the same moment, leave passes the line on.
 func (l *Line) leave(w *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -270,13 +289,15 @@ func (l *Line) mostUrgent(now time.Time) int {
 	return next
 }
 
-// preventStarvation returns the index of the request that gets the line. That is usually next, the most urgent one. But after maxOvertakes
-// overtakes in a row, next gives way: the oldest request of a less urgent class goes first. The caller holds mu.
+// preventStarvation takes next, the index of the most urgent request, and returns the index of the request that gets the line.
+//
+// The result is usually next. But after maxOvertakes overtakes in a row, next "gives way": the oldest request of a less urgent class goes
+// first. The first three cases of the switch are the exceptions to this rule. The caller holds mu.
 func (l *Line) preventStarvation(next int) int {
 	class := l.waiting[next].Class
 	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
 	suspectHoldWaits := slices.ContainsFunc(l.waiting, func(w *waiter) bool { return w.Class == HoldSuspect })
-	// The reads of a hold give way only if several of them follow each other.
+	// A single read of a hold never gives way. Only the second and later reads of an unbroken series can give way.
 	firstHoldRead := class == HoldRead && l.previous != HoldRead
 	neverGivesWay := class == HoldWrite || firstHoldRead
 	otherStarves := overtaken >= 0 && l.overtakes >= maxOvertakes
@@ -285,11 +306,14 @@ func (l *Line) preventStarvation(next int) int {
 		// Start counting again: either the least urgent class has its turn, or a hold must not be delayed.
 		l.overtakes = 0
 	case class == Condition && l.previous != Condition:
-		// The first read of a condition does not give way. The count stays, so that suspect devices still get the line.
+		// The first read of a condition does not give way, because an interlock may depend on it. Keep the count, so that a later request
+		// gives way instead.
 	case class > HoldSuspect && suspectHoldWaits:
-		// If this request gave way, it would then also wait for that hold. The hold gives way instead.
+		// The hold of a suspect device is more urgent, but must wait for the end of the reservation (see reservedFor). If next gave way
+		// now, it would wait for the overtaken request and then for the hold too. Only count, so that the hold gives way in its turn.
 		l.overtakes++
 	case otherStarves && class != delayed:
+		// Give way. A delayed request is exempt, because it has already waited for the hold of a suspect device.
 		next = overtaken
 		l.overtakes = 0
 	case len(l.waiting) > 1:
@@ -298,7 +322,8 @@ func (l *Line) preventStarvation(next int) int {
 	return next
 }
 
-// isQuickPeriod reports whether quick requests go first. The caller holds mu.
+// isQuickPeriod reports whether slow requests must wait now: a long request has recently ended, and a quick request is waiting or is likely
+// to follow. The caller holds mu.
 func (l *Line) isQuickPeriod(now time.Time) bool {
 	if now.Sub(l.longEndedAt) >= quickPeriod {
 		return false
@@ -306,7 +331,7 @@ func (l *Line) isQuickPeriod(now time.Time) bool {
 	return now.Sub(l.quickEndedAt) < followUp || slices.ContainsFunc(l.waiting, func(w *waiter) bool { return !w.Slow })
 }
 
-// UsedByHoldSince reports whether a hold has had the line since a time.
+// UsedByHoldSince reports whether the line was used by a hold, or reserved for a hold, at any time after t.
 func (l *Line) UsedByHoldSince(t time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

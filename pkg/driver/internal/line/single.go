@@ -11,8 +11,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Single is a line (a connection for one request at a time) that leads to only one device. Several IOModules can describe that device. If
-// it does not respond to one of them, the others that are waiting get the same error without sending their requests.
+// Single is a line (a connection for one request at a time) that leads to only one device, such as a PLC.
+//
+// Several IOModules can describe that device. If the device fails, ten IOModules would need ten timeouts in a row to notice that. So Single
+// remembers the failure of one IOModule, and gives the same error to the waiting IOModules without sending their requests.
 type Single struct {
 	Line   Line
 	Dialer Dialer
@@ -36,11 +38,11 @@ type Exchange struct {
 	Writes bool
 	// Trial is true if the device may ignore the request. Its failure then does not count for other IOModules.
 	Trial bool
-	// Send has the line while it runs. The timeout of the IOModule starts then.
+	// Send sends the request and reads the response. It is called with the line acquired, so waiting does not use up its timeout.
 	Send func(ctx context.Context) *driver.Error
 }
 
-// linkFailure is the last exchange, if the device did not respond to it.
+// linkFailure describes the last exchange to which the device did not respond. Any response resets it to the zero value.
 type linkFailure struct {
 	module *Module
 	at     time.Time
@@ -96,8 +98,8 @@ func (s *Single) Run(ctx context.Context, m *Module, q Exchange) error {
 	return err
 }
 
-// recentFailure returns the failure of another IOModule, if it happened while m waited or immediately before. Otherwise each IOModule
-// would need a timeout to find the same failure. An IOModule never gets its own failure.
+// recentFailure returns the failure of another IOModule if it happened while m waited for the line, or immediately before. It returns nil
+// if m must send its own request. An IOModule never gets its own failure again, because one lost request would then count twice.
 func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time.Time) *driver.Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +108,8 @@ func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time
 		return nil
 	}
 	options := driver.OptionsOf(ctx)
-	// With a timeout of 1 s, a failure from before the wait counts for 100 ms. A hold, which writes safe values, is always sent.
+	// A failure from before the wait is shared only for a tenth of a timeout, because the device may have returned since. The request of a
+	// hold is always sent, because it brings equipment into its safe state.
 	beforeWait := f.at.Before(waitingSince)
 	outdated := beforeWait && time.Since(f.at) > m.Timeout/10
 	if outdated || options.Hold {
@@ -120,7 +123,8 @@ func (s *Single) recentFailure(ctx context.Context, m *Module, waitingSince time
 	return f.err
 }
 
-// record records the result of an exchange.
+// record stores a failure of the link for recentFailure, or clears the stored failure if the device has responded. An exchange that was not
+// measured shows nothing about the device, and changes nothing.
 func (s *Single) record(ctx context.Context, m *Module, err *driver.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -114,12 +114,17 @@ type Controller struct {
 // rules add the alarms of one subject to a survey.
 type rules func(*survey)
 
-// namespace is what the controller knows about the alarms of a namespace.
+// namespace is what the controller remembers about one namespace. It exists only while the namespace has something to watch.
+//
+// Most objects are healthy, so a survey does not visit them all. An event handler applies the rules to each changed object, and adds the
+// object to watched if they have a result. The worker removes it again after the first survey without a result.
 type namespace struct {
 	name string
-	// Controller.mu guards watched and seen. watched has the rules of the subjects that may have a result.
+	// watched has the rules that the next survey applies, by subject. The values are pointers, so that the worker can detect that an event
+	// handler has replaced them. Controller.mu guards watched and seen.
 	watched map[v1alpha1.AlarmSpec]*rules
-	// seen has the findings of the events since the last survey. So even a short hold gets its Alarm.
+	// seen has what the event handlers have found since the last survey. So a hold that begins and ends between two surveys gets its Alarm
+	// too.
 	seen map[v1alpha1.AlarmSpec]finding
 
 	// Only the worker uses the other fields.
@@ -202,6 +207,7 @@ func (c *Controller) watchRuntime(unit types.NamespacedName) {
 	c.watchLocked(unit.Namespace, tagsOf(unit.Name), func(s *survey) { s.addRuntime(unit.Name) })
 }
 
+// pollProblems collects the problems that belong to no object, such as a failed backup of the store. No informer reports them.
 func (c *Controller) pollProblems() {
 	found := map[string][]isa18.Problem{}
 	for _, find := range c.Problems {

@@ -17,6 +17,10 @@ import (
 
 // This file compares the problems of a namespace with its stored Alarms, and returns the writes that make them agree. Each source has one
 // Alarm. An occurrence is one period in which its problem lasts, and each occurrence needs its own acknowledgement.
+//
+// A track is one detected fault. A problem is a track that gets an Alarm, together with its consequences: the tracks that it explains, and
+// that are only listed in its Alarm ("suppressed"). A track is "handled" once a stored Alarm stands for it in one of these two ways. The
+// budget is the limit on the number of Alarms in a namespace. A shelf is an operator's temporary silencing of an Alarm.
 
 const (
 	// maxInstruction and maxDetails are lengths in characters.
@@ -34,13 +38,16 @@ const (
 // change is the next write for a source.
 type change struct {
 	source v1alpha1.AlarmSpec
-	// stored is nil if the source has no Alarm, and status is nil if the Alarm is deleted.
+	// stored is the present Alarm. If it is nil, the write creates the Alarm.
 	stored *v1alpha1.Alarm
+	// status is the status to write. If it is nil, the write deletes the Alarm.
 	status *v1alpha1.AlarmStatus
-	// begins is the problem whose occurrence the write begins, or nil. absorbedBy is the problem that replaces the deleted Alarm, or nil.
+	// begins is set if the write stores a new occurrence. It is the problem to mark as handled when the write has succeeded.
+	// absorbedBy is set if the write deletes the Alarm of a consequence. It is the problem that lists the consequence from now on.
 	begins, absorbedBy *problem
 }
 
+// rank returns the urgency of the write. A lower rank is more urgent.
 func (c change) rank() int {
 	if c.status != nil {
 		return c.status.Priority.Rank()
@@ -124,8 +131,10 @@ func (p *problem) markHandled() {
 	p.handled = true
 	for _, t := range p.consequences {
 		t.handled = true
-		// After a cause has ended, suppressedBy delays the Alarms of its consequences. There is no delay for an alarm that has only waited
-		// for room in the budget, or for a lost value that its cause has never listed.
+		// Setting suppressedBy gives the consequence some time to disappear after its cause has ended, before it gets its own Alarm. Two
+		// kinds of consequence get no such extra time:
+		//   - An alarm under TooManyAlarms has only waited for room in the budget, so it will not end together with that "cause".
+		//   - A lost value whose wait is not over is not listed in the Alarm of its cause, so the operator has not seen it yet.
 		unseenLoss := t.source.Reason == v1alpha1.ReasonValueLost && !t.waitOver
 		if p.source.Reason != v1alpha1.ReasonTooManyAlarms && !unseenLoss {
 			t.suppressedBy = p.source
@@ -138,12 +147,13 @@ func (t *track) needsBeginning() bool {
 	if t.stored == nil || t.follows(t.stored.Status.OccurrenceID, timeOf(t.stored.Status.RaisedAt)) {
 		return true
 	}
-	// A runtime keeps reporting an occurrence after its end. The stored Alarm has the same id here, so it must not begin again.
+	// Normally, a problem whose stored Alarm is not active has come back, and begins again. The exception is an ended occurrence with a
+	// runtime's id. The check above has shown that the Alarm has the same id, so the runtime only repeats what is already stored.
 	storedAsEnded := t.ended() && t.id != ""
 	return !t.hasActiveAlarm() && !storedAsEnded
 }
 
-// begin returns the status of a new occurrence, which may have ended.
+// begin returns the status for a new occurrence. If the problem was so short that it is already over, the status shows its end too.
 func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
 	var previous v1alpha1.AlarmStatus
 	if p.stored != nil {
@@ -189,7 +199,8 @@ func (p *problem) refresh() v1alpha1.AlarmStatus {
 	return status
 }
 
-// hidesNewProblem reports whether the stored Alarm lacks a consequence that may be independent. count is the number of consequences.
+// hidesNewProblem reports whether the problem has gained a consequence that may be a fault of its own, and not a mere symptom. Such a fault
+// must not vanish into an Alarm that the operator has already acknowledged. count is the present number of consequences.
 func (p *problem) hidesNewProblem(count int32) bool {
 	stored := &p.stored.Status
 	// If the stored list is truncated, a consequence that it lacks need not be new. Only a higher count shows a new one.
@@ -227,6 +238,7 @@ func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
 
 // heldUnits returns a sentence that names the Units whose alarm Held the problem suppresses, or "".
 func (p *problem) heldUnits() string {
+	// An instruction that was copied from the store has the sentence already. TooManyAlarms lists holds, but has not caused them.
 	if p.fromStore || p.source.Reason == v1alpha1.ReasonTooManyAlarms {
 		return ""
 	}
@@ -242,7 +254,8 @@ func (p *problem) heldUnits() string {
 	return "This has held " + shortlist.Join(names, maxNamedUnits) + ". "
 }
 
-// retire returns the next status of an Alarm whose cause or shelf has ended, or nil to delete it. t may be nil.
+// retire handles an Alarm that may no longer be needed. t is its track, or nil if the rules no longer find its problem. If changed is true,
+// the caller writes status, or deletes the Alarm if status is nil.
 func retire(alarm *v1alpha1.Alarm, t *track, now time.Time) (status *v1alpha1.AlarmStatus, changed bool) {
 	switch {
 	case alarm.Active() && t == nil:
@@ -257,7 +270,8 @@ func retire(alarm *v1alpha1.Alarm, t *track, now time.Time) (status *v1alpha1.Al
 	}
 }
 
-// end ends an occurrence, but not before its beginning, which may come from the clock of a runtime.
+// end ends an occurrence. It never stores an end before the beginning, which could happen because the two times may come from different
+// clocks.
 func end(status v1alpha1.AlarmStatus, at time.Time) v1alpha1.AlarmStatus {
 	return isa18.End(status, times.Later(at, timeOf(status.RaisedAt)))
 }

@@ -16,14 +16,21 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// These rules find the alarms of devices. An alarm is identified by its source: an object and a reason.
+// These rules find the alarms of devices. Two programs observe a device. The probe measures its health, and the result is the status of the
+// IOModule. The runtime of each Unit reports on its own connection to the device. A Controller stands for the node on which the probe of
+// its devices runs.
+//
+// An alarm is identified by its "source": an object and a reason. If a finding names another source as its cause, the operator sees only
+// the Alarm of that cause. The chain of causes is: node (nodeOf) → probe (probeOf) → device (deviceOf).
 
-// deviceOf returns the one source for all that the probe and the runtimes report about a device. So their order does not matter.
+// deviceOf returns the source for a device that does not work. The probe and all runtimes share this source, so that one failure raises one
+// Alarm, whichever of them notices it first.
 func deviceOf(module string) v1alpha1.AlarmSpec {
 	return sourceOf(isa18.KindIOModule, module, isa18.ReasonNotOnline)
 }
 
-// probeOf returns the source that stands for the unmeasured devices of a Controller, or for those without one.
+// probeOf returns the source for a probe that does not measure. Each Controller has such a source. The devices without a Controller share a
+// source of their namespace.
 func probeOf(module *v1alpha1.IOModule) v1alpha1.AlarmSpec {
 	if ref := module.Spec.ControllerRef; ref != nil {
 		return sourceOf(isa18.KindController, ref.Name, isa18.ReasonNotMeasured)
@@ -31,7 +38,7 @@ func probeOf(module *v1alpha1.IOModule) v1alpha1.AlarmSpec {
 	return sourceOf(isa18.KindNamespace, module.Namespace, isa18.ReasonProbeLost)
 }
 
-// nodeOf returns the source for the node of a device's Controller, if it has one.
+// nodeOf returns a list with the source for the node of a device's Controller, or nil for a device without a Controller.
 func nodeOf(module *v1alpha1.IOModule) []v1alpha1.AlarmSpec {
 	if ref := module.Spec.ControllerRef; ref != nil {
 		return []v1alpha1.AlarmSpec{sourceOf(isa18.KindController, ref.Name, v1alpha1.ReasonNodeNotReady)}
@@ -49,8 +56,8 @@ func (s *survey) addModule(module *v1alpha1.IOModule) {
 	// Passes means that the state normally ends by itself. Until the probe has a result, leave the Alarms as they are.
 	starting := explanation.Passes && s.probeMayStillStart(module)
 	if starting || status.Reason == "" {
-		s.keep(deviceOf(module.Name))
-		s.keep(probeOf(module))
+		s.leaveAsIs(deviceOf(module.Name))
+		s.leaveAsIs(probeOf(module))
 		return
 	}
 	if explanation.Passes {
@@ -91,7 +98,8 @@ func (s *survey) probeMayStillStart(module *v1alpha1.IOModule) bool {
 	return remaining > 0
 }
 
-// addProbe adds the cause of a device that is not measured.
+// addProbe adds the alarm of the probe that should measure a device. It copies the times of the device's finding, so that both are due
+// together.
 func (s *survey) addProbe(module *v1alpha1.IOModule, device finding) {
 	f := finding{
 		priority: v1alpha1.AlarmLow, summary: "Devices are not measured", instruction: device.instruction, details: module.Status.Reason,
@@ -103,17 +111,19 @@ func (s *survey) addProbe(module *v1alpha1.IOModule, device finding) {
 	s.raise(probeOf(module), f)
 }
 
-// addConnection adds what the runtime of a Unit reports about a device. blind is true if alarms or conditions lack values because of it.
+// addConnection adds what the runtime of a Unit reports about a device. blind is true if an alarm or a condition of the Unit lacks a value
+// of this device. The device then needs an alarm even if it answers.
 func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnection, blind bool) {
 	module := s.Modules.Get(s.namespace, c.Name)
 	if module == nil || string(module.UID) != c.UID {
 		return
 	}
+	// Known is false until the runtime has made enough requests to judge the connection, for example just after its start.
 	reached := c.Connected || c.Answers
 	lost := c.Known && !reached
 	undecided := !c.Known && !blind
 	if undecided && !s.outOfService(module) {
-		s.keep(deviceOf(c.Name))
+		s.leaveAsIs(deviceOf(c.Name))
 	}
 	lacksValues := lost || blind
 	failed := lacksValues || c.Problem.Holds()
@@ -148,12 +158,14 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 	s.raise(deviceOf(c.Name), f)
 }
 
-// probeMayBeCause reports whether a probe that keeps the only connection would explain what a runtime reports.
+// probeMayBeCause reports whether the runtime's problem may come from the probe and not from the device. A device with few connections is
+// used through its probe (Via). If that probe fails but keeps its connection, the device turns the runtime away.
 func probeMayBeCause(c *runtimeapi.ModuleConnection) bool {
 	return c.Via != "" && driver.Reason(c.Reason).MayBeConnectionLimit()
 }
 
-// deviceFinding returns the alarm of a device. It needs action soon only while a run requires the device.
+// deviceFinding returns the finding for a failed device. Its priority is Medium while a Unit in a run requires the device, and otherwise
+// Low.
 func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Explanation, details string) finding {
 	f := finding{
 		priority: v1alpha1.AlarmLow, summary: summarize(module.Name, "NAME "+explanation.What, "NAME cannot be used"),
@@ -175,7 +187,8 @@ func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Ex
 	return f
 }
 
-// gatewayGroupOf returns the group of the devices behind one gateway, unless the reason shows that the gateway answers.
+// gatewayGroupOf returns the host:port of a device as the name of its group. Devices of a group that fail together get one Alarm, because
+// their gateway has probably failed. The result is "" (no group) if the gateway answers and only the device behind it is silent.
 func gatewayGroupOf(module *v1alpha1.IOModule, reason string) string {
 	if reason == string(driver.ReasonUnitNotResponding) {
 		return ""
@@ -184,6 +197,7 @@ func gatewayGroupOf(module *v1alpha1.IOModule, reason string) string {
 	return hostPort
 }
 
+// outOfService reports whether a user has taken a device out of service, and asks for another survey when that ends.
 func (s *survey) outOfService(module *v1alpha1.IOModule) bool {
 	out := module.OutOfServiceAt(s.now)
 	if out != nil {

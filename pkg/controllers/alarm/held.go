@@ -16,12 +16,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// These rules find the alarm Held of a Unit. A trip is a tripped interlock. It is blind if its tag has no good value.
+// When a fault holds a Unit, production stands still until an operator acts. The rules in this file raise the alarm Held for that.
+//
+// A "trip" is an interlock that has tripped. Either a measured value has met its condition, or the trip is "blind": a tag of the condition
+// has no good value, usually because its device has failed. A hold is "automatic" if no operator's HOLD began it. Each "occurrence" of an
+// alarm needs its own acknowledgement. In the text of a summary, NAME stands for the name of the Unit.
 
-// sameHoldWindow is the time after the beginning of a hold in which a further trip is no new occurrence.
+// sameHoldWindow is the time after the beginning of a hold in which further trips count as part of the same incident.
 const sameHoldWindow = 2 * time.Second
 
-// addHeld adds the one alarm for all that keeps a run from continuing. STOP and ABORT end a hold, but do not clear an interlock.
+// addHeld adds the alarm Held, which covers both automatic holds and tripped interlocks. The alarm can outlast the hold, because STOP and
+// ABORT end a hold, but do not clear an interlock.
 func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	source := ofUnit(unit, isa18.ReasonHeld)
 	hold := ptr.Deref(unit.Status.Hold, v1alpha1.UnitHold{})
@@ -67,12 +72,14 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 			f.details += ". The equipment ran in Idle: " + activity
 		}
 	case hasAutomaticCause && failedSequence(unit) != nil:
-		// The failed sequence is a consequence of this alarm, so it must last as long.
+		// A sequence that should bring the Unit to rest has failed. Held suppresses the alarm SequenceFailed, so keep Held active.
+		// Otherwise the same incident would raise a second Alarm when the hold ends.
 		f.summary = summarize(title(unit), "NAME was held, and may have missed steps")
 		f.instruction = checkSteps
 	default:
+		// The status shows no problem. Do not end an active Alarm yet if the status may only be lagging behind the runtime.
 		if s.awaitsInterlocks(unit) {
-			s.keep(source)
+			s.leaveAsIs(source)
 			s.recheckIn(time.Second)
 		}
 		return
@@ -101,7 +108,8 @@ func (s *survey) holdingDevices(unit *v1alpha1.Unit) []string {
 	return devices
 }
 
-// lacksOnlyProbe reports whether an IOModule is Unknown, but its device works for the Unit. Its alarm then explains no hold.
+// lacksOnlyProbe reports whether an IOModule is Unknown because no probe measures it, while the Unit's runtime gets answers from the
+// device. The operator need not repair such a device before RESTART, so its alarm must not hide the alarm Held.
 func (s *survey) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
 	module := s.Modules.Get(s.namespace, device)
 	if module == nil || module.Status.State != v1alpha1.ModuleUnknown {
@@ -116,7 +124,11 @@ func (s *survey) lacksOnlyProbe(unit *v1alpha1.Unit, device string) bool {
 	})
 }
 
-// tripsOf returns the tripped interlocks that need an alarm. A blind one only does if it has held the Unit.
+// tripsOf returns the trips that need an alarm. A trip is harmless while the equipment is at rest, as with an open door in Idle. So an
+// interlock that is not bypassed needs an alarm only in these cases:
+//   - A measured value has tripped it while the Unit is in use.
+//   - The equipment runs although the Unit is Idle.
+//   - It concerns the run (see concernsRun). This includes blind trips.
 func (s *survey) tripsOf(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
 	return slices.DeleteFunc(slices.Clone(unit.Status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
 		inEffect := slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
@@ -129,7 +141,8 @@ func (s *survey) tripsOf(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
 	})
 }
 
-// concernsRun reports whether an interlock has held the Unit, or its manual run tolerates it.
+// concernsRun reports whether an interlock is a cause of the Unit's hold, or is tolerated by a manual run. A manual run tolerates a tripped
+// interlock so that the operator can clear it by hand.
 func concernsRun(unit *v1alpha1.Unit, interlock string) bool {
 	manual := ptr.Deref(unit.Status.Run, v1alpha1.UnitRun{}).Manual
 	if manual != nil && slices.Contains(manual.Tolerated, interlock) {
@@ -159,7 +172,8 @@ func indexOfTrip(trips []v1alpha1.TrippedInterlock, name string) int {
 	return slices.IndexFunc(trips, func(trip v1alpha1.TrippedInterlock) bool { return trip.Name == name })
 }
 
-// laterTrip returns the last interlock whose own condition has tripped it well after the hold began, or the zero value.
+// laterTrip returns the newest trip that is an incident of its own: a measured value has caused it more than sameHoldWindow after the hold
+// began. Without such a trip, the result has an empty name and no time.
 func laterTrip(hold *v1alpha1.UnitHold, trips []v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	var last v1alpha1.TrippedInterlock
 	after := timeOf(hold.StartedAt).Add(sameHoldWindow)

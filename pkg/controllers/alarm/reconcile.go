@@ -22,12 +22,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// This file is the worker that writes Alarms. A survey evaluates the alarm rules for each watched object (a "subject"). Tracks follow the
+// findings from one survey to the next. A problem is a track that gets an Alarm, together with the consequences that this Alarm lists.
+//
+// A large fault raises many alarms just when many Units must be held, and both need the store. So the worker writes in small batches, and
+// pauses while a Unit waits for a hold or a command (an "urgent" Unit).
+
 const (
 	// cacheLag is the longest time for which the worker waits until the cache has its last write.
 	cacheLag = 5 * time.Second
-	// longestYield is how long alarms wait for urgent Units. Units that starve must not silence all alarms.
+	// longestYield limits the pause for urgent Units. Otherwise a queue of Units that never empties would silence all alarms.
 	longestYield = 10 * time.Second
-	// longestSleep limits the wait for the end of a shelf, because the system time can change.
+	// longestSleep limits the sleep until a shelf (the temporary silencing of an Alarm) ends, because the system time can change meanwhile.
 	longestSleep = time.Minute
 	// restFactor keeps one namespace from using all the time of the worker: after a survey of 10 ms, the next one waits 40 ms.
 	restFactor = 4
@@ -103,7 +109,7 @@ func (c *Controller) survey(ctx context.Context, n *namespace, now time.Time) *s
 		})
 		if err != nil {
 			// The rules have panicked. Leave the Alarms of the subject as they are, and try again.
-			s.keep(subject)
+			s.leaveAsIs(subject)
 			s.recheckIn(settleTime)
 		}
 		c.mu.Lock()
@@ -195,7 +201,8 @@ func (c *Controller) write(ctx context.Context, namespace, name string, next cha
 	return work.IgnoreNotFound(err)
 }
 
-// dismiss reports to the runtimes of Units which of their occurrences need no further write.
+// dismiss reports to the runtimes of Units which occurrences need no further write. A runtime keeps an ended occurrence in its list until
+// it is dismissed, so that the server cannot miss a short alarm.
 func (c *Controller) dismiss(n *namespace, units []string) {
 	dismissed := map[string][]string{}
 	for _, t := range n.tracks {
@@ -203,6 +210,7 @@ func (c *Controller) dismiss(n *namespace, units []string) {
 		if t.id == "" || t.hasActiveAlarm() {
 			continue
 		}
+		// Either an Alarm has shown the occurrence, or the occurrence is a mere symptom that needs no Alarm.
 		if t.handled || t.onlyConsequence {
 			dismissed[t.source.Name] = append(dismissed[t.source.Name], t.id)
 		}
@@ -234,7 +242,7 @@ func (c *Controller) announce(n *namespace, changes []change) {
 	}
 }
 
-// storeCounts sets status.alarmCount of one batch of Units.
+// storeCounts sets status.alarmCount in one batch of Units. It counts the active Alarms of a Unit's tags that are not shelved.
 func (c *Controller) storeCounts(ctx context.Context, namespace string, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, s *survey) error {
 	counts := map[string]int32{}
 	for source, alarm := range stored {

@@ -18,6 +18,7 @@ import (
 //
 // A track is one detected fault. It "waits" until it has lasted long enough for an alarm, and it is "handled" once an Alarm has shown it.
 // An Alarm is "shelved" while an operator has silenced it.
+// A track is "due" when all its delays have passed. It is "onlyConsequence" if it is known to be a mere symptom of its cause.
 
 const (
 	// The findings of a group are one problem if they begin within groupWindow. The first of them is the cause of the others.
@@ -32,10 +33,11 @@ const (
 type problem struct {
 	*track
 	consequences []*track
-	// urgency is the highest priority of them all.
+	// urgency is the highest priority of the track and its consequences. So a Low cause cannot hide a High consequence.
 	urgency v1alpha1.AlarmPriority
 }
 
+// suppress adds a consequence. A consequence that still waits may be a glitch, so it does not raise the urgency.
 func (p *problem) suppress(t *track) {
 	p.consequences = append(p.consequences, t)
 	if t.waitOver && t.priority.Rank() < p.urgency.Rank() {
@@ -88,11 +90,13 @@ func rootOf(t *track, causes map[*track]*track) *track {
 	return t
 }
 
-// visibleCause returns the cause for a track that must be shown without a delay, or nil if the track needs its own Alarm.
-//
-// The first choice is a cause whose tree gets an Alarm anyway. Otherwise a new track keeps its waiting cause, and the caller raises that
-// cause early, because a fault that has held a Unit is no harmless glitch. A track that was shown before does not raise a waiting cause,
-// because that cause may be the remainder of a repair, and about to end.
+// visibleCause returns the cause under which to list a track that the operator must see at once, or nil if the track needs its own Alarm.
+// Take a Unit that a failed pump has held:
+//   - If the tree of the pump gets an Alarm anyway, the hold is listed there.
+//   - If the pump's track still waits and the hold is new, the pump stays the cause, and the caller raises its tree early. A fault that has
+//     held a Unit is no harmless glitch.
+//   - If the pump's track still waits and the hold was shown before, the hold gets its own Alarm. The pump's finding may be left over from
+//     a repair, and about to end. The same applies if the root of the tree is a mere symptom.
 func (all tracks) visibleCause(t *track, causes map[*track]*track, raised map[*track]bool) *track {
 	for _, source := range t.causes {
 		if cause := all[source]; cause.suppresses(t) && raised[rootOf(cause, causes)] {
@@ -158,10 +162,12 @@ func causesOf(sorted []*track, all tracks) map[*track]*track {
 	return causes
 }
 
-// suppresses reports whether a cause, which may be nil, hides a consequence. A shelved consequence keeps its Alarm, and so its shelf.
+// suppresses reports whether the track t can stand for a consequence, so that the consequence needs no Alarm. t is nil if the possible
+// cause has no finding.
 func (t *track) suppresses(consequence *track) bool {
 	switch {
 	case t == nil, t.shelved(), consequence.shelved():
+		// A shelved cause would silence its consequences too. A shelved consequence would lose its shelf if its Alarm were deleted.
 		return false
 	case consequence.hasActiveAlarm() && consequence.source.Reason == isa18.ReasonHeld:
 		// Keep an existing Alarm Held. A hold outlasts its cause, so a suppressed Alarm would be raised again after the repair.
@@ -179,8 +185,8 @@ func (t *track) suppresses(consequence *track) bool {
 	}
 }
 
-// withinBudget returns the problems that may have an Alarm. If there are more, it adds overflow as a problem that suppresses them.
-// stored is the number of Alarms.
+// withinBudget limits the number of Alarms in a namespace. stored is the number of Alarms that exist, and overflow is a track for the alarm
+// TooManyAlarms. The problems that find no room become consequences of overflow, which is then the first problem of the result.
 func withinBudget(problems []*problem, overflow *track, stored int) []*problem {
 	excess := &problem{track: overflow, urgency: overflow.priority}
 	var kept []*problem
@@ -210,7 +216,8 @@ func withinBudget(problems []*problem, overflow *track, stored int) []*problem {
 	return kept
 }
 
-// exempt reports whether a source gets an Alarm whatever the budget. A Unit has one such source, and a namespace a few.
+// exempt reports whether a source gets an Alarm even if the budget is used up. These sources cannot cause a flood, because there is only
+// one for each Unit, and a few for each namespace.
 func exempt(source v1alpha1.AlarmSpec) bool {
 	general := source.Kind == isa18.KindNamespace || source.Kind == isa18.KindServer
 	return general || source.Reason == v1alpha1.ReasonNotSafe

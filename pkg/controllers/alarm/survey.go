@@ -11,6 +11,14 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
+// A survey is one evaluation of the alarm rules for a namespace. The rules look at objects and at the reports of runtimes, and have no
+// memory. A "source" is what one Alarm is about, such as "the IOModule pump, reason NotOnline". A "subject" is an object with all its
+// sources. Both have the type AlarmSpec. For each source, a rule has three possible answers:
+//
+//	it calls raise      the problem exists
+//	it calls leaveAsIs  the rule cannot judge now, for example because a runtime is silent
+//	it calls neither    there is no problem, so an active Alarm ends
+
 const (
 	// settleTime is how long a problem that often passes must last before it is an alarm. A restart of a program takes less time.
 	settleTime = 10 * time.Second
@@ -28,26 +36,31 @@ const (
 type finding struct {
 	priority                      v1alpha1.AlarmPriority
 	summary, instruction, details string
-	// keepsSummary is true if an active Alarm keeps its summary.
+	// keepsSummary is true if the summary is only for a new occurrence. An Alarm that is already active keeps its stored summary.
 	keepsSummary bool
-	// fromStore is true if the texts are those of the stored Alarm.
+	// fromStore is true if no rule has made the finding. It was copied from a stored Alarm whose source the rules cannot judge yet.
 	fromStore bool
 
-	// id is set if a runtime identifies the occurrence. Otherwise, if recurs is true, a later since is a new occurrence.
-	id     string
+	// id is the runtime's name for the occurrence. Only the alarms of tags have an id. Another id means a new occurrence.
+	id string
+	// recurs applies to a finding without an id. If it is true, a later value of since means a new occurrence, even though the problem has
+	// not ended in between. An example is a second interlock that trips during a hold.
 	recurs bool
-	// since is when the problem began, and until when it ended. Both may be zero.
+	// since is when the problem began, or zero if that is unknown. until is when the problem ended, or zero while it lasts.
 	since, until time.Time
 	// wait is how long the problem must last before it is an alarm.
 	wait time.Duration
-	// mayBeStarting is true for the silence of a node or a program. It waits for startTime after the server's start or its cause's end.
+	// mayBeStarting is true if the problem is a silent node or program, which is normal while a plant powers up. Such a finding becomes an
+	// alarm no earlier than startTime after the start of the controller, and after the end of its cause.
 	mayBeStarting bool
-	// immediate is true if an Alarm must show the finding without a pause: its own, or that of a cause.
+	// immediate is true if the operator must see the problem at once: in its own Alarm, or in the Alarm of a cause. The wait of that cause
+	// is then cut short.
 	immediate bool
 
 	// causes are the sources that explain the alarm while they are active, the most likely first. They never form a circle.
 	causes []v1alpha1.AlarmSpec
-	// onlyConsequence is true if the runtime has named the cause. The finding is no alarm while that cause is not active.
+	// onlyConsequence is true if the finding is known to be a mere symptom, such as a bad measurement that the runtime blames on a lost
+	// device. Such a finding gets no Alarm while its cause is not active.
 	onlyConsequence bool
 	// group is equal for findings that are one problem if they begin together. The first of them is the cause of the others.
 	group string
@@ -55,7 +68,7 @@ type finding struct {
 
 func (f *finding) ended() bool { return !f.until.IsZero() }
 
-// follows reports whether the finding is a later occurrence than the one with an id and a beginning.
+// follows reports whether the finding is a new occurrence, compared with a known occurrence that has this id and began at since.
 func (f *finding) follows(id string, since time.Time) bool {
 	if f.id != "" {
 		return f.id != id
@@ -76,8 +89,8 @@ type survey struct {
 	reporting []string
 	// recheck is the time until the rules may have another result without an event, or 0.
 	recheck time.Duration
-	// results counts the calls of raise, keep and recheckIn.
-	// A subject whose rules make no such call needs no further surveys.
+	// results counts the calls of raise, leaveAsIs and recheckIn. If the rules of a subject make no such call, the subject is healthy, and
+	// surveys skip it until it changes.
 	results int
 }
 
@@ -87,7 +100,8 @@ func newSurvey(o *Options, namespace string, now time.Time) *survey {
 	}
 }
 
-// raise adds a finding. Of several for one source, the first one with the shortest wait counts.
+// raise adds a finding. Several rules can find the same problem, as when both the probe and a runtime lose a device. The finding with the
+// shortest wait then wins. With equal waits, the first finding wins.
 func (s *survey) raise(source v1alpha1.AlarmSpec, f finding) {
 	s.results++
 	if other, found := s.findings[source]; found && other.wait <= f.wait {
@@ -97,17 +111,19 @@ func (s *survey) raise(source v1alpha1.AlarmSpec, f finding) {
 	s.findings[source] = f
 }
 
-// keep records that the rules cannot judge a source now, or any source of a subject. Their Alarms stay as they are.
-func (s *survey) keep(source v1alpha1.AlarmSpec) {
+// leaveAsIs records that the rules cannot judge a source now, so that its Alarm neither begins nor ends. Passing a subject does the same
+// for all sources of that subject.
+func (s *survey) leaveAsIs(source v1alpha1.AlarmSpec) {
 	s.results++
 	s.unknown[source] = true
 }
 
-// keeps reports whether a source without a finding is unknown.
-func (s *survey) keeps(source v1alpha1.AlarmSpec) bool {
+// cannotJudge reports whether a rule has called leaveAsIs for a source or for its subject.
+func (s *survey) cannotJudge(source v1alpha1.AlarmSpec) bool {
 	return s.unknown[source] || s.unknown[subjectOf(source)]
 }
 
+// recheckIn asks for another survey after a delay. The shortest requested delay wins.
 func (s *survey) recheckIn(delay time.Duration) {
 	s.results++
 	delay = max(delay, time.Millisecond)
@@ -120,7 +136,8 @@ func sourceOf(kind, name, reason string) v1alpha1.AlarmSpec {
 	return v1alpha1.AlarmSpec{Kind: kind, Name: name, Reason: reason}
 }
 
-// subjectOf returns the object of a source, or all tags of its Unit.
+// subjectOf returns the subject to which a source belongs. The tags of a Unit are a subject of their own, because their alarms come from
+// the runtime and not from the Unit's status.
 func subjectOf(source v1alpha1.AlarmSpec) v1alpha1.AlarmSpec {
 	subject := sourceOf(source.Kind, source.Name, "")
 	if source.Tag != "" {
@@ -129,7 +146,8 @@ func subjectOf(source v1alpha1.AlarmSpec) v1alpha1.AlarmSpec {
 	return subject
 }
 
-// summarize returns the first form that fits into a summary, with a name in place of its NAME. If none fits, it shortens the name.
+// summarize fills a name into a form such as "NAME is held". The caller passes the most detailed form first, and gets the first result that
+// is short enough for a summary. If all are too long, summarize uses the last form and shortens the name.
 func summarize(name string, forms ...string) string {
 	room := 0
 	for _, form := range forms {

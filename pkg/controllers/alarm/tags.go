@@ -13,6 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// The runtime of a Unit reads the tags, and so it is the runtime that detects their alarms, such as a level above its limit. The rules in
+// this file check the runtime's list and turn it into findings. A source is what one Alarm is about, and a subject is a set of sources.
+
 const (
 	// maxTagPath is more than the length of any CONTROLMODULE/TAG.
 	maxTagPath = 512
@@ -37,7 +40,8 @@ func (s *survey) addRuntime(name string) {
 	contacts := s.Contacts(key)
 	active := slices.IndexFunc(contacts, func(c runtimelink.Contact) bool { return knowsAlarms(&c, unit) })
 	if active < 0 {
-		s.keep(tagsOf(name))
+		// No runtime has a reliable list now. Silence does not show that an alarm has ended.
+		s.leaveAsIs(tagsOf(name))
 		return
 	}
 	reported := &contacts[active].Reported
@@ -46,7 +50,8 @@ func (s *survey) addRuntime(name string) {
 	limit := max(maxFindings-len(s.findings), runtimeapi.MaxAlarms)
 	alarms := reported.Alarms[:min(len(reported.Alarms), limit)]
 	if reported.AlarmCount > len(alarms) {
-		s.keep(tagsOf(name))
+		// The list is incomplete, so an alarm that it lacks may still be active.
+		s.leaveAsIs(tagsOf(name))
 		s.raise(tooMany(s.namespace))
 	}
 	// blind has the IOModules that an active alarm names as the reason for a missing value.
@@ -87,6 +92,7 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 	valid := storableID && notice.Printable(source.Tag, maxTagPath) == source.Tag
 	switch a.Reason {
 	case v1alpha1.ReasonOutsideLimits:
+		// A value above HighHigh is above High too. Name the outer limit as the cause, so that the operator sees only one Alarm.
 		source.Limit = a.Limit
 		outer, isLimit := outerLimit(source)
 		valid = valid && isLimit
@@ -97,6 +103,7 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 		f.group = unit.Name + "/" + a.Reason
 		f.wait = verdictTime
 		if module := a.Cause.IOModule; module != "" {
+			// The runtime blames the whole device. So there is no need to wait whether an alarm of the device will explain the tag.
 			f.causes = []v1alpha1.AlarmSpec{deviceOf(module)}
 			f.onlyConsequence = true
 			f.wait = 0
@@ -117,7 +124,8 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 	}
 }
 
-// knowsAlarms reports whether a runtime is the active one, and knows the alarms of the previous one.
+// knowsAlarms reports whether a runtime's list of alarms can be trusted. The server must have chosen the runtime as the active runtime, the
+// runtime must know that, and it must have received the alarms from before its start.
 func knowsAlarms(c *runtimelink.Contact, unit *v1alpha1.Unit) bool {
 	if !c.InContact || c.Gone {
 		return false

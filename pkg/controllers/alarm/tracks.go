@@ -9,13 +9,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// track follows the present problem of an alarm's source from one survey to the next. A survey has no memory, so the track measures the
-// delays: how long the problem has lasted, and how long ago a cause has suppressed it.
+// track follows one problem from one survey to the next. A survey is one evaluation of all alarm rules, and has no memory. So the track
+// measures the delays that keep short glitches, and the aftermath of a repair, away from the operator.
 //
-// A survey is one evaluation of all alarm rules. A track passes two delays before it gets its own Alarm:
-//
-//	foundAt      + finding.wait → waitOver: the problem is more than a short glitch
-//	suppressedAt + settleTime   → due: the problem has also outlasted the cause that has suppressed it, if there was one
+// The life of a track:
+//   - A survey finds the problem, which sets foundAt.
+//   - After finding.wait, the problem is more than a glitch: waitOver becomes true.
+//   - While the Alarm of a cause stands for the problem ("suppresses" it), each survey moves suppressedAt forward.
+//   - due becomes true when waitOver is true and the last suppression, if any, is settleTime ago. The track then gets its own Alarm.
+//   - handled becomes true as soon as a stored Alarm shows the problem, whether its own Alarm or the Alarm of the cause.
+//   - When the problem ends, the track is deleted. If the operator should have seen it and has not, the track stays until it is handled.
 type track struct {
 	finding
 	source v1alpha1.AlarmSpec
@@ -45,9 +48,10 @@ func (t *track) beganAt() time.Time { return cmp.Or(t.since, t.foundAt) }
 // hasActiveAlarm reports whether the source has an active Alarm.
 func (t *track) hasActiveAlarm() bool { return t.stored != nil && t.stored.Active() }
 
+// shelved reports whether an operator has silenced the Alarm of the source for some time.
 func (t *track) shelved() bool { return t.stored != nil && t.stored.Status.Shelf != nil }
 
-// add continues the track of a finding, or begins one.
+// add gives the track of a source its newest finding. A new occurrence gets a new track, so that its delays begin again.
 func (all tracks) add(source v1alpha1.AlarmSpec, f finding, now time.Time) {
 	if t := all[source]; t == nil || f.follows(t.id, t.since) {
 		all[source] = &track{source: source, foundAt: now, waitOver: f.wait == 0}
@@ -55,9 +59,12 @@ func (all tracks) add(source v1alpha1.AlarmSpec, f finding, now time.Time) {
 	all[source].finding = f
 }
 
-// update applies a survey. startedAt is when the controller started.
+// update begins, continues and deletes tracks according to a survey, and then advances their delays. startedAt is when the controller
+// started.
 func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, startedAt time.Time) {
-	unknown := func(source v1alpha1.AlarmSpec) bool { return s.keeps(source) || s.awaitsReports(source, startedAt) }
+	unknown := func(source v1alpha1.AlarmSpec) bool {
+		return s.cannotJudge(source) || s.awaitsReports(source, startedAt)
+	}
 	for source, f := range s.findings {
 		all.add(source, f, s.now)
 	}
@@ -70,11 +77,12 @@ func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alar
 		case found:
 		// The problem continues.
 		case t.waitOver && unknown(source):
-		// The rules cannot judge the source now.
+			// The rules cannot judge the source now. Keep the track, because missing information must not end an alarm.
 		case t.waitOver && neverShown:
 			// The problem has ended before its Alarm was written. The operator must still see it.
 			t.until = cmp.Or(t.until, s.now)
 		default:
+			// The problem was only a glitch or a symptom, or it has ended after the operator could see it.
 			delete(all, source)
 		}
 	}
@@ -84,7 +92,8 @@ func (all tracks) update(s *survey, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alar
 	}
 }
 
-// resumeStored begins a track for each active Alarm whose source the rules cannot judge yet, for example after a change of the leader.
+// resumeStored rebuilds tracks from the active Alarms whose sources the rules cannot judge yet. Tracks exist only in memory, and an Alarm
+// without a track is ended. So a new leader would otherwise end these Alarms, and raise them again a moment later.
 func (all tracks) resumeStored(stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, unknown func(v1alpha1.AlarmSpec) bool, now time.Time) {
 	resume := func(source v1alpha1.AlarmSpec, f finding) {
 		if all[source] == nil && unknown(source) {
@@ -125,6 +134,7 @@ func (all tracks) recordSuppression(t *track, now time.Time) {
 // when a device returns, its tags need a moment to get values again.
 func (t *track) setDue(s *survey, startedAt time.Time) {
 	if t.ended() || t.hasActiveAlarm() {
+		// There is nothing to wait for: the problem cannot last any longer, or the operator already sees it.
 		t.waitOver = true
 		t.due = true
 		return

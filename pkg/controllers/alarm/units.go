@@ -19,6 +19,10 @@ import (
 )
 
 // These rules find the alarms in the status of a Unit. summarize puts the name of the Unit in place of NAME.
+//
+// A rule calls raise if it finds a problem, and leaveAsIs if it cannot judge yet. If it calls neither, an active Alarm ends. The "causes"
+// of a finding are other alarms that would explain it: while one of them is active, the operator sees only that Alarm. A Unit is "at rest"
+// in Idle, Complete, Stopped and Aborted.
 
 const checkSteps = "The equipment may have missed steps. Check it."
 
@@ -46,8 +50,8 @@ func stateOf(unit *v1alpha1.Unit) isa88.State {
 // inUse reports whether a Unit is not at rest.
 func inUse(unit *v1alpha1.Unit) bool { return isa88.Active(stateOf(unit)) }
 
-// inRun reports whether a Unit, which may be nil, has a run. That raises the priority of some alarms. Resetting does not count, because a
-// higher priority asks for a new acknowledgement.
+// inRun reports whether a Unit, which may be nil, is in a run. Some alarms have a higher priority then. Resetting does not count, because
+// otherwise each RESET would raise their priority, and the operator would have to acknowledge them again.
 func inRun(unit *v1alpha1.Unit) bool {
 	if unit == nil {
 		return false
@@ -59,6 +63,8 @@ func inRun(unit *v1alpha1.Unit) bool {
 func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
 	if safe == nil || plantconfig.NotSupervised(safe) {
+		// The Unit need not be stopped now, or the condition cannot judge some equipment, such as a device that is out of service. Neither
+		// is an alarm by itself.
 		s.addOverdueStop(unit)
 		return
 	}
@@ -73,13 +79,14 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	form := "NAME lacks its hold values"
 	switch {
 	case safe.Reason == v1alpha1.ReasonPending:
-		s.keep(source)
+		// A stop is under way. If it repeats a stop that has failed, the Alarm must stay until the result is known.
+		s.leaveAsIs(source)
 		return
 	case safe.Status == metav1.ConditionUnknown:
 		form = "NAME is not observed"
 		f.wait = settleTime
 		f.mayBeStarting = true
-		// A danger that was observed before has not ended.
+		// If the Alarm already reports a danger such as "has not stopped", keep that text. Losing the runtime has not ended the danger.
 		f.keepsSummary = true
 	case safe.Reason == v1alpha1.ReasonHoldPlanOutdated:
 		// After each edit, the runtime needs a moment to load the new plan.
@@ -104,7 +111,8 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	}
 }
 
-// addOverdueStop adds the alarm for a device that answers, but does not take the stop that it is owed.
+// addOverdueStop adds the alarm NotSafe for a device that has missed a stop while it was out of service, and that answers now but still
+// does not accept that stop.
 func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
 	for _, device := range unit.Status.OutOfService {
 		if device.OwedStop == v1alpha1.OwedStopOverdue {
@@ -118,7 +126,8 @@ func (s *survey) addOverdueStop(unit *v1alpha1.Unit) {
 	}
 }
 
-// failedSequence returns a sequence that has not brought the Unit to rest, or nil. Other sequences hold the Unit when they fail.
+// failedSequence returns the Unit's hold, stop, abort or complete sequence if it has failed, and otherwise nil. The other sequences need no
+// alarm of their own, because their failure holds the Unit, which raises the alarm Held.
 func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	sequence := unit.Status.Sequence
 	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
@@ -192,7 +201,8 @@ type conditionRule struct {
 	reason, summary string
 }
 
-// conditionRules returns the rules. Of two with the same reason, the first one explains the second.
+// conditionRules returns the rules. Two of them raise RuntimeNotReady. RuntimeDeployed comes first so that its message wins: a pod that
+// cannot be deployed explains why no runtime answers.
 func conditionRules() []conditionRule {
 	const is, isNot = metav1.ConditionTrue, metav1.ConditionFalse
 	return []conditionRule{
@@ -207,7 +217,8 @@ func conditionRules() []conditionRule {
 	}
 }
 
-// appliesTo reports whether the rule raises an alarm in the state of a Unit. The other problems of a Unit at rest are its blockers.
+// appliesTo reports whether the rule raises an alarm in the present state of a Unit. At rest, most problems need no operator at once, and
+// status.blockers shows them before the next start.
 func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 	switch {
 	case inUse(unit):
@@ -215,6 +226,7 @@ func (r conditionRule) appliesTo(unit *v1alpha1.Unit) bool {
 	case unit.DeletionTimestamp != nil:
 		return false
 	case unit.Status.MonitorOnly:
+		// Such a Unit does its work without being started, so missing or late values matter at rest too.
 		return r.reason == isa18.ReasonRuntimeNotReady || r.reason == v1alpha1.ReasonValuesTooOld
 	default:
 		// Report a missing runtime even at rest, because without it no tag can raise an alarm.
@@ -237,8 +249,9 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 			continue
 		}
 		if c.Status == metav1.ConditionUnknown {
-			s.keep(source)
+			s.leaveAsIs(source)
 		}
+		// A planned move of the runtime to another pod is no problem.
 		if c.Status != rule.status || c.Reason == v1alpha1.ReasonRuntimeMoving {
 			continue
 		}

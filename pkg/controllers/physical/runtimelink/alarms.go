@@ -24,8 +24,16 @@ import (
 
 // Alarms flow in both directions. The runtime reports the alarms of its tags. The server sends back the stored Alarms, so that a new
 // runtime continues them. In a flood, a runtime has more alarms than fit into its reported state, and the server fetches the whole list.
+//
+//	a new runtime            AlarmsKnown is false: its list means nothing until sendAlarms has sent it the existing alarms
+//	normal operation         each reported state has the whole list
+//	a flood                  a reported state has only the most urgent alarms, and fetchAlarms gets them all
+//	the runtime steps down   it has handed the Unit over: AlarmsKnown is false again, and its last list goes to the successor
+//
+// An occurrence is one period in which an alarm is active. The server "dismisses" an occurrence when it has nothing more to store about it.
+// Only then does the runtime drop an ended occurrence from its list.
 
-// alarmPause is the time between two requests for the alarms of one runtime. They change once a second.
+// alarmPause is the shortest time between two exchanges of alarms with one runtime. A runtime updates its list only about once a second.
 const alarmPause = 500 * time.Millisecond
 
 // alarmList is the newest list of all alarms of a runtime.
@@ -52,7 +60,8 @@ func (l *alarmList) keep(next runtimeapi.AlarmList) {
 // runtimeapi.MaxAlarms alarms.
 func (l *alarmList) fetched() bool { return len(l.Alarms) > runtimeapi.MaxAlarms }
 
-// receive handles a reported state. During a flood, the last fetched list stays until the next one arrives.
+// receive takes the list from a reported state. During a flood, it keeps the last fetched list instead, because the shortened list in the
+// reported state would drop most alarms until the next fetch.
 func (l *alarmList) receive(reported *runtimeapi.ReportedState) {
 	hasFetchedList := l.fetched() && l.BootID == reported.Runtime.BootID
 	switch {
@@ -76,7 +85,8 @@ func flooded(reported *runtimeapi.ReportedState) bool {
 	return reported.AlarmCount > len(reported.Alarms)
 }
 
-// StoredAlarms returns Options.StoredAlarms for a cache. modulesOf returns the names of the devices that a Unit uses.
+// StoredAlarms returns the function for Options.StoredAlarms. That function finds the Alarms of a Unit and of its devices, and the Alarms
+// that list one of these as a consequence, such as the Alarm of a failed node. modulesOf returns the names of the devices that a Unit uses.
 func StoredAlarms(
 	alarms caches.Alarms, modulesOf func(unit types.NamespacedName) []string,
 ) func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
@@ -155,7 +165,8 @@ type sentAlarms struct {
 	revision int64
 }
 
-// sendAlarms sends the stored alarms to the active runtime, if they or its list have changed.
+// sendAlarms sends the stored alarms to the active runtime. It sends nothing if neither the stored alarms nor the runtime's own list have
+// changed since the last time.
 func (s *session) sendAlarms(ctx context.Context) error {
 	reported := s.state().Reported
 	stored, known := s.storedAlarms(s.unit)
@@ -180,6 +191,7 @@ func (s *session) sendAlarms(ctx context.Context) error {
 	return err
 }
 
+// fetchAlarms fetches the runtime's whole list during a flood, unless the session already has its newest revision.
 func (s *session) fetchAlarms(ctx context.Context) error {
 	s.mu.Lock()
 	fetches := s.alarms.outdated(&s.reported)
@@ -195,7 +207,8 @@ func (s *session) fetchAlarms(ctx context.Context) error {
 
 // receiveAlarms handles a reported state, and keeps its alarms for the next runtime. The caller holds mu.
 func (s *session) receiveAlarms(reported runtimeapi.ReportedState) {
-	// A runtime that steps down reports its list one last time. Treat that list as known, so that the next runtime gets it.
+	// A runtime that has stepped down reports AlarmsKnown as false, but its first such report has its final list. Treat that list as known,
+	// so that the successor gets it. s.alarms is cleared below, so the BootIDs differ for all later reports.
 	last := reported.SteppedDown && s.alarms.BootID == reported.Runtime.BootID
 	reported.AlarmsKnown = reported.AlarmsKnown || last
 	s.alarms.receive(&reported)
@@ -210,7 +223,8 @@ func (s *session) receiveAlarms(reported runtimeapi.ReportedState) {
 	}
 }
 
-// storeAlarms stores a fetched list. Without one, it falls back to the most urgent alarms: an old list would hide new ones.
+// storeAlarms stores a fetched list. list is nil if the request has failed. The session then falls back to the shortened list in the
+// reported state, because keeping an old complete list would hide new urgent alarms.
 func (s *session) storeAlarms(list *runtimeapi.AlarmList) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -24,16 +24,17 @@ type Contact struct {
 	Terminating bool
 	// Gone is true if the pod no longer exists. Its runtime may still run, so the contact stays until its lease has ended.
 	Gone bool
-	// Reported is the last reported state, or the zero value. Do not change its Alarms. They are the whole list, unless AlarmCount is
-	// higher: then the server has fetched only the most urgent ones so far. Without AlarmsKnown the list is empty.
+	// Reported is the last reported state, or the zero value. Its slice Alarms is shared, so do not change it. The slice is empty while
+	// AlarmsKnown is false. If AlarmCount exceeds its length, it has only the most urgent alarms.
 	Reported runtimeapi.ReportedState
 	// InContact is true while the runtime reports, and accepts the desired state.
 	InContact bool
-	// Silent is the time since the runtime last reported, without the stalls of the server. One that accepts no desired state is silent.
+	// Silent is the time since the runtime last reported, not counting times in which the server itself was stalled. The reports of a
+	// runtime that accepts no desired state do not count, because the server cannot control such a runtime.
 	Silent time.Duration
 	// Renewing is true while the desired state grants the runtime a lease, which permits it to start equipment.
 	Renewing bool
-	// LeaseLeft is the time until the last lease from this leader can no longer have an effect.
+	// LeaseLeft is how long the runtime may still move equipment under the last lease that this server has granted.
 	LeaseLeft time.Duration
 }
 
@@ -83,6 +84,7 @@ func (c *Controller) End(unit types.NamespacedName, pod types.UID) bool {
 func (c *Controller) Contacts(unit types.NamespacedName) []Contact {
 	c.mu.Lock()
 	sessions := c.sessionsOf(unit)
+	// sessionsOf puts the sessions of pods that no longer exist first, so their number identifies them below.
 	gone := len(c.gone[unit])
 	c.mu.Unlock()
 	contacts := make([]Contact, len(sessions))
@@ -99,7 +101,8 @@ func (c *Controller) sessionsOf(unit types.NamespacedName) []*session {
 	return slices.AppendSeq(slices.Clone(c.gone[unit]), maps.Values(c.sessions[unit]))
 }
 
-// checkContacts reports runtimes that fell silent or accept no desired state.
+// checkContacts does the periodic work until ctx ends: it detects runtimes that have fallen silent, and frees the data of deleted pods and
+// Units.
 func (c *Controller) checkContacts(ctx context.Context) {
 	work.Every(ctx, c.Clock, contactCheck, func() {
 		// Advance the listening clock, which treats a long time between two readings as a stall of the server.

@@ -20,9 +20,12 @@ import (
 
 // The journal must show each time in which no runtime observed a Unit, or in which events were lost. This file tracks up to which time the
 // journal is complete, and creates the records of these gaps.
+//
+// For example, the journal is complete until 10:00:00, and then the runtime's node fails. The next runtime begins to observe at 10:00:20.
+// The journal gets a gap for these 20 seconds. A "switchover" is a planned move, in which the previous runtime hands over in order.
 
 const (
-	// maxSwitchover is the pause between two runtimes from which a planned switchover counts as a gap.
+	// maxSwitchover is the limit for the pause between two runtimes in a switchover. A shorter pause is not recorded as a gap.
 	maxSwitchover = 2 * time.Second
 	// handoverTime is how long the server waits for the last events of a runtime that ends.
 	handoverTime = 10 * time.Second
@@ -32,14 +35,16 @@ const (
 	firstStartTime = 2 * time.Minute
 )
 
-// coverage is how far the journal has the events of a Unit. All its sessions share it, and it outlives their pods.
+// coverage records up to which time the journal is complete for a Unit. The sessions to all runtimes of the Unit share it, so that a new
+// runtime's gap can begin where the previous runtime's events end.
 type coverage struct {
 	unit types.NamespacedName
 
 	mu sync.Mutex
-	// until is the time before which each event is stored or in a stored gap. It is zero until a runtime has shown that to this leader.
+	// until is the time before which the journal has each event, or a gap in its place. It is kept only in memory, so after a start of the
+	// server it is zero until a runtime reports.
 	until time.Time
-	// ended is true if the last runtime has reported its last event.
+	// ended is true if the runtime has ceased to observe at until, and has reported that. If it is false, later events may still arrive.
 	ended bool
 }
 
@@ -74,7 +79,8 @@ func (c *coverage) state() (until time.Time, ended bool) {
 	return c.until, c.ended
 }
 
-// cover records that the journal has the events of this runtime before a time, and whether these were its last.
+// cover advances the coverage, because the journal now has all events of this runtime before until. ended is true if the runtime has ceased
+// to observe then. The coverage never moves back.
 func (s *session) cover(until time.Time, ended bool) {
 	s.mu.Lock()
 	// After a runtime was replaced, only its successor can show that the journal is complete.
@@ -99,11 +105,14 @@ func (s *session) cover(until time.Time, ended bool) {
 //   - the end of the coverage, or began.At if that is later
 //   - the Unit's last event in the journal, because a new leader has no coverage yet
 //   - the creation of the Unit
+//
+// began.At is when an earlier run of the program last observed in the same pod, or zero.
 func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCreated time.Time) (gap runtimeapi.Event, err error) {
 	observedSince := began.Until
 	from, ended := s.coverage.state()
 	from = times.Later(from, began.At)
-	// A quick switchover is no gap. While that is not known yet, return an error, so that the caller tries again.
+	// A quick switchover is no gap. Its length is known only when the previous runtime has reported its end. Until then, but for at most
+	// handoverTime, return an error, so that the caller tries again.
 	if began.Outcome == runtimeapi.OutcomeSwitchover {
 		if ended && observedSince.Sub(from) < maxSwitchover {
 			return gap, nil
@@ -117,6 +126,7 @@ func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCre
 			return gap, err
 		}
 	}
+	// Record no gap before the first runtime of a new Unit, or if the observations of the two runtimes overlap.
 	startedWithUnit := s.pod.created.Sub(unitCreated) < firstPodTime && observedSince.Sub(unitCreated) < firstStartTime
 	isFirst := from.IsZero() && startedWithUnit
 	if isFirst || !from.Before(observedSince) {

@@ -86,7 +86,7 @@ func TestLastDesiredStateKeepsWhatTheAbortNeeds(t *testing.T) {
 			Run: &v1alpha1.UnitRun{ID: "run"}, FailedStop: &v1alpha1.FailedStop{ID: "stop"},
 		}
 		for _, l := range []*session{{reported: runtimeapi.ReportedState{Desired: before}}, {lastDesired: before}} {
-			l.endingSince = time.Unix(1e9, 0)
+			l.abortingSince = time.Unix(1e9, 0)
 			want := *before
 			want.State = isa88.Aborting
 			want.Revision = l.current().Revision

@@ -19,6 +19,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
+// A runtime notes what happens at the equipment, such as a tripped interlock or an executed step, and keeps these events until the server
+// confirms them. This file fetches the events and stores them in the journal. Each request carries a cursor, which confirms the events of
+// the previous response. An event may arrive twice, but is stored once, because the UID of its record comes from its id.
+
 const (
 	// eventPause is the shortest time between two requests for the events of a runtime. They gather meanwhile.
 	eventPause = 200 * time.Millisecond
@@ -35,7 +39,8 @@ type Journal interface {
 	List(ctx context.Context, query journal.Query) (journal.Page, error)
 }
 
-// eventActions returns the records that a runtime may add.
+// eventActions returns the types and actions of the records that a runtime may add. Other events are dropped, so that a compromised runtime
+// cannot forge a record such as a user's command.
 func eventActions() map[v1alpha1.RecordType][]string {
 	return map[v1alpha1.RecordType][]string{
 		v1alpha1.RecordInterlock: {v1alpha1.ActionTripped, v1alpha1.ActionCleared},
@@ -112,6 +117,7 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 		e.At = corrected(e.At)
 		e.Until = corrected(e.Until)
 		// Gap events with the actions Began and Ended mark when this runtime began and ceased to observe. They are not stored themselves.
+		// gapBefore turns Began into an event for the unobserved time before it, or into an empty event, which the filter below drops.
 		if e.Type == v1alpha1.RecordGap && e.Action == v1alpha1.ActionBegan {
 			if e, err = s.gapBefore(ctx, e, created); err != nil {
 				return 0, err
@@ -126,6 +132,7 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 		return 0, err
 	}
 	if len(list.Events) > 0 {
+		// Note up to which time the journal is now complete.
 		s.cover(corrected(list.CompleteUntil), ended)
 	}
 	*cursor = list.Next
@@ -160,6 +167,7 @@ func recordOf(unit types.NamespacedName, uid types.UID, e runtimeapi.Event) *v1a
 		Subject: text(e.Subject), Outcome: text(e.Outcome), Message: text(e.Message), CorrelationID: text(e.CorrelationID),
 		Priority: v1alpha1.AlarmPriority(text(string(e.Priority))),
 	}
+	// Accept only the id of a run of this Unit. Each such id ends with a suffix that comes from the Unit's UID.
 	if strings.HasSuffix(e.RunID, records.RunSuffix(uid)) {
 		record.RunID = text(e.RunID)
 	}

@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// FenceTime is how long a lease can have an effect after its reported state. A write at the end of the lease needs time to arrive.
+	// FenceTime is how long after a reported state the lease that counts from it can still move equipment. It is longer than the lease,
+	// because a write that the runtime sends at the last moment needs time to reach the device.
 	FenceTime = runtimeapi.Lease + 2*time.Second
-	// stall is the gap between two checks of the contacts that shows a pause of the server.
+	// stall is the longest normal time between two readings of the listeningClock. A longer gap means that the server itself was paused.
 	stall = time.Second
 )
 
@@ -20,16 +21,24 @@ const (
 //
 // The server grants a lease by sending back the uptime from the runtime's newest reported state. The lease lasts for runtimeapi.Lease from
 // that uptime. So the two clocks need not agree, and a delayed message cannot extend a lease.
+//
+// Two runtimes of a Unit must never have a lease at the same time. For example:
+//
+//	10:00:00  a reported state with the uptime 70 s arrives (heard, heardAt)
+//	10:00:01  the server sends 70 s back, so the runtime may start equipment until its uptime is 73 s
+//	10:00:05  endsAt: unless the lease was renewed, another runtime can safely take over
 type lease struct {
-	// heard is from the newest reported state, which arrived at heardAt.
-	heard   runtimeapi.RuntimeInfo
+	// heard has the uptime in the newest reported state, and the BootID, which changes when the runtime's program restarts.
+	heard runtimeapi.RuntimeInfo
+	// heardAt is when that reported state arrived, by the server's clock.
 	heardAt time.Time
 	// endsAt is the time at which the last granted lease no longer has an effect.
 	endsAt time.Time
 }
 
-// hear records a reported state, and reports whether it makes a lease possible again. It ignores an older one: reported states arrive
-// both in the stream and in responses, in any order.
+// hear records the uptime in a reported state. It returns true if the previous uptime was too old for a lease, so that the caller can now
+// renew the lease at once. It ignores an uptime that is not newer, because reported states arrive both in the stream and in responses, in
+// any order.
 func (l *lease) hear(info runtimeapi.RuntimeInfo, now time.Time) bool {
 	if info.BootID == l.heard.BootID && info.Uptime <= l.heard.Uptime {
 		return false
@@ -40,10 +49,12 @@ func (l *lease) hear(info runtimeapi.RuntimeInfo, now time.Time) bool {
 	return wasOld
 }
 
+// isOld reports whether a lease that counts from the last heard uptime would already have expired.
 func (l *lease) isOld(now time.Time) bool { return now.Sub(l.heardAt) >= runtimeapi.Lease }
 
-// renew returns the uptime to send back, and records the end of the lease if the desired state grants one. Instead of an old uptime it
-// returns 0, because a restarted program could take that uptime for its own.
+// renew returns the uptime to send back in a desired state. granted is true if that state gives this runtime the lease. If the uptime is
+// old, renew returns 0, which means "no lease": the program may have restarted meanwhile, and would compare the old uptime with its new
+// clock.
 func (l *lease) renew(granted bool, now time.Time) time.Duration {
 	if l.isOld(now) {
 		return 0
@@ -55,6 +66,7 @@ func (l *lease) renew(granted bool, now time.Time) time.Duration {
 }
 
 // listeningClock measures the time in which the server could have received reported states. It leaves out the server's own stalls.
+// Otherwise all runtimes would look silent after a stall, and be replaced.
 type listeningClock struct {
 	clock clock.PassiveClock
 
@@ -63,7 +75,8 @@ type listeningClock struct {
 	elapsed time.Duration
 }
 
-// now returns the time so far. Call it at least every contactCheck.
+// now advances the clock and returns its reading. Call it at least every contactCheck, because it takes a long gap between two calls for a
+// stall.
 func (l *listeningClock) now() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

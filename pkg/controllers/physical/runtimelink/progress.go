@@ -28,17 +28,22 @@ type progresses struct {
 	byUnit map[types.UID]reportedProgress
 }
 
+// reportedProgress is what the last active runtime of a Unit leaves to its successor. The active runtime is the one that operates the
+// equipment.
 type reportedProgress struct {
 	runtimeapi.Progress
+	// at is when the progress arrived.
 	at time.Time
 	// alarms is the last list of alarms, and alarmsPod the pod that has reported it.
 	alarms    []runtimeapi.Alarm
 	alarmsPod types.UID
-	// alarmsChangeUntil is the time until which that pod may still report another list.
+	// alarmsChangeUntil is the time from which alarms counts as the final list of that pod. Each report moves it a few seconds into the
+	// future, so it is reached only when the pod falls silent. A runtime that steps down makes its list final at once.
 	alarmsChangeUntil time.Time
 }
 
-// record stores the progress of a Unit's active runtime.
+// record stores the progress of a Unit's active runtime. If the progress cannot be passed on, record forgets the Unit's entry, so that the
+// next runtime does not continue from outdated progress.
 func (p *progresses) record(unit types.UID, progress runtimeapi.Progress) {
 	text, err := json.Marshal(progress)
 	p.mu.Lock()
@@ -53,7 +58,8 @@ func (p *progresses) record(unit types.UID, progress runtimeapi.Progress) {
 	p.byUnit[unit] = last
 }
 
-// recordAlarms stores the alarms of a Unit's active runtime. final is true if it has stepped down.
+// recordAlarms stores the alarms of a Unit's active runtime, if the Unit has an entry from record. final is true if the runtime has stepped
+// down: it has handed the Unit over, and will report no further list.
 func (p *progresses) recordAlarms(pod podFacts, alarms []runtimeapi.Alarm, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,8 +74,8 @@ func (p *progresses) recordAlarms(pod podFacts, alarms []runtimeapi.Alarm, final
 	}
 }
 
-// previousAlarms returns the last alarms of a Unit for the new runtime in a pod. final is false while the previous runtime may still
-// report others. If it ran in the same pod, it has certainly ended.
+// previousAlarms returns the alarms that the new runtime in a pod must continue. final is false while the previous runtime may still change
+// them, and the caller must then wait. If the list comes from the same pod, the program has restarted there, so the list is final.
 func (p *progresses) previousAlarms(pod podFacts) (alarms []runtimeapi.Alarm, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

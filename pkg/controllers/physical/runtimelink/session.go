@@ -28,17 +28,29 @@ const (
 	// is lost.
 	maxDesiredAge = runtimeapi.ContactTimeout
 
-	// changeBurst and changeInterval limit the reported states that may cause a write of the Unit's status.
-	// Otherwise a compromised pod could overload the store. The next check of the contact handles the latest of the others.
+	// changeBurst and changeInterval limit how often reported states cause a reconcile of the Unit. Otherwise a compromised pod could
+	// overload the store. A change beyond the limit is not lost: the next periodic call of check announces it.
 	changeBurst    = 100
 	changeInterval = 100 * time.Millisecond
 
-	// lastReconnect is short because the next desired state may be a hold.
+	// lastReconnect is the longest pause between two attempts to reach the runtime. It is short because the next desired state may be a
+	// hold.
 	lastReconnect = time.Second
 )
 
 // session is the connection to one runtime pod. It has four goroutines: follow receives the reported state, send sends the desired state,
 // and syncAlarms and syncEvents exchange alarms and events.
+//
+// A Unit has several runtimes while one replaces another, and all get the same desired state. That state names the "active runtime", which
+// operates the equipment. Only the active runtime gets a "lease": the permission, for a few seconds, to start equipment.
+//
+// What the session sends depends on its stage:
+//
+//	desired is nil        nothing: the Unit's controller has set no state yet, or has withdrawn it with forget
+//	desired is set        that state, at once and then every runtimeapi.KeepAlive
+//	abortingSince is set  Aborting, whatever desired is: the Unit was deleted while its equipment may run (see end)
+//
+// The runtime is "in contact" while both directions work, that is, while lastReportedAt and lastAcceptedAt are recent (see contact).
 type session struct {
 	unit types.NamespacedName
 	pod  podFacts
@@ -63,32 +75,37 @@ type session struct {
 	running sync.WaitGroup
 	// wakeups wakes the sender, alarmWakeups wakes syncAlarms, and eventWakeups wakes syncEvents.
 	wakeups, alarmWakeups, eventWakeups chan struct{}
-	// lastEventAt is the result of lastEvent, or nil. Only syncEvents uses it.
+	// lastEventAt caches the time of the Unit's last event in the journal. It is nil until lastEvent has looked it up. Only syncEvents uses
+	// it.
 	lastEventAt *time.Time
-	// dismissed has the occurrences of the last DismissAlarms, or nil.
+	// dismissed has the ids of the alarm occurrences that the runtime may forget once they have ended. DismissAlarms sets it.
 	dismissed atomic.Pointer[[]string]
-	// sentAlarms belongs to syncAlarms.
+	// sentAlarms is the last list of alarms that the runtime has accepted. Only syncAlarms uses it.
 	sentAlarms sentAlarms
 
+	// mu guards all fields below.
 	mu sync.Mutex
 	// desired is the state to send, or nil.
 	desired *runtimeapi.DesiredState
-	// lastDesired is the last desired state for the pod's Unit, or nil. It stays after forget.
+	// lastDesired is the last desired state of the Unit that owns the pod, or nil. Unlike desired, it survives forget, and a new Unit with
+	// the same name does not overwrite it.
 	lastDesired *runtimeapi.DesiredState
 	lease       lease
-	// deletedAt is the time of the first call of end. endingSince is the time at which it requested hold values.
-	deletedAt, endingSince time.Time
-	// replacedAt is the time since which desired states name another active runtime, or zero.
+	// deletedAt is when the session learned that its Unit was deleted. abortingSince is when it then began to send Aborting. Both are zero
+	// before that.
+	deletedAt, abortingSince time.Time
+	// replacedAt is the time since which the desired state names another pod as the active runtime, or zero.
 	replacedAt time.Time
-	// interrupt cancels the current request.
+	// interrupt cancels the request that is sending a desired state. It is nil between two requests.
 	interrupt context.CancelFunc
 	reported  runtimeapi.ReportedState
 	alarms    alarmList
 	// lastReportedAt is the time of the last reported state, lastAcceptedAt that of the last desired state that the runtime accepted.
 	lastReportedAt, lastAcceptedAt time.Time
-	// answeredAt is the time of the listening clock from which Contact.Silent counts.
+	// answeredAt is when the runtime last showed that it works. Contact.Silent counts from then. It is a reading of the listening clock,
+	// which stands still while the server stalls, so that a stall of the server causes no failover.
 	answeredAt time.Duration
-	// inContact is the last result of contact.
+	// inContact is the last result of the method contact. It serves only to detect a change.
 	inContact bool
 	// terminating is true while the pod is being deleted.
 	terminating bool
@@ -115,15 +132,15 @@ func (s *session) stop() {
 	s.runtime.Close()
 }
 
-// setDesired sets the desired state. It cancels a request with a different one, because the runtime may answer slowly and the new one may
-// be a hold.
+// setDesired sets the desired state, and wakes the sender. If an older state is still being sent and the change is urgent, it cancels that
+// request: a hold must not wait for a slow response.
 func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// After end has been called, the requests no longer depend on s.desired.
-	sending := s.interrupt != nil && s.endingSince.IsZero()
+	// Never cancel a request that aborts a deleted Unit, because such a request does not depend on s.desired.
+	sending := s.interrupt != nil && s.abortingSince.IsZero()
 	replacesRequest := sending && s.desired != nil
-	if replacesRequest && !sameTask(*s.desired, desired) {
+	if replacesRequest && !sameUrgentFields(*s.desired, desired) {
 		s.interrupt()
 	}
 	s.desired = &desired
@@ -138,9 +155,9 @@ func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.wake()
 }
 
-// sameTask reports whether two desired states differ only in fields that are not urgent, so that the newer one can wait for the response
-// to the older one. It excludes these fields from the comparison by making them equal in its copies.
-func sameTask(a, b runtimeapi.DesiredState) bool {
+// sameUrgentFields reports whether two desired states differ only in fields that are not urgent, so that the newer state can wait for the
+// response to the older state. It excludes these fields from the comparison by making them equal in its copies.
+func sameUrgentFields(a, b runtimeapi.DesiredState) bool {
 	a.Revision = b.Revision
 	a.Written = b.Written
 	a.Check = b.Check
@@ -149,7 +166,7 @@ func sameTask(a, b runtimeapi.DesiredState) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// grantsLease reports whether a desired state is a lease for this runtime. It may be nil.
+// grantsLease reports whether a desired state, which may be nil, permits the runtime of this session to start equipment.
 func (s *session) grantsLease(desired *runtimeapi.DesiredState) bool {
 	if desired == nil {
 		return false
@@ -174,15 +191,16 @@ func (s *session) end() bool {
 	}
 	// Each report echoes the desired state that the runtime last accepted.
 	echoed := s.reported.Desired
-	if s.endingSince.IsZero() {
+	if s.abortingSince.IsZero() {
 		if s.atRest() {
 			return true
 		}
 		if s.lastDesired == nil && s.lastReportedAt.IsZero() {
-			// After a restart of the server, only the first reported state shows whether the Unit was Idle.
+			// The server has restarted, and knows nothing about the deleted Unit. Wait for the first reported state, because a Unit that
+			// was Idle must not get hold values.
 			return s.clock.Since(s.deletedAt) >= runtimeapi.EndLimit
 		}
-		s.endingSince = s.clock.Now()
+		s.abortingSince = s.clock.Now()
 		if s.interrupt != nil {
 			s.interrupt()
 		}
@@ -191,10 +209,11 @@ func (s *session) end() bool {
 	aborting := echoed != nil && echoed.State == isa88.Aborting
 	done := s.reported.Applied && s.reported.AtGoal()
 	aborted := aborting && done
-	return aborted || s.clock.Since(s.endingSince) >= runtimeapi.EndLimit
+	return aborted || s.clock.Since(s.abortingSince) >= runtimeapi.EndLimit
 }
 
-// atRest reports whether the runtime needs no desired state to write hold values. The caller holds mu.
+// atRest reports whether the deleted Unit is known to have been Idle, Complete, Stopped or Aborted, so that there is nothing to abort. In
+// this function, "active" means any other state. The caller holds mu.
 func (s *session) atRest() bool {
 	echoed := s.reported.Desired
 	reportedActive := echoed != nil && isa88.Active(echoed.State)
@@ -210,14 +229,17 @@ func (s *session) atRest() bool {
 
 // current returns the desired state to send, or nil. The caller holds mu.
 func (s *session) current() *runtimeapi.DesiredState {
-	if s.endingSince.IsZero() {
+	if s.abortingSince.IsZero() {
 		return s.desired
 	}
 	return s.abortingState()
 }
 
-// abortingState returns the desired state for a deleted Unit, for which no controller sets one. It continues the state that the runtime has
-// accepted and the last one from the controller. The latter wins, unless the runtime is already aborting. The caller holds mu.
+// abortingState builds the desired state Aborting for a deleted Unit, which no controller handles any longer. The caller holds mu.
+//
+// The other fields, such as the active runtime, must stay as they were. They are copied first from the state that the runtime has accepted,
+// and then from the controller's last state, which may be newer. The revision is higher than both, because the runtime refuses an old
+// revision. Once the runtime has accepted Aborting, only its own state is repeated.
 func (s *session) abortingState() *runtimeapi.DesiredState {
 	desired := &runtimeapi.DesiredState{UID: string(s.pod.unitUID), State: isa88.Aborting}
 	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.lastDesired} {
@@ -253,7 +275,7 @@ func (s *session) send(ctx context.Context) {
 			// A new desired state or the end of the session canceled the request.
 			wait = 0
 		} else if err != nil {
-			// Log a repeated error once, and only if the program has started.
+			// Log a repeated error only once. Log nothing before the first reported state, because errors are normal while the pod starts.
 			text := err.Error()
 			if text != logged && s.state().Reported.Runtime.BootID != "" {
 				logged = text
@@ -279,7 +301,8 @@ func (s *session) send(ctx context.Context) {
 	}
 }
 
-// beginSend returns the desired state to send, if any. A new one calls interrupt.
+// beginSend returns the desired state to send, with a renewed lease, or false if there is none. It stores interrupt, so that a more urgent
+// state can cancel the request.
 func (s *session) beginSend(interrupt context.CancelFunc) (runtimeapi.DesiredState, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -307,6 +330,7 @@ func (s *session) sendDesired(ctx context.Context) error {
 	asked := s.clock.Now()
 	response, err := s.runtime.Put(ctx, desired)
 	if err == nil && response.Events == runtimeapi.EventsStored {
+		// The runtime has no events waiting, so the journal is complete up to the time of the request.
 		const ended = false // the runtime may have more events later
 		s.cover(asked, ended)
 	}
@@ -374,13 +398,14 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	}
 	s.lastReportedAt = s.clock.Now()
 	s.hear(reported.Runtime)
-	// Count the report as an answer also if the runtime lacks the Unit's configuration. It cannot accept a desired state then, but a
-	// failover to another pod would not help.
+	// A runtime that reports but accepts no desired state counts as silent, so that it gets replaced. The exception is a runtime that has
+	// not loaded this Unit's configuration (Runtime.UID is the UID of the loaded Unit): another pod would do no better. s.desired is not
+	// nil here if accepts is false.
 	if s.accepts() || reported.Runtime.UID != s.desired.UID {
 		s.answeredAt = s.listening.now()
 	}
-	// Record only the progress of the active runtime, which has taken over the previous progress. Skip a replaced runtime, although it may
-	// still believe that it is active.
+	// Keep the progress, such as running timers, for the next runtime. Only the active runtime knows it. A replaced runtime may still
+	// believe that it is active, and must not overwrite the progress of its successor.
 	replaced := s.lastDesired != nil && s.lastDesired.ActiveRuntime != string(s.pod.uid)
 	if actsAsActive(&reported) && !replaced {
 		s.progresses.record(s.pod.unitUID, reported.Progress)
@@ -404,7 +429,7 @@ func actsAsActive(reported *runtimeapi.ReportedState) bool {
 type changeLimit struct {
 	// nextAt represents the tokens: each changeInterval between nextAt and now is one token. Taking a token moves nextAt forward.
 	nextAt time.Time
-	// pending is true if a change was not reported yet.
+	// pending is true if the limit has held back a change, which check must still announce.
 	pending bool
 }
 
@@ -420,7 +445,8 @@ func (l *changeLimit) allow(now time.Time) bool {
 	return true
 }
 
-// check reports changes of the contact and delayed changes.
+// check asks for a reconcile of the Unit if contact was lost or regained, or if the rate limit has held back a change. It runs
+// periodically, because a runtime that falls silent causes no event.
 func (s *session) check() {
 	if s.updateContact() {
 		s.changed(s.unit)
@@ -448,13 +474,14 @@ func (s *session) contact() bool {
 		// It has no configuration yet, or belongs to a deleted Unit of this name.
 		return false
 	case s.desired != nil && s.reported.Runtime.UID != s.desired.UID:
+		// The Unit was deleted and created again, and this pod still serves the deleted Unit.
 		return false
 	default:
 		return s.accepts()
 	}
 }
 
-// accepts reports whether the runtime accepts the desired state, or there is none.
+// accepts reports whether the runtime has accepted a desired state within maxDesiredAge. It is also true while there is nothing to send.
 func (s *session) accepts() bool {
 	return s.desired == nil || s.clock.Since(s.lastAcceptedAt) <= maxDesiredAge
 }
@@ -488,7 +515,8 @@ func (s *session) state() Contact {
 	}
 }
 
-// sameReportedState reports whether two reported states are equal except for their times, progress and events.
+// sameReportedState reports whether two reported states are equal, apart from the fields that change all the time and need no reconcile. It
+// excludes these fields by making them equal in its copies.
 func sameReportedState(a, b runtimeapi.ReportedState) bool {
 	a.Runtime.Time = b.Runtime.Time
 	a.Runtime.Uptime = b.Runtime.Uptime

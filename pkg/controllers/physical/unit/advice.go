@@ -29,10 +29,12 @@ func (a advisor) adviceRules() []adviceRule {
 	}
 	switch {
 	case a.manual() != nil:
+		// The operator is moving the equipment by hand in a manual run.
 		return []adviceRule{advisor.clearTolerated, advisor.endManualRun}
 	case a.command == "" && a.notSafe():
 		return stopRules
 	case a.command == "":
+		// The Unit runs or is changing its state, and needs nothing from the operator.
 		return nil
 	}
 	return append(stopRules,
@@ -56,10 +58,10 @@ func (a advisor) adviceRules() []adviceRule {
 // advisor has the input of the rules. They do not change the status.
 type advisor struct {
 	*draft
-	// command is the result of nextCommand, and blocked has the blockers of its automatic form.
-	// The next command is START, RESTART or RESET, or "" if the state allows none of them. Its automatic form executes the Unit's
-	// sequence, and its manual form does not.
+	// command is the next command towards a running Unit: START, RESTART or RESET, or "" if the state allows none of them. Its automatic
+	// form executes the Unit's sequence, and its manual form does not.
 	command v1alpha1.UnitCommandName
+	// blocked has the blockers of the automatic form: the problems for which the server would refuse it.
 	blocked []v1alpha1.UnitBlocker
 	// available has the commands that the server would accept now.
 	available []v1alpha1.AvailableCommand
@@ -95,7 +97,7 @@ func (d *draft) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) {
 	return a.blocked, nil
 }
 
-// offer lists a command as available, unless it has a blocker that no override ignores.
+// offer adds a command to the available commands if it has no blockers, or if an override would ignore them all.
 func (a *advisor) offer(command v1alpha1.UnitCommandName, manual bool, blockers []v1alpha1.UnitBlocker) {
 	if !slices.ContainsFunc(blockers, func(b v1alpha1.UnitBlocker) bool { return !b.Overridable }) {
 		a.available = append(a.available, v1alpha1.AvailableCommand{Command: command, Manual: manual, Override: len(blockers) > 0})
@@ -125,7 +127,7 @@ func (a advisor) notSafe() bool {
 	return meta.IsStatusConditionFalse(a.status.Conditions, v1alpha1.ConditionSafeState) && a.stopUnfinished()
 }
 
-// stopUnfinished reports whether the Unit holds, and the equipment does not show its safe state now.
+// stopUnfinished reports whether the state requires stopped equipment, but the equipment does not show its safe state now.
 func (a advisor) stopUnfinished() bool {
 	return isa88.Holds(a.state()) && len(a.safeStateBlockers()) > 0
 }

@@ -12,6 +12,12 @@ import (
 
 // These rules of status.advice show the operator how to remove what would refuse the next command, or let it fail.
 // Each rule returns nil if it does not apply. advice.go has their order.
+//
+// The next command (a.command) is START, RESTART or RESET, and a.blocked has the problems that would refuse it. The fallback of an advice
+// is what the operator can do if its steps are impossible. A tag is "blind" if it has no good value.
+//
+// Some interlocks can be cleared only by moving equipment: an overfilled tank needs its drain opened. Such an interlock lists the drain in
+// its field "allows". A manual run "tolerates" the tripped interlock, and lets the operator switch on only the allowed tags.
 
 // repairDevice applies if the command needs a device that has failed.
 func (a advisor) repairDevice() *v1alpha1.UnitAdvice {
@@ -67,6 +73,7 @@ func (a advisor) clearByHand() *v1alpha1.UnitAdvice {
 	if a.state() == isa88.Held {
 		command = v1alpha1.CommandRestart
 	}
+	// Leave out the blind interlocks, because moving equipment does not repair a sensor.
 	tripped := slices.DeleteFunc(a.blockingInterlocks(), func(i *v1alpha1.Interlock) bool { return a.blindTagOfInterlock(i) != "" })
 	if len(tripped) == 0 || !a.acceptsManual(command) {
 		return nil
@@ -94,7 +101,8 @@ func (a advisor) clearTolerated() *v1alpha1.UnitAdvice {
 	return a.adviseOnAllows(tolerated)
 }
 
-// adviseOnAllows returns how a manual run clears the first of some interlocks. It can switch on only tags that all of them allow.
+// adviseOnAllows advises how to clear the first of the tripped interlocks in a manual run. The operator may switch on only the tags that
+// all tripped interlocks allow, so it first computes that intersection.
 func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdvice {
 	first := tripped[0]
 	tags := slices.Clone(first.Allows)
@@ -122,8 +130,9 @@ func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdv
 	return advice
 }
 
-// checkOfBypasses returns a check if the step begins an automatic run while a bypassed interlock is true.
-// Only the operator knows whether its sensor is broken, or whether the bypass has served to clear another interlock.
+// checkOfBypasses returns a reminder to end a bypass, if the next step begins an automatic run while the condition of a bypassed interlock
+// is true. The bypass is right if the sensor is broken, but dangerous if it was only needed to clear another interlock. Only the operator
+// knows which is the case.
 func (a advisor) checkOfBypasses(next v1alpha1.AdviceStep) []v1alpha1.AdviceStep {
 	if !beginsRun(next.Command) || next.Manual {
 		return nil
@@ -178,7 +187,8 @@ func (a advisor) blindTagOfCommand(command v1alpha1.UnitCommandName) string {
 	}
 }
 
-// interlockFallback returns the fallback for an interlock that does not clear. RESET needs no bypass: it can be manual.
+// interlockFallback returns the fallback for an interlock that does not clear. That is a bypass, except before RESET: a manual RESET moves
+// nothing, so no interlock refuses it.
 func (a advisor) interlockFallback(interlock *v1alpha1.Interlock) *v1alpha1.AdviceStep {
 	if a.command == v1alpha1.CommandReset {
 		return a.manualFallback()
@@ -220,7 +230,8 @@ func (a advisor) adviseOnReturn(device string) *v1alpha1.UnitAdvice {
 	return advice
 }
 
-// writeSetpoint applies if a device lacks a Setpoint.
+// writeSetpoint applies if a device may not have the right value of a Setpoint. The advice names the last written value, if the status has
+// it.
 func (a advisor) writeSetpoint() *v1alpha1.UnitAdvice {
 	blocker := findBlocker(a.blocked, v1alpha1.ReasonValueLost)
 	if blocker == nil {
@@ -239,7 +250,8 @@ func (a advisor) removeOtherBlocker() *v1alpha1.UnitAdvice {
 	if len(a.blocked) == 0 {
 		return nil
 	}
-	// Prefer another blocker to NoRunToContinue: a manual RESTART avoids that one, but the others must be removed first.
+	// If the first blocker is NoRunToContinue, advise on the last blocker instead, which differs if there are several. A manual RESTART
+	// gets around NoRunToContinue, but only after the other blockers are removed.
 	blocker := a.blocked[0]
 	if blocker.Reason == v1alpha1.ReasonNoRunToContinue {
 		blocker = a.blocked[len(a.blocked)-1]

@@ -14,6 +14,10 @@ import (
 
 // These rules of status.advice show the operator whether a run can go on, and how the next one begins.
 // Each rule returns nil if it does not apply. advice.go has their order.
+//
+// A held Unit has two ways forward. RESTART continues the run, and so saves the batch. A new run (newRun) gives the batch up with STOP,
+// RESET and START. Only RESET executes the reset sequence, which may clear a counter or the fault of a drive. The manual form of a command
+// executes no sequence. a.command is the next command that the state allows, and the "outlook" has the runtime's last readings.
 
 // restartFailsWithin is the time after RESTART in which a hold counts as its failure. The delay of an interlock adds to it.
 const restartFailsWithin = 10 * time.Second
@@ -39,6 +43,7 @@ func (a advisor) skipResetSequence() *v1alpha1.UnitAdvice {
 	case !plantconfig.HasSteps(a.unit, isa88.Resetting):
 		return nil
 	case a.state() != isa88.Held && !a.acceptsManual(v1alpha1.CommandReset):
+		// Do not advise a command that would be refused. In Held that is not known yet, because STOP must come first.
 		return nil
 	case a.resetFailed():
 		return a.newRun(skip, checkStep(string(v1alpha1.SequenceReset), "Find out why RESET has failed, and do its work by hand."))
@@ -51,11 +56,13 @@ func (a advisor) skipResetSequence() *v1alpha1.UnitAdvice {
 	}
 }
 
+// heldIn reports whether the Unit was in this state when its hold began.
 func (a advisor) heldIn(state v1alpha1.UnitState) bool {
 	return a.status.Hold != nil && a.status.Hold.PreviousState == state
 }
 
-// nonDeviceCause returns the first cause of the hold. It returns the zero value if a failed device can explain the hold.
+// nonDeviceCause returns the first cause of the hold, or the zero value if a failed device is among the causes. A failed device also makes
+// sequences fail and interlocks trip, so these causes need no advice of their own then.
 func (a advisor) nonDeviceCause() v1alpha1.UnitHoldCause {
 	hold := a.status.Hold
 	if hold.Cause() == "" || slices.ContainsFunc(hold.Causes, v1alpha1.UnitHoldCause.ByDevice) {
@@ -93,7 +100,8 @@ func (a advisor) finishByHand() *v1alpha1.UnitAdvice {
 		commandStep(v1alpha1.CommandStop, ""))
 }
 
-// interlockToReset returns an interlock with needsReset that is in a list and in effect, or nil.
+// interlockToReset returns the first of the named interlocks that only the reset sequence clears (needsReset) and that is not bypassed, or
+// nil.
 func (a advisor) interlockToReset(names []string) *v1alpha1.Interlock {
 	for _, name := range names {
 		if a.inEffect(name) && a.interlock(name).NeedsReset {
@@ -108,7 +116,8 @@ func (a advisor) needsResetSequence() bool {
 	return a.outlook().AlreadyComplete || a.interlockToReset(a.outlook().TrueInterlocks) != nil
 }
 
-// resetTrip applies to an interlock with needsReset, with which START or RESTART would fail.
+// resetTrip advises a new run if an interlock is true that only the reset sequence clears, because START or RESTART would fail. If the
+// runtime has not read such an interlock yet, the advice is to wait.
 func (a advisor) resetTrip() *v1alpha1.UnitAdvice {
 	if a.command == v1alpha1.CommandReset {
 		return nil
@@ -143,6 +152,7 @@ func (a advisor) clearCompletion() *v1alpha1.UnitAdvice {
 func (a advisor) endFailedRun() *v1alpha1.UnitAdvice {
 	switch cause := a.nonDeviceCause(); {
 	case a.state() != isa88.Held, a.heldIn(v1alpha1.UnitCompleting):
+		// Only a held run can be given up. After a hold in Completing, RESET could discard a finished batch (see finishByHand).
 		return nil
 	case a.blockedBy(v1alpha1.ReasonNoRunToContinue):
 		return a.newRun(a.resetStep())
@@ -209,7 +219,8 @@ func (a advisor) unverifiedInterlock() *v1alpha1.Interlock {
 	return nil
 }
 
-// checkOfCause returns what to do about the cause of a hold that leaves no blocker.
+// checkOfCause returns what the operator should check before RESTART. Nothing refuses the command any longer, but the cause of the hold may
+// come back, or may have spoiled the batch.
 func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 	count := ptr.Deref(a.status.Run, v1alpha1.UnitRun{}).Count
 	switch cause := a.nonDeviceCause(); {

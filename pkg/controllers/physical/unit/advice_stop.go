@@ -14,6 +14,10 @@ import (
 
 // These rules of status.advice show the operator how to get the equipment stopped. Each rule returns nil if it does not apply.
 // advice.go has their order, and failedstop.go explains latched stops and the command CLEAR.
+//
+// In short: when equipment does not stop, the runtime ceases to feed the watchdogs of its devices, so that they switch off by themselves. A
+// "latched" failed stop keeps it that way until the operator sends CLEAR. Some devices accept no write, not even a stop, while their
+// watchdog is not fed. The fallback of an advice is what the operator can do if its steps are impossible.
 
 // awaitRuntime applies while no runtime observes the equipment.
 func (a advisor) awaitRuntime() *v1alpha1.UnitAdvice {
@@ -28,6 +32,7 @@ func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
 	if a.state() != isa88.Idle {
 		return nil
 	}
+	// IdleActivity shows that equipment has run while an interlock was tripped. An unsafe sensor of safeWhen shows that it still runs.
 	alarmed := slices.ContainsFunc(a.status.Interlocks, func(trip v1alpha1.TrippedInterlock) bool { return trip.IdleActivity != "" })
 	runsIntoTrip := alarmed && a.supervisedTag(a.outlook().UnsafeTags) != ""
 	switch {
@@ -36,13 +41,16 @@ func (a advisor) stopIdleEquipment() *v1alpha1.UnitAdvice {
 	case !a.blockedBy(v1alpha1.ReasonOutputDiffers):
 		return nil
 	case a.needsResetSequence(), !plantconfig.HasSteps(a.unit, isa88.Resetting):
+		// Here and below, an output that was left on refuses START. newRun advises STOP, which switches it off, then RESET and START.
 		return a.newRun(a.resetStep())
 	default:
+		// The reset sequence would move equipment without need. A manual RESET skips it.
 		return a.newRun(manualStep(v1alpha1.CommandReset))
 	}
 }
 
-// restoreFeedback applies if a failed device or a tag without a good value hides the result of a stop. CLEAR could not prove that stop.
+// restoreFeedback applies if a failed device or a tag without a good value hides whether the equipment has stopped. The repair comes before
+// CLEAR, because after CLEAR the runtime must see that the equipment stays stopped.
 func (a advisor) restoreFeedback() *v1alpha1.UnitAdvice {
 	if !a.stopUnfinished() {
 		return nil
@@ -98,10 +106,13 @@ func (a advisor) stopFallback() *v1alpha1.AdviceStep {
 	tag := a.supervisedTag(a.outlook().UnsafeTags)
 	switch {
 	case failedOutput < 0 && tag != "":
+		// No output has failed, and only a sensor contradicts the stop. That sensor may be broken.
 		return bypassStep(tag)
 	case a.clearAcceptance() == v1alpha1.ClearNeedsOverride && !holdCommand(&a.status).Override:
+		// The device may refuse the stop because its watchdog is not fed. Do not advise this if the operator has just tried it.
 		return overrideStep("it needs its watchdog to stop", v1alpha1.CommandClear)
 	case failedOutput >= 0:
+		// The device does not take its hold value. Once it is out of service, the Unit no longer waits for it.
 		return outOfServiceStep(outstanding[failedOutput].IOModule)
 	default:
 		return a.overrideFallback()

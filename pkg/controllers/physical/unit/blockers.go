@@ -18,6 +18,13 @@ import (
 
 // A blocker is a problem that refuses START, RESTART or RESET. A command with override ignores the blockers that are overridable.
 // The same code checks a pending command and fills status.blockers, so the status predicts the answer to a command.
+//
+// Terms in this file:
+//   - The automatic form of a command executes the Unit's sequence. After a manual START or RESTART, the operator moves the equipment by
+//     hand instead. Only these two manual commands have ManualFor.
+//   - A trip is a tripped interlock. A manual run "excuses" a trip if it may begin despite it, for example to drain an overfilled tank.
+//   - The runtime's latch is its own decision to hold or complete the Unit.
+//   - A failed stop is "latched" from the time when equipment did not stop until an operator sends CLEAR.
 
 // The values of the parameter manual. The manual form of a command executes no sequence.
 const (
@@ -38,8 +45,9 @@ func nextCommand(state isa88.State) v1alpha1.UnitCommandName {
 	return ""
 }
 
-// blockers returns the problems that refuse START, RESTART or RESET. Those that no override ignores come first.
-// Commands and the status both use it. The caller passes the blockers that come from measurements, because a command checks more of them.
+// blockers returns the problems that refuse START, RESTART or RESET, with the overridable problems last. measured has the blockers that
+// come from readings of the equipment. The caller supplies them, because a real command uses fresh readings, and a prediction uses the last
+// known readings.
 func (d *draft) blockers(c *v1alpha1.UnitCommandRecord, measured []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	all := d.failedStopBlockers()
 	// RESET and a manual START can leave a state in which the runtime keeps the equipment stopped, so they need the safe state. A latched
@@ -95,7 +103,8 @@ func (d *draft) predictedBlockers(command v1alpha1.UnitCommandName, manual bool)
 	if manual && beginsRun(command) {
 		c.ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
 	}
-	// Use the stored trips, because their messages do not change with each value. Leave out those that have ended but are still stored.
+	// Use the trips in the status, because a reported message can change with each measured value, and each change would cause a write. The
+	// status keeps a trip for a moment after its end, so leave out the trips that the runtime no longer reports.
 	current := d.tripped()
 	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
 		excused := manual && d.excusedInManual(trip.Name)
@@ -117,7 +126,7 @@ func (d *draft) excusedInManual(name string) bool {
 	return plantconfig.ExcusedInManual(interlock, d.blindTagOfInterlock(interlock) != "")
 }
 
-// setBlockers sets status.blockers and status.advice. Call it last.
+// setBlockers sets status.blockers and status.advice. Call it last, because both depend on the rest of the new status.
 func (d *draft) setBlockers() {
 	// Keep the stored blockers while an IOModule or the first report of the runtime is missing, and while a stop command must be stored
 	// quickly. After a change of state they cannot stay, because they belong to a command of the previous state.
@@ -164,6 +173,7 @@ func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
 // safeStateBlockers returns a blocker unless the equipment has reached its safe state. RESET and a manual START must wait for that,
 // because afterwards the runtime no longer tries to stop the equipment.
 func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
+	// AtGoal means that all supervised equipment has stopped. The hold plan is empty if the Unit has no hold values and no logic.
 	hasCurrentReport := d.runtime.inContact && d.reportsOnHold()
 	atGoal := hasCurrentReport && d.runtime.reported.AtGoal()
 	nothingToStop := d.holdPlan == ""
@@ -237,14 +247,16 @@ func (m module) problem() (reason, message string) {
 	}
 }
 
-// ready reports whether a Unit may start with the IOModule, which must be read from the store.
+// ready reports whether a Unit may start with the IOModule. Use it only with facts from the store, because cached facts do not show whether
+// this server has confirmed the state Online.
 func (m module) ready() bool {
 	reason, _ := m.problem()
 	return reason == "" && m.confirmed
 }
 
-// unconfirmedModules returns a blocker for each IOModule that is Online only according to a previous server. The status leaves them out:
-// they end within seconds, and each start of the server would write each Unit twice.
+// unconfirmedModules returns a blocker for each IOModule whose state Online was stored before this server started, and was not measured
+// again since. Only real commands get these blockers. They end within seconds, so showing them in the status would only cost two writes for
+// each Unit at each start of the server.
 func (d *draft) unconfirmedModules() []v1alpha1.UnitBlocker {
 	if !d.live {
 		return nil
@@ -309,7 +321,8 @@ func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.
 	return all
 }
 
-// readingBlockers returns what refuses an automatic START or RESTART by the last readings: Setpoints, Outputs and completeWhen.
+// readingBlockers returns what the runtime's last readings have against an automatic START or RESTART: a Setpoint that has lost its value,
+// an Output with an unexpected value, or a completeWhen that is already true.
 func (d *draft) readingBlockers() []v1alpha1.UnitBlocker {
 	if !beginsRun(nextCommand(d.state())) || !d.runtimeReports() {
 		return nil
@@ -317,7 +330,8 @@ func (d *draft) readingBlockers() []v1alpha1.UnitBlocker {
 	return reportedBlockers(d.runtime.reported.Blockers)
 }
 
-// reportedBlockers returns the blockers of a runtime with known reasons. The runtime does not decide what an override ignores.
+// reportedBlockers returns a safe copy of the blockers that a runtime has reported. The runtime may be compromised, so none of them is
+// overridable, and an unknown reason is replaced by a general reason.
 func reportedBlockers(reported []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	all := slices.Clone(reported)
 	for i := range all {

@@ -28,8 +28,9 @@ func newObjectCache() *objectCache {
 	}
 }
 
-// newest keeps objects that were read from the store, or written, until the cache has them too. Otherwise an old state of a device could
-// hold a Unit again.
+// newest keeps the objects that the controller has read from the store or written, until the informer's cache has caught up. So no decision
+// uses older facts than the decision before it. For example, RESTART finds a repaired device Online in the store. If the next decision saw
+// the cached Fault, it would hold the Unit again.
 type newest[T metav1.Object] struct {
 	mu      sync.Mutex
 	objects map[types.NamespacedName]T
@@ -49,7 +50,8 @@ func (n *newest[T]) remember(object T) {
 	}
 }
 
-// latest returns the cached object, or a newer one. Call it only for objects in the cache: others may be deleted.
+// latest returns the object from the informer, or a newer remembered version. It forgets the remembered version once the informer has
+// caught up. There is no lookup by name, because an object that the informer lacks may have been deleted.
 func (n *newest[T]) latest(cached T) T {
 	key := types.NamespacedName{Namespace: cached.GetNamespace(), Name: cached.GetName()}
 	n.mu.Lock()

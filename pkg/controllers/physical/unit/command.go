@@ -16,6 +16,13 @@ import (
 
 // The API stores a user's command in status.lastCommand with the outcome Accepted. This file executes or refuses that command, and sets
 // its final outcome.
+//
+// There are two kinds of command:
+//   - Moving commands can set equipment in motion: START, RESTART, and a RESET that executes steps. They need facts from the store, and are
+//     refused if the Unit has a blocker, such as a failed device. A user's override ignores some kinds of blocker.
+//   - Non-moving commands must also work while devices have failed: HOLD, STOP, ABORT, CLEAR, and a RESET without steps.
+//
+// A command that gets no outcome in this decision stays pending, and the next decision tries it again.
 
 // commandLifetime is the time in which a command that moves equipment must be executed. A later start would surprise people at the
 // equipment. It is also the longest time that a command may come from the future, when clocks differ.
@@ -32,7 +39,8 @@ func pendingCommand(status *v1alpha1.UnitStatus) *v1alpha1.UnitCommandRecord {
 	return nil
 }
 
-// executeNonMovingCommand executes a pending command that does not depend on the devices. Of these, only CLEAR expires.
+// executeNonMovingCommand executes a pending non-moving command. A late stop is still wanted, so these commands do not expire. CLEAR is the
+// exception, because it restarts the watchdogs of equipment that has failed to stop.
 func (d *draft) executeNonMovingCommand() {
 	c := d.pending()
 	if c == nil || setsInMotion(d.unit, c) {
@@ -53,9 +61,11 @@ func (d *draft) executeNonMovingCommand() {
 			d.execute(c, next, overridden)
 		}
 	case before == isa88.Idle:
+		// The command is STOP or ABORT.
 		d.stopFromIdle(c, next)
 	case c.Command == v1alpha1.CommandHold && plantconfig.StoppedFromIdle(d.unit):
-		// Refuse HOLD, because it would also write the outputs that the stop has skipped.
+		// A stop from Idle skips the outputs that belong to other tags, perhaps of a running Unit. Refuse HOLD, because it would write
+		// those outputs too.
 		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:
 		cause := v1alpha1.UnitHoldCause{
@@ -100,6 +110,7 @@ func (d *draft) executeMovingCommand() {
 		d.refuseCommand(c, "%s", joinSome(plantconfig.Messages(errs)))
 		return
 	}
+	// Without a start sequence, the runtime has nothing to do in Starting.
 	if next == isa88.Starting && !plantconfig.HasSteps(d.unit, next) {
 		next = isa88.Running
 	}
@@ -109,13 +120,16 @@ func (d *draft) executeMovingCommand() {
 		d.readLive = true
 		return
 	}
+	// The runtime may still have to load its configuration, to read the Unit's conditions for this command (the "permissive"), or to learn
+	// that a device is back in service.
 	runtimeBusy := d.awaitsRuntime(next) || d.awaitsPermissive()
 	overridden, ok := d.checkBlockers(c, runtimeBusy || d.awaitsService())
 	if !ok {
 		return
 	}
 	if next == isa88.Resetting {
-		// Forget the hold, including a stop from Idle that has skipped outputs: this RESET has passed the same checks as a START.
+		// Forget the previous hold. This also ends the skipping of outputs after a stop from Idle, which is safe because this RESET has
+		// passed the same checks as a START.
 		d.status.Hold = nil
 	} else {
 		c.Warnings = d.warnings(c)
@@ -129,9 +143,15 @@ func (d *draft) executeMovingCommand() {
 	d.status.Overridden = overrides
 }
 
-// checkBlockers reports whether a command may be executed now, and returns the blockers that its override ignores. Otherwise it refuses the
-// command, or lets it wait. runtimeBusy is true if the runtime needs a moment; its readings for conditions do not count until then.
+// checkBlockers decides between three results for a command:
+//   - Execute: ok is true, and overridden has the blockers that the command's override ignores.
+//   - Refuse: ok is false, and the command gets the outcome Refused.
+//   - Wait: ok is false, and the command stays pending.
+//
+// runtimeBusy is true if the runtime is still preparing for the command. The command is not executed then. Neither do interlocks refuse it
+// yet, because their readings are about to be replaced.
 func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (overridden []v1alpha1.UnitBlocker, ok bool) {
+	// Also wait until the runtime has received an earlier CLEAR. This command could remove the CLEAR from the desired state.
 	if d.awaitsClear() && !d.expired(c) {
 		runtimeBusy = true
 	}
@@ -185,7 +205,8 @@ func (d *draft) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overrid
 	d.changeState(next, describeCommand(string(c.Command), c)+ignored)
 }
 
-// overrides returns status.overridden for a command that is executed now: the IOModules that must not hold the Unit.
+// overrides returns status.overridden for a command that has passed its checks. Each device that still has a problem at this point was
+// overridden by the user. The list keeps these problems from holding the Unit right after its start.
 func (d *draft) overrides() []v1alpha1.OverriddenObject {
 	var all []v1alpha1.OverriddenObject
 	for _, m := range d.modules {
@@ -194,7 +215,8 @@ func (d *draft) overrides() []v1alpha1.OverriddenObject {
 		}
 		o := v1alpha1.OverriddenObject{Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since)}
 		if m.state == v1alpha1.ModuleOnline && m.connection.failed() {
-			// An override without a time lasts until the runtime reaches the device. See overrideApplies.
+			// The problem is in the runtime's connection, so the state of the IOModule will not show its end. Mark this case by leaving out
+			// the time. overrideApplies then ends the override when the connection works.
 			o.LastTransitionTime = nil
 		}
 		all = append(all, o)

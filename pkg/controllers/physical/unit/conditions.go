@@ -16,6 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
+// This file sets the conditions that show whether a Unit can run: EquipmentHealthy for its devices, RuntimeReady and WatchdogFailed for its
+// runtime, Ready as the summary, and TransientStateTimeout. Two programs observe each device: module.state is what the probe measures, and
+// module.connection is what the Unit's runtime reports.
+
 // setCondition sets a condition. It returns the previous one, nil if there was none, and whether status or reason changed.
 func (d *draft) setCondition(
 	condition string, status metav1.ConditionStatus, reason, message string,
@@ -59,13 +63,15 @@ func (d *draft) setEquipmentHealthy() {
 	case reason == v1alpha1.ReasonRuntimeUnreachable:
 		// RuntimeReady has the Event.
 	case status == metav1.ConditionUnknown, status == metav1.ConditionFalse && !held:
+		// Warn of a problem that has not held the Unit. A device that fails during a hold gets its Event as a further cause of that hold.
 		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, state)
 	case status == metav1.ConditionTrue && hadDeviceProblem:
 		d.event(corev1.EventTypeNormal, v1alpha1.ReasonEquipmentRecovered, "%s; the Unit stays %s", message, state)
 	}
 }
 
-// keepsUntilReported reports whether a True condition stays, because the runtime has had no time to report to the new controllers.
+// keepsUntilReported reports whether to leave a True condition as it is, and then asks for a later decision. Just after a start of the
+// server, no runtime has reported yet. Without this grace period, each restart would make all Units look unhealthy for a moment.
 func (d *draft) keepsUntilReported(condition string) bool {
 	if !d.runtime.awaited || !meta.IsStatusConditionTrue(d.status.Conditions, condition) {
 		return false
@@ -76,6 +82,7 @@ func (d *draft) keepsUntilReported(condition string) bool {
 
 // equipmentHealth returns the status, reason and message of the condition EquipmentHealthy.
 func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
+	// texts has the descriptions of the devices by the reason of their problem. Healthy devices land under "", which is never read.
 	texts := map[string][]string{}
 	var unreliable []string
 	for _, m := range d.modules {
@@ -228,7 +235,8 @@ func (d *draft) setRuntimeReady() {
 	}
 }
 
-// setWatchdogFailed sets or removes the condition. While the runtime is silent, the condition stays.
+// setWatchdogFailed sets or removes the condition WatchdogFailed. A watchdog is a tag that the runtime writes periodically, so that the
+// device notices when the runtime is gone. While the runtime is silent, the condition stays as it is.
 func (d *draft) setWatchdogFailed() {
 	if !d.runtimeReports() {
 		return
@@ -248,8 +256,8 @@ func (d *draft) setWatchdogFailed() {
 	}
 }
 
-// setReady sets Ready from the first condition that keeps the Unit from running. Old values and a device that is out of service
-// do not.
+// setReady sets the condition Ready. It copies the first other condition that keeps the Unit from running. A Unit can run although values
+// arrive too slowly or a device is out of service, so these two reasons do not count.
 func (d *draft) setReady() {
 	if d.unsupervised != "" {
 		d.setCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ConditionReconcileFailed, d.unsupervised)
@@ -281,7 +289,9 @@ func (d *draft) setReady() {
 		"the runtime answers, and every required device is Online or out of service")
 }
 
-// checkTimeout sets TransientStateTimeout if a transient state takes too long. It only alarms.
+// checkTimeout sets the condition TransientStateTimeout if a state such as Starting or Holding takes too long. The condition raises an
+// alarm, and does not end the state. The limit is transientTimeout, plus the waits that the sequences declare, plus the time to stop if the
+// state stops the equipment.
 func (d *draft) checkTimeout() {
 	state := d.state()
 	if d.stateChanged || !isa88.Transient(state) {

@@ -38,8 +38,9 @@ func (d *draft) storeCount(run *v1alpha1.UnitRun, count runtimeapi.Count) {
 	}
 }
 
-// countCauses adds a cause to a hold if the counter has fallen or jumped. The operator must then measure the batch, and this cause keeps
-// the command "restart --held-by-devices" from restarting the Unit.
+// countCauses returns a further cause for an existing hold if the counter has fallen or jumped, so that the amount is uncertain. The
+// operator must then measure the batch. Without this cause, the command "restart --held-by-devices" would restart the Unit unchecked. The
+// cause never begins a hold, so it is left out while the Unit still runs (is holdable).
 func (d *draft) countCauses() []v1alpha1.UnitHoldCause {
 	count := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Count
 	if count == nil || d.holdable() {

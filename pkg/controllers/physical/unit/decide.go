@@ -30,7 +30,8 @@ type event struct {
 	eventType, reason, message string
 }
 
-// draft is a decision that is not finished yet.
+// draft is a decision in progress. The embedded facts are its input, so d.unit.Status is always the stored status. d.status begins as a
+// copy of the stored status, and each step of decide edits that copy.
 type draft struct {
 	facts
 	status  v1alpha1.UnitStatus
@@ -38,9 +39,10 @@ type draft struct {
 	recheck time.Duration
 	// readLive asks for another decision with facts from the store.
 	readLive bool
-	// moduleNotCached: the cache lacks a required IOModule.
+	// moduleNotCached is true if the cache lacks a required IOModule. Only the store can show whether it is missing or just new.
 	moduleNotCached bool
-	// stateChanged: this decision has changed the state.
+	// stateChanged is true once this decision has changed the state. The later steps then leave the state alone, so that each state is
+	// stored before the next begins.
 	stateChanged bool
 }
 
@@ -69,13 +71,13 @@ func decide(f facts) decision {
 	d.checkCompletion()
 	d.checkHold()
 	d.keepManualAfterCompleting()
-	d.completeState()
+	d.endTransientState()
 	d.executeMovingCommand()
 	// Derive the rest of the status from the new state. setWrites runs again, because its result depends on the state.
 	d.setWrites()
 	d.setManualRun()
 	d.setInterlocks()
-	d.expireOverrides()
+	d.expireTimedOverrides()
 	d.setEquipmentHealthy()
 	d.setRuntimeConditions()
 	d.setPublishing()
@@ -105,9 +107,12 @@ func (d *draft) setState(state isa88.State) {
 	d.status.State = v1alpha1.UnitState(state)
 	d.status.LastTransitionTime = &now
 	d.stateChanged = true
+	// Keep the result of the last sequence visible until the Unit is Idle, or enters a state that can have its own sequence.
 	if d.status.State.Sequence() != "" || state == isa88.Idle {
 		d.status.Sequence = nil
 	}
+	// Forget a failed stop that an operator has cleared, when the equipment need no longer stay stopped. A failed stop that still waits for
+	// CLEAR (is latched) survives each change of state.
 	if !isa88.Holds(state) && !d.status.FailedStop.Latched() {
 		d.status.FailedStop = nil
 	}
@@ -119,6 +124,7 @@ func (d *draft) setState(state isa88.State) {
 		// The warning about a restored backup ends, because only a user's command after the restore can lead to Running.
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionRestored)
 	case isa88.Holding:
+		// An override of failed devices is valid for one start. RESTART must check the devices again.
 		d.status.Overridden = nil
 	case isa88.Complete, isa88.Stopped, isa88.Aborted:
 		d.finishRun()

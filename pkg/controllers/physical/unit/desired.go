@@ -17,6 +17,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 )
 
+// The desired state is the message that the server repeats to a Unit's runtime. It is built from the stored status, so that the runtime
+// never acts on a change of state that a crash of the server could lose. Its revision orders the messages: the runtime refuses a lower
+// revision than it has, and reports which revision it has applied.
+
 // desiredStateOf returns the desired state for the runtime of a stored Unit. Its revision is the resourceVersion, which grows with every
 // change, also when the leader changes.
 func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
@@ -35,6 +39,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		desired.Skipped = r.skipped
 	}
 	if isa88.Holds(desired.State) {
+		// The equipment must be stopped in this state. Each new command id makes the runtime send all hold values and stop commands again.
 		command := holdCommand(&unit.Status)
 		desired.Command = command.ID
 		desired.Clear = command.Command == v1alpha1.CommandClear
@@ -59,8 +64,12 @@ type desiredStates struct {
 	last map[types.NamespacedName]runtimeapi.DesiredState
 }
 
-// next returns the desired state to send. If only the revision is new, it keeps the last revision: otherwise a runtime would never catch
-// up with a Unit that is edited all the time. accepted is the desired state that the runtime has, perhaps from another leader, or nil.
+// next returns the desired state to send, and remembers it. accepted is the desired state that the runtime has, perhaps from another
+// leader, or nil.
+//
+// Each write of the Unit, even of a label, gives a new revision. If nothing else has changed, next keeps the last revision. A state such as
+// Holding ends only when the runtime has applied the current revision, so it might otherwise never end in a Unit that is edited all the
+// time.
 func (s *desiredStates) next(
 	unit types.NamespacedName, desired runtimeapi.DesiredState, accepted *runtimeapi.DesiredState,
 ) runtimeapi.DesiredState {
@@ -84,8 +93,9 @@ func (s *desiredStates) forget(unit types.NamespacedName) {
 	delete(s.last, unit)
 }
 
-// storesLatch reports whether the status has all that a latch asks for. A latch is the runtime's own decision to hold or complete the
-// Unit. The runtime keeps it until the server acknowledges it.
+// storesLatch reports whether the stored status reflects a latch, so that the server may acknowledge it. A latch is the runtime's own
+// decision to hold the Unit (latch.Holds) or to complete its run. The runtime keeps reporting the latch until it is acknowledged, so its
+// causes cannot get lost.
 func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 	switch state := stateOf(unit); state {
 	case isa88.Holding, isa88.Held:

@@ -23,20 +23,22 @@ type facts struct {
 	modules []module
 	// monitorOnly: the Unit only monitors all its ControlModules.
 	monitorOnly bool
-	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the IOModules. Only then is
-	// module.confirmed set.
+	// live is true if the Unit, its ControlModules and its IOModules were just read from the store, and not from caches. Cached facts may
+	// hold a Unit, but only live facts may start it.
 	live bool
 	// invalid has a blocker for each tag, condition and step that cannot work. It is set only if needsConfigErrors is true.
 	invalid []v1alpha1.UnitBlocker
 	// outages has a blocker for each operation of a machine in which the Unit must not start.
 	outages []v1alpha1.UnitBlocker
-	// blockersPausedFor is the time until the blockers or the advice may cause a write of their own.
+	// blockersPausedFor is how long a write that changes only status.blockers or status.advice must still wait. Zero or less means no wait.
 	blockersPausedFor time.Duration
-	// writtenElsewhere are the outputs that a start warns about. Only live facts have them.
+	// writtenElsewhere are the outputs that a Unit in another namespace writes too. START warns of them. Only live facts have them.
 	writtenElsewhere []runtimeapi.TagKey
-	// holdPlan is the digest of the hold plan that the runtime should have. Cached facts have it only while the Unit holds.
+	// holdPlan is the digest of the settings with which the runtime should stop the equipment. A runtime that reports another digest has an
+	// outdated configuration. Cached facts have the digest only in the states in which the equipment must be stopped.
 	holdPlan string
-	// moduleAtBroker is the IOModule at the address of the broker, or "". The runtime then gets no broker.
+	// moduleAtBroker names an IOModule that has the same address as the MQTT broker in spec.publish, or is "". The runtime does not publish
+	// to such an address.
 	moduleAtBroker string
 	// unsupervised is why the server may miss a fault of the Unit, or "".
 	unsupervised string
@@ -67,15 +69,19 @@ type module struct {
 	outdated bool
 	// outOfServiceUntil is the end of the out-of-service period as a Unix time; 0 without one.
 	outOfServiceUntil int64
-	// confirmed: the device was measured Online since this leader started.
+	// confirmed: the device was measured Online since this leader started, so its state is no leftover. Rely on it only in live facts.
 	confirmed bool
-	// unknownFor is how long this process has seen that the device is unknown for the Unit.
+	// unknownFor is how long this process has seen that neither a probe nor the Unit's runtime measures the device.
 	unknownFor time.Duration
 	// connection is the runtime's connection to the device.
 	connection connection
 }
 
-// runtime has the facts of a Unit's runtime.
+// runtime has the facts of a Unit's active runtime, which is the pod that operates the equipment. It is in one of three situations:
+//
+//	inContact  it reports and accepts the desired state, so reported is current
+//	awaited    the server has just started, and the runtime has had no time to report
+//	neither    it is lost, and reported is old or empty
 type runtime struct {
 	// plan is the decision that has made this runtime the active one.
 	plan      failover.Plan
@@ -95,7 +101,8 @@ type runtime struct {
 	stepsExpired bool
 	// bypasses has the end of each bypass.
 	bypasses map[string]time.Time
-	// revision is that of the desired state in a transient state. With 0, it is the Unit's resourceVersion.
+	// revision is the revision of the desired state that the runtime must apply to end a transient state, such as Holding. It is 0 in other
+	// states, and the Unit's resourceVersion counts instead.
 	revision int64
 }
 
@@ -142,8 +149,11 @@ func (f facts) activeRuntimeReports() bool {
 	return f.runtimeReports() && f.runtime.reported.IsActiveRuntime
 }
 
-// latch returns the runtime's own decision to hold or complete, or nil. Users who may edit the namespace can replace the pod, so texts that
-// a status cannot store are dropped: they would block every other hold.
+// latch returns the runtime's own decision to hold the Unit or to complete its run, or nil.
+//
+// The result is a cleaned copy, because the runtime is not trusted: users who may edit the namespace can replace its pod. An invalid cause
+// or a huge text would make the store refuse the status, and then no hold of the Unit could be stored. A runtime also must not claim that
+// an operator has sent HOLD.
 func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	if !r.reportsOn(unit) || r.reported.Latch == nil {
 		return nil

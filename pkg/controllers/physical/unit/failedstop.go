@@ -19,6 +19,12 @@ import (
 //	none ── report ──► latched ── CLEAR ──► cleared ── the runtime proves the stop, or an override ──► none
 //	                      ▲                    │
 //	                      └── report of another latch
+//
+// status.failedStop has these stages. It is nil for "none", and has ClearedAt for "cleared". A device whose watchdog is not fed goes to its
+// own safe state. CLEAR takes that protection away, so the runtime must then "prove" the stop: the equipment must stay stopped for
+// spec.safeWithin with the watchdogs running.
+//
+// status.stop is a different field. It describes each stop, failed or not, while the equipment must stay stopped.
 
 // reportedFailedStop returns the latch that the runtime has now, in a form that a status can store, or nil. The runtime may be compromised.
 func (d *draft) reportedFailedStop() *v1alpha1.FailedStop {
@@ -32,7 +38,8 @@ func (d *draft) reportedFailedStop() *v1alpha1.FailedStop {
 	}
 }
 
-// setFailedStop stores a new latch, and removes a cleared one that the runtime has proven.
+// setFailedStop makes the transitions in the diagram above that follow from a report of the runtime. executeClear makes the transition for
+// CLEAR.
 func (d *draft) setFailedStop() {
 	stored := d.status.FailedStop
 	reported := d.reportedFailedStop()
@@ -65,6 +72,7 @@ func (d *draft) setStop() {
 	newStop := newState || newCommand
 	switch {
 	case d.activeRuntimeReports() && d.reportsOnHold():
+		// The report is about the present stop, so it replaces the stored state. The empty state means that there is no result yet.
 		stop.State = ""
 		// Accept only known values, because the runtime may be compromised.
 		if reported.State == v1alpha1.StopConfirmed || reported.State == v1alpha1.StopOverdue {
@@ -108,6 +116,7 @@ func (d *draft) clearAcceptance(unconfirmed bool) (_ v1alpha1.ClearAcceptance, m
 
 // executeClear executes or refuses CLEAR.
 func (d *draft) executeClear(c *v1alpha1.UnitCommandRecord) {
+	// Bring status.stop up to date first, because its field Clear decides about the command.
 	d.setStop()
 	stop := d.status.Stop
 	switch {
@@ -141,7 +150,8 @@ func (d *draft) executeClear(c *v1alpha1.UnitCommandRecord) {
 	d.event(corev1.EventTypeWarning, v1alpha1.ReasonEquipmentMayMove, "%s", describeCommand(string(c.Command), c))
 }
 
-// awaitsClear reports whether the runtime has not received the last CLEAR yet. Until then, the status must keep the cleared stop.
+// awaitsClear reports whether the status shows a failed stop as cleared, while the runtime still reports a latch. The runtime learns of the
+// CLEAR from the cleared entry, so no command may remove that entry yet.
 func (d *draft) awaitsClear() bool {
 	cleared := d.status.FailedStop != nil && !d.status.FailedStop.Latched()
 	return cleared && d.reportedFailedStop() != nil

@@ -15,6 +15,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// When a required device fails or an interlock trips, the Unit must not go on. The server "holds" it: the state becomes Holding, and the
+// runtime writes the safe values of the outputs. This file collects the causes of a hold, and keeps them in status.hold.
+//
+// The runtime can also hold the Unit by itself. It reports that as a "latch", and the server then stores the latch's causes.
+//
+// A failed device does not hold the Unit in two cases: a user has taken it "out of service" for some time, or has "overridden" its present
+// problem when starting the Unit.
+
 const (
 	// maxOverridden is the number of blockers that one override can ignore. It keeps the status small: etcd refuses large objects, and a
 	// hold that is not stored has no effect.
@@ -86,12 +94,14 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	case i < 0 && len(hold.Causes) >= v1alpha1.MaxHoldCauses:
 		return false
 	case i < 0:
+		// The cause is not listed yet.
 		if cause.DetectedAt == nil {
 			cause.DetectedAt = new(d.now)
 		}
 		hold.Causes = append(slices.Clone(hold.Causes), cause)
 		return true
 	case cause.Cause != v1alpha1.HoldCauseInterlock && hold.Causes[i].DetectedAt.Before(cause.DetectedAt):
+		// A listed cause has occurred again.
 		hold.Causes = slices.Clone(hold.Causes)
 		hold.Causes[i].DetectedAt = cause.DetectedAt
 		if cause.Cause == v1alpha1.HoldCauseOperator {
@@ -170,7 +180,7 @@ func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {
 	return messages
 }
 
-// holdsAtOnce reports whether a state of a device holds the Unit at once.
+// holdsAtOnce reports whether a state of a device holds the Unit without a delay. The state Unknown does so only after unknownHoldAfter.
 func holdsAtOnce(state v1alpha1.ModuleState) bool {
 	return state == v1alpha1.ModuleFault || state == v1alpha1.ModuleOffline
 }
@@ -243,7 +253,7 @@ func isForFailedConnection(o v1alpha1.OverriddenObject) bool {
 	return o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil
 }
 
-// dropOverridden removes the overrides of IOModules that have changed.
+// dropOverridden removes the overrides that no longer apply, so that they cannot cover a later problem of the same device.
 func (d *draft) dropOverridden() {
 	d.status.Overridden = slices.DeleteFunc(slices.Clone(d.status.Overridden), func(o v1alpha1.OverriddenObject) bool {
 		i := slices.IndexFunc(d.modules, func(m module) bool { return o.Name == m.name })
@@ -294,7 +304,7 @@ func joinSome(texts []string) string {
 	return shortlist.Join(texts, 8)
 }
 
-// holdCauses returns all causes of a hold.
+// holdCauses returns all kinds of cause that the API defines.
 func holdCauses() []v1alpha1.HoldCause {
 	return []v1alpha1.HoldCause{
 		v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseDevice, v1alpha1.HoldCauseSequence,

@@ -11,7 +11,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// The runtime decides whether an interlock is tripped. The server stores that, and refuses commands.
+// An interlock is a condition under which the equipment must not run, such as an overfilled tank. The runtime evaluates the interlocks.
+// This file copies their "trips" into the status, and turns them into causes of a hold.
+//
+// An interlock trips either by a measured value, or "blind": a tag of its condition (BlindTag) has no good value. A user can "bypass" an
+// interlock for some time, and its trip then has no effect. A manual run "tolerates" some trips, so that the operator can clear them by
+// hand.
 
 const (
 	// maxReportedText limits the texts of a runtime about interlocks and steps.
@@ -38,6 +43,7 @@ func (d *draft) tripped() []v1alpha1.TrippedInterlock {
 func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	trip.Name = notice.Printable(trip.Name, maxReportedName)
 	trip.BlindTag = notice.Printable(trip.BlindTag, maxReportedName)
+	// Only the server sets this field, in addIdleActivity.
 	trip.IdleActivity = ""
 	trip.Message = notice.Printable(trip.Message, maxReportedText)
 	if trip.TrippedAt != nil {
@@ -110,14 +116,14 @@ func (d *draft) permissive() *runtimeapi.Permissive {
 	return nil
 }
 
-// awaitsPermissive reports whether the runtime still has to read tags for the pending command. A runtime that is not ready is a blocker,
-// which an override ignores only if the Unit has no conditions.
+// awaitsPermissive reports whether the pending command must wait for the runtime's fresh reading. It does not wait for a silent runtime.
+// That is safe, because a silent runtime refuses the command elsewhere (runtimeBlockers), even with override if the Unit has conditions.
 func (d *draft) awaitsPermissive() bool {
 	unanswered := permissiveRequestOf(d.unit) != nil && d.permissive() == nil
 	return unanswered && d.runtimeReports()
 }
 
-// setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.
+// setInterlocks sets status.interlocks. It first decides which stored trips stay, and then appends the new trips.
 func (d *draft) setInterlocks() {
 	current := d.tripped()
 	var next []v1alpha1.TrippedInterlock
@@ -132,6 +138,7 @@ func (d *draft) setInterlocks() {
 			// Replace the stored trip: it blames a tag without a good value, but now the value itself trips the interlock.
 			next = append(next, current[index])
 		case stillTripped || !d.runtime.inContact:
+			// Keep the stored entry, so that a changing value causes no writes. A silent runtime does not show that the trip has ended.
 			next = append(next, stored)
 		case d.inOffDelay(stored):
 			next = append(next, stored)
@@ -146,7 +153,8 @@ func (d *draft) setInterlocks() {
 	d.addIdleActivity(current)
 }
 
-// addIdleActivity marks the current trips if the equipment runs in Idle. The mark stays as long as its trip, so its alarm does not chatter.
+// addIdleActivity notes in each trip by a measured value that equipment runs although the Unit is Idle. A trip in Idle raises an alarm only
+// with this note. The note stays until the trip ends, so that the alarm does not come and go with the equipment.
 func (d *draft) addIdleActivity(current []v1alpha1.TrippedInterlock) {
 	if d.state() != isa88.Idle {
 		return
@@ -159,20 +167,22 @@ func (d *draft) addIdleActivity(current []v1alpha1.TrippedInterlock) {
 	}
 }
 
-// inOffDelay reports whether a trip that has ended stays in the status. A value that hovers at its limit must neither repeat the alarm
-// nor flood the store.
+// inOffDelay reports whether a trip that has ended stays in the status for a few more seconds. Otherwise a value that hovers at its limit
+// would repeat the alarm and flood the store.
 func (d *draft) inOffDelay(trip v1alpha1.TrippedInterlock) bool {
 	runBegins := d.stateChanged && d.holdable()
 	manual := d.manual()
 	tolerated := manual != nil && slices.Contains(manual.Tolerated, trip.Name)
 	if runBegins && !tolerated {
+		// Drop the ended trip at once, because a trip in the status of a running Unit raises an alarm.
 		return false
 	}
 	return trip.BlindTag == "" && slices.Contains(d.runtime.reported.RecentlyTrue, trip.Name)
 }
 
-// expireOverrides removes the timed overrides that have ended, and asks for another decision when the next one ends.
-func (d *draft) expireOverrides() {
+// expireTimedOverrides removes the entries of status.timedOverrides, such as bypasses, whose time is over. It asks for another decision
+// when the next entry ends.
+func (d *draft) expireTimedOverrides() {
 	d.status.TimedOverrides = slices.DeleteFunc(d.status.TimedOverrides, func(o v1alpha1.TimedOverride) bool {
 		return !o.ActiveAt(d.now.Time)
 	})
@@ -181,7 +191,8 @@ func (d *draft) expireOverrides() {
 	}
 }
 
-// bypassesOf returns the end of each bypass. The server ends them too, because the runtime's clock may be slow.
+// bypassesOf returns the end time of each bypass for the desired state. It leaves out the bypasses that have ended by the server's clock,
+// so that a runtime with a slow clock cannot extend them.
 func bypassesOf(unit *v1alpha1.Unit, now time.Time) map[string]time.Time {
 	ends := map[string]time.Time{}
 	for _, subject := range unit.BypassedAt(now) {

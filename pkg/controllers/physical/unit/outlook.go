@@ -31,7 +31,8 @@ func (d *draft) blindTag(condition *v1alpha1.TagCondition) string {
 	return ""
 }
 
-// blindTagOfInterlock is like blindTag, but also returns a tag whose old value has tripped the interlock.
+// blindTagOfInterlock returns a tag of an interlock that has no good value, or "". It prefers the tag that the interlock's trip names,
+// because a value that is merely too old can trip an interlock without being blind in the outlook.
 func (d *draft) blindTagOfInterlock(interlock *v1alpha1.Interlock) string {
 	trips := d.tripped()
 	if i := indexOfTrip(trips, interlock.Name); i >= 0 && trips[i].BlindTag != "" {
@@ -61,7 +62,8 @@ func (d *draft) blindTagOfSteps(name v1alpha1.SequenceName) string {
 	return ""
 }
 
-// supervisedTag returns the first tag of safeWhen that is in a list, and is neither bypassed nor out of service, or "".
+// supervisedTag returns the first tag of spec.safeWhen (the sensors that confirm a stop) that is in a list, or "". It skips the tags that
+// are bypassed or whose device is out of service, because the Unit does not rely on them.
 func (d *draft) supervisedTag(list []string) string {
 	for _, tag := range d.unit.SafeWhenTags() {
 		if !slices.Contains(list, tag) || d.unit.BypassAt(tag, d.now.Time) != nil {
@@ -86,7 +88,8 @@ func (d *draft) moduleNamed(name string) module {
 	return module{}
 }
 
-// isTrue reports whether an interlock is in effect and its condition is true, even if it is not armed or has a delay.
+// isTrue reports whether the condition of an interlock is true now, and the interlock is not bypassed. The interlock need not have tripped:
+// its delay may still run, or it may not apply in the present state.
 func (d *draft) isTrue(interlock string) bool {
 	return slices.Contains(d.outlook().TrueInterlocks, interlock) && d.inEffect(interlock)
 }

@@ -12,15 +12,24 @@ import (
 // A user takes a device out of service to work on it. If the device has not accepted its hold values and stop commands by then,
 // the stop is "owed": the runtime must still deliver it. The runtime reports owed stops. The server stores them, and refuses commands
 // that would start equipment at such a device.
+//
+// An entry of status.outOfService has one of three values in OwedStop:
+//
+//	""       the device is out of service, and has missed no stop
+//	Pending  the device has missed a stop
+//	Overdue  the device answers, but does not accept the missed stop, which raises an alarm
+//
+// An entry with an owed stop stays until the stop is delivered, even if the device is back in service.
 
-// setOutOfService sets status.outOfService. Call it before the state changes.
+// setOutOfService sets status.outOfService from the runtime's list, or from the stored list while no runtime reports. Call it before the
+// state changes, because it must see a stop that this decision is about to leave.
 func (d *draft) setOutOfService() {
 	known := d.status.OutOfService
 	reported := d.activeRuntimeReports()
 	if reported {
 		known = d.runtime.reported.OutOfService
 	}
-	// Without a report, assume that an unconfirmed stop is owed: a command with override can end the hold before any runtime has seen it.
+	// unconfirmed is true if the equipment must be stopped now, and no runtime has confirmed that it is.
 	unconfirmed := isa88.Holds(d.state()) && plantconfig.StopOf(d.unit).State != v1alpha1.StopConfirmed
 	var all []v1alpha1.DeviceOutOfService
 	for _, m := range d.modules {
@@ -29,15 +38,19 @@ func (d *draft) setOutOfService() {
 		case entry.OwedStop == v1alpha1.OwedStopOverdue:
 			// Keep the entry as it is.
 		case entry.OwedStop != "":
-			// Store no unknown value, because the runtime may be compromised.
+			// Treat each other value as Pending, because a compromised runtime could report an invalid value.
 			entry.OwedStop = v1alpha1.OwedStopPending
 		case !d.outOfService(m):
+			// The device is in service and is owed no stop, so it needs no entry.
 			continue
 		case listed:
 			// The device is out of service, and is owed no stop.
 		case unconfirmed && !reported:
+			// No runtime can report whether the device got its stop, so assume that it did not. A command with override could otherwise end
+			// the hold, and the next runtime would never learn of the stop.
 			entry.OwedStop = v1alpha1.OwedStopPending
 		default:
+			// The device is out of service, but the runtime has not listed it, for example because it has no outputs.
 			continue
 		}
 		all = append(all, entry)
@@ -54,7 +67,8 @@ func findDevice(devices []v1alpha1.DeviceOutOfService, name string) (entry v1alp
 	return v1alpha1.DeviceOutOfService{Name: name}, false
 }
 
-// awaitsService reports whether the runtime does not know yet that a device is back in service. It would refuse to write there.
+// awaitsService reports whether a device is back in service, but the runtime still lists it as out of service. A command must wait then,
+// because the runtime would refuse to write to the device.
 func (d *draft) awaitsService() bool {
 	return d.runtimeReports() && slices.ContainsFunc(d.modules, func(m module) bool {
 		entry, listed := findDevice(d.runtime.reported.OutOfService, m.name)
@@ -63,7 +77,8 @@ func (d *draft) awaitsService() bool {
 	})
 }
 
-// serviceBlockers returns a blocker for each device at which the steps of a command must start nothing.
+// serviceBlockers returns a blocker for each device that the sequences of a command could start, although the device is out of service or
+// is owed a stop.
 func (d *draft) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
 	owed := d.status.OwedStops()
 	var all []v1alpha1.UnitBlocker
@@ -90,7 +105,8 @@ func (d *draft) serviceBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBl
 	return all
 }
 
-// sequencesOf returns the sequences that follow from START, RESTART or RESET, and that can start equipment.
+// sequencesOf returns the sequences that START, RESTART or RESET leads to. The complete sequence counts for START and RESTART, because it
+// follows at the end of the run without another command.
 func sequencesOf(c *v1alpha1.UnitCommandRecord) []v1alpha1.SequenceName {
 	switch {
 	case c.Manual:
@@ -118,7 +134,8 @@ func (d *draft) startedBy(sequence v1alpha1.SequenceName, module string) string 
 	return ""
 }
 
-// stops reports whether a write is a hold value, or a step of the stop sequence too.
+// stops reports whether a write is known to stop equipment. For a tag with a hold value, the write must have that value. For another tag,
+// the stop sequence must contain the same write.
 func (d *draft) stops(write *v1alpha1.WriteStep) bool {
 	if holdValue := d.tagOf(write.Tag).HoldValue; holdValue != nil {
 		return plantconfig.SameValue(write.Value, *holdValue)

@@ -40,8 +40,9 @@ type unreadable map[string]error
 
 func (u unreadable) has(namespace string) bool { return u[""] != nil || u[namespace] != nil }
 
-// runPatrols checks the store every patrolPeriod, because a dead watch reports no error. While the store does not answer, faults cannot be
-// stored. Then the runtimes get no desired state, so that a runtime that loses a device holds the Unit by itself.
+// runPatrols patrols every patrolPeriod. If a patrol cannot read a namespace, the server may miss faults there. So it stops sending desired
+// states to the runtimes of that namespace (Forget), and a runtime that loses a device then holds its Unit by itself. When the namespace
+// can be read again, a reconcile of each Unit resumes the sending.
 func (c *Controller) runPatrols(ctx context.Context) {
 	work.Every(ctx, c.timers.clock, patrolPeriod, func() {
 		current := c.patrol(ctx)
@@ -113,6 +114,7 @@ func (c *Controller) patrolModules(ctx context.Context, namespace string, units 
 		}
 		for _, key := range c.Index.UnitsOf(work.Key(m)) {
 			if unit := units[key]; unit != nil {
+				// Pass both objects on to the reconcile, because the informers may have outdated versions.
 				c.cache.newestModules.remember(m)
 				c.cache.newestUnits.remember(unit)
 				c.queue.AddUrgent(key)

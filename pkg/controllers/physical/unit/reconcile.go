@@ -15,6 +15,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
+// One safety rule appears several times in this file. While a runtime receives desired states, it relies on the server to hold the Unit
+// when a device fails. So whenever the server may be unable to do that, it stops sending them (Runtimes.Forget). The runtime then treats
+// the server as away, and holds the Unit by itself if it loses a device.
+
 // attempts is how often a reconcile tries again after conflicts with other writers.
 const attempts = 5
 
@@ -52,7 +56,8 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		}
 		stored, err := c.store(ctx, f.unit, d)
 		if apierrors.IsConflict(err) {
-			// After a conflict, the store keeps other writers away from the Unit for a moment. Decide again on its current version.
+			// Another writer has changed the Unit. Read it and decide again at once, instead of going through the queue: after a conflict,
+			// the store keeps other writers away from the Unit for a moment, so a quick retry succeeds.
 			conflict = err
 			if stored, err = c.readUnit(ctx, key); err == nil {
 				f = c.cachedFacts(stored)
@@ -90,7 +95,7 @@ func (c *Controller) mayMissFault(f facts) bool {
 	})
 }
 
-// holds reports whether a decision holds, stops, aborts or completes the Unit.
+// holds reports whether a decision begins to stop the equipment: it changes the state to Holding, Stopping, Aborting or Completing.
 func (d decision) holds(unit *v1alpha1.Unit) bool {
 	next := isa88.State(d.status.State)
 	stopping := isa88.Holds(next) && isa88.Transient(next)
@@ -121,7 +126,7 @@ func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision)
 	return stored, nil
 }
 
-// announce counts a stored decision and queues the Events.
+// announce does what must follow a successful write: it remembers the new version of the Unit, counts a new hold, and queues the Events.
 func (c *Controller) announce(unit, stored *v1alpha1.Unit, d decision) {
 	c.cache.newestUnits.remember(stored)
 	if stored.Status.State == v1alpha1.UnitHolding && unit.Status.State != v1alpha1.UnitHolding {

@@ -22,6 +22,11 @@ import (
 
 // This file keeps status.run. A run lasts from START until Complete, Stopped or Aborted. In a manual run, the operator moves the equipment
 // by hand for a limited time. Such a run tolerates some tripped interlocks, so that the operator can clear them.
+//
+// For example, an overfilled tank has held the Unit. The operator sends a manual RESTART (a command with ManualFor). The runtime reads all
+// conditions, and its answer, the "permissive", lists the interlock as tolerated. The operator opens the drain. Once the interlock has
+// cleared, it is no longer tolerated, and holds the Unit if it trips again. When the time is over, the Unit is held, and an automatic
+// RESTART can continue the run, unless the run is marked ManualOnly.
 
 // beginsRun reports whether a command begins or continues a run.
 func beginsRun(c v1alpha1.UnitCommandName) bool {
@@ -31,6 +36,7 @@ func beginsRun(c v1alpha1.UnitCommandName) bool {
 // nextRun returns the run after a START or RESTART. Call it before the state changes.
 func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 	run := d.status.Run.DeepCopy()
+	// RESTART continues the run, unless there is no unfinished run, as after a hold in Resetting.
 	if c.Command == v1alpha1.CommandStart || records.OpenRun(d.unit) == "" {
 		run = &v1alpha1.UnitRun{ID: d.newRunID(), BatchID: c.BatchID, StartedAt: d.now}
 	}
@@ -44,19 +50,22 @@ func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 		until := d.now.Add(c.ManualFor.Duration + time.Second - 1).Truncate(time.Second)
 		run.Manual = &v1alpha1.ManualRun{CommandID: c.ID, Until: metav1.NewTime(until), Tolerated: d.toleratedBy(c)}
 		if c.Command == v1alpha1.CommandStart || d.heldInReset() {
+			// This run has never executed the start sequence, so an automatic RESTART would have nothing to continue.
 			run.ManualOnly = true
 		}
 	}
 	return run
 }
 
-// newRunID returns an id such as 20261227-201200-7f3a9c01b2e4. Each version of a Unit begins at most one run, and no user chooses it.
+// newRunID returns an id such as 20261227-201200-7f3a9c01b2e4. The hash of the resourceVersion distinguishes runs that begin in the same
+// second, because each stored version of a Unit begins at most one run. The suffix identifies the Unit.
 func (d *draft) newRunID() string {
 	sum := sha256.Sum256([]byte(string(d.unit.UID) + d.unit.ResourceVersion))
 	return fmt.Sprintf("%s-%x%s", d.now.UTC().Format("20060102-150405"), sum[:3], records.RunSuffix(d.unit.UID))
 }
 
-// finishRun sets the condition RunFinished. It keeps how the run has ended, even if STOP, ABORT or RESET changes the state later.
+// finishRun sets the condition RunFinished, with the final state as its reason. It does so only once for a run, so that a later STOP or
+// ABORT does not change the recorded result.
 func (d *draft) finishRun() {
 	if records.OpenRun(d.unit) != "" {
 		d.setCondition(v1alpha1.ConditionRunFinished, metav1.ConditionTrue, string(d.status.State), "run "+d.status.Run.ID+" has ended")
@@ -96,7 +105,8 @@ func (d *draft) runBlockers() []v1alpha1.UnitBlocker {
 	return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonNoRunToContinue, Message: message}}
 }
 
-// toleratedBy returns what the permissive of a manual command tolerates, if the spec allows that. The runtime may be compromised.
+// toleratedBy returns the conditions that the manual run of a command will tolerate. The runtime proposes them in its permissive. It may be
+// compromised, so only completeWhen and the interlocks that the spec lets an operator clear (with "allows") are accepted.
 func (d *draft) toleratedBy(c *v1alpha1.UnitCommandRecord) []string {
 	permissive := d.permissive()
 	if c.ManualFor == nil || permissive == nil {
@@ -117,14 +127,17 @@ func (d *draft) toleratedBy(c *v1alpha1.UnitCommandRecord) []string {
 // manual returns the manual run while the Unit is Running in one, and otherwise nil.
 func (d *draft) manual() *v1alpha1.ManualRun { return plantconfig.ManualRun(&d.status) }
 
-// withoutExcused returns the trips that also count in a manual run. The runtime holds the Unit if a tolerated interlock goes blind.
+// withoutExcused removes the trips that do not hold a manual run: those of tolerated interlocks, and of interlocks that manual runs ignore.
+// It need not check whether a tolerated interlock has lost its sensor, because the runtime holds the Unit by itself then.
 func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []string) []v1alpha1.TrippedInterlock {
 	return slices.DeleteFunc(trips, func(trip v1alpha1.TrippedInterlock) bool {
 		return slices.Contains(tolerated, trip.Name) || d.interlock(trip.Name).Manual == v1alpha1.ManualIgnore
 	})
 }
 
-// dropTolerated removes the conditions that have cleared. Only a runtime that executes this manual run can report that.
+// dropTolerated ends the toleration of the conditions that have cleared, which are those that the runtime no longer lists. It trusts that
+// list only while the runtime executes this very manual run. Before the runtime has received the run, or after it has held the Unit by
+// itself (Latch), a missing name proves nothing.
 func (d *draft) dropTolerated() {
 	manual := d.manual()
 	reported := &d.runtime.reported
@@ -139,7 +152,8 @@ func (d *draft) dropTolerated() {
 	}
 }
 
-// manualCauses returns a cause at the end of a manual run. The runtime does the same, but its clock may be slow.
+// manualCauses returns a cause of a hold when a manual run must end. The runtime watches the time limit too, but the server does not rely
+// on that, because the runtime's clock may be slow.
 func (d *draft) manualCauses() []v1alpha1.UnitHoldCause {
 	manual := d.manual()
 	if manual == nil {
@@ -149,6 +163,8 @@ func (d *draft) manualCauses() []v1alpha1.UnitHoldCause {
 		// The runtime has found completeWhen true. That holds a manual run instead of completing it.
 		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseManual, Object: v1alpha1.ObjectCompleteWhen, Message: latch.Completion}}
 	}
+	// Convert the deadline into a duration since the Unit became Running. elapsed also measures that duration with a monotonic clock, so
+	// setting the wall clock back cannot extend the run.
 	began := cmp.Or(d.status.LastTransitionTime, &d.status.Run.StartedAt)
 	if !d.elapsed(manual.Until.Sub(began.Time), d.inState, began) {
 		return nil

@@ -20,6 +20,14 @@ import (
 
 // The condition SafeState shows whether the equipment of a held or stopped Unit has really stopped: the outputs have their hold values,
 // and the sensors of spec.safeWhen confirm the stop.
+//
+// Terms in this file:
+//   - A Unit "holds" (isa88.Holds) in Held, Stopped, Aborted and Complete, and in the states that lead to them.
+//   - An output is "outstanding" while it is not known to have its hold value.
+//   - The "hold plan" is the part of the runtime's configuration that stops the equipment. Server and runtime compare its digest.
+//   - Equipment is "not supervised" if the runtime cannot judge it, for example because its device is out of service. The runtime is "at
+//     its goal" when all other equipment has stopped.
+//   - A failed stop is "latched" from the time when equipment did not stop until an operator sends CLEAR.
 
 // setSafeState sets the condition to what the runtime observes now, or removes it if the Unit neither holds nor has failed to stop.
 func (d *draft) setSafeState() {
@@ -59,7 +67,8 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	}
 	equipment := ptr.Deref(reported.Equipment, runtimeapi.Equipment{})
 	equipment.Message = notice.Printable(equipment.Message, notice.Max)
-	// Wait until each output was tried, so that the first result names all failures.
+	// While the runtime is still making its first attempt at some outputs, do not report the failure of another output yet. So the first
+	// result names all failures. A sensor that shows unsafe equipment is reported without that wait.
 	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
 	conclusive := !trying || equipment.State == runtimeapi.EquipmentNotSafe
 	bypassed := plantconfig.BypassedSensors(d.unit, d.now.Time)
@@ -70,6 +79,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	case !d.runtime.inContact:
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
 	case !d.reportsOnHold(), d.awaitsClear():
+		// The report is from before the present stop or the last CLEAR, so it proves nothing.
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
 	case d.stepsDelayResult(observed):
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
@@ -79,6 +89,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	case !reported.Applied || reported.BeforeHoldValues:
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment.Message, "the runtime is stopping the equipment")
 	case reported.HoldPlan != d.holdPlan:
+		// The runtime has finished, but after an edit it may have written the wrong values or missed an output.
 		_, problem := d.planProblem()
 		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
 			"the runtime holds with a previous configuration: " + cmp.Or(problem, "it is loading the new one")
@@ -86,6 +97,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		return metav1.ConditionUnknown, v1alpha1.ReasonBypassed, "the safe state cannot be confirmed: " +
 			cmp.Or(equipment.Message, joinSome(bypassed)+" is bypassed")
 	case observed != metav1.ConditionTrue:
+		// Nothing is known to have failed, but some outputs or sensors cannot be judged.
 		unknown := texts[v1alpha1.ReasonNotSupervised]
 		if equipment.Message != "" {
 			unknown = append(unknown, equipment.Message)
@@ -105,7 +117,8 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	return metav1.ConditionTrue, reason, message
 }
 
-// describeNotSafe names all that is missing. outputs has the texts of describeOutstanding by reason.
+// describeNotSafe returns the most severe reason why the equipment is not safe, and a message with all failures. outputs has the texts of
+// describeOutstanding by reason.
 func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment) (reason, message string) {
 	var parts []string
 	reason, failed := mostSevere(outputs, v1alpha1.ReasonHoldValuesRefused, v1alpha1.ReasonHoldValuesNotKept,
@@ -120,7 +133,8 @@ func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment
 	return reason, strings.Join(parts, "; ")
 }
 
-// describeSafe calls the equipment safe only if safeWhen shows that.
+// describeSafe returns the reason and message for a successful stop. They claim no more than is known: an accepted write proves less than a
+// value that was read back, and only the sensors of safeWhen show that the equipment itself is safe.
 func describeSafe(reported *runtimeapi.ReportedState, hasSafeWhen bool) (reason, message string) {
 	switch {
 	case len(reported.Sent) > 0:
@@ -155,7 +169,9 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 	}
 }
 
-// reportsOnHold reports whether the runtime's reported state is about the present hold and its last command.
+// reportsOnHold reports whether the runtime's report is about the present stop, and not about an earlier stop. Each report echoes the
+// desired state that the runtime works on. That state must lead to the same final state (Holding and Held count as equal), and have the
+// same episode (the id of a hold) and the same last command.
 func (d *draft) reportsOnHold() bool {
 	desired := d.runtime.reported.Desired
 	if desired == nil || desired.UID != string(d.unit.UID) {
@@ -192,7 +208,8 @@ func holdCommand(status *v1alpha1.UnitStatus) v1alpha1.UnitCommandRecord {
 	return none
 }
 
-// planProblem returns why the runtime will not get the expected hold plan without a user. The reason is empty if it will.
+// planProblem returns a problem that keeps the runtime from getting the expected hold plan until a user corrects it. The reason is empty if
+// there is no such problem.
 func (d *draft) planProblem() (reason, message string) {
 	lasting := []string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonNameTaken}
 	deployed := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
@@ -211,7 +228,9 @@ func (d *draft) awaitsPlan() bool {
 	return d.runtime.reported.HoldPlan != d.holdPlan && reason == ""
 }
 
-// removedOutputs returns a cause if an edit takes outputs away. The controller unitruntime keeps them until the Unit is held.
+// removedOutputs returns a cause of a hold if an edit removes outputs from a Unit in use. These outputs would otherwise stay on, with no
+// runtime to switch them off. The controller unitruntime reports such an edit, and keeps the outputs in the runtime's configuration until
+// the Unit is held.
 func (d *draft) removedOutputs() []v1alpha1.UnitHoldCause {
 	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if c == nil || c.Reason != v1alpha1.ReasonOutputsLeaving {

@@ -17,6 +17,10 @@ import (
 
 // A sequence is a list of steps that the runtime executes in a transient state, such as Starting. This file decides whether the runtime
 // may begin one, and copies its progress into the status.
+//
+// The start, restart and reset sequences set equipment in motion. They must begin within commandLifetime, because a later start would
+// surprise people at the equipment. The other sequences bring it to rest (their states are those of isa88.Holds), and never expire. A
+// "latch" is the runtime's own decision to hold the Unit (latch.Holds) or to complete its run.
 
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
 func setsInMotion(unit *v1alpha1.Unit, c *v1alpha1.UnitCommandRecord) bool {
@@ -57,8 +61,11 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	state := stateOf(unit)
 	switch {
 	case unit.Status.State.Sequence() == "":
+		// A state such as Running has no sequence.
 		return ""
 	case plantconfig.StoppedFromIdle(unit), !isa88.Holds(state) && !plantconfig.HasSteps(unit, state):
+		// A Unit that was never started needs no steps to stop. And if the spec has no steps that start equipment, the runtime must not
+		// execute any from an older configuration.
 		return runtimeapi.StepsNone
 	case r.stepsExpired && awaitsSteps(unit):
 		return runtimeapi.StepsExpired
@@ -80,16 +87,16 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 	return since == nil || now.Sub(since.Time) >= commandLifetime+time.Second
 }
 
-// declaredWaits returns the waits of all sequences that can run in the present state.
+// declaredWaits returns how long the steps that can run in the present state may wait in total, according to the spec.
 func (d *draft) declaredWaits() time.Duration {
 	sequences := d.unit.Spec.Sequences
 	total := sequences.TotalWait(d.status.State.Sequence())
 	switch d.state() {
 	case isa88.Stopping:
-		// STOP waits for the steps of a hold.
+		// If STOP arrives during the hold sequence, the runtime finishes that sequence first.
 		return total + sequences.TotalWait(v1alpha1.SequenceHold)
 	case isa88.Completing:
-		// The stop sequence follows if safeWhen is false.
+		// If the equipment does not show its safe state after the complete sequence, the runtime executes the stop sequence too.
 		return total + sequences.TotalWait(v1alpha1.SequenceStop)
 	default:
 		return total
@@ -147,7 +154,8 @@ func (d *draft) setSequence() {
 	}
 	sameSequence := stored != nil && stored.Name == next.Name
 	if sameSequence && next.Step == 0 {
-		// Step 0 comes from a new runtime, which does not know how far the previous one got. Keep the stored result, or the stored step.
+		// Steps count from 1. Step 0 means that a new runtime does not know how far its predecessor got. If the stored sequence has ended,
+		// keep its result. Otherwise take the new phase, but keep the stored step.
 		if !wasRunning {
 			return
 		}
@@ -156,6 +164,8 @@ func (d *draft) setSequence() {
 	d.status.Sequence = next
 	known := sameSequence && stored.Phase == next.Phase
 	newFailure := next.Phase == v1alpha1.SequenceFailed && !known
+	// Only a sequence that brings the Unit to rest needs this Event. The failure of another sequence holds the Unit, which has its own
+	// Event.
 	if newFailure && next.Name.EndsWithHoldValues() {
 		d.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Hold values and stop commands follow at once", next.Describe())
 	}
@@ -190,7 +200,8 @@ func (d *draft) checkCompletion() {
 	}
 }
 
-// awaitsRuntime reports whether the runtime needs a moment before the Unit may enter a state.
+// awaitsRuntime reports whether a command that leads to the state next must wait until the runtime is prepared. It does not wait for a
+// silent runtime, because that is a blocker, which refuses the command.
 func (d *draft) awaitsRuntime(next isa88.State) bool {
 	if !d.runtime.inContact {
 		return false
@@ -202,7 +213,8 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	return d.awaitsPlan() || slices.ContainsFunc(d.runtime.reported.UndecidedInterlocks, d.inEffect)
 }
 
-// mayExecuteSteps reports whether the runtime can begin and finish a sequence.
+// mayExecuteSteps reports whether the runtime can begin and finish a sequence. It needs the lease for that: the server's permission to
+// start equipment, which only one runtime of a Unit has at a time.
 func (r runtime) mayExecuteSteps() bool {
 	// A runtime whose pod is being deleted may end before the last step.
 	if r.terminating || !r.reported.IsActiveRuntime {

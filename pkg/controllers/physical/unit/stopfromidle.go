@@ -16,14 +16,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// STOP and ABORT from Idle write hold values although no START has checked the outputs. So they skip outputs that belong to other tags.
+// An operator can send STOP or ABORT to an Idle Unit, for example because a pump was left running. The runtime then writes the hold values.
+//
+// By mistake, a tag of this Unit may have the same address as another tag, perhaps of a Unit that is running. START is refused in that
+// case, but a stop should still work, and must not disturb the other Unit. So the runtime "skips" each tag whose output belongs to another
+// tag. An output belongs to the other tag if that tag is older, or if its Unit was started.
 
 // maxSkippedBytes limits runtimeapi.DesiredState.Skipped to a quarter of a desired state.
 const maxSkippedBytes = 256 << 10
 
-// stopFromIdle executes STOP or ABORT in Idle. status.hold records that until the Unit is Idle again.
+// stopFromIdle executes STOP or ABORT in Idle. It creates status.hold with the previous state Idle, by which plantconfig.StoppedFromIdle
+// later recognizes such a stop.
 func (d *draft) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
-	// Encoding strings never fails.
+	// Refuse the command if the skipped tags do not fit into a desired state. Encoding strings never fails.
 	if text, _ := json.Marshal(d.runtime.skipped); len(text) > maxSkippedBytes {
 		d.refuseCommand(c, "too many outputs belong to other tags. Correct the ControlModules that have the condition OutputTaken")
 		return
@@ -54,14 +59,15 @@ func wasStarted(unit *v1alpha1.Unit) bool {
 	return stateOf(unit) != isa88.Idle && !plantconfig.StoppedFromIdle(unit)
 }
 
-// skippedOf returns the tags that get no hold value.
+// skippedOf returns the tags that a pending or executed stop from Idle must skip, and remembers them. For each other Unit, it returns nil.
 func (c *Controller) skippedOf(unit *v1alpha1.Unit) []runtimeapi.TagKey {
 	key := work.Key(unit)
 	if !plantconfig.StoppedFromIdle(unit) && !stopsFromIdle(unit) {
 		c.skipped.forget(key)
 		return nil
 	}
-	// Add the Unit first, so that each later change of the index queues it.
+	// Register the Unit before asking the index. If the index changes right after its answer, recheckSkipped then finds the Unit and queues
+	// it again.
 	c.skipped.add(key, nil)
 	taken := c.Index.TakenOutputs(key, func(name string) bool {
 		other := c.Units.Get(key.Namespace, name)
@@ -77,8 +83,8 @@ func (c *Controller) recheckSkipped(namespace string) {
 	}
 }
 
-// skippedTags has the skipped tags of each Unit that was stopped from Idle. A tag stays skipped until RESET: if a user corrects its
-// address, the runtime still has the previous one for some time.
+// skippedTags has the skipped tags of each Unit that was stopped from Idle. The set only grows until RESET. A user may correct the address
+// of a tag, but the runtime keeps the wrong address until it has loaded the edit, and would write there if the tag were no longer skipped.
 type skippedTags struct {
 	mu    sync.Mutex
 	units map[types.NamespacedName]sets.Set[runtimeapi.TagKey]

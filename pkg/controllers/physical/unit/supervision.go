@@ -15,8 +15,11 @@ import (
 
 // A Unit is supervised while the controllers can reconcile all objects from which they learn of its faults. If one of these reconciles
 // panics, the server may miss a fault. It then refuses to start the Unit, and leaves holds to the runtime.
+//
+// The Tracker has these failures. It records each under the failed object and a Source: the controller, and the step of its work. A
+// "failure" in this file is always such an internal error of the server, and a "fault" is a problem in the plant.
 
-// dependenciesStep is the step under which the tracker records that an object that the Unit needs has failed.
+// dependenciesStep is the step for a failure that a Unit inherits from an object that it needs, such as an IOModule.
 const dependenciesStep = "dependencies"
 
 // supervise reconciles a Unit. After a panic it stops sending the desired state, so that the runtime holds the Unit if it loses a device.
@@ -29,8 +32,9 @@ func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (a
 	return again, err
 }
 
-// endsSupervision reports whether the server may miss a fault because of a failure. The failures that previous reconciles of the Unit have
-// recorded do not count, or the Unit would never recover.
+// endsSupervision reports whether a failure from this source can make the server miss a fault. That applies to the controllers that take
+// part in detecting faults. The failures that earlier reconciles of the Unit itself have recorded do not count: the present reconcile
+// replaces them, and the Unit would otherwise never recover.
 func (c *Controller) endsSupervision(s failure.Source) bool {
 	// The workers record a panic of reconcile under the name of their queue, which is Name.
 	ofReconcile := s.Step == Name || s.Step == dependenciesStep
@@ -52,12 +56,13 @@ func (c *Controller) failureChanged(object failure.Object, source failure.Source
 	}
 }
 
-// checkSupervision returns why the server may miss a fault of the Unit, or "". It fails the Unit if an object that it needs has failed.
+// checkSupervision returns why the server may miss a fault of the Unit, or "". It also updates the Tracker: the Unit inherits a failure
+// while an object that it needs has failed.
 func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []module) string {
 	if c.Tracker.Empty() {
 		return ""
 	}
-	// Take the first name, so that the message is stable.
+	// If several objects have failed, name the alphabetically first, so that the message does not change between reconciles.
 	var first string
 	for _, object := range c.dependencies(unit, modules) {
 		if _, failed := c.Tracker.Find(object, c.endsSupervision); !failed {
@@ -73,7 +78,9 @@ func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []module) str
 		inherited.Message = fmt.Sprintf("The Unit is not supervised: %s cannot be reconciled. See its conditions and the server's log",
 			first)
 	}
+	// An empty failure removes the entry.
 	c.Tracker.Set(failure.Of(unit), failure.Source{Controller: Name, Step: dependenciesStep}, inherited)
+	// Prefer a failure that was recorded for the Unit itself, for example by another controller.
 	if f, failed := c.Tracker.Find(failure.Of(unit), c.endsSupervision); failed {
 		return f.Message
 	}

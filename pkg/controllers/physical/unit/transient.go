@@ -13,9 +13,9 @@ import (
 // confirmationPause is the time between two checks whether a Unit may run.
 const confirmationPause = 500 * time.Millisecond
 
-// completeState ends a transient state when the runtime reports that its work is done. Nothing else ends such a state, except a command
-// or a fault.
-func (d *draft) completeState() {
+// endTransientState ends a transient state when the runtime reports that its work is done. For example, Holding becomes Held, and Starting
+// becomes Running. No timeout ends such a state, because the status would then claim something that has not happened.
+func (d *draft) endTransientState() {
 	if d.stateChanged || !isa88.Transient(d.state()) {
 		return
 	}
@@ -26,8 +26,9 @@ func (d *draft) completeState() {
 	if !ok {
 		return
 	}
-	// Wait for the runtime to load the current hold values, but only until the state has timed out. Otherwise the Unit might never come to
-	// rest. The condition SafeState then stays False.
+	// A state that stops the equipment (isa88.Holds) needs two more things. The report must be about the present stop. And the runtime must
+	// have used the current hold values (its "plan"), which it loads some time after an edit. The wait for the plan ends when the state is
+	// overdue, because the Unit might otherwise never come to rest. The condition SafeState then stays False.
 	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
 	waitsForPlan := d.awaitsPlan() && !overdue
 	holdUnconfirmed := waitsForPlan || !d.reportsOnHold()
@@ -40,10 +41,11 @@ func (d *draft) completeState() {
 	d.changeState(next, "the runtime is done")
 }
 
-// mayRun reports whether a Unit may go from Starting or Restarting to Running. It waits for a runtime that does not answer, for a device
-// that the runtime has just lost, and for a new measurement of an Online IOModule. Only checkHold decides what holds the Unit.
+// mayRun reports whether a Unit may go from Starting or Restarting to Running. The Unit waits while its runtime is silent or has outdated
+// hold values, and while a device is in doubt. mayRun only delays: if a doubt turns out to be a fault, checkHold holds the Unit.
 func (d *draft) mayRun() bool {
 	if !d.live {
+		// A cache may lack a new fault. Ask for another decision with facts from the store.
 		d.readLive = true
 		return false
 	}

@@ -15,8 +15,9 @@ import (
 // An IOModule is Unknown while no probe measures its device. That holds a Unit after spec.unknownHoldAfter, unless the Unit's runtime
 // still reads the device.
 
-// wasProbed reports whether a probe has ever measured the device of an IOModule. Only then can a runtime replace the probe: it needs the
-// baseline to notice an exchange. A simulation has no device, so the readings of a runtime prove nothing.
+// wasProbed reports whether a probe has ever measured the real device of an IOModule. Only then may the readings of a runtime stand in for
+// the probe. The probe records the identity of the device, and without that record the runtime cannot notice that the device was exchanged.
+// A simulated IOModule never counts, because it has no device about which the runtime's readings could prove anything.
 func wasProbed(m *v1alpha1.IOModule) bool {
 	// The time of the last transition equals the creation time until the IOModule leaves Unknown for the first time.
 	return m.Spec.Protocol != v1alpha1.ProtocolSimulation && m.CreationTimestamp.Before(m.Status.LastTransitionTime)
@@ -44,8 +45,10 @@ func (d *draft) unknownSince(m module) *metav1.Time {
 	healthy := meta.FindStatusCondition(d.unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
 	switch {
 	case !m.probed:
+		// The runtime cannot have stood in for the probe, so the time of the IOModule is right.
 		return m.since
 	case healthy == nil || healthy.Reason != v1alpha1.ReasonModuleUnknown:
+		// The condition is not about an unknown device, so its time means something else.
 		return nil
 	case len(d.unit.Status.Overridden) > 0:
 		// Do not use the time of the condition, because an overridden device may have caused it.
@@ -57,7 +60,8 @@ func (d *draft) unknownSince(m module) *metav1.Time {
 	}
 }
 
-// unknownAges has the time since which each device has been unknown for each Unit.
+// unknownAges measures with a monotonic clock how long each device has been unknown. It does so for each Unit separately, because the
+// runtime of one Unit may still read a device that the runtime of another Unit does not.
 type unknownAges struct {
 	clock clock.PassiveClock
 
@@ -65,7 +69,8 @@ type unknownAges struct {
 	since map[types.NamespacedName]map[types.UID]time.Time
 }
 
-// update sets unknownFor in the modules of a Unit, and forgets its other devices.
+// update sets unknownFor in the modules of a Unit that are unknown now. It forgets all other devices, so that their time begins at 0 when
+// they become unknown again.
 func (a *unknownAges) update(unit types.NamespacedName, modules []module) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

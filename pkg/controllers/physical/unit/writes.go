@@ -16,8 +16,12 @@ import (
 
 // status.writes has the last value that was written to each tag, so that a new runtime knows which values the devices should have.
 // The registry adds the writes of users. This file adds the writes of sequence steps, and removes the entries that no longer apply.
+//
+// The role of a tag decides how long its entry applies. A Setpoint, such as a target speed, keeps its value when the Unit stops. An Output,
+// such as a valve, gets its hold value then. A Command triggers an action in the device, such as a start.
 
-// setWrites sets status.writes for the present state. Call it before and after a change of state.
+// setWrites sets status.writes for the present state. decide calls it twice: before a change of state, to record the last steps of the
+// sequence that ends, and afterwards, to remove the entries that do not apply in the new state.
 func (d *draft) setWrites() {
 	writes := d.withSteps(d.status.Writes)
 	notOperating := isa88.Holds(d.state()) || d.state() == isa88.Idle
@@ -29,9 +33,10 @@ func (d *draft) setWrites() {
 			// Drop even a pending write, because the hold value overwrites it.
 			return notOperating
 		case v1alpha1.TagRoleCommand:
-			// Keep the entry during the run: it shows that the device may have been started, and so must not leave service.
+			// Keep the entry during the run. It shows that the device may have been started, so users must not take it out of service.
 			return notOperating && write.Outcome != v1alpha1.WritePending
 		default:
+			// No runtime needs the value of such a tag, so keep the entry only until the write has a result.
 			return write.Outcome != v1alpha1.WritePending
 		}
 	}
@@ -77,7 +82,8 @@ func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteR
 	return writes
 }
 
-// stepEnded reports whether a sequence, which may be nil, has passed the step with an index. sequence.Step counts from 1.
+// stepEnded reports whether a sequence, which may be nil, has finished the step with an index. The index counts from 0. sequence.Step is
+// the step in progress, and counts from 1.
 func stepEnded(sequence *v1alpha1.SequenceStatus, index int) bool {
 	if sequence == nil {
 		return false

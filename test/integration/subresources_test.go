@@ -125,7 +125,7 @@ func approvalSet() fields {
 	return fields{
 		"approved":             true,
 		"role":                 "worker",
-		"install":              fields{"disk": "/dev/sda"},
+		"install":              fields{"disk": "/dev/sda", "wipe": true},
 		"network":              fields{"nameservers": []any{"192.0.2.53"}},
 		"nodeLabels":           fields{"a": "b"},
 		"nodeTaints":           []any{fields{"key": "k", "effect": "NoSchedule"}},

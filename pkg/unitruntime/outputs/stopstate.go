@@ -17,8 +17,8 @@ import (
 //   - safeWithin is the time that the equipment has to stop.
 //   - CLEAR is the user's command to resume paused watchdogs.
 
-// settlingTime is how long equipment must stand still until its earlier movements no longer count.
-const settlingTime = time.Minute
+// forgetMovementsAfter is how long equipment must stand still until its earlier movements no longer count.
+const forgetMovementsAfter = time.Minute
 
 // stopPhase is how far a stop has come. Missing readings can only make a stop overdue, which ends by itself at a standstill. Readings of a
 // movement can make it fail, which only CLEAR ends.
@@ -153,7 +153,7 @@ func (s *stopState) observe(in stopInputs) (restartTime bool) {
 	if s.phase == stopFailed {
 		return false
 	}
-	if s.standsStill() && in.now.Sub(s.stillSince) >= settlingTime {
+	if s.standsStill() && in.now.Sub(s.stillSince) >= forgetMovementsAfter {
 		s.moved = movingTime{}
 	}
 	if in.motion == motionSeen {

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// position is where a measurement is relative to the condition of an alarm.
+// position is the result of a measurement for one alarm: inside means normal, and outside means abnormal.
 type position uint8
 
 const (
@@ -34,27 +34,33 @@ type occurrence struct {
 //	delay           |--------|         |--------|
 //	active                   |~~~~~~~~~~~~~~~~~~|
 //	                ^ since            ^ until
+//
+// The delay applies in both directions, so a short excursion neither begins nor ends the alarm. The times of the occurrence are those at
+// which the value crossed the limit, without the delay.
 type alarm struct {
 	delay time.Duration
-	// position is the result of the last measurement, which was requested at measuredAt. The position has not changed since movedAt.
-	position            position
+	// position is the result of the last measurement.
+	position position
+	// measuredAt is when the last measurement was requested. movedAt is when the position last changed, which starts the delay.
 	measuredAt, movedAt time.Time
-	// normalAt is the start of the last time in which the value was inside for the delay, or zero.
+	// normalAt is when the value last came inside and then stayed there for the delay, or zero. Only resume needs it.
 	normalAt time.Time
-	// decidedAt is the start of the first time in which the value was inside or outside for the delay, or zero.
+	// decidedAt is the time of this runtime's first result: the beginning of the first position that lasted for the delay, or zero. Only
+	// resume needs it.
 	decidedAt time.Time
 
-	active  bool
+	active bool
+	// current is the present occurrence while active is true.
 	current occurrence
 	// ended are the occurrences that have ended since the last take.
 	ended []occurrence
 }
 
-// move records the position of a measurement that was requested at a time.
-func (a *alarm) move(now position, at time.Time) {
+// move records a measurement. If the position has now been the same for the delay, move begins or ends the occurrence.
+func (a *alarm) move(measured position, at time.Time) {
 	a.measuredAt = at
-	if a.position != now {
-		a.position = now
+	if a.position != measured {
+		a.position = measured
 		a.movedAt = at
 	}
 	if at.Sub(a.movedAt) < a.delay {
@@ -62,7 +68,7 @@ func (a *alarm) move(now position, at time.Time) {
 	}
 	a.decidedAt = cmp.Or(a.decidedAt, a.movedAt)
 	switch {
-	case now == inside:
+	case measured == inside:
 		a.end(a.movedAt)
 		a.normalAt = a.movedAt
 	case !a.active:
@@ -86,8 +92,11 @@ func (a *alarm) reset(at time.Time) {
 	*a = alarm{delay: a.delay, ended: a.ended}
 }
 
-// resume takes over the last occurrence that the Unit's previous runtime has reported. The occurrence goes on, unless this runtime has
-// measured its end. restarted is true if this runtime was never a standby, so that both never measured at the same time.
+// resume merges the last occurrence of the previous runtime, the pod that this runtime replaces, with this runtime's own measurements. The
+// occurrence goes on unless this runtime has measured its end, so operators do not get the same alarm twice.
+//
+// A new runtime often begins as a standby, which already measures while the previous runtime is in charge. restarted is true if there was
+// no such overlap.
 func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	continued := occurrence{since: previous.Since, cause: previous.Cause}
 	// Allow a second of tolerance, because the runtimes read at different times, and a stored time is in whole seconds.
@@ -107,7 +116,8 @@ func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	case endedSince || isStillNormal:
 		continued.until = a.normalAt
 		if restarted {
-			// End it at this runtime's first result, because all later ones are recorded as occurrences of their own.
+			// The value may have gone outside and back several times since the restart, and this runtime has recorded those occurrences
+			// itself. End the inherited occurrence at this runtime's first result, so that it does not overlap them.
 			continued.until = a.decidedAt
 		}
 		a.ended = append(a.ended, continued)

@@ -20,14 +20,18 @@ const compareTime = 15 * time.Second
 
 // entry is the last occurrence of an alarm. An occurrence is one period in which the alarm is active, and has its own ID.
 //
-// This file keeps the entries in step with the measurements, and records when alarms begin and end. When this runtime replaces
-// another one, it continues the other's occurrences, so that operators do not get the same alarm twice. All methods need List.updateMu.
+// This file keeps the entries in step with the measurements. An occurrence goes to two places: the runtime records its beginning and end as
+// events for the journal, and the server stores it as an Alarm object for operators. When the server has stored the end, it dismisses the
+// occurrence, and the entry is deleted. All methods need List.updateMu.
 //
-//	standby ........ | active, waiting for the server's Alarms | active
-//	                 ^ List.standbyAt                          ^ List.resumedAt
+// When this runtime replaces another runtime pod, it continues that pod's occurrences, so that operators do not get the same alarm twice.
+// It often begins as a standby, which measures but records nothing:
+//
+//	standby ........ | in charge, waiting for the server's Alarms | in charge
+//	                 ^ List.standbyAt                             ^ List.resumedAt
 //
 // Each of the two times is zero until it has happened. An occurrence that begins before standbyAt, and ends between the two, is called
-// straddling. Only the server's Alarms show whether the previous runtime has recorded it.
+// straddling. Only the server's Alarms show whether the previous runtime has recorded such an occurrence.
 type entry struct {
 	runtimeapi.Alarm
 	// listedAt is when this runtime has found the occurrence. It is zero for an occurrence of the previous runtime.
@@ -36,7 +40,8 @@ type entry struct {
 	recorded bool
 	// inherited is true for an occurrence of the previous runtime, until this runtime has measured it too.
 	inherited bool
-	// dismissed is true if the server will not store the occurrence, as long as its cause stays the same.
+	// dismissed is true if the server will not store the occurrence, for example because the alarm of its cause suppresses it. A new cause
+	// clears the flag.
 	dismissed bool
 }
 
@@ -49,8 +54,9 @@ func (l *List) collect() {
 		found[a.ID()] = true
 		l.observe(a)
 	}
-	// End the alarms that were not found. Keep ValueLost while this runtime does not compare its outputs: just after it has taken over,
-	// and after it has stepped down.
+	// End the alarms that the measurements no longer show. ValueLost is an exception. It means that a device no longer has a written value,
+	// and only the runtime in charge compares these values. So its absence proves nothing just after this runtime has taken over, or after
+	// it has stepped down in favour of the next runtime.
 	steppedDown := !l.resumedAt.IsZero() && !l.options.IsActive()
 	for id, e := range l.entries {
 		if !e.Active() || found[id] {
@@ -65,7 +71,8 @@ func (l *List) collect() {
 	}
 }
 
-// observe applies an occurrence. It is a new one if it began at another time than the entry.
+// observe updates the entry of an alarm with a measured occurrence. The occurrence continues an active entry with the same start time.
+// Otherwise it gets a new entry with a new ID.
 func (l *List) observe(a runtimeapi.Alarm) {
 	e := l.entries[a.ID()]
 	wasActive := e != nil && e.Active()
@@ -78,7 +85,8 @@ func (l *List) observe(a runtimeapi.Alarm) {
 		l.options.Log.Info("Alarm began", "tag", a.Path(), "summary", a.Summary, "priority", a.Priority)
 	}
 	a.Occurrence = e.Occurrence
-	// An edit of the limits that ends an occurrence must not change its texts.
+	// Keep the entry's texts in two cases. An occurrence that only the previous runtime has measured comes without texts. And if an edit of
+	// the limit has ended the occurrence, the new texts would name a limit that was never exceeded.
 	endsWithTexts := !a.Active() && e.Summary != ""
 	if a.Summary == "" || endsWithTexts {
 		a.Summary = e.Summary
@@ -96,8 +104,9 @@ func (l *List) observe(a runtimeapi.Alarm) {
 	}
 }
 
-// nextOccurrence returns the ID of the occurrence that replaces an entry, which may be nil. An ID is BOOTID-SERIES.NUMBER.
-// It never continues the series of another runtime, which may have used further numbers.
+// nextOccurrence returns the ID of a new occurrence. replaced is the alarm's previous entry, or nil. An ID is BOOTID-SERIES.NUMBER, and an
+// alarm that returns gets the next number: "b7-3.2" follows "b7-3.1". The series of another runtime is never continued, because that
+// runtime may already have used the next number.
 func (l *List) nextOccurrence(replaced *entry) string {
 	if replaced != nil && strings.HasPrefix(replaced.Occurrence, l.options.BootID+"-") {
 		if series, number := runtimeapi.SplitOccurrence(replaced.Occurrence); number < math.MaxUint16 {
@@ -108,12 +117,13 @@ func (l *List) nextOccurrence(replaced *entry) string {
 	return fmt.Sprintf("%s-%d.1", l.options.BootID, l.series)
 }
 
-// end ends an occurrence, and records that. It does not record an occurrence from the time as a standby before the server has sent its
-// Alarms, because the previous runtime may have recorded the same occurrence under another ID.
+// end ends an occurrence, and records the end in the journal.
 func (l *List) end(e *entry, at time.Time) {
 	e.Until = times.Later(at, e.Since)
 	l.options.Log.Info("Alarm ended", "tag", e.Path(), "summary", e.Summary, "priority", e.Priority)
 	if l.resumedAt.IsZero() && !e.Since.After(l.standbyAt) {
+		// The occurrence began while this runtime was a standby, so the previous runtime may have recorded it under another ID. Drop it if
+		// it also ended in that time. Otherwise settleStraddling decides, when the server has sent its Alarms.
 		delete(l.entries, e.ID())
 		if e.Until.After(l.standbyAt) {
 			l.straddling = append(l.straddling, e)
@@ -145,14 +155,17 @@ func (l *List) record(e *entry) {
 
 // resume continues the occurrences of the previous runtime. It records them again, because that runtime may have lost its last events.
 func (l *List) resume(previous []runtimeapi.Alarm) {
-	// Occurrences that have ended by now must not be mistaken for later ones.
+	// First complete the occurrences that have already ended, while resumedAt is still zero. Otherwise end would record those from the time
+	// as a standby.
 	l.collect()
 	l.resumedAt = l.updatedAt
-	// Inherit the stored Alarms of tags first. The previous runtime's own list then replaces those that it has too.
+	// There are two sources: the server's Alarm objects, and the last list of the previous runtime. The list wins if an alarm is in both.
+	// Skip Alarms without a tag, which belong to the Unit or to a device.
 	inherited := map[runtimeapi.AlarmID]*entry{}
 	for _, s := range l.stored {
 		if s.TagKey != (runtimeapi.TagKey{}) && s.Active() {
-			// The Alarm may belong to a deleted Unit with the same name. The journal must not store its beginning again.
+			// Mark the beginning as recorded. The Alarm may be left from a deleted Unit with the same name, and the journal must not get
+			// its beginning a second time.
 			inherited[s.ID()] = &entry{Alarm: s.Alarm, inherited: true, recorded: true}
 		}
 	}
@@ -162,6 +175,8 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 		}
 	}
 	l.settleStraddling(inherited)
+	// Replace this runtime's entries by the inherited entries, and pass these to the tags. The following collect then ends each inherited
+	// occurrence that the measurements show to be over.
 	own := maps.Clone(l.entries)
 	l.mu.Lock()
 	for id, e := range inherited {
@@ -175,7 +190,8 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 	l.mu.Unlock()
 	l.collect()
 	for id, e := range own {
-		// Restore this runtime's own occurrence: it came after the inherited one, and the server has not stored it yet.
+		// If the inherited occurrence is over, put back the later occurrence that this runtime has recorded itself. The server still has to
+		// store that later occurrence.
 		if e.recorded && !l.entries[id].Active() {
 			l.entries[id] = e
 		}
@@ -187,6 +203,7 @@ func (l *List) settleStraddling(inherited map[runtimeapi.AlarmID]*entry) {
 	for _, e := range l.straddling {
 		switch previous := inherited[e.ID()]; {
 		case previous != nil && previous.Active():
+			// Both runtimes saw the same occurrence, but only this runtime saw its end.
 			previous.Until = times.Later(e.Until, previous.Since)
 		case previous == nil || previous.Until.Before(e.Since):
 			// The previous runtime was still waiting for the delay and has not recorded the occurrence, so record it here.
@@ -196,7 +213,8 @@ func (l *List) settleStraddling(inherited map[runtimeapi.AlarmID]*entry) {
 	l.straddling = nil
 }
 
-// hasRecorded reports whether both runtimes have read a short occurrence during a switchover, and this one has recorded it as its own.
+// hasRecorded reports whether this runtime has already recorded an occurrence of the previous runtime under its own ID. That happens if
+// both measure a short occurrence just as one takes over. They read at different times, so beginnings within a second count as the same.
 func (l *List) hasRecorded(previous runtimeapi.Alarm) bool {
 	e := l.entries[previous.ID()]
 	if e == nil || !e.recorded {
@@ -206,7 +224,8 @@ func (l *List) hasRecorded(previous runtimeapi.Alarm) bool {
 	return wasStandby && e.Since.Sub(previous.Since).Abs() < time.Second
 }
 
-// dismiss removes the occurrences that have ended and need no further write.
+// dismiss takes the IDs of the occurrences for which the server has nothing more to store. It marks their entries, and deletes those that
+// have ended.
 func (l *List) dismiss(occurrences []string) {
 	dismissed := sets.New(occurrences...)
 	for _, s := range l.stored {

@@ -43,9 +43,10 @@ type Options struct {
 	Holding func() []string
 	// Silence returns the time since the server last sent a desired state.
 	Silence func() time.Duration
-	// LostValues returns the active alarms of outputs, without occurrence and summary.
+	// LostValues returns an alarm for each output whose device no longer has the written value. The List adds the ID and the summary.
 	LostValues func() []runtimeapi.Alarm
-	// StopSensors returns the tags that raise BadMeasurement now, even without an armed alarm.
+	// StopSensors returns the tags that are needed now to prove that the equipment has stopped. They raise BadMeasurement even if no alarm
+	// of their own applies.
 	StopSensors func() []runtimeapi.TagKey
 	// Record adds an event for the journal, and reports whether it was accepted.
 	Record func(runtimeapi.Event) bool
@@ -54,7 +55,13 @@ type Options struct {
 	Log     logr.Logger
 }
 
-// List has the alarms of a Unit. A hold calls only SetRunning and AddTo, which never wait.
+// List has the alarms of a Unit. An occurrence is one period in which an alarm is active. It moves through three stages:
+//   - Each reading updates the alarms of its tag in byTag.
+//   - Once a second, Update collects their occurrences in entries.
+//   - announce copies the entries into current, which the runtime reports to the server. The server answers through Receive.
+//
+// Alarms must never delay a hold, which brings the equipment into its safe state. So the code of a hold calls only SetRunning and AddTo,
+// which take no lock.
 type List struct {
 	options Options
 	running atomic.Bool
@@ -67,27 +74,33 @@ type List struct {
 	byTag map[runtimeapi.TagKey]*tagAlarms
 
 	// updateMu keeps the updates in order, and guards the fields below. Lock it before mu.
-	updateMu              sync.Mutex
+	updateMu sync.Mutex
+	// wasRunning and wasActive are the values of running and Options.IsActive at the last Update.
 	wasRunning, wasActive bool
-	// standbyAt is the last time at which another runtime was active. resumedAt is when the server first sent its Alarms.
+	// updatedAt is when the entries were last collected. standbyAt is the last time at which this runtime was not the active runtime.
+	// resumedAt is when the server first sent its Alarms. Each is zero until it has happened.
 	updatedAt, standbyAt, resumedAt time.Time
-	entries                         map[runtimeapi.AlarmID]*entry
+	// entries has the last occurrence of each alarm.
+	entries map[runtimeapi.AlarmID]*entry
 	// straddling are the occurrences that began in standby, and have ended in this runtime before resumedAt.
 	straddling []*entry
 	// series is the last series number in the IDs of occurrences. See nextOccurrence.
 	series int
-	// stored are the last Alarms from the server. published are those that Options.Publish knows, by name.
-	stored      []runtimeapi.StoredAlarm
-	published   map[string]runtimeapi.StoredAlarm
+	// stored are the Alarm objects that the server has last sent.
+	stored []runtimeapi.StoredAlarm
+	// published are the alarms that Options.Publish has last got, by name.
+	published map[string]runtimeapi.StoredAlarm
+	// provisional has the problems of the Unit and its devices, which the runtime publishes itself if the server is unreachable.
 	provisional map[string]provisional
 }
 
 // snapshot is the result of an update.
 type snapshot struct {
-	// alarms has the order of a runtimeapi.AlarmList.
+	// alarms is sorted by compareUrgency.
 	alarms   []runtimeapi.Alarm
 	revision int64
-	resumed  bool
+	// resumed is true once the list includes the alarms of the previous runtime.
+	resumed bool
 }
 
 // New returns a List that observes the store.
@@ -196,7 +209,7 @@ func (l *List) AddTo(reported *runtimeapi.ReportedState) {
 	reported.AlarmsKnown = s.resumed && !reported.SteppedDown
 }
 
-// announce replaces the list, and reports whether it changed. The caller holds updateMu.
+// announce publishes the alarms, and replaces the snapshot. It reports whether the snapshot has changed. The caller holds updateMu.
 func (l *List) announce() bool {
 	l.publish()
 	var list []runtimeapi.Alarm
@@ -213,7 +226,8 @@ func (l *List) announce() bool {
 	return true
 }
 
-// measure finds bad measurements. It returns the occurrences that have ended since the last call, and the active ones.
+// measure returns the active occurrences, and those that have ended since the last call. It first updates the alarms for bad measurements
+// from the store, because a tag without a value causes no reading that could do so.
 func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 	unreadable := map[string]bool{}
 	for _, m := range l.options.Connections() {
@@ -224,6 +238,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 	for i, a := range all {
 		all[i].Summary = sentence([]string{a.Path(), a.Name}, "has lost its value")
 		if e := l.entries[a.ID()]; e != nil && e.Active() {
+			// Keep the known start time, because another time would make this a new occurrence.
 			all[i].Since = e.Since
 		}
 	}
@@ -240,14 +255,18 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 		}
 		switch {
 		case !l.armed(t) && !showsStop:
+			// Nothing needs the value now, so a missing value is no alarm.
 			t.bad.reset(now)
 		case current.Waiting:
 			// The first read has not ended yet.
 		case !current.Status.Bad() && current.Doubt == "":
-			t.recordReturn(now)
+			// The value is Good, or Uncertain only because of its age.
+			t.recordDeviceBack(now)
 		case l.outOfService(device, now):
+			// A user has taken the device out of service, so missing values are expected.
 			t.bad.reset(now)
 		case deviceFailed:
+			// Name the device as the cause, so that its alarm suppresses those of its tags.
 			t.recordBad(device+" does not deliver it", device, now)
 		default:
 			t.recordBad(current.Status.String(), "", now)
@@ -262,7 +281,8 @@ func (l *List) outOfService(device string, now time.Time) bool {
 	return now.Before(module.OutOfServiceUntil)
 }
 
-// compareUrgency sorts the active alarms first, then facts before consequences, then by priority, and then the oldest first.
+// compareUrgency sorts active alarms first, then active alarms that are only the consequence of another alarm, and then ended alarms.
+// Within each group, the highest priority comes first, and then the oldest alarm.
 func compareUrgency(a, b runtimeapi.Alarm) int {
 	group := func(a runtimeapi.Alarm) int {
 		switch {

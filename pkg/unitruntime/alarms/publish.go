@@ -11,10 +11,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// groupTime is the time in which the server merges bad measurements or lost values that begin together, and dismisses them.
+// groupTime is how long a bad measurement or a lost value waits before the runtime publishes it. If many of them begin together, the server
+// merges them into one Alarm within this time, and dismisses the single alarms.
 const groupTime = 8 * time.Second
 
-// needsOwnAlarm reports whether an entry that the server has not stored is published as an alarm of its own.
+// needsOwnAlarm reports whether the runtime publishes an alarm that the server has not stored yet. It does not if the alarm is only the
+// consequence of another alarm, or if the server has dismissed it, which means decided not to store it.
 func (e *entry) needsOwnAlarm(now time.Time) bool {
 	if e.IsConsequence() || e.dismissed {
 		return false
@@ -30,6 +32,7 @@ func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 	for _, s := range l.stored {
 		byName[s.Name] = s
 	}
+	// A new alarm is Unacknowledged, unless an operator has shelved it, which silences it for a time.
 	begin := func(name string, a runtimeapi.Alarm) runtimeapi.StoredAlarm {
 		if byName[name].State == v1alpha1.AlarmShelved {
 			return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmShelved}
@@ -37,22 +40,25 @@ func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 		return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmUnacknowledged}
 	}
 	unit := l.config.Load().Unit.Name
+	// Add the alarms of the Unit and its devices that an unreachable server could not raise.
 	for name, a := range l.provisionalAlarms(unit) {
 		if s, isStored := byName[name]; !isStored || !s.Active() {
 			byName[name] = begin(name, a)
 		}
 	}
+	// Add the alarms of tags. Each entry is the last occurrence of an alarm: one period in which that alarm is active.
 	for _, e := range l.entries {
 		name := isa18.Name(v1alpha1.AlarmSpec{Name: unit, Tag: e.Path(), Reason: e.Reason, Limit: e.Limit})
 		s, isStored := byName[name]
 		switch {
 		case s.Occurrence == e.Occurrence:
+			// The server knows this occurrence, but perhaps not yet its end.
 			s.Since = e.Since
 			s.Until = e.Until
 		case e.needsOwnAlarm(l.updatedAt):
 			s = begin(name, e.Alarm)
 		case isStored:
-			// The stored occurrence is an earlier one, so it has ended.
+			// The new occurrence is not published. But it shows that the earlier occurrence, which the server has, is over.
 			s.Until = cmp.Or(s.Until, e.Since)
 		default:
 			continue
@@ -62,6 +68,7 @@ func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 		}
 		byName[name] = s
 	}
+	// An alarm disappears when it has both ended and been acknowledged.
 	maps.DeleteFunc(byName, func(_ string, s runtimeapi.StoredAlarm) bool {
 		return !s.Active() && s.State == v1alpha1.AlarmAcknowledged
 	})

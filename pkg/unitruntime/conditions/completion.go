@@ -18,8 +18,15 @@ import (
 
 // This file follows completeWhen, the condition that ends a run. It is a plain comparison, or has a counter such as a flow meter.
 // With a counter, the run ends when the amount since START reaches the limit. counter.go computes that amount.
+//
+// A Total counter counts on for ever, and a Batch counter is cleared (reset to 0) before each run. The count is the run's record of its
+// amount. It is open while its phase is Counting or Paused, and Final once the run has its result.
+//
+// In an automatic run, sequences of steps switch the equipment. In a manual run, an operator does. A hold interrupts a run, and RESTART
+// continues it. isa88.Holdable are the states Starting, Restarting and Running.
 
-// applyCounter sets the counter of the present logic. The count of a run outlasts an edit.
+// applyCounter creates, updates or removes the counter after a change of the config or the parameters. It reuses an existing counter, so
+// that an edit does not lose the amount of the run.
 func (m *Monitor) applyCounter() {
 	when := m.logic.CompleteWhen
 	if when == nil {
@@ -36,6 +43,7 @@ func (m *Monitor) applyCounter() {
 	m.counter.tag = when.Tag
 	m.counter.kind = when.Counter
 	m.counter.limit = *when.Above
+	// If another device switches the equipment, the flow can go on while the meter has no power. The counter then checks for missed flow.
 	m.counter.separate = !m.switchesEquipment(when.Tag)
 	m.counter.follow(m.run)
 }
@@ -59,12 +67,13 @@ func (m *Monitor) followCounter(previous isa88.State) {
 	if m.run.State == isa88.Running && c.separate {
 		c.pace.ranAt = m.clock.Now()
 	}
-	// Holdable states are those in which a run starts or runs. Only the steps of a start or restart can wait for a cleared counter.
+	// clearsLeft is the number of steps that will still wait for the cleared meter. Only the sequences of Starting and Restarting have such
+	// steps, so it is 0 in all other states.
 	switch state := m.run.State; {
 	case !isa88.Holdable(state):
 		c.clearsLeft = 0
 	case !isa88.Holdable(previous):
-		// A start or restart begins. Its steps may clear the counter.
+		// A start or restart begins. Forget the fall of the meter that may have held the Unit.
 		c.fall = ""
 		c.clearsLeft = c.clearsIn(m.logic.Sequences.Steps(v1alpha1.UnitState(state).Sequence()))
 	case state == isa88.Running:
@@ -72,7 +81,8 @@ func (m *Monitor) followCounter(previous isa88.State) {
 	}
 }
 
-// recordCompletion passes readings to completeWhen.
+// recordCompletion passes readings to completeWhen. If they meet the condition, it sets m.completed, which ends the run. The message of the
+// first such reading stays.
 func (m *Monitor) recordCompletion(readings []values.Reading) {
 	c := m.completion
 	if m.counter != nil {
@@ -97,7 +107,8 @@ func (m *Monitor) count(readings []values.Reading) []values.Reading {
 	r := &readings[n]
 	// Parse the text instead of converting the number, so that a float32 of 0.1 counts as 0.1 and not as 0.10000000149.
 	number, err := strconv.ParseFloat(r.Value.Text(), 64)
-	// A value outside the tag's range is a fault of the meter, unless the end of the batch has just carried it there.
+	// A value outside the tag's range is a fault of the meter. The exception is the end of a batch: a batch of 200 l may run on to 203 l on
+	// a meter with a range up to 200 l.
 	possible := r.Tag.CheckRange(r.Value.Text(), r.Tag.Limits) == nil || c.overruns(number)
 	if err != nil || !possible {
 		r.Good = false
@@ -109,12 +120,14 @@ func (m *Monitor) count(readings []values.Reading) []values.Reading {
 	return readings
 }
 
-// mayComplete reports whether completeWhen can end the run in the present state. With a delay, it can only in Running.
+// mayComplete reports whether completeWhen can end the run in the present state.
 func (m *Monitor) mayComplete() bool {
 	switch {
 	case m.completion.tolerated:
+		// This manual run began with a true condition, for example to drain a full tank. It must not end at once.
 		return false
 	case m.completion.condition.Delay() > 0:
+		// The time of a start sequence does not count towards a delay, such as a soak time.
 		return m.run.State == isa88.Running
 	default:
 		return isa88.Holdable(m.run.State)
@@ -125,6 +138,7 @@ func (m *Monitor) mayComplete() bool {
 // each change of it.
 func (m *Monitor) startProblem() string {
 	if c := m.counter; c != nil {
+		// A Batch counter must already be near 0, unless the start sequence clears it.
 		needsZero := c.kind == v1alpha1.CounterBatch && c.clearsIn(m.logic.Sequences.Steps(v1alpha1.SequenceStart)) == 0
 		if needsZero && !c.nearZero(c.last.value) {
 			return fmt.Sprintf("completeWhen: %s is not cleared, but a Batch counter must begin near 0", c.tag)
@@ -148,7 +162,8 @@ func (m *Monitor) startBlockers() []v1alpha1.UnitBlocker {
 	return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonAlreadyComplete, Object: v1alpha1.ObjectCompleteWhen, Message: problem}}
 }
 
-// CounterInDoubt reports whether the counter has a value that needs another reading before a run can count from it.
+// CounterInDoubt reports whether the meter was read since a time, but its last two readings do not agree. The caller should read it again,
+// because a run must not count from a single wrong value.
 func (m *Monitor) CounterInDoubt(since time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -186,6 +201,7 @@ func (m *Monitor) countAfter(start Start) *v1alpha1.RunCount {
 		// The sequence will clear the meter. Pause until then, so that the reset is not mistaken for a faulty meter.
 		count = inPhase(count, v1alpha1.CountPaused)
 	case count.Phase != v1alpha1.CountCounting:
+		// The count is new or paused. Count on from the meter's present value.
 		count = c.resumed(count)
 	}
 	return &count.RunCount

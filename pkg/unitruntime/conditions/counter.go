@@ -13,27 +13,33 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// maxFall is the share of its limit by which a counter may fall, or differ from 0. A meter counts backwards when a valve closes.
+// maxFall is the tolerance of a meter, as a share of the batch size. A smaller fall is no fault, because a meter counts backwards a little
+// when a valve closes. The same tolerance decides whether a meter is cleared, and whether two readings agree.
 const maxFall = 0.02
 
 const (
-	// checkpointStep is the share of the limit after which the amount is stored again. restingStep applies in Held.
+	// The server stores the amount each time it has risen by checkpointStep of the batch size. The finer restingStep applies while the Unit
+	// is Held and the meter stands still.
 	checkpointStep = 0.1
 	restingStep    = 0.005
-	// maxOverrun is the share of the limit by which one reading may carry the end of a run past the range of the counter.
+	// maxOverrun is the largest rise, as a share of the batch size, with which a value outside the tag's range is accepted. See overruns.
 	maxOverrun = 0.25
 )
 
-// counter turns the readings of a meter, the tag of completeWhen, into the amount of a run. The run ends when the amount reaches limit.
+// counter measures a batch, as in "fill 200 l". It turns the readings of a meter, the tag of completeWhen, into the amount of the run. The
+// run ends when the amount reaches limit, the batch size. A meter of the kind Total counts on for ever. A meter of the kind Batch is
+// cleared, which means reset to 0, before each run.
 //
-// Meters show wrong values, for example when they restart. So the amount rises only to what two readings in a row show. A confirmed
-// fall pauses the count and holds the Unit. An implausible jump upwards counts as a fall. The phases of a count are:
+// Meters show wrong values, for example when they restart. So one reading decides nothing. The amount is the meter's value minus
+// count.Base, and rises only to what two readings in a row show. With a base of 1000, the readings 1010, 1020 and 1030 give the amounts 0,
+// 10 and 20. If two readings show that the meter has fallen, the count pauses and the Unit is held: its equipment stops until an operator
+// sends RESTART. An implausible jump upwards is treated like a fall. The phases of a count are:
 //
-//	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared counter ──▶ Counting ── the result ──▶ Final
+//	START ─▶ Counting ── a fall ──▶ Paused ── RESTART, or a step sees the cleared meter ──▶ Counting ── the run's result ──▶ Final
 //
-// The amount is the meter's value minus count.Base. With a base of 1000, the readings 1010, 1020 and 1030 give the amounts 0, 10 and 20,
-// because each value counts only when the next reading confirms it. A count is Uncertain if the real amount may be higher, and Exceeded if
-// the batch has overrun its limit. A gap is a time without readings.
+// A count is Uncertain if the real amount may be higher, and Exceeded if the batch has overrun its limit. Both raise an alarm. A gap is a
+// time without readings. isa88.Holdable are the states in which the equipment starts or runs, and isa88.Holds those in which it stops or
+// has stopped.
 type counter struct {
 	tag   string
 	kind  v1alpha1.CounterKind
@@ -41,33 +47,38 @@ type counter struct {
 	// separate is true if the meter's device switches no equipment of the Unit. The flow can then go on while the meter has no power.
 	separate bool
 
-	// last and previous are the newest usable readings. The value has been the same since changedAt.
+	// last is the newest usable reading, and previous is the reading before it.
 	last, previous sample
-	changedAt      time.Time
-	// plausible is the last reading that was no fall. While a run repeats the same value, it keeps the earliest time. So a frozen meter
-	// that catches up is not mistaken for a jump.
+	// changedAt is when the meter's value last changed.
+	changedAt time.Time
+	// plausible is the reading from which a jump is measured: the last reading that was not suspected of a fall. If the value repeats while
+	// the equipment runs, plausible keeps the time of the first such reading. A frozen meter that catches up has then risen over a long
+	// time, which is no jump.
 	plausible sample
-	pace      pace
+	// pace is how fast the meter has risen in this run.
+	pace pace
 	// sinceGap is the number of readings since the last gap.
 	sinceGap int
-	// resting is true if the counter stood still in Held at the last reading before any fall.
+	// resting is true if the Unit was Held and the meter stood still at the last plausible reading. A fall then loses no flow.
 	resting bool
 
 	// count has no phase without a run, and in a manual run that counts nothing.
 	// checkpoint is the version of count that the server stores. It changes in large steps, to keep the writes few.
 	count, checkpoint runtimeapi.Count
-	// unconfirmed is the amount by the last reading before any fall. falling is true while a fall waits for its second reading.
+	// unconfirmed is the amount that the last plausible reading shows. It counts when the next reading shows at least as much.
 	unconfirmed float64
-	falling     bool
-	// fall describes a fall since the last START or RESTART, or is empty.
+	// falling is true after the first reading of a fall or jump, until the second reading confirms or refutes it.
+	falling bool
+	// fall is the message for a confirmed fall, or "". The next START or RESTART clears it.
 	fall string
-	// clearsLeft is the number of steps of the present sequence that still wait for the cleared counter.
+	// A start or restart sequence can clear the meter, and then wait in a step until it shows 0. clearsLeft is the number of such steps
+	// that are still to come. The count stays Paused until then, and that pause does not hold the Unit.
 	clearsLeft int
-	// unsettled is true from the final count of a run until the meter is seen at rest.
+	// unsettled is true if the count became Final while material may still have been flowing. It ends when the meter stands still.
 	unsettled bool
 }
 
-// sample is a usable reading. Its zero value is none.
+// sample is a usable reading of the meter. The zero value means that there is no reading yet.
 type sample struct {
 	value float64
 	at    time.Time
@@ -105,7 +116,8 @@ func (c *counter) confirmed() bool {
 	return agree && !c.falling
 }
 
-// record records a usable reading of a tag with a period. It reports whether a second reading is due at once.
+// record applies a usable reading. period is the time between the regular readings of the meter. record reports whether the value needs a
+// second reading at once, to confirm it.
 func (c *counter) record(next sample, period time.Duration, run Run) (readAgain bool) {
 	if next.value != c.last.value || c.last.at.IsZero() {
 		c.changedAt = next.at
@@ -133,6 +145,7 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 	jumps := isJump(c.plausible, c.last, c.limit)
 	switch {
 	case !run.Active, c.count.Phase == v1alpha1.CountPaused:
+		// A standby runtime does not count, and a paused count keeps its amount.
 		return false
 	case c.unsettled:
 		c.recordAfterResult(run.State)
@@ -146,7 +159,8 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 		c.recordPace(period, run.State)
 		c.resting = run.State == isa88.Held && c.standsStill()
 		c.recordRise(amount, run.StopLate)
-		// Confirm a large or final rise with a second reading at once. If the meter fell first, that rise would be lost.
+		// Ask for the confirming reading at once if the rise ends the batch, or is large. If the meter fell before the next regular
+		// reading, the unconfirmed rise would be missing from the amount.
 		matters := amount >= c.limit || amount > c.count.Amount+c.tolerance()
 		return matters && !c.reached()
 	case c.falling:
@@ -160,9 +174,11 @@ func (c *counter) countLast(period time.Duration, run Run) (readAgain bool) {
 	}
 }
 
-// recordPace makes the amount uncertain if the meter has not counted during a failure that has held the Unit.
+// recordPace records how fast the meter rises. It also detects a meter that has lost its power during the run: after the gap, such a meter
+// shows nearly its old value although material has flowed. The amount is then Uncertain.
 func (c *counter) recordPace(period time.Duration, state isa88.State) {
 	if c.falling {
+		// The previous reading was a single wrong value, so the difference to it means nothing.
 		return
 	}
 	if isa88.Holds(state) && c.pace.stoppedCounting(c.previous, c.last, period) {
@@ -172,7 +188,8 @@ func (c *counter) recordPace(period time.Duration, state isa88.State) {
 	c.pace.record(c.previous, c.last)
 }
 
-// recordRise counts the amount that this reading and the one before it both show.
+// recordRise raises the count to the lower of two amounts: that of this reading, and that of the plausible reading before it. The count
+// never decreases. stopLate is true while the equipment may have missed its stop.
 func (c *counter) recordRise(amount float64, stopLate bool) {
 	before := c.count.Amount
 	after := max(before, min(amount, c.unconfirmed))
@@ -215,9 +232,11 @@ func (c *counter) storeExcess() {
 	c.checkpoint = c.count
 }
 
-// recordAfterResult finds an excess that the final count lacks, because the meter had no value then, or still rose.
+// recordAfterResult follows the meter after the count became Final, because the meter had no value then, or still rose. If the batch turns
+// out to have overrun its limit, recordAfterResult corrects the amount and marks it as Exceeded.
 func (c *counter) recordAfterResult(state isa88.State) {
 	if !isa88.Holds(state) {
+		// The Unit has moved on, for example by RESET. Further flow does not belong to the run.
 		c.unsettled = false
 		return
 	}
@@ -252,6 +271,7 @@ func (c *counter) recordFall(jumps bool) {
 		verb = "jumped"
 		c.count.Uncertain = true
 	}
+	// A fall after the batch is full does not hold the Unit, so it needs no message.
 	if !c.reached() {
 		// Add the base to the amount, to get the highest confirmed value of the meter.
 		highest := difference(c.count.Amount, -c.count.Base)
@@ -278,7 +298,8 @@ func (c *counter) merge(other runtimeapi.Count) {
 	}
 }
 
-// follow takes the count that is stored with a run.
+// follow adapts the count to the run as the server describes it. A new run begins with an empty count, and the server's count replaces an
+// older count of this runtime.
 func (c *counter) follow(run Run) {
 	if run.ID != c.count.RunID {
 		c.set(runtimeapi.Count{RunID: run.ID})
@@ -289,7 +310,7 @@ func (c *counter) follow(run Run) {
 	}
 	needsCount := run.isAutomatic() || c.hasOpenCount()
 	if needsCount && c.count.Tag != c.tag {
-		// An edit has given the run another counter.
+		// An edit has given the run another meter. The base does not apply to that meter, so pause the count until RESTART sets a new base.
 		c.count.Tag = c.tag
 		c.count.Uncertain = true
 		c.set(inPhase(c.count, v1alpha1.CountPaused))
@@ -304,7 +325,8 @@ func (c *counter) follow(run Run) {
 func (c *counter) mayMissFlow(run Run) bool {
 	switch c.count.Phase {
 	case v1alpha1.CountCounting:
-		// After a power cut, a stored value near 0 is ambiguous: the counter may have risen and been reset, without a visible fall.
+		// Unwatched means that nothing has observed the run for a time, as in a power cut. A meter that was reset in that time normally
+		// shows a fall. But if its last known value (base plus amount) was near 0, it can have risen and been reset without a visible fall.
 		return run.Unwatched && c.nearZero(c.count.Base+c.count.Amount)
 	case v1alpha1.CountPaused:
 		// In a manual run, the operator can let material flow while the count is paused.
@@ -314,7 +336,8 @@ func (c *counter) mayMissFlow(run Run) bool {
 	}
 }
 
-// resumed returns a count that continues from the last reading.
+// resumed returns the count in the phase Counting, with a base at which the last reading gives the amount so far. For example, with 50 l
+// counted and a meter that now shows 300, the base is 250.
 func (c *counter) resumed(count runtimeapi.Count) runtimeapi.Count {
 	from := c.last.value
 	if c.kind == v1alpha1.CounterBatch && c.nearZero(from) {
@@ -356,7 +379,8 @@ func (c *counter) awaitsClear(condition *v1alpha1.TagCondition) bool {
 	})
 }
 
-// holdCause returns why the counter holds the Unit, or "". A manual run can go on without a count.
+// holdCause returns why the Unit must be held, or "". A fall holds any run that has not reached its limit. An automatic run is also held if
+// nothing is counted and no step will resume the count, because the run would never end. A manual run is ended by its operator.
 func (c *counter) holdCause(run Run) string {
 	stalled := c.count.Phase != v1alpha1.CountCounting && c.clearsLeft == 0
 	switch {
@@ -371,13 +395,15 @@ func (c *counter) holdCause(run Run) string {
 	}
 }
 
+// inPhase returns the count in another phase. The higher revision marks it as newer than the copies with the previous phase.
 func inPhase(count runtimeapi.Count, phase v1alpha1.CountPhase) runtimeapi.Count {
 	count.Phase = phase
 	count.Revision++
 	return count
 }
 
-// difference subtracts decimals: 41060.1 - 41000.1 is 60, not 59.99999999999.
+// difference returns a - b without binary rounding errors: 41060.1 - 41000.1 is 60, not 59.99999999999. It borrows the decimal arithmetic
+// of the drivers' scaling, and scales a as a 64-bit float with the factor 1 and the offset -b.
 func difference(a, b float64) float64 {
 	if b == 0 {
 		return a

@@ -9,14 +9,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// recordedTrip is the last event of an interlock in the journal.
+// recordedTrip is the last event of an interlock in the journal. An interlock is a protective condition that holds (stops) the Unit when it
+// trips. The journal must show each trip and its end once, even if the interlock is edited or the runtime pod is replaced in between.
 type recordedTrip struct {
+	// tripped is true for the event Tripped, and false for Cleared.
 	tripped bool
-	// blind is false if a value has tripped the interlock, and true if a missing value has, or if it has cleared.
+	// blind is true if the trip was for a missing value, and not for a value that met the condition. It matters only if tripped is true.
 	blind bool
-	// by is the version of the interlock that caused the event. An edit creates a new version. by is nil if a previous runtime has
-	// recorded the event. Only readings after inheritedAt can then show that the interlock has cleared.
-	by          *interlock
+	// by is the version of the interlock that caused the event. An edit creates a new version. by is nil if a previous runtime has recorded
+	// the event.
+	by *interlock
+	// inheritedAt is when this runtime learned of a previous runtime's trip, or zero. Only later readings can show that the trip is over.
 	inheritedAt time.Time
 }
 
@@ -33,6 +36,7 @@ func (m *Monitor) markSimultaneous(ordered []*interlock, now time.Time) {
 		if !holdsUnit || m.bypassed(i, now) {
 			continue
 		}
+		// Judge each trip only once, while it is new.
 		if !i.reported {
 			i.trip.Simultaneous = i.onset.earliest.Before(m.firstTripBy)
 			if !hasFirstCause && !i.trip.Simultaneous {
@@ -57,6 +61,7 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 	seenFalse := i.isFalse() && !i.readAt.Before(last.inheritedAt)
 	switch {
 	case tripped == last.tripped && !valueReplacesBlindTrip:
+		// The journal is up to date.
 		return
 	case tripped:
 		event.Action = v1alpha1.ActionTripped
@@ -64,6 +69,7 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 		event.Message = i.trip.Message
 		event.Outcome = m.outcomeOf(i, now)
 	case !i.armed(m.run):
+		// The trip has ended because the interlock does not apply in the Unit's new state.
 		event.Message = "it is not armed in this state"
 	case last.by != i && !seenFalse:
 		// Do not record the interlock as cleared yet. After an edit or a change of the runtime, it may only be waiting for its delay

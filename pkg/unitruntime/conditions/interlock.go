@@ -11,49 +11,62 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// offDelay is how long a condition must be false before it has cleared. Waves and noise cross a limit many times.
+// offDelay is how long a condition still counts as recently true after it has become false. Without it, waves in a tank or noise would end
+// and begin the condition many times.
 const offDelay = 5 * time.Second
 
-// interlock decides whether a condition that holds the Unit is tripped. It trips when the condition is met, or when one of its tags is
-// blind for too long, which means without a usable value.
+// interlock is a protective condition, such as "tank/level is above 90 for 2 s". When it trips, the runtime holds the Unit, which brings
+// the equipment into its safe state. The embedded watch shows whether the condition is true, and whether it is met: true for its delay.
+//
+// An interlock can trip only while it is armed. A trip has this lifecycle:
+//   - setTripped sets trip, because the condition is met, or because a tag is blind (without a usable value) for too long.
+//   - Monitor.Judge includes the trip in its result, and sets reported.
+//   - Only then can the Monitor remove the trip, when the tags have values and the condition is not met. So a short trip is not lost.
+//
+// completeWhen, the condition that ends a run, also uses this type, but trips only if it is blind.
 type interlock struct {
 	watch
 	name string
 	// whileRunning is true if the interlock is armed only in the state Running.
 	whileRunning bool
-	// ignoredInManual is true if a manual run does not check the interlock.
+	// ignoredInManual is true if the interlock does not apply in a manual run, in which an operator switches the equipment.
 	ignoredInManual bool
-	// tolerated is true if a manual run began with a true condition, for example to drain a full tank. The interlock then does not hold
-	// the Unit until it has cleared once.
+	// tolerated is true if a manual run began with a true condition, for example to drain a full tank. The interlock then does not hold the
+	// Unit, until its condition has once been false for offDelay.
 	tolerated bool
-	// clearsAt is the end of the off delay.
+	// clearsAt is offDelay after the last time at which the condition was true.
 	clearsAt time.Time
 	// blindSince has the time at which each blind tag lost its usable value.
 	blindSince map[runtimeapi.TagKey]time.Time
-	// known is true once the interlock was decided.
+	// known is true once the tags were observed for long enough to show whether the interlock is tripped.
 	known bool
-	// trip is set while the interlock is tripped. It stays until a verdict has reported it, so that a short trip is not lost.
-	trip     *v1alpha1.TrippedInterlock
-	tripAt   time.Time
-	onset    onset
+	// trip is nil unless the interlock is tripped.
+	trip *v1alpha1.TrippedInterlock
+	// tripAt is when the runtime noticed the trip.
+	tripAt time.Time
+	// onset is when the trip happened at the equipment.
+	onset onset
+	// reported is true once Monitor.Judge has returned the trip.
 	reported bool
 }
 
 // onset is when an interlock has tripped at the equipment.
 type onset struct {
-	// since is when its condition began.
+	// since is the first reading at which the condition was true, before its delay.
 	since time.Time
-	// The exact time of the trip is between two readings: earliest and latest.
+	// Tags are polled, so the exact time of the trip is unknown. It is between earliest and latest.
 	earliest, latest time.Time
 }
 
 func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
 	i := &interlock{watch: newWatch(condition, now), name: name, blindSince: map[runtimeapi.TagKey]time.Time{}}
-	// Time without readings must not shorten the delay of completeWhen, such as a soak time.
-	i.countsGaps = name != v1alpha1.ObjectCompleteWhen
+	// Time without readings counts towards the delay of an interlock, so that it does not trip late. It does not count for completeWhen,
+	// where it would shorten a soak time, for example.
+	i.delayRunsInGaps = name != v1alpha1.ObjectCompleteWhen
 	return i
 }
 
+// armed reports whether the interlock can trip in the present state of the Unit.
 func (i *interlock) armed(run Run) bool {
 	if !i.whileRunning {
 		return true
@@ -62,13 +75,14 @@ func (i *interlock) armed(run Run) bool {
 	return run.State == isa88.Running && !ignored
 }
 
-// missed reports whether a short spike, which a subscription has reported between two readings, meets the condition. That applies only to
-// one comparison without a delay: a spike shows neither a duration nor the values of other tags at the same time.
-func (i *interlock) missed(change values.Reading) bool {
+// metBySpike reports whether a value that an OPC UA subscription has reported between two readings meets the condition. That applies only
+// to one comparison without a delay: a spike shows neither a duration nor the values of other tags at the same time.
+func (i *interlock) metBySpike(change values.Reading) bool {
 	hasOneComparison := len(i.inputs) == 1 && len(i.comparisons) == 1
 	if !hasOneComparison || i.condition.Delay() != 0 {
 		return false
 	}
+	// Ignore a spike from before the condition became false, because it would repeat a trip that has ended.
 	happenedWhileFalse := i.isFalse() && !change.At.Before(i.falseSince)
 	if change.Tag.TagKey != i.inputs[0].key || !happenedWhileFalse {
 		return false
@@ -77,7 +91,8 @@ func (i *interlock) missed(change values.Reading) bool {
 	return matches && typeFits
 }
 
-// followOffDelay restarts the off delay while the condition is true, and ends the tolerance after that delay.
+// followOffDelay postpones clearsAt while the condition is true. Once the condition has been false until clearsAt, the interlock is no
+// longer tolerated, and protects the manual run again.
 func (i *interlock) followOffDelay(now time.Time) {
 	if i.isTrue() || i.trippedByValue() {
 		i.clearsAt = now.Add(offDelay)
@@ -93,7 +108,8 @@ func (i *interlock) recentlyTrue(now time.Time) bool { return i.isTrue() || now.
 // trippedByValue reports whether the condition has tripped the interlock, and not a missing value.
 func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.BlindTag == "" }
 
-// setTripped trips the interlock, unless it already is. So the message keeps the first value. A trip by a value replaces a blind one.
+// setTripped trips the interlock. blindTag is the tag without a value, or "" if a value has met the condition. An existing trip stays, so
+// that its message keeps the first value. The exception is a trip for a blind tag, which a trip by a value replaces.
 func (i *interlock) setTripped(now time.Time, at onset, message, blindTag string) {
 	isFirstTripByValue := blindTag == "" && !i.trippedByValue()
 	if i.trip == nil || isFirstTripByValue {

@@ -25,20 +25,23 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
-// Run is what conditions need to know about the Unit.
+// Run is what conditions need to know about the Unit. A run is one use of the equipment, such as a batch, and begins with START. In an
+// automatic run, sequences switch the equipment. In a manual run, an operator does.
 type Run struct {
 	State isa88.State
-	// ID is empty without a run. Count is the one that the server has stored, or nil.
-	ID    string
+	// ID identifies the run. It is empty without a run.
+	ID string
+	// Count is the metered amount of the run that the server has stored, or nil.
 	Count *v1alpha1.RunCount
-	// Active is true in the active runtime. Unwatched is true if it has taken over after a power cut.
+	// Active is true if this runtime is in charge of the Unit, and false in a standby. Unwatched is true if for some time neither the
+	// server nor a runtime has watched the run, as after a power cut.
 	Active, Unwatched bool
 	Parameters        []v1alpha1.ParameterValue
 	// Manual is nil unless the Unit is Running in a manual run.
 	Manual *v1alpha1.ManualRun
-	// Bypasses has the end of each bypass, by its subject.
+	// Bypasses has the interlocks and tags that a user has suspended, each with the time at which the bypass ends.
 	Bypasses map[string]time.Time
-	// StopLate is true while the equipment may have missed its stop. A rise above the limit then raises an alarm.
+	// StopLate is true while the equipment may have missed its stop. An amount that then rises above the batch size raises an alarm.
 	StopLate bool
 }
 
@@ -56,9 +59,9 @@ type Verdict struct {
 	RecentlyTrue []string
 	// Undecided are the interlocks that were not observed for long enough.
 	Undecided []string
-	// Tolerated are the interlocks and completeWhen that hold nothing in this manual run, until they have cleared.
+	// Tolerated are the conditions that were already true when this manual run began. They have no effect until they have cleared once.
 	Tolerated []string
-	// CounterProblem is why the counter holds the Unit, such as a fall.
+	// CounterProblem is why the meter of completeWhen holds the Unit, for example because its value has fallen. It is otherwise empty.
 	CounterProblem string
 	// Count is the amount of the run that the server should store.
 	Count runtimeapi.Count
@@ -70,7 +73,13 @@ type Verdict struct {
 	Settled bool
 }
 
-// Monitor follows the conditions of a Unit.
+// Monitor follows the conditions of a Unit. It is driven from two sides. The store passes each reading to observe, which trips the
+// interlocks that are met: true for their delay. Package outputs calls Judge, which applies the Unit's state, trips the conditions that are
+// blind for too long, clears trips, and returns the Verdict.
+//
+// To hold a Unit is to interrupt its run, and bring the equipment into its safe state. Two groups of states have similar names:
+//   - isa88.Holdable: Starting, Restarting and Running. The equipment works, so a fault must hold it.
+//   - isa88.Holds: Held, Stopped, Aborted, Complete, and the states that lead to them. The equipment must be safe, or become so.
 type Monitor struct {
 	// Changes notifies when Judge may have another result.
 	Changes notify.Broadcaster
@@ -78,37 +87,43 @@ type Monitor struct {
 	store  *values.Store
 	clock  clock.Clock
 	events *events.Log
-	reads  sync.WaitGroup
+	// reads counts the goroutines of extra readings, which conditions request outside the periods of their tags (readings.go).
+	reads sync.WaitGroup
 
-	mu  sync.Mutex
+	mu sync.Mutex
+	// set has the present config and its devices. Config.Hash is empty while the runtime has no config.
 	set *values.Set
 	run Run
 	// logic has the conditions and sequences of the config, with the parameters of the run filled in.
 	logic plantconfig.Logic
-	// manualID is the command ID of the manual run whose tolerated conditions were set, or "".
+	// manualID identifies the manual run that followManual has last seen, or is "".
 	manualID string
-	// counter is nil unless completeWhen has one.
+	// counter is nil unless completeWhen ends the run by a metered amount.
 	counter *counter
 	// startedAt is when the Unit last began to start or restart.
 	startedAt  time.Time
 	interlocks []*interlock
-	// completion is nil without completeWhen. Only a tag without a good value trips it.
+	// completion follows completeWhen, or is nil. It is an interlock because a blind completeWhen must hold the Unit: the run would
+	// otherwise miss its end. If the condition is met, it does not trip, but sets completed.
 	completion *interlock
 	safeWhen   []*watch
 	// completed describes completeWhen once it has ended the run, and is otherwise empty.
 	completed string
-	// steps are the steps that wait for a condition: one of the Unit's sequence, and one for each stop that a device gets later.
+	// steps are the steps of sequences that wait for a condition now. There can be several, because a device that has missed its stop gets
+	// that stop later, beside the Unit's own sequence.
 	steps []*Step
-	// qualityDue is when a tag without a good value trips its interlock, or zero.
-	qualityDue time.Time
+	// nextBlindTripAt is the next time at which a condition will have been blind for too long, or zero. Judge must run again then.
+	nextBlindTripAt time.Time
 	// reading has the devices with an extra reading on its way.
 	reading map[*values.Device]bool
-	// previous has the delays of a previous runtime by name, and previousCounts its counts, until the next verdict.
+	// previous has the elapsed delays, by condition, of the runtime pod that this runtime replaces. previousCounts has the amounts that
+	// such pods have counted. Judge applies and clears both (progress.go).
 	previous       map[string]previousDelay
 	previousCounts []runtimeapi.Count
-	// firstTripBy is the latest time at which the first cause of the most recent hold can have tripped.
+	// firstTripBy is the latest possible time of the trip that caused the last hold. Another trip that may have happened before this time
+	// is marked as simultaneous (events.go).
 	firstTripBy time.Time
-	// recorded has the last event of each interlock.
+	// recorded has the last journal event of each interlock, so that each trip is recorded once.
 	recorded map[string]recordedTrip
 }
 
@@ -134,6 +149,7 @@ func (m *Monitor) Apply(set *values.Set) {
 // apply builds the conditions from a config and the parameters of the run, and reuses those that are unchanged. The caller holds the lock.
 func (m *Monitor) apply(set *values.Set) {
 	now := m.clock.Now()
+	// changed reports whether the earlier readings of a tag are invalid, because the tag has another meaning or another device now.
 	changed := func(key runtimeapi.TagKey) bool {
 		before := m.set.Config.Tag(key)
 		after := set.Config.Tag(key)
@@ -145,6 +161,7 @@ func (m *Monitor) apply(set *values.Set) {
 	unchanged := func(w *watch, condition *v1alpha1.TagCondition) bool {
 		return reflect.DeepEqual(w.condition, condition) && !slices.ContainsFunc(w.keys(), changed)
 	}
+	// renewed returns the existing interlock with a name if it is unchanged, and otherwise a new interlock.
 	renewed := func(name string, condition *v1alpha1.TagCondition) *interlock {
 		i := newInterlock(name, condition, now)
 		for _, previous := range m.holdConditions() {
@@ -216,7 +233,8 @@ func (m *Monitor) observe(all []values.Reading) {
 	m.record(readings)
 }
 
-// observeChanges trips the interlocks that were met between two readings. A change can never clear an interlock or confirm a condition.
+// observeChanges gets the values that an OPC UA subscription has reported between two readings, so that a short spike trips an interlock
+// too. Such a value may be older than the last reading, so it never clears an interlock, and never counts for another kind of condition.
 func (m *Monitor) observeChanges(changes []values.Reading) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -227,7 +245,7 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 		}
 		for _, i := range m.interlocks {
 			canTrip := i.trip == nil && i.armed(m.run)
-			if canTrip && i.missed(change) {
+			if canTrip && i.metBySpike(change) {
 				now := m.clock.Now()
 				i.setTripped(now, onset{change.At, change.At, now}, m.describeValue(i.comparisons[0], change.Value), "")
 				m.Changes.Notify()
@@ -244,7 +262,7 @@ func (m *Monitor) record(readings []values.Reading) {
 		if met && canTrip {
 			delay := i.condition.Delay()
 			// The condition became true between its last false and its first true reading. It tripped one delay later.
-			at := onset{since: i.since, earliest: i.falseAt.Add(delay), latest: i.since.Add(delay)}
+			at := onset{since: i.trueSince, earliest: i.falseAt.Add(delay), latest: i.trueSince.Add(delay)}
 			i.setTripped(m.clock.Now(), at, m.describe(&i.watch), "")
 		}
 	}
@@ -260,7 +278,8 @@ func (m *Monitor) record(readings []values.Reading) {
 	}
 }
 
-// Judge returns the verdict for the state and the run of the Unit.
+// Judge brings all conditions up to date with the Unit's state and the present time, records trips in the journal, and returns the verdict.
+// The caller must act on each verdict, because a short trip appears in only one.
 func (m *Monitor) Judge(run Run) Verdict {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -271,9 +290,9 @@ func (m *Monitor) Judge(run Run) Verdict {
 		i.followOffDelay(now)
 	}
 	verdict := Verdict{StartBlockers: m.startBlockers()}
-	m.qualityDue = time.Time{}
+	m.nextBlindTripAt = time.Time{}
 	for _, i := range m.interlocks {
-		m.update(i, i.armed(run), now)
+		m.updateTrip(i, i.armed(run), now)
 		if !i.known {
 			verdict.Undecided = append(verdict.Undecided, i.name)
 		}
@@ -284,7 +303,7 @@ func (m *Monitor) Judge(run Run) Verdict {
 	verdict.Settled = len(verdict.Undecided) == 0
 	if c := m.completion; c != nil {
 		// A completeWhen without a value holds only an automatic run. In a manual run, the operator decides when to stop.
-		m.update(c, isa88.Holdable(run.State) && run.Manual == nil, now)
+		m.updateTrip(c, isa88.Holdable(run.State) && run.Manual == nil, now)
 		verdict.Completion = m.completed
 		verdict.Settled = verdict.Settled && c.decided(now)
 	}
@@ -313,7 +332,8 @@ func (m *Monitor) reportTrips(verdict *Verdict, now time.Time) {
 	}
 }
 
-// Enter begins the conditions that apply to new parameters, or in a new state. Judge does that too.
+// Enter applies a new state or new parameters of the Unit, without making a verdict. It restarts the conditions whose earlier readings no
+// longer count. Judge does that too.
 func (m *Monitor) Enter(run Run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -325,6 +345,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 	m.run = run
 	if !slices.Equal(run.Parameters, previous.Parameters) {
 		if previous.State == isa88.Running {
+			// Change the thresholds in place first. apply then finds the conditions unchanged, and keeps their elapsed delays.
 			m.moveLimits()
 		}
 		m.apply(m.set)
@@ -342,6 +363,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 	}
 	for _, i := range m.interlocks {
 		if i.armed(run) != i.armed(previous) {
+			// Begin without history. A condition such as "no flow" is normal at rest, and that time must not count towards its delay.
 			i.restart(now)
 			clear(i.blindSince)
 			i.trip = nil
@@ -359,8 +381,8 @@ func (m *Monitor) enter(run Run, now time.Time) {
 	}
 }
 
-// moveLimits gives the conditions the parameters of the run, and keeps their history. Otherwise a program that keeps writing a Setpoint
-// would restart their delays for ever.
+// moveLimits sets the thresholds that come from parameters, without restarting the delays. Writing a Setpoint can change a parameter during
+// a run. If each change restarted the delays, a program that keeps writing the Setpoint would keep an interlock from tripping.
 func (m *Monitor) moveLimits() {
 	logic := m.set.Config.Logic.With(m.run.Parameters)
 	for n, i := range m.interlocks {
@@ -391,13 +413,14 @@ func (m *Monitor) followManual(now time.Time) {
 	}
 }
 
-// update trips an armed interlock that has a tag without a good value, and clears one whose condition is false.
-func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
+// updateTrip trips an interlock that has been blind for too long, and removes a trip that is over. Trips by a value happen in record. An
+// interlock that is not armed does not apply in the Unit's present state, and has no trip.
+func (m *Monitor) updateTrip(i *interlock, armed bool, now time.Time) {
 	blind := m.followBlindTags(i, now)
 	isBlind := blind.path != ""
 	blindTooLong := isBlind && !now.Before(blind.tripsAt)
-	// A Good reading since the trip is enough to clear it, even if the tag is blind again. On a slow link, each reading may already be
-	// too old when it arrives.
+	// A trip clears only if the tags have values. On a slow link, each value may already be too old when it arrives, so the tag always
+	// looks blind. But each Good reading restarts the blind time. So a blind time that began after the trip shows that a value has arrived.
 	readSinceTrip := blind.since.After(i.tripAt) && !blindTooLong
 	hasValues := !isBlind || readSinceTrip
 	cleared := hasValues && !i.met()
@@ -414,9 +437,10 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 		i.setTripped(now, onset{now, now, now}, blind.message, blind.path)
 	}
 	if isBlind && !blindTooLong {
-		m.qualityDue = earliest(m.qualityDue, blind.tripsAt)
+		m.nextBlindTripAt = earliest(m.nextBlindTripAt, blind.tripsAt)
 	}
 	hasResult := blindTooLong || i.decided(now)
+	// An interlock that is not armed cannot trip, so its first reading is enough to know its result.
 	readWhileUnarmed := !armed && !i.readAt.IsZero()
 	if hasResult || readWhileUnarmed {
 		i.known = true

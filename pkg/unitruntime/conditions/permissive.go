@@ -40,7 +40,10 @@ func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
 	return tags
 }
 
-// Permissive returns the conditions that forbid a start, and those that a manual one tolerates. It judges them without their delays.
+// Permissive returns the conditions that forbid a start. It ignores their delays, so an interlock that is true now refuses the start.
+//
+// In a manual run, an operator switches the equipment, often to remove the cause of a trip, such as a full tank. So the result also lists
+// the true conditions that the run tolerates. They neither hold nor end the run until they have cleared once.
 func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,26 +60,32 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		reading := plantconfig.InterlockReading{Blind: unmeasured != "", True: i.isTrue()}
 		switch {
 		case !start.checks(i):
+			// A user has bypassed the interlock, or it does not apply to manual runs.
 		case plantconfig.RefusesStart(declared, reading, start.Manual):
 			block("interlock ", i.name, m.describeRefusal(i, unmeasured))
 		case len(declared.Allows) > 0 && tolerates(i):
+			// Allows names the tags with which the operator can clear the interlock, such as a drain valve.
 			result.Tolerated = append(result.Tolerated, i.name)
 		}
 	}
 	if c := m.completion; c != nil {
 		switch unmeasured := m.unmeasured(&c.watch, start.Since); {
 		case unmeasured != "" && !start.Manual:
+			// Without a value of completeWhen, an automatic run would miss its end.
 			block("", c.name, unmeasured)
 		case tolerates(c):
 			result.Tolerated = append(result.Tolerated, c.name)
 		case start.Manual:
 			// The operator ends a manual run, so completeWhen never refuses it.
 		case m.counter != nil && result.Count == nil:
+			// The run ends by a metered amount, and has no confirmed value to count from.
 			block("", c.name, "two readings of "+m.counter.tag+" do not agree")
 		case start.Command == v1alpha1.CommandStart:
+			// Refuse a new run that would be complete at once. A RESTART is accepted in that case, and completes the run.
 			result.Blockers = append(result.Blockers, m.startBlockers()...)
 		}
 	}
+	// The sensors of safeWhen must work, because they will have to prove that the equipment has stopped.
 	for _, w := range m.safeWhenInEffect(start) {
 		if unmeasured := m.unmeasured(w, start.Since); unmeasured != "" {
 			block("", "safeWhen", unmeasured)

@@ -15,7 +15,7 @@ import (
 // previousDelay is the time in which a previous runtime saw that a comparison was true. Without such a time, from equals until.
 //
 //	previous runtime   false | true ....... |  gap  |  this runtime: true ...
-//	                       ^ from         ^ until ^ watch.since
+//	                       ^ from         ^ until ^ watch.trueSince
 type previousDelay struct {
 	condition               string
 	from, until, receivedAt time.Time
@@ -41,12 +41,12 @@ func (w *watch) continuePrevious() {
 	if w.wasFalse || previous.condition != w.digest() {
 		return
 	}
-	until := w.since
-	if !w.countsGaps {
+	until := w.trueSince
+	if !w.delayRunsInGaps {
 		until = earliest(until, previous.until)
 	}
 	alreadyElapsed := max(until.Sub(previous.from), 0)
-	w.since = w.since.Add(-alreadyElapsed)
+	w.trueSince = w.trueSince.Add(-alreadyElapsed)
 }
 
 // Continue passes the progress of a previous runtime to the next verdict. Its delays count only if the Unit is then Running.
@@ -112,12 +112,12 @@ func (m *Monitor) Progress() runtimeapi.Progress {
 // progress returns how long the comparison has been true. Before its first reading, it passes on what the previous runtime knew.
 func (i *interlock) progress(now time.Time) runtimeapi.Delay {
 	delay := runtimeapi.Delay{Name: i.name, Condition: i.digest()}
-	from, until := i.since, i.readAt
+	from, until := i.trueSince, i.readAt
 	if i.previous != nil {
 		delay.Condition = i.previous.condition
 		from, until = i.previous.from, i.previous.until
 	}
-	if i.countsGaps {
+	if i.delayRunsInGaps {
 		until = now
 	}
 	if !from.IsZero() {

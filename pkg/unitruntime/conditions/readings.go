@@ -33,7 +33,7 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
-	next := m.qualityDue
+	next := m.nextBlindTripAt
 	tags := map[*values.Device][]*config.Tag{}
 	for _, w := range m.followed() {
 		if slices.ContainsFunc(w.keys(), m.isBeingRead) {
@@ -70,14 +70,16 @@ func (m *Monitor) isBeingRead(key runtimeapi.TagKey) bool {
 	return m.reading[d]
 }
 
-// retry returns the time until a failed extra reading of a watch is repeated. It is 0 if the scheduled readings come soon enough.
+// retry returns the pause before a failed extra reading of a condition is repeated. It returns 0, for no repetition, if the regular
+// readings of all its tags come at least that often.
 func (m *Monitor) retry(w *watch) time.Duration {
 	for _, key := range w.keys() {
 		t, d := m.source(key)
 		if d == nil {
 			continue
 		}
-		// A blind tag needs one more attempt soon after its fault time, also if the device is rarely checked.
+		// Retry as often as the device is checked, and at least twice within the time limit of a call. A tag without a value trips its
+		// condition one such limit after the device's fault time, and needs another attempt before that.
 		if retry := min(d.Interval(), d.CallTime(0)/2); t.Period > retry {
 			return retry
 		}
@@ -94,7 +96,8 @@ func (m *Monitor) read(ctx context.Context, d *values.Device, tags []*config.Tag
 	delete(m.reading, d)
 }
 
-// followed returns the watches that get extra readings now. Package outputs reads for safeWhen and for steps.
+// followed returns the conditions that get extra readings now. These are the interlocks that can trip or have never been read, and
+// completeWhen while the Unit starts or runs, or while a meter's value needs confirming. Package outputs reads for safeWhen and for steps.
 func (m *Monitor) followed() []*watch {
 	var watches []*watch
 	for _, i := range m.interlocks {
@@ -111,7 +114,7 @@ func (m *Monitor) followed() []*watch {
 	return watches
 }
 
-// earliest returns the earlier of two times that are not zero.
+// earliest returns the earlier of two times. A zero time means "never", so the other time wins.
 func earliest(a, b time.Time) time.Time {
 	isEarlier := !b.IsZero() && b.Before(a)
 	if a.IsZero() || isEarlier {

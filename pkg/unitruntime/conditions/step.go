@@ -53,7 +53,7 @@ func (s *Step) DelayEnd() time.Time {
 	if !s.watch.isTrue() {
 		return time.Time{}
 	}
-	return s.watch.since.Add(s.watch.condition.Delay())
+	return s.watch.trueSince.Add(s.watch.condition.Delay())
 }
 
 // Missed records that a tag could not be read.

@@ -13,61 +13,70 @@ import (
 )
 
 const (
-	// settleLimit is how long a new watch may observe a comparison that has always been true before it counts as decided.
+	// settleLimit is how long a new watch stays undecided if its comparisons are true from the first reading on. See decided.
 	settleLimit = 5 * time.Second
 	// Two readings leave a gap if they are more than gapPeriods apart, and more than minGap.
 	gapPeriods = 3
 	minGap     = 2 * time.Second
 )
 
-// watch follows one condition. The condition is met when its comparisons have been true for its delay. The passing of time is not enough:
-// each tag needs a reading from the end of the delay or later.
+// watch follows one condition, such as "tank/level is above 90 for 2 s". A condition has one or more comparisons, and a delay. It is true
+// while all comparisons are true, and met when it has been true for the delay. The passing of time is not enough: each tag needs a reading
+// from the end of the delay or later. So the watch asks for an extra reading then, outside the periods of its tags.
 //
-//	comparisons  false | true .................... | false
-//	delay              |--------|
-//	met                         |~~~~~~~~~~~~~~~~~~|
-//	since              ^        ^ due: an extra reading decides
+//	comparisons  false ... | true .................... | false
+//	delay                  |--------|
+//	met                             |~~~~~~~~~~~~~~~~~~|
+//	             falseAt ^ ^ trueSince                 ^ falseSince
+//
+// A new watch is neither true nor false. Once each tag has a usable value, evaluate sets either trueSince or falseSince. An unusable
+// reading, such as that of a broken sensor, leaves the last result in place. A gap is a time without usable readings. The time of a reading
+// is always that of its request.
 type watch struct {
 	condition   *v1alpha1.TagCondition
 	comparisons []v1alpha1.TagComparison
-	// inputs has each tag of the comparisons once. The first is the condition's own.
+	// inputs has each tag of the comparisons once. inputs[0] is the tag of the first comparison.
 	inputs []input
-	// countsGaps is true if time without readings counts for the delay.
-	countsGaps bool
-	// atLeast is true if the first input is a counted amount, which only has to reach its limit.
+	// delayRunsInGaps is true if a gap counts towards the delay. It does for an interlock, which must not trip late. For other conditions
+	// the delay pauses, so that unobserved time does not shorten a soak time, for example.
+	delayRunsInGaps bool
+	// atLeast is true if inputs[0] is the amount that a meter has counted. The first comparison then uses >= instead of >.
 	atLeast bool
-	// readAgain is true if an extra reading is due at once.
+	// readAgain is true if a meter's value needs a second reading at once, to confirm it.
 	readAgain bool
-	// wasBlind is true if a tag has lost its usable value since readAt.
+	// wasBlind is true if a tag was without a usable value since the last evaluate. That time is a gap, however short it was.
 	wasBlind bool
 	// polled is true if the tags are read at least once in each FeedbackPeriod, whatever their own periods are.
 	polled bool
-	// began is the time before which readings do not count.
+	// began is when the watch was created or restarted. Earlier readings are ignored.
 	began time.Time
-	// readAt is the time of the oldest value of the inputs. It is zero until each has had a usable one.
+	// readAt is the time up to which all tags are observed: that of the oldest value at the last evaluate. It is zero before the first.
 	readAt time.Time
-	// since is the start of the delay, or zero: the first reading from which the comparisons have been true.
-	// Gaps move it forward, and the delay of a previous runtime moves it back.
-	since time.Time
-	// wasFalse is true if a reading has shown that a comparison is false.
+	// trueSince is the start of the delay. It is zero unless the condition is true. A gap in which the delay pauses makes it later, and
+	// time that a previous runtime has observed makes it earlier.
+	trueSince time.Time
+	// wasFalse is true if the condition has been false at any reading since began.
 	wasFalse bool
-	// falseSince is the first reading from which a comparison has been false, or zero.
+	// falseSince is the first reading of the present false period. It is zero unless the condition is false.
 	falseSince time.Time
-	// falseAt is the last time at which a comparison was known to be false, or else began.
+	// falseAt is the last reading at which the condition was false, or else began. The condition became true after this time.
 	falseAt time.Time
 	// requestedAt is the time of the last extra reading.
 	requestedAt time.Time
-	// previous is the delay of a previous runtime until the next usable reading, or nil. continued is true after that reading.
-	previous  *previousDelay
+	// previous is the part of the delay that had elapsed in the runtime pod that this runtime replaces, or nil. The next evaluate applies
+	// and clears it (progress.go).
+	previous *previousDelay
+	// continued is true once previous was applied, so that the same time is not added twice.
 	continued bool
 }
 
 // input is a tag of a condition.
 type input struct {
 	key runtimeapi.TagKey
-	// value is the last usable value, which was requested at readAt. unusable is true if a later reading was not usable.
-	value    reading.Value
-	readAt   time.Time
+	// value is the last usable value, which was requested at readAt.
+	value  reading.Value
+	readAt time.Time
+	// unusable is true if the last reading was not usable.
 	unusable bool
 	// failedAt is when the unusable reading was requested.
 	failedAt time.Time
@@ -98,7 +107,7 @@ func newPolledWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
 // restart forgets all readings.
 func (w *watch) restart(now time.Time) {
 	next := newWatch(w.condition, now)
-	next.countsGaps = w.countsGaps
+	next.delayRunsInGaps = w.delayRunsInGaps
 	next.polled = w.polled
 	next.atLeast = w.atLeast
 	*w = next
@@ -134,7 +143,7 @@ func (w *watch) unusable() bool {
 	return slices.ContainsFunc(w.inputs, func(in input) bool { return in.unusable })
 }
 
-// limit returns the limit of a comparison, or 0 if it has none or its tag has no value.
+// limit returns the threshold of a comparison: a constant, or the last value of another tag. It returns 0 if there is neither.
 func (w *watch) limit(c v1alpha1.TagComparison) float64 {
 	if limit := cmp.Or(c.Above, c.Below); limit != nil {
 		return *limit
@@ -146,7 +155,8 @@ func (w *watch) limit(c v1alpha1.TagComparison) float64 {
 	return number
 }
 
-// usable reports whether a reading is Good, and fits each use of its tag.
+// usable reports whether a reading is Good, and suits each comparison with its tag. A compared value must have the right type. A value that
+// serves as a threshold must be a number within the range of its tag.
 func (w *watch) usable(r values.Reading) bool {
 	for _, c := range w.comparisons {
 		if runtimeapi.ParseTagKey(c.Tag) == r.Tag.TagKey {
@@ -163,7 +173,8 @@ func (w *watch) usable(r values.Reading) bool {
 	return r.Good
 }
 
-// record records the readings of one request. It returns false if none counts.
+// record stores the readings of one request, and evaluates the condition if all tags have usable values. It returns false if it has ignored
+// all readings, because they are outdated or of other tags.
 func (w *watch) record(readings []values.Reading) (counts bool) {
 	for _, r := range readings {
 		in := w.input(r.Tag.TagKey)
@@ -226,14 +237,14 @@ func (w *watch) evaluate() {
 	w.wasBlind = false
 	switch {
 	case !matches:
-		w.since = time.Time{}
+		w.trueSince = time.Time{}
 		w.falseAt = oldest
-	case w.since.IsZero():
-		w.since = newest
-	case unobserved && !w.countsGaps:
+	case w.trueSince.IsZero():
+		w.trueSince = newest
+	case unobserved && !w.delayRunsInGaps:
 		// Move the start of the delay forward by the time without readings.
 		// For example, readings 10 s apart with a period of 1 s move it by 9 s.
-		w.since = earliest(w.since.Add(max(gap-period, 0)), newest)
+		w.trueSince = earliest(w.trueSince.Add(max(gap-period, 0)), newest)
 	}
 	if matches {
 		w.falseSince = time.Time{}
@@ -245,7 +256,8 @@ func (w *watch) evaluate() {
 	w.continuePrevious()
 }
 
-// confirms records readings, and reports whether they end a step or a stop. A value that is not usable begins the delay again.
+// confirms records readings, and reports whether they meet the condition. It is for conditions that serve as proof: that a step of a
+// sequence is done, or that the equipment has stopped. A proof must be unbroken, so an unusable reading restarts the delay.
 func (w *watch) confirms(readings []values.Reading) bool {
 	if !w.record(readings) {
 		return false
@@ -256,17 +268,18 @@ func (w *watch) confirms(readings []values.Reading) bool {
 	return w.met()
 }
 
-// interrupt begins the delay again, because a value is not observed.
-func (w *watch) interrupt() { w.since = time.Time{} }
+// interrupt discards the elapsed delay. The next reading at which the condition is true starts the delay again.
+func (w *watch) interrupt() { w.trueSince = time.Time{} }
 
 // isTrue and isFalse report what the last values show, without the delay. Without values, neither is true.
-func (w *watch) isTrue() bool  { return !w.since.IsZero() }
+func (w *watch) isTrue() bool  { return !w.trueSince.IsZero() }
 func (w *watch) isFalse() bool { return !w.falseSince.IsZero() }
 
 // met reports whether the comparisons have been true for their delay.
-func (w *watch) met() bool { return w.isTrue() && w.readAt.Sub(w.since) >= w.condition.Delay() }
+func (w *watch) met() bool { return w.isTrue() && w.readAt.Sub(w.trueSince) >= w.condition.Delay() }
 
-// decided reports whether the watch has observed its tags for long enough to have a result.
+// decided reports whether a new watch has observed its tags for long enough to have a result. If the condition is true from the first
+// reading on, it may have been true long before, so "not met" is not reliable at first.
 func (w *watch) decided(now time.Time) bool {
 	if w.readAt.IsZero() {
 		return false
@@ -276,8 +289,8 @@ func (w *watch) decided(now time.Time) bool {
 	return hasResult || now.Sub(w.began) >= settleLimit
 }
 
-// due returns when an extra reading is needed, or zero: for the first values, after an unusable one, and at the end of the delay.
-// If such a reading fails, the next one is due after retry. With a retry of 0, none is due.
+// due returns when the watch needs an extra reading, or zero if it needs none. retry is the pause before a failed reading is repeated. A
+// retry of 0 means no repetition, because the regular readings come soon enough.
 func (w *watch) due(retry time.Duration) time.Time {
 	var due time.Time
 	switch {
@@ -285,13 +298,16 @@ func (w *watch) due(retry time.Duration) time.Time {
 		// Any time in the past means at once.
 		return w.began
 	case w.readAt.IsZero():
+		// The watch needs its first values at once.
 		due = w.began
 	case w.previous != nil:
 		// The delay of a previous runtime is added only at a reading, so one is due from the moment when that delay arrived.
 		due = w.previous.receivedAt
 	case w.isTrue() && !w.met():
-		due = w.since.Add(w.condition.Delay())
+		// The delay is running, and only a reading at its end can meet the condition.
+		due = w.trueSince.Add(w.condition.Delay())
 	}
+	// If the reading was already requested and is still needed, that request has failed.
 	requested := !due.IsZero() && !w.requestedAt.Before(due)
 	needsRetry := w.unusable() || requested
 	switch {

@@ -28,7 +28,7 @@ func (l *Log) Run(ctx context.Context) {
 	saving.Go(func() { l.keepFile(ctx) })
 	for notify.Tick(ctx, l.clock, tick, nil) {
 		l.mu.Lock()
-		l.release(l.catchUp())
+		l.flush(l.noteAlive())
 		l.mu.Unlock()
 	}
 }

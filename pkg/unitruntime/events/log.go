@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// maxBytes limits the events that wait. A flood of alarms must leave room for trips and steps.
+	// maxBytes limits the memory of the unconfirmed events. Alarms are dropped earlier, at maxAlarmBytes, so that a flood of alarms leaves
+	// room for the events of interlocks and sequences.
 	maxBytes      = 2 << 20
 	maxAlarmBytes = maxBytes / 4 * 3
 	// listBytes limits the events in one response. Escaped as JSON, they can need six times as much.
@@ -26,38 +27,51 @@ const (
 	// After maxRepeats equal events in repeatTime, further ones are only counted.
 	maxRepeats = 10
 	repeatTime = time.Minute
-	// The hold values that are written within gatherTime are one event, up to maxChanges.
+	// A hold writes a safe value, the hold value, to each output. The writes within gatherTime become one event with up to maxChanges
+	// values.
 	gatherTime = time.Second
 	maxChanges = 100
-	// maxPause is how long the program may stand still without a gap.
+	// maxPause is how long this process may be frozen, for example on an overloaded node, before the log records a gap.
 	maxPause = time.Second
 )
 
-// Log has the events since the start of the program, until the controllers fetch and confirm them. A period in which events may be
-// missing is itself an event, called a gap. No method waits for the disk or the network.
+// Log buffers events, such as alarms and trips, on their way to the journal in the server. No method waits for the disk or the network. An
+// event goes through these stages:
+//   - Add accepts the event. If it belongs to a burst of similar events, it is held back and merged with them (see series).
+//   - append gives the event the next number, and puts it into waiting.
+//   - The server's controllers fetch the event with After. A later call confirms that it is stored, and the Log forgets it.
+//
+// The journal must also show when events may be missing: no runtime observed the Unit, the process was frozen, or the buffer was full. Such
+// a period is itself an event, called a gap.
 type Log struct {
-	clock  clock.Clock
+	clock clock.Clock
+	// bootID identifies this start of the process. The numbers of events begin at 1 with each start.
 	bootID string
-	path   string
+	// path is the file in which the unconfirmed events survive a restart.
+	path string
 
 	mu sync.Mutex
-	// observing is true while this is the Unit's active runtime.
+	// observing is true while this is the Unit's active runtime, and false in a standby that waits to take over.
 	observing bool
 	runID     string
-	// observedAt is the last time at which the program ran and observed the Unit, or that of the previous program, or zero.
+	// observedAt is the last time at which this pod is known to have observed the Unit, or zero. After a restart, it comes from the file.
 	observedAt time.Time
-	// waiting are the events that are not confirmed, and bytes is their size. confirmed is the number of earlier ones.
-	waiting   []runtimeapi.Event
-	bytes     int
+	// waiting are the unconfirmed events, the oldest first.
+	waiting []runtimeapi.Event
+	// bytes is the total size of waiting.
+	bytes int
+	// confirmed counts the events that the journal has stored. So waiting[0] has the number confirmed+1.
 	confirmed int64
 	series    map[seriesKey]*series
-	// overflow is the gap for the events that had no room, or nil.
+	// overflow is the gap that covers the events which were dropped because the buffer was full, or nil. It is appended when there is room.
 	overflow *runtimeapi.Event
 }
 
 type seriesKey struct{ kind, runID, subject, outcome, value string }
 
 // series are recent events of the same kind and subject. They are merged, so that a signal that chatters cannot flood the journal.
+// For example, of 50 trips of one interlock in a minute, the first 10 are appended singly. The other 40 become one event with a Count of 40
+// at the end of that minute.
 type series struct {
 	endsAt time.Time
 	count  int
@@ -72,11 +86,12 @@ func New(c clock.Clock, bootID, path string) *Log {
 	return l
 }
 
-// Observe sets whether this is the active runtime, whether it has become that by a switchover, and the current run.
+// Observe sets whether this is the active runtime, and the ID of the current run. It records when the observation begins and ends, so that
+// the journal can find the gap between two runtimes. switchover is true if the previous runtime has handed over in a planned move.
 func (l *Log) Observe(active, switchover bool, runID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := l.catchUp()
+	now := l.noteAlive()
 	l.runID = runID
 	switch {
 	case active && !l.observing:
@@ -89,7 +104,7 @@ func (l *Log) Observe(active, switchover bool, runID string) {
 		l.observedAt = now
 	case !active && l.observing:
 		// The observation ends. Flush all merged events, by passing a time at which every series has ended.
-		l.release(now.Add(repeatTime))
+		l.flush(now.Add(repeatTime))
 		l.append(runtimeapi.Event{Type: v1alpha1.RecordGap, Action: v1alpha1.ActionEnded, At: now})
 	}
 	l.observing = active
@@ -102,7 +117,7 @@ func (l *Log) Add(e runtimeapi.Event) bool {
 	if !l.observing {
 		return false
 	}
-	now := l.catchUp()
+	now := l.noteAlive()
 	e.At = cmp.Or(e.At, now)
 	e.RunID = cmp.Or(e.RunID, l.runID)
 	switch {
@@ -112,7 +127,7 @@ func (l *Log) Add(e runtimeapi.Event) bool {
 		// Only commands cause these events, so they cannot flood the journal.
 		l.append(e)
 	default:
-		l.count(e, l.seriesOf(e, now.Add(repeatTime)))
+		l.limitRepeats(e, l.seriesOf(e, now.Add(repeatTime)))
 	}
 	return true
 }
@@ -134,6 +149,7 @@ func (l *Log) seriesOf(e runtimeapi.Event, endsAt time.Time) *series {
 func (l *Log) gather(e runtimeapi.Event, s *series) {
 	switch {
 	case s.merged == nil:
+		// This is the first value of the series. It becomes the merged event below.
 	case len(s.merged.Changes) < maxChanges:
 		s.merged.Changes = append(s.merged.Changes, e.Changes...)
 		return
@@ -143,8 +159,8 @@ func (l *Log) gather(e runtimeapi.Event, s *series) {
 	s.merged = &e
 }
 
-// count appends the first events of a series, and counts the others.
-func (l *Log) count(e runtimeapi.Event, s *series) {
+// limitRepeats appends the first maxRepeats events of a series. It only counts the further events, in the merged event.
+func (l *Log) limitRepeats(e runtimeapi.Event, s *series) {
 	s.count++
 	if s.count <= maxRepeats {
 		l.append(e)
@@ -155,8 +171,9 @@ func (l *Log) count(e runtimeapi.Event, s *series) {
 	s.merged.Until = e.At
 }
 
-// release appends the merged events of the series that have ended at a time, and the gap of an overflow as soon as there is room.
-func (l *Log) release(now time.Time) {
+// flush appends what was held back: the merged events of the series that have ended by now, and the gap of an overflow once the buffer is
+// half empty.
+func (l *Log) flush(now time.Time) {
 	var merged []runtimeapi.Event
 	maps.DeleteFunc(l.series, func(_ seriesKey, s *series) bool {
 		if now.Before(s.endsAt) {
@@ -180,7 +197,7 @@ func (l *Log) release(now time.Time) {
 	}
 }
 
-// append numbers an event. Without room, it extends the gap of the overflow.
+// append puts an event into waiting. If the buffer is full, it drops the event, and extends the gap in overflow to cover its time.
 func (l *Log) append(e runtimeapi.Event) {
 	limit := maxBytes
 	if e.Type == v1alpha1.RecordAlarm {
@@ -206,9 +223,10 @@ func gap(from, until time.Time, message string) runtimeapi.Event {
 	return runtimeapi.Event{Type: v1alpha1.RecordGap, Action: v1alpha1.ActionUnobserved, At: from, Until: until, Message: message}
 }
 
-// catchUp returns the time, and records a gap if the program was frozen. Each method calls it, because any of them may be the first to
-// run after the freeze.
-func (l *Log) catchUp() time.Time {
+// noteAlive notes that the process runs, and returns the present time. Run calls it several times a second, so a pause of more than
+// maxPause means that the process was frozen, and is recorded as a gap. The other methods call it too, because any of them may be the first
+// to run after the freeze.
+func (l *Log) noteAlive() time.Time {
 	now := l.clock.Now()
 	if l.observing {
 		if now.Sub(l.observedAt) > maxPause {
@@ -219,7 +237,8 @@ func (l *Log) catchUp() time.Time {
 	return now
 }
 
-// completeUntil returns the time before which all events are in the log.
+// completeUntil returns the time before which all events are appended. That is the last observation, or else the beginning of the oldest
+// merged event or gap that is still held back.
 func (l *Log) completeUntil() time.Time {
 	until := l.observedAt
 	for _, s := range l.series {
@@ -238,7 +257,7 @@ func (l *Log) completeUntil() time.Time {
 func (l *Log) State() runtimeapi.EventState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch now := l.catchUp(); {
+	switch now := l.noteAlive(); {
 	case len(l.waiting) > 0:
 		return runtimeapi.EventsWaiting
 	case l.observing && l.completeUntil().Equal(now):
@@ -248,7 +267,8 @@ func (l *Log) State() runtimeapi.EventState {
 	}
 }
 
-// After forgets the events that a cursor confirms, and returns the next ones.
+// After returns the events that follow a cursor, as many as fit into one response. The cursor names the last event that the journal has
+// stored, so After forgets the events up to it. A cursor from before a restart has another BootID, and confirms nothing.
 func (l *Log) After(cursor runtimeapi.EventCursor) runtimeapi.EventList {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -258,7 +278,7 @@ func (l *Log) After(cursor runtimeapi.EventCursor) runtimeapi.EventList {
 		l.waiting = l.waiting[1:]
 		l.confirmed++
 	}
-	l.release(l.clock.Now())
+	l.flush(l.clock.Now())
 	count := 0
 	for size := 0; count < min(len(l.waiting), runtimeapi.MaxEvents) && size < listBytes; count++ {
 		size += l.waiting[count].Size()
@@ -266,9 +286,9 @@ func (l *Log) After(cursor runtimeapi.EventCursor) runtimeapi.EventList {
 	return l.list(count)
 }
 
-// list returns the first events.
+// list returns the oldest count events of waiting. It sets CompleteUntil only if no further event waits.
 func (l *Log) list(count int) runtimeapi.EventList {
-	now := l.catchUp()
+	now := l.noteAlive()
 	// Compute each time from its age by the monotonic clock, so that it is right even if the system time was set since.
 	adjusted := func(t time.Time) time.Time {
 		if t.IsZero() {

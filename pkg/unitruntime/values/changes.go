@@ -33,8 +33,9 @@ func (c *cell) convertChanges(sample *driver.Sample, requestedAt time.Time) (cha
 	return changes
 }
 
-// announceTransients sends transient values of a tag to the store's subscribers, without storing them. If it returns valueChanged, the
-// caller must announce the present value again, even if that is unchanged. Otherwise subscribers would keep the last transient.
+// announceTransients sends transients to the store's subscribers, without storing them. Transients are the changes that transientsOf has
+// selected. If the result is valueChanged, the caller must announce the present value again, even if that value is unchanged. Otherwise the
+// subscribers would keep the last transient.
 func (s *Store) announceTransients(c *cell, transients []Reading, now instant) changeKind {
 	if len(transients) == 0 || !c.announced.Good() {
 		return unchanged
@@ -65,12 +66,14 @@ func (c *cell) transientsOf(changes []Reading, sample *driver.Sample) []Reading 
 		}
 		return changes
 	}
-	// Compare with the value before the changes as well as the stored one. They differ if an extra read has come in between.
+	// A peak must lie outside three values: the subscription's value before the changes, the stored value, and the present value. The first
+	// two differ if a read outside the schedule has updated the store in between.
 	before, _, _ := c.tag.Convert(sample.Changes.Before)
 	return peaksOutside(changes, before, c.value, present)
 }
 
 // peaksOutside returns the lowest and the highest change in their original order, if they are outside the range of the known values.
+// For example, with the known values 10 and 12, the changes 11, 15, 14, 8 give the peaks 15, 8.
 func peaksOutside(changes []Reading, known ...reading.Value) (peaks []Reading) {
 	low := math.Inf(1)
 	high := math.Inf(-1)

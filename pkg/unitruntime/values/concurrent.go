@@ -26,7 +26,7 @@ func (r *reader) nextConcurrent() *group {
 	if r.concurrent.busy || r.readsSuspended() {
 		return nil
 	}
-	_, others := r.lanes()
+	_, others := r.splitByGoroutine()
 	return firstDue(others)
 }
 
@@ -34,7 +34,7 @@ func (r *reader) nextConcurrent() *group {
 func (r *reader) startConcurrent() {
 	now := r.now()
 	if g := r.nextConcurrent(); g != nil && !g.due.After(now) {
-		g.take(now)
+		g.advanceDue(now)
 		r.concurrent.busy = true
 		read := r.newGroupRead(g)
 		read.long = true

@@ -52,7 +52,10 @@ type Set struct {
 	Errors  map[string]error
 }
 
-// Devices opens and closes the devices of a Unit. Apply and Close must not run at the same time.
+// Devices keeps one open Device for each IOModule of the Unit's config. An IOModule is the API object that describes a device. Users can
+// edit it while the plant runs, so each new config keeps the connections, values and known failures that are still valid.
+//
+// Apply and Close must not run at the same time.
 type Devices struct {
 	options Options
 	// opened counts the opened devices, to give each its own random seed.
@@ -75,6 +78,8 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 	previous := all.current.Load()
 	tags := config.ByModule(c.Tags)
 	next, replacements := all.open(c, previous)
+	// Give the store a source, the state that the tags of one device share, for each IOModule that a tag names. Without an open device, the
+	// source carries the error, which makes these tags Bad.
 	sources := map[string]*source{}
 	for name := range tags {
 		if d := next.Devices[name]; d != nil {
@@ -87,8 +92,8 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 		sources[name] = &source{problem: next.Errors[name].Error()}
 	}
 
-	// Let the running calls of edited devices finish. Otherwise frequent edits would hide that a device is lost.
-	// Hold values are still written meanwhile.
+	// Let the requests of the replaced devices finish before their state is copied. If frequent edits canceled each request before its
+	// timeout, a silent device would never count as lost. Hold values are still written during this wait.
 	var edited []*device.Monitor
 	for old := range replacements {
 		edited = append(edited, old.Monitor)
@@ -114,7 +119,8 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 	}
 }
 
-// open returns the devices of a config, and the replacements of previous devices whose settings were edited.
+// open returns the devices of a config. replacements maps a previous Device to its successor, if an edit needs a new driver for the same
+// physical device.
 func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacements map[*Device]*Device) {
 	next = &Set{Config: c, Devices: map[string]*Device{}, Errors: map[string]error{}}
 	replacements = map[*Device]*Device{}
@@ -134,23 +140,27 @@ func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacemen
 		all.opened++
 		d := newDevice(&all.options, m, opened, rand.New(rand.NewPCG(all.options.Seed, all.opened))) //nolint:gosec // Delays are no secret.
 		if m.Shared {
+			// The device has too few connections, so the runtime uses it through the probe pod that monitors it.
 			d.share(all.turnsOf(m), rand.New(rand.NewPCG(all.opened, all.options.Seed))) //nolint:gosec // Delays are no secret.
 		}
 		next.Devices[name] = d
 		if old != nil {
+			// The probe may still execute a write from before the edit, and later writes must not overtake that write.
 			d.probeBusyUntil = old.probeBusyUntil
 		}
 		if old != nil && old.Module().SameDevice(m.Module) {
 			replacements[old] = d
 		}
 		if old != nil && old.Module().SameValues(m) {
+			// With the same source, the store keeps the values of the tags.
 			d.source = old.source
 		}
 	}
 	return next, replacements
 }
 
-// turnsOf returns the turns of an IOModule. All devices at one host and port have the same, because they share their connection.
+// turnsOf returns the object that limits how long this runtime occupies the connection of a shared device. All devices at one host and port
+// get the same object, because they use the same connection.
 func (all *Devices) turnsOf(m config.Module) *turns {
 	hostPort, _ := protocol.Connection(&m.Spec)
 	if all.lines[hostPort] == nil {
@@ -206,7 +216,7 @@ func (all *Devices) Connections() []runtimeapi.ModuleConnection {
 	return modules
 }
 
-// FailedRequired returns those of Failed that the Unit requires.
+// FailedRequired is like Failed, but leaves out the devices that the Unit only monitors.
 func (all *Devices) FailedRequired() []string {
 	modules := all.current.Load().Config.Modules
 	return slices.DeleteFunc(all.Failed(), func(name string) bool {

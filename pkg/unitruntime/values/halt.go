@@ -18,17 +18,20 @@ const haltedAfterResume = 5 * time.Second
 // halt follows whether a device is halted: it answers, but its program does not run, like a PLC in STOP. The device reports that itself,
 // or its heartbeat channel stands still. A halt ends only when the device shows that it runs again, and not when it falls silent.
 type halt struct {
-	// last has the last Readiness and the last Mode that the device has reported, and the Message of its last halt.
+	// last is what the device has reported about itself. A field that an answer leaves empty keeps its previous value.
 	last driver.Answer
 	// askedAt is the start of the newest check that was recorded.
 	askedAt time.Time
 	// cause describes the last halt, also after its end.
-	cause     string
-	halted    bool
+	cause string
+	// halted is the result: the device's own report, combined with its heartbeat.
+	halted bool
+	// resumedAt is when the last halt ended, or zero.
 	resumedAt time.Time
 }
 
-// record records the answer to a check. An answer that was overtaken by a newer one can begin a halt, but not end one.
+// record records the answer to a check. Checks can overlap, so an older answer can arrive after a newer answer. To be safe, such a late
+// answer counts only if it reports a halt.
 func (h *halt) record(answer driver.Answer, started time.Time) {
 	if started.Before(h.askedAt) && !answer.Halted() {
 		return
@@ -61,7 +64,8 @@ func (d *Device) updateHalt() (changed bool) {
 	return *h != before
 }
 
-// followHeartbeat reads the heartbeat on the usual path until ctx ends.
+// followHeartbeat reads the heartbeat until ctx ends. The heartbeat is a value that the device's program keeps changing while it runs. The
+// reads have the priority of an interlock's reads.
 func (d *Device) followHeartbeat(ctx context.Context) {
 	ctx = driver.With(ctx, driver.Options{Condition: true})
 	d.FollowHeartbeat(ctx, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
@@ -78,11 +82,12 @@ func (d *Device) readOn(path driver.Device) device.Read {
 	}
 }
 
-// checkState checks the device on a path, and records what it reports about itself.
+// checkState checks the device, and records what it reports about itself. path is the connection: direct, or through the probe pod.
 func (d *Device) checkState(ctx context.Context, path driver.Device) error {
 	started := d.options.Clock.Now()
 	answer, err := path.Check(ctx)
 	if driver.ReasonOf(err) == driver.ReasonServerNotRunning {
+		// This error is the device's own report that it does not run, so record it as a halt.
 		answer = driver.Answer{Readiness: driver.NotReady, Message: driver.CauseOf(err)}
 	} else if err != nil {
 		return err
@@ -119,7 +124,8 @@ func (d *Device) Halted() error {
 	return &driver.Error{Reason: driver.Reason(runtimeapi.DeviceHalted), Err: errors.New(h.cause)}
 }
 
-// ShowsHalt reports whether the device has shown that it is halted. A heartbeat that cannot be read shows nothing.
+// ShowsHalt reports whether there is evidence of a halt: the device's report, or a heartbeat that stands still. Unlike Halted, it ignores a
+// heartbeat that only cannot be read.
 func (d *Device) ShowsHalt() bool { return d.currentHalt().last.Halted() || d.Program().StoodStill }
 
 // ResumedAt returns when the runtime last saw that a halted device runs again, or zero. Its program may have loaded initial values then.

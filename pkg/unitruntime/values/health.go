@@ -30,7 +30,8 @@ func succeeded(s driver.Sample) bool {
 	return hasValue && isCurrent
 }
 
-// readError returns nil if a read has at least one value. err is the error of the whole read.
+// readError returns nil if a read has at least one current value. Otherwise it returns err, the error of the whole read, or else the
+// problem of the first sample.
 func readError(samples []driver.Sample, err error) error {
 	switch {
 	case err != nil || slices.ContainsFunc(samples, succeeded):
@@ -42,7 +43,7 @@ func readError(samples []driver.Sample, err error) error {
 	}
 }
 
-// pendingError returns driver.ErrPending if the subscription of a sample is beginning, or nil.
+// pendingError returns driver.ErrPending if a sample still waits for the first value of a new subscription, and otherwise nil.
 func pendingError(samples []driver.Sample) error {
 	for i := range samples {
 		if samples[i].Pending() {
@@ -52,16 +53,24 @@ func pendingError(samples []driver.Sample) error {
 	return nil
 }
 
-// health follows whether a device delivers values. For a device without readable tags, checks count as reads.
+// health follows whether a device delivers values. A device can answer and still deliver none, for example if it refuses every read. For a
+// device without readable tags, checks count as reads.
+//
+// The health gets worse in three stages, and one read with a value ends them all:
+//   - Some reads fail. Only failures grows.
+//   - No tag delivers a value. gap begins and failure is set. The Unit cannot start, but a run goes on.
+//   - That lasts for the IOModule's fault time. unreadable is set, which holds a running Unit.
 type health struct {
-	// failures counts the failed reads since the last successful one. gap begins when no tag delivers values.
+	// failures counts the failed reads since the last successful read.
 	failures int
-	gap      device.Gap
+	// gap measures the time in which no tag delivers a value.
+	gap device.Gap
 	// unreadable is true once each tag has also failed after the fault time.
 	unreadable bool
 	// failure is the error with which the last of the tags stopped delivering values, or nil.
 	failure error
-	// interruptedAt is the last time at which the whole device failed. recoveredFrom is its value at the last successful read.
+	// An interruption is a failure in which the device may have restarted, and forgotten the written values. interruptedAt is the time of
+	// the last interruption. It is copied to recoveredFrom when the device delivers values again.
 	interruptedAt, recoveredFrom time.Time
 }
 
@@ -84,7 +93,8 @@ func (h *health) recordFailure(f device.Failure, t device.Tolerance, allTagsFail
 	}
 }
 
-// Failed reports whether the device is lost, unreadable, halted or exchanged.
+// Failed reports whether the device does not answer (lost), delivers no values (unreadable), does not run its program (halted), or has the
+// wrong identity (exchanged).
 func (d *Device) Failed() bool {
 	problem, _ := d.problem()
 	return d.State().Lost() || problem.Holds()
@@ -95,11 +105,13 @@ func (d *Device) problem() (runtimeapi.DeviceProblem, string) {
 	if err := d.Exchanged(); err != nil {
 		return runtimeapi.DeviceExchanged, driver.CauseOf(err)
 	}
+	// Report a halt for some time after its end, so that even a short stop of the program holds the Unit.
 	if h := d.currentHalt(); h.halted || d.options.Clock.Since(h.resumedAt) < haltedAfterResume {
 		return runtimeapi.DeviceHalted, h.cause
 	}
 	h := d.currentHealth()
 	if h.failure == nil && d.Program().Unproven {
+		// The device's heartbeat has not changed yet, so it is unknown whether its program runs.
 		return runtimeapi.DeviceUnproven, device.AwaitedHeartbeat
 	}
 	if h.failure == nil {

@@ -27,11 +27,13 @@ const (
 type identity struct {
 	// reported is the last identity that could be read.
 	reported driver.Identity
-	// askedAt is the end of the last attempt. silent is true if it got no response.
+	// askedAt is the end of the last request for the identity.
 	askedAt time.Time
-	silent  bool
+	// silent is true if that request got no response. Some devices ignore such requests, but answer all others.
+	silent bool
 }
 
+// allowedIdentities returns the identities that the IOModule accepts, by its spec and by the first identity that the server has stored.
 func (d *Device) allowedIdentities() plantconfig.Identities {
 	m := d.Module()
 	return plantconfig.IdentitiesOf(&m.Spec, m.Baseline)
@@ -55,7 +57,8 @@ func (d *Device) Exchanged() error {
 	}
 }
 
-// identify reads the identity of a device that has allowed identities. It returns false if there is no response.
+// identify asks the device for its identity, and records the result. path is the connection: direct, or through the probe pod. identify
+// returns false if there is no response. It asks nothing if there is no allowed identity to compare with.
 func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 	if len(d.allowedIdentities()) == 0 {
 		return true
@@ -79,7 +82,8 @@ func (d *Device) identify(ctx context.Context, path driver.Device) bool {
 	return !d.identity.silent
 }
 
-// Verify returns an error if a write on a path might reach an exchanged device. An identity that cannot be read is no change.
+// Verify reads the identity before a write, and returns an error if the write might reach an exchanged device. If the device answers checks
+// but does not give its identity, the last known identity applies.
 func (d *Device) Verify(ctx context.Context, path driver.Device) error {
 	if !d.identify(ctx, path) {
 		// The device may be silent because it is just being exchanged. If it answers a check, ask for its identity once more.
@@ -102,7 +106,8 @@ func (d *Device) VerifyRecent(ctx context.Context) error {
 	return d.Verify(ctx, d.Driver)
 }
 
-// Answered reports whether the result of a call concerns only that request, and not the path to the device.
+// Answered reports whether the result of a call leaves no doubt about the connection: the call has succeeded, the device has refused it, or
+// the request itself was invalid. It is false for a timeout, for example.
 func Answered(err error) bool {
 	e, typed := errors.AsType[*driver.Error](err)
 	if !typed {

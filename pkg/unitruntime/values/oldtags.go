@@ -13,14 +13,15 @@ import (
 const (
 	// oldAfter is how long the values of a group must keep becoming too old before that is reported.
 	oldAfter = 5 * time.Second
-	// freshAfter is how long they must then stay fresh, and at least three periods. On a slow line they are fresh for a part of each pass.
+	// freshAfter is how long the values must stay fresh before the report ends. It is long, because even on a slow line the values are
+	// fresh for a moment after each read.
 	freshAfter = 30 * time.Second
 )
 
 // ageing follows whether the values of a group become too old to be Good, because the line is too slow for their period. The Unit's status
 // then names the tags.
 type ageing struct {
-	// readAt is the time from which the age counts.
+	// readAt is the time from which the age of the values counts, normally the start of the last successful read.
 	readAt time.Time
 	// since and until are the first and the last time at which the values were too old, or zero.
 	since, until time.Time
@@ -47,7 +48,8 @@ func oldTags(groups []*group) string {
 	var first string
 	var count int
 	for _, g := range groups {
-		// Skip a group in which all tags fail. They are reported as unreadable, even if their reads are also slow.
+		// Report a group that has been too old again and again for oldAfter, or whose read runs out of time (unfinished). A group in which
+		// all tags fail does not count as old, because its tags are reported as unreadable.
 		old := g.ageing.until.Sub(g.ageing.since) >= oldAfter && g.failedTags.count < len(g.tags)
 		if !old && !g.unfinished {
 			continue
@@ -67,6 +69,7 @@ func gapAdvice(spec *v1alpha1.IOModuleSpec, groups []*group) string {
 	if blocksOf == nil {
 		return ""
 	}
+	// load is the share of the line's time that the reads need. Above 1, the line cannot keep the periods.
 	var load float64
 	var read []quirk.Group
 	for _, g := range groups {

@@ -22,6 +22,7 @@ var errNoTurn = &driver.Error{
 //
 // Each turn begins with a check. Many devices accept a surplus connection and then close it, so a first write would have no known result.
 func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sharedCall) (refused bool, err error) {
+	// A hold brings the equipment into its safe state, so its calls get more time and more attempts than others.
 	forHold := driver.OptionsOf(ctx).Hold
 	t := p.turns.join(waiting, p, forHold)
 	if t == nil {
@@ -61,14 +62,17 @@ func (p *sharedPath) inTurn(ctx, waiting context.Context, kind callKind, call sh
 	silent := driver.IsSilence(err) && !holdWrite
 	switch {
 	case kind == checkCall:
+		// The check above was the call.
 		return refused, err
 	case !refused && !silent:
+		// The connection is usable.
 		return false, call(own, onOwnConnection)
 	case kind == writeCall:
 		// Replace the error of the check, because the caller would take a timeout to mean that the write may have arrived.
 		cause := fmt.Errorf("not sent: the probe cannot be used, and the own connection fails: %s", driver.CauseOf(err))
 		return refused, &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: cause}
 	default:
+		// A read fails with the error of the check.
 		return refused, err
 	}
 }
@@ -80,9 +84,11 @@ func (p *sharedPath) keepLogin(own driver.Device) {
 	}
 }
 
-// awaitRedial waits before the next attempt to connect. It returns false if there is none.
+// awaitRedial pauses after the device has refused the connection. It returns false if the call should give up instead of trying again.
 //
-// For a lost device, only holds and checks retry. Checks of a silent device do not: each timeout would block the other runtimes.
+// All calls try again until the device counts as lost, which means that it has failed for its fault time. After that, only two kinds do:
+// the calls of a hold, and checks, which notice that the device is back. Even a check gives up if the device was silent in its last turn,
+// because each further timeout would occupy the connection that the other runtimes need.
 func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	forHold := driver.OptionsOf(ctx).Hold
 	mayRecover := kind == checkCall && !p.silent.Load()
@@ -119,7 +125,7 @@ func (p *sharedPath) openOwn() (driver.Device, error) {
 
 // disconnect closes the own connection. A driver that can connect again is kept for the next turn, and any other is closed.
 func (p *sharedPath) disconnect() {
-	defer p.ownWriteOpen.Store(false)
+	defer p.ownWriteUnanswered.Store(false)
 	p.mu.Lock()
 	own := p.own
 	disconnecter, reusable := own.(driver.Disconnecter)

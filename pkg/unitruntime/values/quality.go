@@ -72,6 +72,7 @@ func qualityOf(s *qualityInput) quality {
 	case s.valueAge > badAfter*s.period:
 		return quality{driver.StatusBadNoCommunication, "the value is older than", badAfter}
 	case s.halt != "":
+		// The device answers, but its stopped program no longer updates the value.
 		return quality{status: driver.StatusUncertainLastUsableValue, reason: s.halt}
 	case s.valueAge > uncertainAfter*s.period:
 		return quality{driver.StatusUncertainLastUsableValue, "the value is older than", uncertainAfter}
@@ -80,7 +81,8 @@ func qualityOf(s *qualityInput) quality {
 	}
 }
 
-// agesAt returns the next time at which age may change the quality of a cell, or else limit.
+// agesAt returns the next time at which age may change the quality of a cell, but no later than limit. The candidates are the three age
+// limits of qualityOf, in their order: the value becomes Uncertain, the value becomes Bad, and the last response becomes too old.
 func (c *cell) agesAt(now, limit moment) moment {
 	period := c.tag.Period
 	if first := c.valueAt + uncertainAfter*period; first >= now {

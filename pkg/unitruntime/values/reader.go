@@ -14,44 +14,56 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// A check that does not show the state of the device is repeated only after ignoredStateRest times its duration.
+// ignoredStateRest slows down the checks of a device that never reports the state of its program. The next check is due after this multiple
+// of the last check's duration, so such checks take at most a tenth of the connection's time.
 const ignoredStateRest = 10
 
 // readGrid is the distance between the times at which reads begin. Devices that are read at the same time share the cost of waking up.
 const readGrid = 50 * time.Millisecond
 
-// pendingRetry is the time until a group is read again whose subscription is beginning.
+// pendingRetry is the time until a read is repeated if the driver's new subscription had no values yet.
 const pendingRetry = 100 * time.Millisecond
 
-// reader reads the tags of one device by their schedule. The goroutine of run owns its fields, and decides whether the device answers.
+// reader polls the tags of one device, and notices when the device fails. It uses these terms:
+//   - A group is a set of tags with the same period, which are read together (schedule.go).
+//   - Urgent groups have the tags that must not wait, such as those of interlocks.
+//   - A check is a short request that shows whether the device answers. With some protocols it also shows the device's state, which means
+//     whether its program runs.
+//   - An exchange is a read or a check. A device is failing if its last exchange has failed, and lost if that has gone on for its fault
+//     time.
+//   - A device is exchanged if a device with another identity answers at its address.
+//   - The line is the connection, which several devices can share.
 //
-// A check is a short request that shows whether the device answers and its program runs. Urgent tags are those that can hold the Unit.
-// Neither may wait for a long read. So if a device has urgent tags or reports its state, readConcurrently reads its other tags.
+// The goroutine of run owns the fields, and makes the checks and the urgent reads. These must not wait for a long read. So if a device has
+// urgent groups or reports its state, a second goroutine, readConcurrently, reads the other groups.
 type reader struct {
 	*Device
 	schedule schedule
-	// scheduled describes the tags in the schedule.
+	// scheduled identifies the list of tags from which the groups were built. The pointer changes only when an edit changes a tag.
 	scheduled *tagList
-	// followed are the settings that the schedule is for.
+	// followed are the settings that followSettings has last applied. The pointer changes with every new config.
 	followed *settings
-	// stateDue is the time of the next check of a device that can report a halt.
+	// stateDue is when the device is next asked for its state. A successful read postpones the ordinary check (Device.Due), but not this
+	// check, because a PLC with a stopped program still answers reads.
 	stateDue time.Time
-	// wasSuspended is the result of readsSuspended at the last judgeGroups.
+	// wasSuspended is the result of readsSuspended at the last reportTagProblems.
 	wasSuspended bool
 	concurrent   concurrentReads
 }
 
-// groupRead is one read of a group. It has the group's tags, because an edit may replace them meanwhile.
+// groupRead is the request and the result of one read of a group. It keeps its own reference to the tags, because an edit may replace the
+// group's tags during the read.
 type groupRead struct {
 	group *group
 	tags  []*config.Tag
 	batch reading.Batch
 	list  *tagList
-	// long is true if the read gets the longest time of a call. Each of its requests still has its own timeout.
+	// long is true if the read as a whole gets the largest time limit. Each of its requests still has its own timeout.
 	long bool
 
 	started, ended time.Time
-	// samples has one sample for each channel and ofTags one for each tag, unless err is set.
+	// samples has one sample for each channel that was read. ofTags is its first part, with one sample for each tag. The rest are related
+	// channels, such as scale factors.
 	samples, ofTags []driver.Sample
 	err             error
 }
@@ -60,7 +72,8 @@ func (r *reader) newGroupRead(g *group) *groupRead {
 	return &groupRead{group: g, tags: g.tags, batch: g.batch, list: r.scheduled, long: g.slow}
 }
 
-// from reads the channels. It gives up after an edit: otherwise the new tags would wait for a long read of removed ones.
+// from reads the group's channels from a driver. Unless the group is urgent, the read is canceled shortly after an edit of the tags, so
+// that the new tags do not wait for a long read of removed tags.
 func (read *groupRead) from(ctx context.Context, path driver.Device) ([]driver.Sample, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -80,7 +93,7 @@ func newReader(d *Device) *reader {
 	return &reader{Device: d, concurrent: concurrentReads{todo: make(chan *groupRead, 1), done: make(chan *groupRead, 1)}}
 }
 
-// run reads tags until polling ends; ctx is the context of the exchanges.
+// run reads tags until the context polling ends. The requests use ctx, so that a request in progress can still finish then.
 func (r *reader) run(ctx, polling context.Context) {
 	woken, cancel := r.wake.Subscribe()
 	defer cancel()
@@ -98,7 +111,7 @@ func (r *reader) run(ctx, polling context.Context) {
 		if polling.Err() == nil {
 			r.startConcurrent()
 		}
-		r.judgeGroups()
+		r.reportTagProblems()
 		if current := r.moduleConnection(); current != reported {
 			reported = current
 			r.options.Changed()
@@ -115,10 +128,11 @@ func (r *reader) phase() time.Duration {
 	return max(0, first.Truncate(readGrid)-now)
 }
 
-// lanes returns the groups that run reads itself, and those that it leaves to readConcurrently.
-func (r *reader) lanes() (own, others []*group) {
+// splitByGoroutine returns the groups that run reads itself, and those that it leaves to readConcurrently.
+func (r *reader) splitByGoroutine() (own, others []*group) {
 	urgent, others := r.schedule.split()
 	if len(urgent) == 0 && !r.reportsState() {
+		// A long read can delay nothing important, so run reads all groups.
 		return others, nil
 	}
 	return urgent, others
@@ -128,15 +142,17 @@ func (r *reader) lanes() (own, others []*group) {
 func (r *reader) nextRound() time.Time {
 	next := r.Due()
 	if r.State().Failing {
+		// A failing device gets only checks, until it answers again.
 		return next
 	}
 	if r.concurrent.failed {
+		// A read of the second goroutine has failed. Check at once whether the whole device has failed.
 		return r.now()
 	}
 	if r.reportsState() {
 		next = times.Earlier(next, r.stateDue)
 	}
-	own, _ := r.lanes()
+	own, _ := r.splitByGoroutine()
 	if g := firstDue(own); g != nil {
 		next = times.Earlier(next, g.due)
 	}
@@ -170,8 +186,8 @@ func (r *reader) readsSuspended() bool {
 	return needsCheck || r.Exchanged() != nil
 }
 
-// judgeGroups updates the tags that the reported state names as unreadable or too old.
-func (r *reader) judgeGroups() {
+// reportTagProblems updates the tags that the reported state names as unreadable or too old.
+func (r *reader) reportTagProblems() {
 	now := r.now()
 	suspended := r.readsSuspended()
 	for _, g := range r.schedule.groups {
@@ -180,6 +196,7 @@ func (r *reader) judgeGroups() {
 			g.ageing.readAt = now
 		}
 		g.ageing.observe(g.period, now)
+		// If the device is lost, a read that ran out of time is no sign of a slow line.
 		g.unfinished = g.unfinished && !r.State().Lost()
 	}
 	r.wasSuspended = suspended
@@ -187,14 +204,15 @@ func (r *reader) judgeGroups() {
 	old := oldTags(r.schedule.groups)
 	r.oldTags.Store(&old)
 	// The line has turned out to be too slow. Group the tags again, so that tags with alarms can be read first.
-	if old != "" && !r.schedule.crowded {
-		r.schedule.crowded = true
+	if old != "" && !r.schedule.lineTooSlow {
+		r.schedule.lineTooSlow = true
 		r.schedule.set(r.followed.latest, r.scheduled.batches, now)
 	}
 	if old == "" {
 		r.gapAdvice.Store(nil)
 	} else if r.gapAdvice.Load() == nil {
-		// The advice stays while its cause does, so that the Unit's status does not follow each measurement.
+		// Advise a setting that needs fewer requests. Compute the advice only once, because it depends on the measured durations, and would
+		// otherwise change the Unit's status again and again.
 		r.gapAdvice.Store(new(gapAdvice(&r.Module().Spec, r.schedule.groups)))
 	}
 }
@@ -214,15 +232,18 @@ func (r *reader) followSettings() {
 
 func (r *reader) now() time.Time { return r.options.Clock.Now() }
 
-// round reads the tags that are due. It first checks a device that failed, and then reads all its tags. It also checks a device if its
-// state is due, if a concurrent read has failed, or if no tag was due for a probe period.
+// round makes the requests that are due, in this order:
+//   - A check, if the last exchange has failed or the device's state is due.
+//   - The reads of the due groups. After a failure of the device, all groups are due.
+//   - A check, if no recent read has shown that the device answers.
+//   - A request for the identity, every few seconds.
 func (r *reader) round(ctx context.Context) {
 	failing := r.State().Failing
 	inDoubt := failing || r.concurrent.failed
 	stateDue := r.reportsState() && !r.now().Before(r.stateDue)
 	needsCheck := inDoubt || stateDue
 	if needsCheck && !r.check(ctx) {
-		// Go on if the check has failed without counting against the device, for example because it could not be sent.
+		// Skip the reads only if the failed check counts against the device. A check that could not even be sent does not count.
 		if r.State().Failing || ctx.Err() != nil {
 			return
 		}
@@ -232,7 +253,7 @@ func (r *reader) round(ctx context.Context) {
 		r.identify(ctx, r.Driver)
 		r.schedule.retry(r.schedule.groups, r.now())
 	}
-	own, _ := r.lanes()
+	own, _ := r.splitByGoroutine()
 	due := takeDue(own, r.now())
 	for i, g := range due {
 		// Do not read an exchanged device, because its addresses may mean something else.
@@ -250,7 +271,7 @@ func (r *reader) round(ctx context.Context) {
 	}
 }
 
-// check reports whether the device answers.
+// check checks the device, records the result, and schedules the next check. It reports whether the check has succeeded.
 func (r *reader) check(ctx context.Context) bool {
 	started := r.now()
 	err := r.Call(r.forSupervision(ctx), 0, func(ctx context.Context) error { return r.checkState(ctx, r.Driver) })
@@ -274,7 +295,7 @@ func (r *reader) check(ctx context.Context) bool {
 	return err == nil
 }
 
-// readGroup reads a group of tags. It returns whether to continue.
+// readGroup reads a group and records the result. It returns false if the read has failed as a whole, which ends the round.
 func (r *reader) readGroup(ctx context.Context, g *group) bool {
 	if g.urgent {
 		ctx = driver.With(ctx, driver.Options{Condition: true})
@@ -325,6 +346,8 @@ func (r *reader) recordRead(read *groupRead) {
 		return
 	}
 	err := read.err
+	// A slow group gets the largest time limit for its next read. Only a quick successful read ends that, because a quick failure shows
+	// nothing about the speed of the line. A group is unfinished if its read has failed after most of the largest limit.
 	staysSlow := g.slow && err != nil
 	g.took = read.ended.Sub(read.started)
 	g.unfinished = err != nil && r.Slow(driver.MaxChannels, g.took)
@@ -347,8 +370,8 @@ func (r *reader) recordRead(read *groupRead) {
 	}
 }
 
-// repeatFailed repeats a failed read at the probe's pace. If no read has succeeded since an earlier failure, it also reads the other
-// groups, which show whether the whole device has failed.
+// repeatFailed makes a failed group due again after the interval of checks, even if its period is longer. From the second failure in a row,
+// it makes all groups due, because only their results show whether the whole device has failed.
 func (r *reader) repeatFailed(g *group, started time.Time) {
 	groups := []*group{g}
 	if r.currentHealth().failures > 0 {
@@ -370,7 +393,8 @@ func deviceAnswered(samples []driver.Sample) bool {
 	return false
 }
 
-// recordHealth records the result of a read, unless the device was not asked. whole is true if a failure concerns all tags.
+// recordHealth updates whether the device delivers values. A device can answer, and yet refuse every read. whole is true if a failure
+// concerns all tags. An error with ReasonNotMeasured is ignored, because it shows nothing about the device.
 func (r *reader) recordHealth(started time.Time, err error, whole bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -380,7 +404,8 @@ func (r *reader) recordHealth(started time.Time, err error, whole bool) {
 	case driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		h := &r.health
 		h.recordFailure(device.Failure{Started: started, Ended: r.now(), Err: err}, r.Tolerance(), whole)
-		// Call the device unreadable only after all groups have failed, because a single group may have only tags that are always Bad.
+		// The device is unreadable if it has delivered no value for its fault time (gap.Exceeded). If it still answers, each group must
+		// also have failed after that time, because a single group may have only tags that are always Bad.
 		allTried := r.State().Failing || r.schedule.allFailedSince(h.gap.Since.Add(r.Tolerance().FaultTime))
 		if h.gap.Exceeded && allTried {
 			h.unreadable = true
@@ -388,7 +413,8 @@ func (r *reader) recordHealth(started time.Time, err error, whole bool) {
 	}
 }
 
-// recordExchange updates whether the device answers.
+// recordExchange updates whether the device answers, and postpones the next check, because this exchange has served as one. It makes all
+// tags Bad while the device is failing or has the wrong identity.
 func (r *reader) recordExchange(started time.Time, err error) {
 	change := r.Record(started, err)
 	if !change.Measured {

@@ -11,8 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// maxUrgent is the largest number of a device's Outputs, and of its alarms, that are read like conditions. More could delay its interlocks
-// for seconds.
+// maxUrgent limits the tags that share the priority of a device's interlocks. If the device has more Outputs than this, its Outputs are not
+// urgent, because reading them could delay the interlocks for seconds. The same limit applies to its tags with alarms.
 const maxUrgent = 8
 
 // groupKey is what the tags of a group have in common.
@@ -20,17 +20,18 @@ type groupKey struct {
 	period time.Duration
 	// urgent is true if the tags must not wait for others.
 	urgent bool
-	// inCondition keeps the tags of conditions out of the requests of other tags, which the device may ignore.
+	// inCondition is true for the tags of interlocks and other conditions. They get their own requests, because a device may ignore a whole
+	// request if the address of another tag in it is wrong.
 	inCondition bool
-	// notified is true if the values may come from a subscription.
-	notified bool
+	// subscribed is true if the driver may answer from its subscription, without asking the device.
+	subscribed bool
 }
 
 // keyOf returns the group of a tag.
 func (s *schedule) keyOf(t *config.Tag) groupKey {
 	// Poll a tag instead of subscribing if a decision depends on its value, or if it combines channels that must come from one read.
 	polled := t.Supervised() || t.HasRelated()
-	return groupKey{period: t.Period, urgent: s.isUrgent(t), inCondition: t.InCondition, notified: s.subscribes && !polled}
+	return groupKey{period: t.Period, urgent: s.isUrgent(t), inCondition: t.InCondition, subscribed: s.subscribes && !polled}
 }
 
 // isUrgent reports whether a tag is read before the ordinary ones.
@@ -39,9 +40,10 @@ func (s *schedule) isUrgent(t *config.Tag) bool {
 	case t.InCondition:
 		return true
 	case s.fewOutputs && t.HoldsIfLost():
+		// The tag is an Output that holds the Unit if the device no longer has the written value.
 		return true
 	case t.Alarm != nil:
-		return s.fewAlarms && s.crowded
+		return s.fewAlarms && s.lineTooSlow
 	default:
 		return false
 	}
@@ -49,7 +51,7 @@ func (s *schedule) isUrgent(t *config.Tag) bool {
 
 // driverSchedule describes the reads of the group to a driver.
 func (k groupKey) driverSchedule() driver.Schedule {
-	return driver.Schedule{Reader: fmt.Sprint(k.period, k.urgent, k.inCondition, k.notified), Period: k.period, Polled: !k.notified}
+	return driver.Schedule{Reader: fmt.Sprint(k.period, k.urgent, k.inCondition, k.subscribed), Period: k.period, Polled: !k.subscribed}
 }
 
 // group has tags of one device that are read together.
@@ -59,32 +61,37 @@ type group struct {
 	batch reading.Batch
 	// due is the time of the next read.
 	due time.Time
-	// slow is true if the line is so slow or busy that the next read gets the longest time of a call.
+	// slow is true if a recent read came close to its time limit. The next read then gets the largest limit.
 	slow bool
-	// took is the duration of the last read. unfinished is true if even the longest time of a call was too short for it.
-	took       time.Duration
+	// took is the duration of the last read.
+	took time.Duration
+	// unfinished is true if even the largest time limit was too short for the last read.
 	unfinished bool
-	// failedAt is the time of the last read if it had no usable value, or zero.
-	failedAt   time.Time
+	// failedAt is the start of the last read if that read had no usable value. It is zero after a successful read.
+	failedAt time.Time
+	// failedTags and ageing find the tags that the Unit's status names as unreadable or too old.
 	failedTags failedTags
 	ageing     ageing
 }
 
-// schedule plans the reads of a device's groups. It is not safe for concurrent use.
+// schedule plans when the tags of one device are read. A slow connection, such as a serial line, can need seconds for all tags, but an
+// interlock must not wait that long. So the tags are grouped by period and by urgency, and each group has its own due time. A schedule is
+// not safe for concurrent use.
 type schedule struct {
 	// groups has the urgent ones first, and then the shortest period first.
 	groups []*group
-	// phase spreads the reads of different devices over the period.
+	// phase is the delay of a new group's first read. It differs between devices, which spreads their reads over the period.
 	phase time.Duration
 	// subscribes is true if the driver subscribes.
 	subscribes bool
-	// fewOutputs and fewAlarms are true if the device has at most maxUrgent of them.
+	// fewOutputs and fewAlarms are true if the device has at most maxUrgent Outputs, or tags with alarms.
 	fewOutputs, fewAlarms bool
-	// crowded is true once values have become too old. Only then are alarms urgent, because that splits the requests of their neighbours.
-	crowded bool
+	// lineTooSlow is true once values have become too old between two reads. Only then are tags with alarms urgent. That priority costs
+	// more requests, because these tags are no longer read together with the neighbouring addresses.
+	lineTooSlow bool
 }
 
-// set sets the device's tags. Known groups keep their times. New groups are due after the phase.
+// set builds the groups for a list of tags. A group that already exists keeps its due time, so that edits do not postpone reads.
 func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Time) {
 	previous := map[groupKey]*group{}
 	for _, g := range s.groups {
@@ -122,7 +129,8 @@ func (s *schedule) grouped(tags []*config.Tag) map[groupKey][]*config.Tag {
 	return config.GroupBy(config.Filter(tags, (*config.Tag).Readable), s.keyOf)
 }
 
-// renew replaces the tags by the equal ones of a new config. Otherwise the store would have to search for each tag at each read.
+// renew takes the tag pointers from a new config in which the device's tags are unchanged. The store finds a tag of the current config by
+// its index, but has to search for a tag of an older config.
 func (s *schedule) renew(tags []*config.Tag) {
 	groups := s.grouped(tags)
 	for _, g := range s.groups {
@@ -147,8 +155,11 @@ func firstDue(groups []*group) *group {
 	return slices.MinFunc(groups, func(a, b *group) int { return a.due.Compare(b.due) })
 }
 
-// take schedules the next read of a group that is due. It skips missed reads.
-func (g *group) take(now time.Time) { g.due = g.due.Add(g.period * (1 + now.Sub(g.due)/g.period)) }
+// advanceDue moves the due time past now by whole periods, so missed reads are skipped. With a period of 1 s, a group that was due at 10 s
+// and is read at 12.3 s is next due at 13 s.
+func (g *group) advanceDue(now time.Time) {
+	g.due = g.due.Add(g.period * (1 + now.Sub(g.due)/g.period))
+}
 
 // takeDue returns the groups that are due, shortest period first, and schedules their next read.
 func takeDue(groups []*group, now time.Time) []*group {
@@ -156,10 +167,11 @@ func takeDue(groups []*group, now time.Time) []*group {
 	for _, g := range groups {
 		if !g.due.After(now) {
 			due = append(due, g)
-			g.take(now)
+			g.advanceDue(now)
 		}
 	}
 	// Put the failed groups last, so that one that always fails does not keep the others from being read.
+	// The other groups sort first, because their failedAt is zero.
 	slices.SortStableFunc(due, func(a, b *group) int { return a.failedAt.Compare(b.failedAt) })
 	return due
 }

@@ -22,29 +22,33 @@ var errProbeMayWrite = &driver.Error{
 	Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the probe may still execute an earlier write"),
 }
 
-// sharedPath leads to a device that has more clients than connections. Normally the device's probe pod has the connection, and makes the
-// calls for all runtimes. While the probe is unavailable, a call uses the runtime's own connection (ownconnection.go). Each call tries
-// the probe first, so a probe that returns gets its connection back at once.
+// sharedPath leads to a device that has more clients than connections. Normally the probe, the pod that monitors the device, has the
+// connection and makes the calls for all runtimes. While the probe is unavailable, each runtime opens its own connection for a short turn
+// (ownconnection.go). Each call tries the probe first, so a probe that returns gets its connection back at once.
 //
-// No write overtakes another at such a change. After a write without a response, the own connection waits until the probe can no longer
-// execute it, and the probe waits until the own connection is closed.
+// Writes must keep their order when the connection changes. If "open the valve" got no response, it may still be on its way, and must not
+// arrive after a later "close the valve". So there are two rules:
+//   - After an unanswered write through the probe, the own connection sends no write until Device.probeBusyUntil.
+//   - After an unanswered write on the own connection, the probe gets no write until that connection is closed.
 type sharedPath struct {
 	device *Device
 	turns  *turns
-	// probeUnavailable is the result of the last call of the probe.
+	// probeUnavailable is true if the last call could not reach the probe.
 	probeUnavailable atomic.Bool
-	// ownWriteOpen is true after a write on the own connection got no response, until that connection is closed.
-	ownWriteOpen atomic.Bool
-	// silent is true if the device did not respond when it last began a turn.
+	// ownWriteUnanswered is true after a write on the own connection got no response, until that connection is closed.
+	ownWriteUnanswered atomic.Bool
+	// silent is true if the device did not respond to the check with which the last turn began.
 	silent atomic.Bool
 
-	mu      sync.Mutex
-	closed  bool
+	mu     sync.Mutex
+	closed bool
+	// address is the address of the probe, or "" while it is unknown.
 	address string
-	probe   driver.Device
-	// own is nil until a call needs it.
+	// probe is the driver that sends calls through the probe.
+	probe driver.Device
+	// own is the driver for the own connection. It is nil until a call needs it.
 	own driver.Device
-	// subscribedAt has the last subscription of each repeated read on the own connection.
+	// subscribedAt limits how often each scheduled read creates an OPC UA subscription on the own connection (sharedread.go).
 	subscribedAt map[string]time.Time
 	// jitter returns a random time around a mean.
 	jitter func(mean time.Duration) time.Duration
@@ -68,7 +72,7 @@ const (
 	throughProbe    = false
 )
 
-// setProbe changes the address of the probe. Calls of the previous one are canceled.
+// setProbe changes the address of the probe, and cancels the calls to the previous probe. It ignores an empty address.
 func (p *sharedPath) setProbe(address string) {
 	if address == "" {
 		return
@@ -122,16 +126,18 @@ type sharedDriver struct {
 	withoutProbe bool
 }
 
-// do makes a call on the connection that is available. It repeats the attempt while the device refuses the runtime.
+// do makes a call through the probe, or else on the own connection. While the device refuses that connection, probably because another
+// runtime has its turn, do pauses and tries both again.
 func (s sharedDriver) do(ctx context.Context, kind callKind, call sharedCall) error {
 	limit := turnWait
 	if deadline, limited := ctx.Deadline(); limited {
+		// Leave at least half of the remaining time for the call itself.
 		limit = min(limit, time.Until(deadline)/2)
 	}
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		mayOvertake := kind == writeCall && s.ownWriteOpen.Load()
+		mayOvertake := kind == writeCall && s.ownWriteUnanswered.Load()
 		if !s.withoutProbe && !mayOvertake {
 			if available, err := s.onProbe(call); available {
 				return err
@@ -175,8 +181,10 @@ func (s sharedDriver) Write(ctx context.Context, channel driver.Channel, value a
 		case !driver.MaybeDone(err) || feedsWatchdog(ctx):
 			// The write cannot arrive later, or its order does not matter.
 		case own:
-			s.ownWriteOpen.Store(true)
+			// The write may still arrive until the own connection is closed.
+			s.ownWriteUnanswered.Store(true)
 		default:
+			// The probe may still execute the write until its time for the call is over.
 			d.probeBusyUntil.Store(new(sentAt.Add(max(probeWriteTime, d.CallTime(0)))))
 		}
 		return err
@@ -201,10 +209,12 @@ func (s sharedDriver) Close() error {
 	return s.probe.Close()
 }
 
-// feedsWatchdog reports whether ctx is that of a watchdog's write. Its order does not matter, and it must not wait.
+// feedsWatchdog reports whether a write feeds a device's watchdog. Only these writes have the option Condition, a priority. They are exempt
+// from the two rules of sharedPath, because their order does not matter, and a delay could let the watchdog expire.
 func feedsWatchdog(ctx context.Context) bool { return driver.OptionsOf(ctx).Condition }
 
-// probeWriteLeft returns how long a write with ctx could still overtake one that the probe has not answered.
+// probeWriteLeft returns how long a write on the own connection must still wait, because the probe may yet execute an earlier write. The
+// result is zero or negative if there is no need to wait.
 func (d *Device) probeWriteLeft(ctx context.Context) time.Duration {
 	until := d.probeBusyUntil.Load()
 	if until == nil || feedsWatchdog(ctx) {

@@ -34,6 +34,7 @@ func (s sharedDriver) Read(ctx context.Context, channels []driver.Channel) ([]dr
 			started := time.Now()
 			next, err = s.readPortion(ctx, path, rest, portion)
 			if time.Since(started) < minTurn/2 {
+				// The device is fast enough to read twice as many channels in one turn.
 				portion *= 2
 			}
 			return err
@@ -65,7 +66,8 @@ func appendPortion(samples, next []driver.Sample, delay time.Duration) []driver.
 	return append(samples, next...)
 }
 
-// readPortion reads the first channels on the own connection. It reads all for a hold, and if it must wait for a subscription.
+// readPortion reads at most portion channels on the own connection. In two cases it reads all channels: for a hold, which brings the
+// equipment into its safe state and must not wait for further turns, and if the read creates a subscription, which is slow to set up.
 func (p *sharedPath) readPortion(ctx context.Context, own driver.Device, channels []driver.Channel, portion int) ([]driver.Sample, error) {
 	options := driver.OptionsOf(ctx)
 	schedule := driver.ReadOptionsOf(ctx).Schedule
@@ -93,12 +95,15 @@ func (p *sharedPath) subscribes(read driver.Options, schedule driver.Schedule) b
 	case !d.Subscribes():
 		return false
 	case d.needsSubscription.Load(), d.HeartbeatInDoubt():
+		// The server is known to refresh only subscribed values, or that may be why its heartbeat seems to stand still.
 		return true
 	case !read.Condition, schedule == driver.Schedule{}:
+		// Only the scheduled reads of conditions, such as interlocks, are worth the time.
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Subscribe once in each subscribePeriod. The first read only starts that period.
 	last, known := p.subscribedAt[schedule.Reader]
 	due := known && time.Since(last) >= subscribePeriod
 	if due || !known {

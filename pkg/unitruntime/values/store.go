@@ -19,10 +19,23 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 )
 
-// Store has the last value of every tag. Its lock is only held for short copies, so that neither devices nor clients delay each other.
+// Store has the last value of every tag. A tag is one named value of the plant, such as tank/level. The goroutines that read the devices
+// put their results here, and the rest of the runtime gets them in three ways:
+//   - Current returns the state of one tag on request.
+//   - Observers, such as interlocks and alarms, get the result of each read, even if the value is the same as before.
+//   - Subscribers, such as MQTT, get a message only when a value or its quality changes. To announce a tag is to queue that message.
+//
+// The quality of a value is Good, Uncertain or Bad, as in OPC UA. It gets worse as the value ages (quality.go).
+//
+// A driver can have its own subscription at an OPC UA server, which is unrelated to the store's subscribers. A read then returns the value
+// from the driver's memory. It also returns the intermediate values, which the tag had since the previous read (driver.Sample.Changes).
+//
+// The lock is only held for short copies, so that neither devices nor clients delay each other.
 type Store struct {
-	clock                      clock.PassiveClock
-	epoch                      time.Time
+	clock clock.PassiveClock
+	// epoch is the origin of the type moment, a compact form of time.
+	epoch time.Time
+	// observers get the result of each read. changeObservers get the intermediate values.
 	observers, changeObservers []func([]Reading)
 
 	mu sync.Mutex
@@ -33,16 +46,22 @@ type Store struct {
 	sweepAt moment
 }
 
-// cell is a tag and its last value. It has 128 bytes. Fields that most tags do not need belong in extras.
+// cell is a tag and its last value. A cell begins empty. Each result of a read sets its status, but only a result with a usable value
+// replaces the value. So after a failed read, the cell has a Bad status and the last usable value.
+//
+// A cell has 128 bytes. Fields that most tags do not need belong in extras.
 type cell struct {
 	tag    *config.Tag
 	source *source
 
+	// value is the last usable value, in engineering units.
 	value reading.Value
-	// raw is the device's raw value for value.
-	raw        any
+	// raw is the same value as the device has sent it, before scaling.
+	raw any
+	// sourceTime is the device's timestamp of the value, or else the time of the request.
 	sourceTime time.Time
-	status     driver.StatusCode
+	// status is that of the last result. Unlike the quality, it ignores the age of the value and the state of the device.
+	status driver.StatusCode
 	// announced is the quality that the subscribers know.
 	announced driver.StatusCode
 	// sampled is true after the first result of a read.
@@ -51,10 +70,11 @@ type cell struct {
 	unanswered bool
 	// observed is true if Observe asked for the readings of the tag.
 	observed bool
-	// stamped is true if sourceTime comes from the device.
-	stamped bool
-	// answeredAt is the start of the last read with a response. valueAt is when that read, or an earlier one, requested the value.
-	answeredAt, valueAt moment
+	// hasDeviceTime is true if sourceTime comes from the device.
+	hasDeviceTime bool
+	// resultAt is the time for which the last result is valid, normally the start of its read. It orders the results of overlapping reads.
+	// valueAt is when the last usable value was requested. The age of the value counts from then.
+	resultAt, valueAt moment
 	// optional is nil until the tag has extras.
 	optional *extras
 }
@@ -74,7 +94,7 @@ func (c *cell) extras() extras {
 	return *c.optional
 }
 
-// editExtras returns the extras for a change.
+// editExtras returns the extras for writing, and allocates them if necessary.
 func (c *cell) editExtras() *extras {
 	if c.optional == nil {
 		c.optional = &extras{}
@@ -82,8 +102,9 @@ func (c *cell) editExtras() *extras {
 	return c.optional
 }
 
-// askedAt returns when the last response was requested.
-func (c *cell) askedAt() moment { return max(c.answeredAt, c.valueAt) }
+// askedAt returns when the last result was requested, whether or not it had a value. valueAt is the later time if the tag was requested in
+// the middle of a long read.
+func (c *cell) askedAt() moment { return max(c.resultAt, c.valueAt) }
 
 // unit returns the engineering unit: the declared one, or else the one that the device reports.
 func (c *cell) unit() string {
@@ -93,7 +114,8 @@ func (c *cell) unit() string {
 	return c.optional.unit
 }
 
-// source is the state that all tags of a device share. An IOModule gets a new one when it names another device. Store.mu guards it.
+// source is the state that all tags of a device share. When an edit points an IOModule at another device, the IOModule gets a new source.
+// So comparing the pointers shows whether a value is from the right device. Store.mu guards the fields.
 type source struct {
 	// problem is set if the IOModule does not exist or cannot be used.
 	problem string
@@ -109,8 +131,10 @@ type outage struct{ reason, message string }
 // Reading is the result of one read of a tag.
 type Reading struct {
 	Tag *config.Tag
-	// At is the time of the request. The value of a tag that is not Supervised may come from a subscription, and be older.
-	// For a change, At is a time before it happened.
+	// At is when the read started. The value is at least that fresh if the tag is Supervised, which means that a decision depends on it.
+	// Other tags can have an older value from the driver's subscription.
+	//
+	// The exact time of an intermediate value is unknown. At is then the earliest time at which the tag can have taken that value.
 	At time.Time
 	// Raw is the device's raw value, or nil if the read failed.
 	Raw any
@@ -118,7 +142,7 @@ type Reading struct {
 	Value reading.Value
 	// Good is true if the value exists and its quality is Good.
 	Good bool
-	// sourceTime is the device's time of a change, or zero.
+	// sourceTime is the device's timestamp of an intermediate value, or zero.
 	sourceTime time.Time
 }
 
@@ -147,7 +171,8 @@ func NewStore(c clock.PassiveClock) *Store {
 // Call it before the first read. The function must not block.
 func (s *Store) AddObserver(observer func([]Reading)) { s.observers = append(s.observers, observer) }
 
-// Observe begins or ends to pass the readings of a tag to the observers. It also ends when an edit invalidates the tag's value.
+// Observe sets whether the observers get the readings of a tag that is not Supervised. The setting is lost when an edit gives the tag
+// another meaning or another device.
 func (s *Store) Observe(key runtimeapi.TagKey, on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,7 +201,7 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	quality := c.quality(now)
 	status := quality.status
 	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
-	// periods is 0 unless the age of the value has caused its quality.
+	// quality.periods is set only if the value is too old. Without it, the device has caused the Uncertain quality.
 	if status.Uncertain() && quality.periods == 0 {
 		current.Doubt = cmp.Or(c.source.halt, status.String())
 	}
@@ -211,7 +236,7 @@ func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 	s.endSubscriptions()
 }
 
-// setDown records why a device delivers no values. An empty cause ends that.
+// setDown records why a device delivers no values, which makes all its tags Bad. An empty cause means that the device works again.
 func (s *Store) setDown(from *source, cause outage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -233,7 +258,7 @@ func (s *Store) announceAll(from *source) {
 	s.deliver()
 }
 
-// setHalt records why a device is halted. An empty cause ends that.
+// setHalt records why the program of a device does not run. An empty cause means that the program runs.
 func (s *Store) setHalt(from *source, cause string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,10 +268,11 @@ func (s *Store) setHalt(from *source, cause string) {
 	}
 }
 
-// record stores the samples of tags that were requested at a time, and calls the observers.
-func (s *Store) record(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) {
-	readings, changes := s.update(from, tags, samples, at)
-	callObservers(s.changeObservers, changes)
+// record stores the result of a read, which has one sample for each tag. It calls the observers after the lock is released, because they
+// use the store. The intermediate values go first, because they precede the result.
+func (s *Store) record(from *source, tags []*config.Tag, samples []driver.Sample, readStarted time.Time) {
+	readings, intermediates := s.update(from, tags, samples, readStarted)
+	callObservers(s.changeObservers, intermediates)
 	callObservers(s.observers, readings)
 }
 
@@ -258,44 +284,53 @@ func callObservers(observers []func([]Reading), readings []Reading) {
 	}
 }
 
-// update stores samples, and returns the readings and the changes for the observers. It ignores tags that changed since the request.
-func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) (readings, changes []Reading) {
+// update stores the samples of a read, and informs the subscribers. It returns what the two kinds of observers must get.
+//
+// A value is rarely from the exact start of the read. The sample gives the distance:
+//
+//	value from the driver's subscription    start of the read    request for this tag    now
+//	                |<------ sample.Age ------>|<---- sample.Delay ---->|
+func (s *Store) update(
+	from *source, tags []*config.Tag, samples []driver.Sample, readStarted time.Time,
+) (readings, intermediates []Reading) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	requested := s.instantOf(at)
+	started := s.instantOf(readStarted)
 	for i, t := range tags {
 		c := s.cellOf(t)
 		if c == nil || !c.acceptsValueOf(t, from) {
+			// An edit has removed or changed the tag during the read.
 			continue
 		}
 		sample := &samples[i] //nolint:gosec // There is one sample for each tag.
-		// A subscription also reports the values between two reads (transients). Announce them first. afterTransients then forces an
-		// announcement of the present value, so that subscribers do not keep the last transient.
+		// First pass on the intermediate values. Interlocks and alarms get all of them. Subscribers get only a selection, such as the
+		// peaks, called transients. After a transient, the present value must be announced even if it is unchanged, because the subscribers
+		// would otherwise keep the transient. afterTransients ensures that.
 		afterTransients := unchanged
 		if sample.Changes != nil && from.halt == "" {
-			reported := c.convertChanges(sample, at)
-			afterTransients = s.announceTransients(c, c.transientsOf(reported, sample), now)
+			ofThisTag := c.convertChanges(sample, readStarted)
+			afterTransients = s.announceTransients(c, c.transientsOf(ofThisTag, sample), now)
 			if c.tag.Compared() {
-				changes = append(changes, reported...)
+				intermediates = append(intermediates, ofThisTag...)
 			}
 		}
-		// A value from a subscription was last known to be current sample.Age before the request.
-		currentAt := instant{requested.time, requested.moment - sample.Age}
-		if currentAt.moment < c.answeredAt || sample.Pending() {
-			// The cell has a newer result, or the subscription has no value yet.
+		// Then store the present value. It was last known to be current at currentAt.
+		currentAt := instant{started.time, started.moment - sample.Age}
+		if currentAt.moment < c.resultAt || sample.Pending() {
+			// Keep the cell as it is: an overlapping read has stored a newer result, or the driver's subscription has no value yet.
 			s.announce(c, now, afterTransients)
 			continue
 		}
-		c.answeredAt = currentAt.moment
-		// In a long read, this tag's own request was sent sample.Delay after the start. Count the age of the value from then, but never
-		// from a time in the future.
-		delay := min(sample.Delay, now.moment-requested.moment)
-		value, change := c.setSample(sample, instant{currentAt.time.Add(delay), currentAt.moment + delay})
-		s.announce(c, now, max(change, afterTransients))
+		c.resultAt = currentAt.moment
+		// Count the age of the value from this tag's own request, so that the last tags of a long read do not look older than they are. The
+		// limit keeps that time out of the future.
+		delay := min(sample.Delay, now.moment-started.moment)
+		value, kind := c.setSample(sample, instant{currentAt.time.Add(delay), currentAt.moment + delay})
+		s.announce(c, now, max(kind, afterTransients))
 		if c.observed || c.tag.Supervised() {
 			good := c.status.Good() && from.halt == ""
-			r := Reading{Tag: c.tag, At: at, Value: value, Good: good && value.Exists()}
+			r := Reading{Tag: c.tag, At: readStarted, Value: value, Good: good && value.Exists()}
 			if succeeded(*sample) {
 				r.Raw = sample.Value
 			}
@@ -303,16 +338,17 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 		}
 	}
 	s.deliver()
-	return readings, changes
+	return readings, intermediates
 }
 
-// acceptsValueOf reports whether a value that was requested for a tag at a device is valid for the cell. An edit may have changed both.
+// acceptsValueOf reports whether the cell still stands for the tag and the device of a read. An edit during the read can change either.
 func (c *cell) acceptsValueOf(t *config.Tag, from *source) bool {
 	sameTag := c.tag == t || c.tag.SameValue(t)
 	return sameTag && c.source == from
 }
 
-// setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.
+// setSample stores the result of one read. It returns the sample's value, and how much has changed for the subscribers. A new timestamp
+// with the same value does not count as a change.
 func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, changeKind) {
 	if c.repeats(sample) {
 		c.valueAt = at.moment
@@ -341,14 +377,15 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 	c.raw = sample.Value
 	c.valueAt = at.moment
 	c.sourceTime = sample.SourceTime
-	c.stamped = !c.sourceTime.IsZero()
-	if !c.stamped {
+	c.hasDeviceTime = !c.sourceTime.IsZero()
+	if !c.hasDeviceTime {
 		c.sourceTime = at.time
 	}
 	return value, change
 }
 
-// repeats reports whether a sample from a subscription is the Good one that the cell has. Most are, and they need no conversion.
+// repeats reports whether the driver's subscription has returned the Good value that the cell already has. That is the most common case, so
+// setSample skips the conversion for it. Only samples from a subscription have an Age.
 func (c *cell) repeats(sample *driver.Sample) bool {
 	isGoodNotification := sample.Age != 0 && sample.Status == driver.StatusGood
 	hasGoodValue := c.status == driver.StatusGood && c.raw != nil
@@ -386,7 +423,7 @@ func (s *Store) areCurrent(tags []*config.Tag) bool {
 	return !slices.ContainsFunc(tags, func(t *config.Tag) bool { return !s.isCurrent(t) })
 }
 
-// setUnits stores the units that a device reports for tags without one.
+// setUnits stores the engineering units that a device reports, for the tags that declare no unit.
 func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

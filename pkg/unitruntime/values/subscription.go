@@ -12,12 +12,14 @@ import (
 // tagsAtOnce is the maximum number of changes in one call of a subscriber. A sweep also releases the lock after that many tags.
 const tagsAtOnce = 1024
 
-// changeKind is how much of a tag has changed.
+// changeKind is how much of a tag has changed. Each kind includes the smaller ones, so max combines two kinds.
 type changeKind uint8
 
 const (
 	unchanged changeKind = iota
+	// valueChanged means a new value with the same quality.
 	valueChanged
+	// detailsChanged means that the quality, its message or the unit has changed, and perhaps also the value.
 	detailsChanged
 )
 
@@ -38,7 +40,10 @@ type Change struct {
 	OnlyValue bool
 }
 
-// Subscription passes the changes of some tags of one config to a function.
+// Subscription passes the changes of some tags to a function, for example to publish them by MQTT.
+//
+// Changes travel in two steps, both under the store's lock. announce queues the change of one cell, which is the store's entry for a tag.
+// deliver then passes the queue to the function, so that a read of many tags needs few calls.
 type Subscription struct {
 	store  *Store
 	tags   []*config.Tag
@@ -46,7 +51,7 @@ type Subscription struct {
 	ended  chan struct{}
 	// positions maps Tag.Index to the tag's position in tags, counted from 1. It has 0 for a tag that is not subscribed.
 	positions []int32
-	// pending are the changes since the store was locked.
+	// pending are the changes that are announced, but not yet delivered.
 	pending []Change
 }
 
@@ -66,13 +71,15 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 	now := s.now()
 	for i, t := range tags {
 		c := s.cells[t.Index]
-		// First bring the other subscribers up to date: the value may have aged, and c.announced is shared with them.
+		// All subscribers share c.announced, the quality that they last got. Before overwriting it, inform the existing subscribers if the
+		// value has aged since then.
 		s.announce(c, now, unchanged)
 		c.announced = c.quality(now).status
 		sub.positions[t.Index] = int32(i + 1)
 		sub.add(c, now, detailsChanged)
 	}
 	s.subscriptions = append(s.subscriptions, sub)
+	// Let the next Sweep find out when the values of the new tags become too old.
 	s.sweepAt = now.moment
 	s.deliver()
 	return sub
@@ -94,13 +101,15 @@ func (sub *Subscription) Cancel() {
 	}
 }
 
-// Sweep announces the qualities that have changed by age. Call it regularly.
+// Sweep informs the subscribers of values that have become Uncertain or Bad by age. No read announces that, because the cause is a missing
+// read. Call Sweep regularly. It does nothing before sweepAt, the first time at which a value can become too old.
 func (s *Store) Sweep() {
 	s.mu.Lock()
 	now := s.now()
 	var due []*Subscription
 	if now.moment >= s.sweepAt {
 		due = slices.Clone(s.subscriptions)
+		// Begin with a distant time. sweep lowers it to the earliest time that any tag needs.
 		s.sweepAt = now.moment + time.Hour
 	}
 	s.mu.Unlock()
@@ -147,13 +156,16 @@ func (s *Store) announce(c *cell, now instant, kind changeKind) {
 		}
 	}
 	if checked && kind == detailsChanged {
+		// With its new quality, the value may become too old before the planned sweep.
 		s.sweepAt = c.agesAt(now.moment, s.sweepAt)
 	}
 }
 
+// add queues the present state of a cell. It leaves out the device's timestamp if the runtime has lowered the quality, for example by age,
+// because the timestamp does not show when that happened.
 func (sub *Subscription) add(c *cell, now instant, kind changeKind) {
 	var sourceTime time.Time
-	if c.stamped && c.announced == c.status {
+	if c.hasDeviceTime && c.announced == c.status {
 		sourceTime = c.sourceTime
 	}
 	sub.push(c, Change{Value: c.value, SourceTime: sourceTime, At: now.time, OnlyValue: kind == valueChanged})

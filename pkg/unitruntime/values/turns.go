@@ -8,43 +8,49 @@ import (
 )
 
 const (
-	// minTurn is the shortest time for which a connection takes new calls. If connecting has taken longer, that time applies.
+	// minTurn is how long a turn takes new calls. If connecting has taken longer than minTurn, the turn lasts as long as connecting did.
 	minTurn = 250 * time.Millisecond
 	// minLinger is the shortest time for which an unused connection waits for the next call.
 	minLinger = 5 * time.Millisecond
 	// After a refusal, a runtime that has just had its turn pauses for maxRedial. The pause shrinks to minRedial while it waits.
 	minRedial = 20 * time.Millisecond
 	maxRedial = 300 * time.Millisecond
-	// turnRest follows a turn that has used all its time. The runtimes that wait try to connect meanwhile.
+	// turnRest is how long this runtime stays disconnected after a turn that has used all its time, so that other runtimes can connect.
 	turnRest = 200 * time.Millisecond
 )
 
-// turns limits how long this runtime keeps its own connection to one host and port. Other runtimes and the next probe need it too.
-// They cannot talk to each other, so the device decides: it accepts one, and the others try again.
+// turns shares a device that has too few connections. Normally the probe pod has the connection, and serves all runtimes. While the probe
+// is unavailable, each runtime connects for a short time, called a turn. The runtimes cannot talk to each other, so the device decides: it
+// accepts one runtime, and refuses the others (x), which try again.
 //
 //	runtime A   |check read write|                     |check read|
 //	runtime B         x    x   x  |check read write|       x   x   |check write|
 //
-// Like the drivers, it uses the real time.
+// There is one turns for each host and port. Like the drivers, it uses the real time.
 type turns struct {
 	mu sync.Mutex
 	// current is nil between two turns.
 	current *turn
 	// servedAt is the end of the last turn that the device has accepted.
 	servedAt time.Time
-	// connectTime is how long the beginning of that turn has taken.
+	// connectTime is how long connecting has taken in the last accepted turn.
 	connectTime time.Duration
 }
 
-// turn is the life of one connection. turns.mu guards it.
+// turn is the life of one connection. turns.mu guards it. A turn goes through these stages:
+//   - Connecting: the first call has created the turn, and endsAt is zero.
+//   - Accepted: endsAt is set. Any call may join, which means use the connection.
+//   - Overdue: endsAt has passed. Only the calls of a hold may join, because they bring the equipment into its safe state.
+//   - Closing: the connection was unused for the time linger. This can follow any stage. New calls wait for the next turn.
 type turn struct {
 	// began is when the last attempt to connect began.
 	began time.Time
-	// endsAt is zero until the device has accepted the connection. After that time, only the calls of a hold join.
+	// endsAt is when the turn becomes overdue.
 	endsAt time.Time
-	// linger is how long the connection stays open without a call. calls counts the calls in progress.
+	// linger is how long the connection stays open without a call.
 	linger time.Duration
-	calls  int
+	// calls counts the calls in progress.
+	calls int
 	// users are the devices that have connected in this turn.
 	users map[*sharedPath]bool
 	// idle ends the turn after linger.
@@ -97,7 +103,8 @@ func (all *turns) accepted(t *turn) bool {
 	return !t.endsAt.IsZero()
 }
 
-// accept records that the device has not refused the connection. The longer that has taken, the longer the connection stays.
+// accept records that the device has not refused the connection, and starts the time of the turn. A connection that was slow to open, for
+// example because of a login, gets a longer turn and lingers longer. Otherwise most of the time would be spent on connecting.
 func (all *turns) accept(t *turn) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -113,14 +120,17 @@ func (all *turns) accept(t *turn) {
 	}
 }
 
-// refuse records that the device has refused the connection. That time must not prolong the turn, or the others would wait ever longer.
+// refuse records that the device has refused the connection. It restarts the measurement of the time for connecting, because accept would
+// otherwise reward a long wait with a long turn, and the runtimes would wait ever longer for each other.
 func (all *turns) refuse(t *turn) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	t.began = time.Now()
 }
 
-// redialPause returns the mean time between two attempts to connect. A hold, or the runtime that has waited longest, most likely wins.
+// redialPause returns the mean time between two attempts to connect. The runtime with the shortest pause most likely gets the next turn. So
+// the pause is shortest for a hold, and otherwise shrinks while the runtime waits: typically 300 ms just after its turn, 150 ms a quarter
+// of a second later, and 20 ms after a second.
 func (all *turns) redialPause(forHold bool) time.Duration {
 	if forHold {
 		return minRedial
@@ -133,14 +143,14 @@ func (all *turns) redialPause(forHold bool) time.Duration {
 	return max(minRedial, time.Duration(float64(maxRedial)*math.Exp2(-halvings)))
 }
 
-// expire ends the time of a turn.
+// expire makes a turn overdue at once, by moving its end into the past.
 func (all *turns) expire(t *turn) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	t.endsAt = t.began
 }
 
-// extend keeps the connection for a time after the current call.
+// extend lets the current turn go on for d from now, even without calls. The caller must have joined the turn.
 func (all *turns) extend(d time.Duration) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -14,13 +14,18 @@ const (
 	numbersInEvent = 2000
 )
 
-// Watch remembers which tags have changed since a client got them. It needs the same memory however slow the client is.
+// Watch streams the values of tags to one client. It does not queue values. It only marks the tags that have changed, and Next fetches
+// their latest values from the store. So a slow client skips values, and needs no more memory than a fast client.
+//
+// Next works in passes. A pass goes through all tags once, and takes several events if the changes do not fit into one. All tags are marked
+// at the beginning, so the first pass is a complete snapshot. The store's lock guards the fields.
 type Watch struct {
 	*Subscription
-	// The store's lock guards the other fields. unsent has the change of each tag that the client does not know.
+	// unsent has, for each watched tag, how much has changed since the client last got the tag.
 	unsent []changeKind
-	// A pass goes through all tags. next is the index at which it continues, and passBegan the time of its first event.
-	next      int
+	// next is the index of the tag at which the pass continues. It is 0 between two passes.
+	next int
+	// passBegan is the time of the first event of the pass.
 	passBegan time.Time
 	// begun is true after the first event.
 	begun bool
@@ -35,7 +40,7 @@ func (s *Store) Watch(tags []*config.Tag) *Watch {
 	return w
 }
 
-// note marks changed tags. A reader can call it before w.Subscription is set.
+// note marks changed tags. It takes the tags as an argument, because the first calls come before w.Subscription is set.
 func (w *Watch) note(tags []*config.Tag, changes []Change) {
 	for i := range changes {
 		c := &changes[i]
@@ -84,7 +89,8 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 		if kind == valueChanged {
 			numbers.add(w.next, c)
 		} else {
-			// Announce the quality that the client gets now. Otherwise the store would not notice when it changes back.
+			// The value may have become too old since its last announcement. Announce that quality, because the client gets it now.
+			// Otherwise the store would see no change when the value is Good again, and the client would keep the worse quality.
 			s.announce(c, now, unchanged)
 			s.deliver()
 			event.Tags = append(event.Tags, s.tagValue(c, c.quality(now)))
@@ -95,11 +101,13 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 	event.Numbers = numbers.groups
 	w.buffer = numbers.text
 	if w.next < len(w.unsent) {
+		// The event is full. The next call continues the pass.
 		return event, true
 	}
 	if event.Type == runtimeapi.TagChange && len(event.Tags)+len(event.Numbers) == 0 {
 		event.Type = runtimeapi.TagHeartbeat
 	}
+	// The pass is complete, so the client has every change from before its beginning.
 	event.ObservedAt = w.passBegan
 	w.next = 0
 	return event, true

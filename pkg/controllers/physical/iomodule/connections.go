@@ -10,8 +10,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// connections records the first generation with the current connection settings of each IOModule. It treats unknown settings as changed, so
-// that results for another device never count.
+// connections decides whether a probe's result still counts after an edit of the IOModule. An edit takes a moment to reach the probe, which
+// meanwhile reports results for an older generation. These results count if that generation names the same device.
+//
+// For example, generation 4 changes the address, and generation 5 adds a channel. Results for 4 and 5 count, and results for 3 do not. If
+// the earlier generations are unknown, as after a restart of the server, only the current generation counts.
 type connections struct {
 	mu      sync.Mutex
 	modules map[types.NamespacedName]connection
@@ -29,7 +32,8 @@ func newConnections() *connections {
 	return &connections{modules: map[types.NamespacedName]connection{}}
 }
 
-// observe handles an event of the informer. Before or after may be nil.
+// observe records the generation of an IOModule that is new, or names another device than before. before is nil for a new IOModule, and
+// after is nil for a deleted IOModule.
 func (c *connections) observe(before, after *v1alpha1.IOModule) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,14 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// detections records when the server learned of the present failure of each device. The metric for the latency of holds counts from that
-// time, so it includes the wait in the queue.
+// detections records when the server learned of the failure of each device. A failed device makes the server hold Units, which brings them
+// to their safe state, and a metric measures how long that takes. The metric must include the wait in this controller's queue, so the time
+// is noted before it is known whether a change is a failure:
+//
+//	arrived   the IOModule is queued, and the time goes into pending
+//	take      a reconcile begins, and takes the time out of pending
+//	failed    the reconcile has found a failure, and puts the time into failures
+//	forget    the IOModule is Online again or deleted, and the time is dropped
 type detections struct {
 	clock clock.PassiveClock
 

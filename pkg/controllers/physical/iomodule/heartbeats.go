@@ -11,8 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
-// heartbeats records when each status.lastAlive was first seen. A lastAlive in the future, from a wrong clock, must not keep a dead
-// Controller alive.
+// heartbeats measures the age of the heartbeats of Controllers. A simulation Controller shows that it is alive by writing the time to
+// status.lastAlive. Its clock may be wrong: a timestamp that is one hour ahead would keep a dead Controller alive for that hour. So
+// heartbeats also records when this process first saw each timestamp.
 type heartbeats struct {
 	clock clock.PassiveClock
 
@@ -46,7 +47,8 @@ func (h *heartbeats) observe(before, after *v1alpha1.Controller) {
 	}
 }
 
-// age returns the age of the last heartbeat. It is unknown for a heartbeat from the future that existed when this process started.
+// age returns the age of the last heartbeat. known is false if the timestamp is in the future and was already stored when this process
+// first saw the Controller. Then neither the timestamp nor the time of arrival shows the real age.
 func (h *heartbeats) age(controller *v1alpha1.Controller) (age time.Duration, known bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -77,6 +79,7 @@ func (h *heartbeats) see(controller *v1alpha1.Controller) lastHeartbeat {
 	if sameController && previous.beat.Equal(beat) {
 		return previous
 	}
+	// If the Controller was known with another timestamp, this process has witnessed the heartbeat. The first timestamp can be of any age.
 	last := lastHeartbeat{uid: controller.UID, beat: beat, seen: h.clock.Now(), heard: sameController}
 	h.controllers[key] = last
 	return last

@@ -17,13 +17,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
+// A probe is a pod that checks field devices. A result reaches the server through a chain: a ConfigMap lists the IOModule, the probe's pod
+// runs, the pod answers on its stream, and the probe has loaded the IOModule and measured its device. This file finds the first broken
+// link, which is called the evidence. Only an intact chain can make an IOModule Online or Fault, so that a failed probe is not mistaken for
+// a failed device.
+//
+// v1alpha1.Controller is the API object for a computer that has its own probe. IOModules without a Controller use a shared probe.
+
 // facts are the inputs of weigh for a device with a probe.
 type facts struct {
 	uid types.UID
 	// connectionSince is the first generation with the current connection settings.
 	connectionSince int64
 
-	// listed is true if a probe's ConfigMap has the IOModule, tooLarge if none can have it.
+	// listed is true if a probe's ConfigMap lists the IOModule. tooLarge is true if the IOModule exceeds the size limit of a ConfigMap.
 	listed, tooLarge bool
 	pod              podFacts
 	// nodeLost explains why the pod's node is lost.
@@ -32,7 +39,8 @@ type facts struct {
 	heard streamState
 	// entry is the result of the probe, or nil.
 	entry *probeapi.ModuleState
-	// carried is true if the status has a result that the same pod reported to the previous server.
+	// carried is true if the pod is older than this controller, and the stored status has a result of this probe. That result stays valid
+	// until the probe answers or counts as silent, so that a restart of the server does not make all devices Unknown.
 	carried bool
 }
 
@@ -85,6 +93,7 @@ func weigh(f facts) evidence {
 		return probeEnded
 	case awaitsFirstAnswer && f.carried:
 		return carriedOver
+	// A lost node matters only if the probe does not answer, because a probe can keep working while its kubelet is down.
 	case f.nodeLost != "" && !answers:
 		return probeNodeLost
 	case !f.pod.running || f.heard == awaiting:
@@ -95,6 +104,7 @@ func weigh(f facts) evidence {
 		return probeDistrusted
 	case !f.hasResultForDevice():
 		return notLoaded
+	// Found means that the probe has finished enough checks to decide whether the device is connected.
 	case !f.entry.Found:
 		return notMeasured
 	case f.entry.Stale:
@@ -152,6 +162,7 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 		return assessment{}, true
 	}
 	nodeNotReady := controller != nil && controller.Status.Phase == v1alpha1.ControllerNotReady
+	// Name the Controller's node as the cause, because that explains more than a silent or missing probe.
 	if nodeNotReady && f.heard != responding {
 		e = controllerNotReady
 	}
@@ -163,6 +174,7 @@ func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha
 	if f.pod.uid != "" {
 		result.probePod = probe.Name
 	}
+	// The probe may not have loaded the latest edit yet. Report the generation that it has really measured.
 	if consequences[e].fromProbe && f.entry.Generation < module.Generation {
 		result.observedGeneration = f.entry.Generation
 	}

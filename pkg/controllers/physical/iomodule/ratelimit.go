@@ -36,8 +36,12 @@ func newWriteLimits(c clock.PassiveClock) *writeLimits {
 	return &writeLimits{clock: c, modules: map[types.NamespacedName]*writeLimit{}}
 }
 
-// wait returns how long a write of the status must wait. If it returns 0, it has counted the write. These writes never wait: a change to
-// Fault, the first result after an edit, and the states Unknown and Offline, which no probe controls.
+// wait returns how long a write of the status must wait. If it returns 0, the caller may write at once. These writes are never delayed or
+// counted:
+//
+//   - a change to Fault, because Units must be brought to their safe state at once;
+//   - the first result after an edit of the spec;
+//   - the states Unknown and Offline, because the server derives them itself.
 func (p *writeLimits) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleStatus) time.Duration {
 	measured := after.State == v1alpha1.ModuleOnline || after.State == v1alpha1.ModuleFault
 	newFault := before.State != after.State && after.State == v1alpha1.ModuleFault

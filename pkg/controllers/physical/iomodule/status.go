@@ -29,7 +29,8 @@ type assessment struct {
 	certificate *v1alpha1.ServerCertificate
 	// channels is the number of channels that the probe found, or nil.
 	channels *int32
-	// otherDevice is true if the stored nameplate belongs to the previous device.
+	// otherDevice is true if an edit has pointed the IOModule to another device, and the probe still reports the previous device. The
+	// stored identity and certificate are then out of date.
 	otherDevice        bool
 	probePod           string
 	observedGeneration int64
@@ -48,6 +49,7 @@ func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 	}
 	result.reason = probeReason(entry, c.reason)
 	result.message = probeMessage(entry)
+	// Evidence that gives the state Unknown has no health, whatever the probe reports.
 	if c.health != "" {
 		result.health = health(entry.Health, c.health)
 	}
@@ -81,7 +83,8 @@ func nextStatus(module *v1alpha1.IOModule, result assessment, now metav1.Time) v
 	status.ChannelCount = channelCount(module, result)
 	status.ObservedGeneration = result.observedGeneration
 	status.ProbePodName = result.probePod
-	// Keep the nameplate while the device is silent.
+	// An assessment may lack the identity, the mode and the certificate, for example while the probe is silent. Keep the last known values
+	// then, unless they belong to a previous device.
 	if result.identity != nil || result.otherDevice {
 		status.Identity = result.identity
 	}
@@ -92,6 +95,8 @@ func nextStatus(module *v1alpha1.IOModule, result assessment, now metav1.Time) v
 		status.ServerCertificate = result.certificate
 	}
 
+	// A user can take a device out of service for a limited time. The health then shows FunctionCheck, the NAMUR NE 107 signal for work on
+	// a device. Afterwards, remove the expired override.
 	if module.OutOfServiceAt(now.Time) != nil {
 		status.Health = v1alpha1.HealthFunctionCheck
 	} else {
@@ -126,8 +131,9 @@ func readiness(state v1alpha1.ModuleState) metav1.ConditionStatus {
 	}
 }
 
-// channelCount returns the number of channels. With a protocol that can be browsed, or with a profile, it is the number that the probe
-// found last, or unknown before the first time. Otherwise it is the number of declared channels.
+// channelCount returns the number of channels, or nil if it is unknown. Usually the spec declares all channels. But if the device reports
+// its channels, or a profile adds some, only the probe knows the number. Without a number from the probe, channelCount falls back to the
+// stored number if that is for the same spec, and then to the declared channels.
 func channelCount(module *v1alpha1.IOModule, result assessment) *int32 {
 	declared := ptr.To(int32(len(module.Spec.Channels)))
 	if !protocol.Of(&module.Spec).ReportsChannels && module.Spec.ProfileRef == nil {

@@ -18,6 +18,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
+// A probe is a pod that checks field devices. The server keeps one stream open to each probe, on which the probe sends its results and
+// regular heartbeats. This file keeps the latest results, and drops them when the probe stops answering, so that a dead probe cannot keep a
+// device Online.
+//
+// The field heard of a stream has this lifecycle:
+//
+//	awaiting     the stream is new, and no update has arrived yet
+//	responding   an update has arrived. Any update leads to this state, from each of the others
+//	silent       no update has arrived for the time silence, and the results are dropped
+//	distrusted   like silent, but the last attempt to connect has failed because of a certificate
+//
+// A broken connection does not change the state by itself. The stream connects again for as long as its pod runs.
+
 const (
 	// silence is the time without answer after which the IOModules of a probe are Unknown: three heartbeats. A shorter interruption has no
 	// effect.
@@ -36,9 +49,9 @@ type Follow func(ctx context.Context, namespace, address string, handle func(pro
 type streams struct {
 	follow Follow
 	clock  clock.WithTicker
-	// changed is called with IOModules whose result changed, changedAll with probes that fell silent or answer again. Neither is called
-	// with the lock held.
-	changed    func(module types.NamespacedName)
+	// changed is called with an IOModule whose result has changed. mu is not held during the call.
+	changed func(module types.NamespacedName)
+	// changedAll is called with a probe if all its IOModules may be affected, for example when it falls silent. mu is not held either.
 	changedAll func(probe types.NamespacedName)
 	// distrusted is called after each handshake that failed because of a certificate.
 	distrusted func(namespace string)
@@ -181,6 +194,7 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	st.last = s.clock.Now()
 	st.modules = update.Modules
 	s.mu.Unlock()
+	// The status of every IOModule can show that the probe is silent or refuses its config file. So a change of either affects them all.
 	if !wasHeard || !sameError {
 		s.changedAll(probe)
 		return
@@ -254,7 +268,8 @@ func (s *streams) configError(probe types.NamespacedName) string {
 	return ""
 }
 
-// lastResult returns the last result of a pod for a device.
+// lastResult returns the state of the stream to a pod, and the pod's last result for an IOModule, or nil. A pod without a stream counts as
+// awaiting, so that the results of a previous pod with the same name are never used.
 func (s *streams) lastResult(probe types.NamespacedName, pod types.UID, module string) (streamState, *probeapi.ModuleState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,8 +6,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// unstored has the IOModules whose failure could not be stored. The controller unit reads the store, so it would miss these failures.
-// It asks Unstored, and then leaves the hold to the runtimes of the affected Units.
+// unstored lists the IOModules whose device has failed, but whose new status could not be written. The controller of Units normally sees a
+// failure in the stored status, and holds the affected Units, which brings them to their safe state. It would miss these failures. So it
+// also asks Unstored, and then leaves the hold to the runtimes, the pods that control the Units.
 type unstored struct {
 	mu      sync.Mutex
 	modules map[types.NamespacedName]bool

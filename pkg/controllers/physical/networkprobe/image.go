@@ -19,39 +19,49 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// No device is measured while its probe is replaced. To keep that time short, an image pod runs first: a short-lived pod that makes the
-// probe's next node pull the image.
+// A probe is the pod that checks field devices. Many devices accept only one connection, so the old pod must end before the new pod starts,
+// and no device is checked in between. To keep that gap short, a replacement has these steps, spread over several reconciles:
+//
+//	1. A short-lived "image pod" makes the probe's next node pull the image. That node is then "prepared".
+//	2. The probe waits for a "slot" of the Rollout, which never replaces a probe and a runtime of one namespace together.
+//	3. The old pod is deleted, and the new pod is created for the prepared node.
+//	4. When the new pod is ready, the slot is freed and the image pod is deleted.
+//
+// In this file, have is the probe's existing pod, want is the pod that it should have, and image is the existing image pod. have and image
+// are nil if these pods do not exist.
 
 const (
 	// imageKind is the kind of image pods.
 	imageKind = podspec.Kind("image")
-	// growthCheck is the time until the next attempt of a probe that is too small, but cannot be away now.
+	// growthCheck is the time until the next check of a probe that needs a larger pod, while Units cannot do without the probe.
 	growthCheck = 10 * time.Second
 )
 
 // ImagePodName returns the name of the pod that brings the image of a probe to its next node.
 func ImagePodName(probe string) string { return probe + "-image" }
 
-// replace prepares the replacement of a probe that has an old spec or image, is too small, or is on a drained node. The probe must wait
-// until its next node has the image, and until the rollout has a slot for it. Meanwhile, replace gives want the spec of the running pod,
-// so that the caller keeps that pod. It returns the time until the next attempt.
+// replace does the next step of the replacement of a probe that has an old spec or image, needs more resources, or is on a drained node. It
+// returns the time until the next attempt, or 0 if none is needed.
 //
-// have is the existing pod of the probe, or nil. want is the pod that the probe should have.
+// replace controls its caller by changing want. The caller deletes the running pod if the spec hashes of have and want differ. So while the
+// replacement must wait, replace copies the hash of have into want (hostpods.KeepSpec).
 func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, have, want *corev1.Pod) (time.Duration, error) {
 	image := c.Pods.Get(want.Namespace, ImagePodName(want.Name))
 	if have == nil || !hostpods.Running(have) {
 		return c.followImage(ctx, image, have, want)
 	}
+	// Only a shared probe can leave a drained node. The probe of a Controller must stay on that Controller's node.
 	if podspec.IsOurs(have, podspec.Network) && hostpods.Draining(c.Nodes, have) {
 		return c.leave(ctx, configMap, image, have, want)
 	}
+	// The probe does not have to move, so clear the annotations that an earlier drain may have left.
 	if err := c.forgetAttempts(ctx, have); err != nil {
 		return 0, err
 	}
 	grows, after := c.mayGrow(have, want)
 	switch {
 	case grows:
-		// The probe is replaced even if its spec is current.
+	// The pod is ready and has the wanted spec, so any replacement is complete.
 	case hostpods.Updated(have, want):
 		return after, c.endReplacement(ctx, image, have)
 	case !hostpods.Outdated(have, want):
@@ -77,8 +87,11 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	return hostpods.SlotCheck, err
 }
 
-// mayGrow reports whether a probe is replaced now because it is too small. If it must wait, it returns the time until the next attempt.
-// Any editor can add IOModules, so a probe grows only while no Unit would be held or unsupervised without it.
+// mayGrow reports whether a probe is replaced now because its IOModules need more resources than its pod has. If the replacement must wait,
+// it returns the time until the next attempt.
+//
+// Any editor can add IOModules, and that must not interrupt production. So a probe grows only while the Units can do without it for a
+// moment. That is the same condition as for a move to another node, so PlanMove decides.
 func (c *Controller) mayGrow(have, want *corev1.Pod) (grows bool, after time.Duration) {
 	if c.room.Outgrown(have, want) {
 		if _, allowed := c.PlanMove(have); allowed {

@@ -16,8 +16,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// This file moves a shared probe away from a drained node. First, a short-lived image pod tries the other nodes. It makes a node pull the
-// image, and checks that the node reaches the devices.
+// A probe is the pod that checks field devices. When its node is drained, a shared probe (one that belongs to no Controller) must move. But
+// on a node without a route to the devices, the probe would report healthy devices as Fault, which stops production. So the probe keeps
+// running while a short-lived "image pod" tests another node. That pod pulls the probe's image and connects to the devices.
+//
+//   - If the image pod succeeds, its node is "prepared". The probe's pod is deleted, and the new pod goes to that node (see followImage).
+//   - If the image pod fails, its node is noted in an annotation of the probe, and a new image pod tries the remaining nodes.
+//   - If all nodes have failed, another annotation shows the problem, and the search begins again after retryNodesAfter.
+//
+// In this file, have and probe are the running pod of the probe, and want is the pod that it should have. image is the existing image pod,
+// or nil, and wanted is the image pod that should exist.
 
 const (
 	// MoveProblemAnnotation of a probe shows why it cannot leave its drained node. Every replica of the server can read it there.
@@ -40,8 +48,8 @@ type Move struct {
 	Node string
 }
 
-// leave moves a shared probe away from its drained node, if it can. Otherwise the probe also keeps its spec: a new pod would start on a
-// node that is not checked.
+// leave does the next step of a move, and returns the time until the next check. Until a node is prepared, the running pod stays even if
+// its spec is out of date, because its replacement would start on a node that is not tested.
 func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, image, have, want *corev1.Pod) (time.Duration, error) {
 	// Make the caller keep the running pod. This is deferred, because the image pod must be built from the unchanged want.
 	defer hostpods.KeepSpec(have, want)
@@ -50,6 +58,7 @@ func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, ima
 	if move.Node != "" {
 		nodes = slices.DeleteFunc(nodes, func(node string) bool { return node != move.Node })
 	}
+	// The Units cannot do without the probe now, or no node could take it. Abandon the search, and check again later.
 	if !allowed || len(nodes) == 0 {
 		return hostpods.DrainCheck, errors.Join(c.endReplacement(ctx, image, have), c.forgetAttempts(ctx, have))
 	}
@@ -63,7 +72,8 @@ func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, ima
 	return hostpods.SlotCheck, err
 }
 
-// checkingImagePod returns an image pod that connects to devices. It has the size of a small probe, so its node has room for one.
+// checkingImagePod returns an image pod that connects to the given devices. The pod requests the resources of the smallest probe, so that
+// the scheduler chooses a node with room for a probe.
 func (c *Controller) checkingImagePod(configMap *corev1.ConfigMap, want *corev1.Pod, devices []string) *corev1.Pod {
 	pod := imagePod(configMap, want)
 	podspec.SetSize(pod, c.Template, podspec.Smallest)

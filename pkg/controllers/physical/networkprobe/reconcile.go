@@ -24,6 +24,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
+// A probe checks field devices. It consists of a pod, and a ConfigMap of the same name that lists the probe's IOModules. IOModules that
+// must be checked from the same nodes form a "group". A group has one probe, or several "shards" if it is too large for one. This file
+// computes the wanted probes of a namespace, and then creates, updates and deletes pods and ConfigMaps to match.
+
 // SelectorAnnotation of a probe's ConfigMap shows users the node selector. The name has only its hash.
 const SelectorAnnotation = "fieldplane.dev/node-selector"
 
@@ -73,6 +77,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if len(shards) == 0 {
 		return work.Again{}, errors.Join(errs...)
 	}
+	// This is another certificate: the probes use it for mutual TLS with the server, and the client certificate for OPC UA devices.
 	certificateErr := c.EnsureCertificate(ctx, namespace)
 	errs = append(errs, certificateErr)
 	// Update the probes that lose the most IOModules first, so that they release their connections before other probes need them.
@@ -90,7 +95,9 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(after), errors.Join(errs...)
 }
 
-// planWithoutFailed calls plan. After a panic it tries each IOModule separately, and leaves out those that fail. It returns their errors.
+// planWithoutFailed calls plan, and keeps an IOModule that causes a panic from blocking the probes of the whole namespace. After a panic,
+// it plans each IOModule separately to find those that cause it, and then plans again without them. failed has the errors of the IOModules
+// that were left out.
 func planWithoutFailed(
 	ctx context.Context, modules []*v1alpha1.IOModule, plan func([]*v1alpha1.IOModule) ([]shard, error),
 ) (shards []shard, failed []error, err error) {
@@ -180,6 +187,7 @@ func (c *Controller) planGroup(g *group, profiles configfile.Profiles, listed ma
 		}
 		i := item{name: module.Name, size: len(encoded) + entryOverhead, profile: plantconfig.ProfileName(&module.Spec)}
 		if profile := profiles[i.profile]; profile != nil {
+			// The config file has the profile as "name":{…}, so count the name and the punctuation too.
 			i.profileSize = len(profile) + len(i.profile) + len(`"":,`)
 		}
 		if fitsAlone := newShardFill().add(i); !fitsAlone {
@@ -244,7 +252,8 @@ func (c *Controller) deleteExcept(
 	return errors.Join(errs...)
 }
 
-// ensure creates or updates the ConfigMap and the pod of a probe.
+// ensure creates or updates the ConfigMap and the pod of a probe, and returns the time until the next check. configMap and pod are the
+// existing objects, or nil. A "foreign" object has the probe's name but does not belong to fieldplane, so it is only reported.
 func (c *Controller) ensure(
 	ctx context.Context, namespace string, s shard, configMap *corev1.ConfigMap, pod *corev1.Pod,
 ) (time.Duration, error) {
@@ -270,6 +279,7 @@ func (c *Controller) ensure(
 		probe.Owner = hostpods.Owner("Controller", s.controller)
 	}
 	want := podspec.Build(probe)
+	// replace may change want, so that ensurePod keeps an outdated pod until its replacement is prepared.
 	recheck, replaceErr := c.replace(ctx, configMap, pod, want)
 	hostpods.AvoidMaintenance(c.Nodes, want)
 	problem, after, err := c.ensurePod(ctx, s, pod, want)
@@ -338,6 +348,8 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 			have.Name, have.Finalizers, have.Spec.NodeName), d.After, nil
 	case hostpods.Keep:
 	}
+	// Only Keep and Patch get here, so the pod exists. Warn if it cannot do its work. The probe of a Controller is kept even on a lost
+	// node, because it may run on no other node.
 	nodeLost := node.Lost && c.Clock.Since(node.Since) >= hostpods.NodeLostAfter
 	probeLost := nodeLost && silent >= hostpods.NodeLostAfter
 	if probeLost && s.controller != nil {
@@ -347,6 +359,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 	if hostpods.Unschedulable(have) {
 		why := hostpods.WhyNoNode(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+why)
+		// If the pod is too large for the nodes, Withdraw deletes it, so that the next reconcile tries a smaller size.
 		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, podspec.Smallest)
 	}
 	return "", d.After, nil

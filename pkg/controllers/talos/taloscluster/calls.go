@@ -18,6 +18,13 @@ import (
 
 // The plan of a reconcile sends nothing itself. It lists calls, which the controller runs in the background after it has stored the plan.
 // The controller keeps their results in memory, and gives them to the next plan.
+//
+// A call has this lifecycle:
+//
+//	first run   result.running is true, and endedAt is zero
+//	ended       the result has endedAt, pause and the outcome, and a reconcile is queued
+//	repeated    a plan has started the call again: running is true, and the other fields still describe the previous run
+//	forgotten   a plan has not asked for the call's key: the call is cancelled, and its result is dropped
 
 const (
 	// callTimeout bounds one call, which may pull and run an installer.
@@ -59,10 +66,13 @@ type callKey struct {
 // call is a request to a machine, to Kubernetes or to the plant.
 type call struct {
 	callKey
+	// target is the machine that the call is about. It is nil for calls about the whole cluster.
 	target *member
-	// disturbs is true if the call cannot be undone.
+	// disturbs is true if the call cannot be undone, such as a reboot. Before such a call, the controller checks that no user has edited
+	// the machine or the cluster since the observation.
 	disturbs bool
-	// inputs identifies what the call depends on. If they change, it is repeated without a pause.
+	// inputs is a text made of the values on which the call depends. If the text differs from that of the last run, the call is repeated
+	// without waiting for result.pause.
 	inputs string
 
 	// Each of the following arguments is for one kind of call.
@@ -87,26 +97,29 @@ type result struct {
 	pause  time.Duration
 	inputs string
 
-	// failure is the text of the error, without secrets, or "". class is set if a machine has caused it.
+	// failure is the text of the error, without secrets, or "" after a success.
 	failure string
-	class   nodeerror.Class
+	// class is the kind of the error, if a request to a machine has failed.
+	class nodeerror.Class
 
 	// Each of the following fields is set by only one kind of call.
 
-	// effect and needsReboot describe a prepared change.
+	// effect and needsReboot (callPrepare) describe what a new configuration would do to the machine.
 	effect      effect.Effect
 	needsReboot bool
-	// reason is that of the blocker of a change that cannot be prepared.
+	// reason (callPrepare) is the reason that the status shows if the preparation has failed.
 	reason string
-	// bootID is the boot in which a new Talos was installed.
+	// bootID (callInstall) is the boot ID that the machine had while the new Talos was installed.
 	bootID string
-	// refusals has why Kubernetes has not evicted a pod.
+	// refusals (callEvict) explains for each pod why Kubernetes has not evicted it.
 	refusals map[types.NamespacedName]string
-	// unchanged is true if Kubernetes has certainly not stored the taints. refused is true if it would refuse them again.
+	// unchanged (callTaint) is true if Kubernetes has certainly not stored the taints. refused is true if another attempt would fail too.
+	// previousKeys is copied from the call, so that the next plan can restore the list of owned keys.
 	unchanged, refused bool
 	previousKeys       []string
-	outcome            kubernetesupgrade.Outcome
-	// outdated has the objects that differ from Talos's manifests.
+	// outcome (callKubernetes) is the result of one step of the upgrade.
+	outcome kubernetesupgrade.Outcome
+	// outdated (callCompare) names the objects in the cluster that differ from Talos's manifests.
 	outdated []string
 }
 
@@ -207,6 +220,7 @@ func (m *memories) close() {
 func (c *Controller) startCalls(ctx context.Context, memory *memory, d *decision) {
 	memory.keepOnly(d.wanted)
 	for _, planned := range d.calls {
+		// Detach the context, because the call continues after this reconcile has returned.
 		callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 		end := memory.begin(planned.callKey, cancel)
 		c.memories.calls.Go(func() {
@@ -220,7 +234,7 @@ func (c *Controller) startCalls(ctx context.Context, memory *memory, d *decision
 	}
 }
 
-// run performs a call. A panic is its failure.
+// run performs a call. It turns a panic into a failed result, so that the server keeps running.
 func (c *Controller) run(ctx context.Context, memory *memory, s *observedState, planned call) (r result) {
 	logger := klog.FromContext(ctx).WithValues("call", planned.kind, "machine", planned.machine)
 	if planned.kind == callPrepare {

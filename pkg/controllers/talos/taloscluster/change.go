@@ -15,6 +15,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
+// When a user edits a spec or a patch, machines need a new configuration. This file decides whether a machine needs such a change, checks
+// whether the change may be sent, and prepares it with a dry run. An operation sends the change later.
+//
+// A machine has "drifted" if it has a configuration that the server did not send. A change is "on trial" while the machine would still roll
+// it back by itself. The "bundle" is the Secret with the cluster's keys.
+
 // change is the difference between the configuration that a machine should run and the one that it runs. This file compares configurations
 // by these hashes, each of which is empty if it is unknown:
 //
@@ -23,13 +29,16 @@ import (
 //	status.ConfigHash         the last configuration from the server that the machine has taken
 //	status.PendingConfigHash  a desired configuration that waits for a reboot
 type change struct {
+	// needed is true if the machine should get a configuration. Otherwise all other fields are empty.
 	needed bool
-	// blocker is why the machine cannot get the change now. needsUser is false if that can end by itself.
+	// blocker is why the machine cannot get the change now, or nil. needsUser is false if the blocker can end without a user's action.
 	blocker   *v1alpha1.Blocker
 	needsUser bool
-	// prepared is true if the machine has accepted a dry run and has the new images. Only then is the effect known.
-	prepared    bool
-	effect      effect.Effect
+	// prepared is true if all checks have passed, the machine has accepted a dry run, and it has pulled the new images.
+	prepared bool
+	// effect is what the change does to the machine. It is empty until the change is prepared.
+	effect effect.Effect
+	// needsReboot is true if a dry run has shown that the change needs a reboot. Before the first dry run, it is false.
 	needsReboot bool
 }
 
@@ -42,7 +51,8 @@ func (c change) mayBeLive() bool { return c.withoutReboot() && c.blocker == nil 
 // isLive reports whether a change can be sent without a reboot.
 func (c change) isLive() bool { return c.mayBeLive() && c.prepared }
 
-// needsNoUser reports whether the machine will get a change by itself.
+// needsNoUser reports whether the machine will get a change without any action of a user. A user must request each reboot, and must remove
+// the blockers that set needsUser.
 func (c change) needsNoUser() bool { return c.withoutReboot() && !c.needsUser }
 
 // changeCheck is a condition for sending a configuration. Each check function is named after the condition. It returns "" if the condition
@@ -93,8 +103,8 @@ func showsConfiguration(_ *observedState, m *member) string {
 	return unless(m.running.hash != "", "the change waits until the server can read the configuration (stage %s)", m.stage())
 }
 
-// ownsItsKeys lets only a machine that already has the keys of a control plane get a configuration with them. A compromised worker has a
-// certificate of the cluster too, and can report any UUID.
+// ownsItsKeys protects the keys in the configuration of a control plane: only a machine that already has these keys may get them. The check
+// of the machine's identity is not enough, because a compromised worker also has a certificate of the cluster, and can report any UUID.
 func ownsItsKeys(_ *observedState, m *member) string {
 	return unless(!m.controlPlane() || m.running.hasKeys,
 		"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
@@ -141,8 +151,9 @@ func (d *decision) recordConfiguration(m *member) {
 	}
 }
 
-// targetHash returns the hash of the configuration that a machine should run. That is its last one if no user has changed its sources:
-// a new version of fieldplane must not change machines by itself.
+// targetHash returns the hash of the configuration that a machine should run. A new version of fieldplane may render the same specs
+// differently, and that must not change any machine. So the machine keeps the configuration that it has until its specs, their Secrets or
+// the bundle change.
 func (d *decision) targetHash(m *member) string {
 	sameSources := m.desired.sourceHash != "" && m.desired.sourceHash == m.Status.SourceHash
 	if sameSources && m.Status.Configuration.BundleHash == d.bundleHash {

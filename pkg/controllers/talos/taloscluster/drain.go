@@ -16,11 +16,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// Before a machine reboots or is erased, the server drains its Node. It closes the Node to new pods, waits until the runtimes of Units have
-// moved, and evicts the other pods. A Unit that cannot move is pinned. The server holds it, but only with a user's consent.
+// Before a machine reboots or is erased, the server drains its Node. Pods on that Node may control Units, the parts of a running plant. So
+// the drain has this order:
+//
+//	1. Close the Node to new pods.
+//	2. Wait until the movable Units have moved to other Nodes. Other controllers move them.
+//	3. Evict the other pods.
+//	4. Hold the "pinned" Units, which cannot move. A hold brings a Unit to its safe state, and needs a user's consent.
+//
+// A drain has the cluster's lock, so no other machine can be repaired meanwhile. A drain that does not finish can therefore be "suspended":
+// its operation returns to the step Waiting, the Node takes pods again, and the lock is free.
 
 const (
-	// drainTime is the usual time of a drain. A longer drain counts as waiting, and does not outlast its maintenance window.
+	// drainTime is the time in which a drain normally ends. After that, the status shows a blocker with advice, and the drain is suspended
+	// if something blocks it or the maintenance window of its upgrade has closed.
 	drainTime = 5 * time.Minute
 	// moveTime is the time for which Units may move before those that cannot move are held.
 	moveTime = time.Minute
@@ -40,7 +49,7 @@ type remainder struct {
 func (d *decision) drain(m *member) {
 	op := m.operation()
 	// The new Talos is installed before the drain, so any reboot starts it. If that has happened, only the result remains to be checked.
-	if m.hasStartedUpgrade() {
+	if m.runsNewTalos() {
 		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
 		return
 	}
@@ -56,7 +65,7 @@ func (d *decision) drain(m *member) {
 	case m.podsProblem != "":
 		d.wait(m, requestFailed(m.podsProblem))
 	default:
-		d.finishDrain(m, d.empty(m))
+		d.finishDrain(m, d.emptyNode(m))
 	}
 }
 
@@ -71,11 +80,11 @@ func (d *decision) isSuspended(m *member) bool {
 			return true
 		}
 	}
-	// A blocked drain frees the lock for a repair at once. A drain that makes progress first gets stuckTime to finish.
+	// A blocked drain frees the lock for a repair at once. A drain that makes progress first gets yieldTime to finish.
 	if len(op.Blockers) > 0 {
 		return overdue || d.first(d.awaitsRepair) != nil
 	}
-	return d.stepAge(m) >= stuckTime && d.first(d.lacksOnlyLock) != nil
+	return d.stepAge(m) >= yieldTime && d.first(d.lacksOnlyLock) != nil
 }
 
 // lacksOnlyLock reports whether the repair of a machine would begin next if a drain freed the lock.
@@ -89,7 +98,8 @@ func (d *decision) lacksOnlyLock(m *member) bool {
 	return isNext && len(d.assess(m, op).Blockers) == 0
 }
 
-// awaitsRepair reports whether a machine is not healthy, and its correction, reboot or removal waits.
+// awaitsRepair reports whether a machine is broken, and a possible remedy is waiting: a reboot or removal that a user has requested, or a
+// new configuration that needs no reboot.
 func (d *decision) awaitsRepair(m *member) bool {
 	requested := m.operation().Requested() && m.operation().In(v1alpha1.StepWaiting)
 	hasRemedy := requested || m.change.isLive()
@@ -123,9 +133,9 @@ func (d *decision) finishDrain(m *member, pending remainder) {
 	}
 }
 
-// empty does the next part of a drain. Units move first. Those that cannot move are held last, so that the process stops only when nothing
-// else delays the reboot.
-func (d *decision) empty(m *member) remainder {
+// emptyNode does the next part of a drain, and returns what the drain still waits for. Pinned Units are held last, so that production stops
+// only when nothing else delays the reboot.
+func (d *decision) emptyNode(m *member) remainder {
 	// moving stays empty if no Unit has to move. Returning it then reports that the drain is complete.
 	var moving remainder
 	movable, pinned := splitUnits(m.usage)
@@ -210,8 +220,8 @@ func (s *observedState) isPastDeletion(pod *corev1.Pod) bool {
 	return pod.DeletionTimestamp != nil && s.now.After(pod.DeletionTimestamp.Time)
 }
 
-// hasReturned reports whether a pod has come to a machine's Node in spite of its cordon or taint. If it were evicted, its successor would
-// come too.
+// hasReturned reports whether a pod was created during the drain, and tolerates the cordon or taint that closes the Node. Evicting such a
+// pod could go on forever, because its replacement can come to the same Node.
 func hasReturned(m *member, pod *corev1.Pod) bool {
 	taint := corev1.TaintNodeUnschedulable
 	if m.mark() == markTainted {

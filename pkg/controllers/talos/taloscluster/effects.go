@@ -16,6 +16,10 @@ import (
 
 // An operation on a machine can harm the plant: a Unit may lose its runtime, etcd its quorum, or operators the command HOLD. This file
 // finds these effects. Most of them block the operation until a user gives consent.
+//
+// A Unit is a part of the plant, and its runtime is the pod that controls it. HOLD is the command that brings a Unit to its safe state.
+// Operators send HOLD through the Kubernetes API of the "host cluster" to fieldplane's server, so both must be available. A Unit is
+// "pinned" if it cannot move to another Node without a hold. A blocker is "final" if no consent overrides it.
 
 const (
 	// maxListed is the number of Units in a list of the status, maxNamed the number of objects in a message.
@@ -112,7 +116,7 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alph
 	effects.Warnings = append(effects.Warnings, listUnits(v1alpha1.ReasonUnitMoves, moving, "move to other nodes without a hold",
 		func(evacuation.Unit) string { return "moves to another node without a hold" })...)
 
-	// A reset asks for no consent for these namespaces, because Units block it finally.
+	// A reset asks for no consent for these namespaces, because its blockers for Units cannot be overridden.
 	if kind != v1alpha1.OperationReset && namespaces.Len() > 0 {
 		required.Namespaces = sets.List(namespaces)
 	}
@@ -131,14 +135,16 @@ func splitUnits(usage evacuation.Usage) (moving, pinned []evacuation.Unit) {
 // blockersOfUnits returns the blockers for the Units that cannot leave a machine.
 func blockersOfUnits(m *member, pinned []evacuation.Unit) []v1alpha1.Blocker {
 	if m.node == nil && len(pinned) > 0 {
-		// Without the Node, it is not proven that the machine is in the host cluster. So its viewers do not get the names of Units.
+		// Leave out the names of the Units. Without the Node, it is not proven that the machine belongs to the host cluster, so the users
+		// who can read this machine must not learn about the plant.
 		return []v1alpha1.Blocker{newBlocker(v1alpha1.ReasonUnitNeedsMachine, nil, "active Units need the machine")}
 	}
 	return listUnits(v1alpha1.ReasonUnitNeedsMachine, pinned, "need the machine",
 		func(unit evacuation.Unit) string { return "needs the machine: " + unit.Blocker })
 }
 
-// listUnits returns an entry for each of the first Units, and one that counts the others. ofOthers and ofOne complete their sentences.
+// listUnits returns one entry for each of the first maxListed Units, with the text "Unit <name> <ofOne>". If there are more Units, a last
+// entry has the text "<count> more Units <ofOthers>".
 func listUnits(reason string, units []evacuation.Unit, ofOthers string, ofOne func(evacuation.Unit) string) []v1alpha1.Blocker {
 	var entries []v1alpha1.Blocker
 	for _, unit := range units[:min(len(units), maxListed)] {

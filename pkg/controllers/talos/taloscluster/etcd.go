@@ -11,6 +11,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 )
 
+// Each control plane runs one member of etcd, which works only while a majority of its voting members, the quorum, works. This file decides
+// whether a control plane can be removed without losing the quorum.
+//
+// The type member is a machine of the cluster, and machine.EtcdMember is an entry in etcd's list of members. m.etcdMembers is the whole
+// list as the etcd on machine m reports it. The list is empty if that etcd does not answer.
+
 // etcdPeer returns another control plane whose etcd answers and votes, or nil.
 func (s *observedState) etcdPeer(m *member) *member {
 	for _, other := range s.controlPlanes() {
@@ -21,7 +27,8 @@ func (s *observedState) etcdPeer(m *member) *member {
 	return nil
 }
 
-// votes reports whether the etcd of a machine answers, and is a member that has a vote. A learner has none.
+// votes reports whether the etcd of a machine answers, and is a voting member in the given list. A learner is a new member that cannot vote
+// yet.
 func (s *observedState) votes(m *member, members []machine.EtcdMember) bool {
 	own, found := s.etcdMemberOf(m, members)
 	isVoter := found && !own.Learner
@@ -29,8 +36,8 @@ func (s *observedState) votes(m *member, members []machine.EtcdMember) bool {
 	return isVoter && answers
 }
 
-// etcdMemberOf finds the member of a machine by its host name or address. Addresses move, so a member with the host name of another
-// running machine belongs to that machine.
+// etcdMemberOf finds the entry of a machine in a list of etcd members, by host name or by address. An address may have passed to another
+// machine since, so an entry never matches if another machine reports the entry's host name.
 func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.EtcdMember, bool) {
 	names := []string{m.reported.Hostname, m.Status.NodeName}
 	if m.node != nil {
@@ -54,7 +61,9 @@ func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (m
 	return machine.EtcdMember{}, false
 }
 
-// etcdRefusal returns why etcd needs a machine, or "". etcd must have a quorum before and after the removal.
+// etcdRefusal returns why a machine must not be removed from etcd, or "". etcd needs a quorum to carry out the removal, and must still have
+// a quorum afterwards. For example, if one of three members is dead, the dead member can be removed. A working member cannot, because only
+// one of the remaining two would work.
 func (s *observedState) etcdRefusal(m *member) string {
 	noEtcd := !s.bootstrapped() && len(m.etcdMembers) == 0
 	if !m.controlPlane() || noEtcd {

@@ -21,7 +21,8 @@ import (
 //
 // An operation on a machine that has a fault is a repair. Repairs pass some checks, because the cluster could otherwise never recover.
 
-// unhealthy returns why a machine is not known to be healthy, or "". Consent to its operation can waive a missing observation.
+// unhealthy returns the fault of a machine, or else the part of it that is unseen, or "". Unseen parts are ignored if a user has given the
+// consent SkipDrain for the machine's operation, which also accepts an unknown health.
 func (s *observedState) unhealthy(m *member) string {
 	op := m.operation()
 	// After a repair, do not require observations from a Kubernetes API that is down, because it may stay down until other machines are
@@ -39,8 +40,8 @@ func isRepair(op *v1alpha1.MachineOperation) bool {
 	return hasChange && op.Change.Repair
 }
 
-// fault returns what is wrong with a machine, or "". Without etcd no machine becomes ready, so it only has to be up. A machine without a
-// fault is healthy only if no observation is missing.
+// fault returns what is visibly wrong with a machine, or "". Before etcd is bootstrapped, no machine can become ready, so it is enough that
+// the machine is up. An empty result does not prove health: see unseen.
 func (s *observedState) fault(m *member) string {
 	subject := "TalosMachine " + m.title()
 	switch {
@@ -59,7 +60,8 @@ func (s *observedState) fault(m *member) string {
 	return ""
 }
 
-// unseen returns the observation that the server lacks to confirm a machine's health, or "".
+// unseen returns which observation the server lacks to confirm a machine's health, or "". It needs the machine's configuration, its Node
+// and its static pods. Before etcd is bootstrapped, Kubernetes does not run, so nothing is required.
 func (s *observedState) unseen(m *member) string {
 	var missing string
 	switch {
@@ -96,8 +98,9 @@ func (s *observedState) needsRepair(m *member) bool {
 	return s.first(func(other *member) bool { return other.isUp() && s.fault(other) != "" }) != nil
 }
 
-// mayRestoreAPI reports whether the Kubernetes API does not answer, and the change of a machine restarts an API server. Talos may show
-// no crash then. The change waits for no worker, because no worker can recover or be replaced without that API.
+// mayRestoreAPI reports whether the Kubernetes API is down, and the machine's new configuration restarts an API server. Such a change may
+// be the remedy even if the machine has no fault, because Talos does not always show that an API server has crashed. The change must not
+// wait for broken workers, because workers can neither recover nor be replaced without the Kubernetes API.
 func (s *observedState) mayRestoreAPI(m *member) bool {
 	apiIsDown := s.bootstrapped() && s.nodesProblem != ""
 	return apiIsDown && m.change.effect.RestartsAPIServer
@@ -160,8 +163,9 @@ func (m *member) missingPod(isSeen func(program string) bool) string {
 	return ""
 }
 
-// unknownHealth returns the observation that the server lacks before an operation, or "". Consent overrides the lack, because the
-// operation may be what makes the cluster visible again.
+// unknownHealth returns an unseen part of the cluster that blocks an operation on target, or "". A user can override this blocker by
+// consent, because the operation may be what makes the cluster visible again. A removal is exempt, because it needs only the quorum of
+// etcd, and so is the repair of a control plane.
 func (s *observedState) unknownHealth(target *member, kind v1alpha1.OperationType) string {
 	removes := kind == v1alpha1.OperationReset || kind == v1alpha1.OperationReplace
 	switch {
@@ -289,7 +293,8 @@ func sortedIDs(members []machine.EtcdMember) []uint64 {
 	return ids
 }
 
-// workerBlocker makes a healthy control plane wait for each worker whose change needs no user.
+// workerBlocker makes the change of a healthy control plane wait until the workers have their changes, so that a bad change reaches a
+// worker first. Workers whose change depends on a user do not count, because they could delay the control plane forever.
 func (s *observedState) workerBlocker(target *member) *v1alpha1.Blocker {
 	if !target.controlPlane() || s.mayRepairControlPlane(target, v1alpha1.OperationConfigure) {
 		return nil

@@ -59,7 +59,7 @@ func (o Options) planTalos(ctx context.Context, key types.NamespacedName, target
 	if warning := render.NewerTalosWarning(target); warning != "" {
 		planned.Warnings = append(planned.Warnings, newBlocker(v1alpha1.WarningNewerTalos, nil, warning))
 	}
-	outdated := s.where(func(m *member) bool { return m.needs(target) })
+	outdated := s.where(func(m *member) bool { return m.needsTalos(target) })
 	for _, m := range outdated {
 		// Ignore the present operation in this copy of the machine, because the upgrade would only begin after it.
 		m.Status.Operation = nil

@@ -11,8 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// Talos creates the objects of its manifests, but never updates or deletes them. The server does not do that for a change either, because
-// it can restart the network plugin on all Nodes. It only reports the difference.
+// The configuration of a control plane results in Kubernetes manifests, such as those of CoreDNS and the network plugin. Talos creates
+// their objects once, but never updates or deletes them. So an edit of these manifests has no effect on existing objects. The server only
+// reports the difference, because applying the manifests could restart the network plugin on all Nodes.
 
 // noteManifestChange sets status.manifestsChanged before a change of manifests is sent, so that checkManifests compares them later. It
 // does not during an upgrade of Kubernetes, which applies the manifests itself.

@@ -27,7 +27,8 @@ type nodeMark string
 
 const (
 	unmarked nodeMark = ""
-	// markOnly keeps only runtimes and probes away.
+	// markOnly is the label without a cordon or taint of the server. The label keeps only fieldplane's runtimes and probes away. It is used
+	// if another client has already cordoned the Node, and while the server's own Node reboots.
 	markOnly nodeMark = "marked"
 	// markCordoned comes with a cordon.
 	markCordoned nodeMark = "cordoned"
@@ -43,8 +44,8 @@ func (m *member) mark() nodeMark {
 	return nodeMark(m.node.Labels[v1alpha1.MaintenanceLabel])
 }
 
-// closedMark returns the mark that keeps new pods away from a machine's Node. The server never cordons its own Node: if it lost its pod
-// meanwhile, the next one would stay Pending, and no program would undo the cordon.
+// closedMark returns the mark with which a drain closes a machine's Node. The Node of fieldplane's only server gets a taint instead of a
+// cordon. If the server lost its pod during a cordon, the new pod would stay Pending, and no program would be left to undo the cordon.
 func (s *observedState) closedMark(m *member) nodeMark {
 	switch {
 	case s.hasOnlyServer(m):
@@ -79,7 +80,8 @@ func markCall(m *member, mark nodeMark) call {
 	return call{callKey: callKey{callMark, m.Name, string(mark)}, target: m, mark: mark}
 }
 
-// releaseNode undoes a mark that has outlasted its operation. A machine that has failed gets no pods until it is healthy again.
+// releaseNode opens a Node again when no operation needs it closed, for example after a drain was cancelled. After a failed operation, the
+// Node stays closed until the machine is healthy.
 func (d *decision) releaseNode(m *member) {
 	op := m.operation()
 	inUse := op.Underway() && op.Type != v1alpha1.OperationConfigure
@@ -151,6 +153,7 @@ func (s *observedState) evict(ctx context.Context, pods []*corev1.Pod) map[types
 		})
 		cancel()
 		switch {
+		// The pod is evicted, or is already gone. A conflict means that a new pod with another UID has its name.
 		case err == nil, apierrors.IsNotFound(err), apierrors.IsConflict(err):
 		case apierrors.IsTooManyRequests(err):
 			refusals[work.Key(pod)] = "its PodDisruptionBudget forbids the eviction"

@@ -23,6 +23,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
+// A reconcile begins with an observation, which has two parts. readObjects reads the TalosCluster, its TalosMachines and its "bundle", the
+// Secret with the cluster's keys. ask then contacts the machines and their Kubernetes API, and finds the Units of the plant that depend on
+// them. The "host cluster" is the Kubernetes cluster in which fieldplane runs. It may consist of these same machines.
+
 const (
 	// observers is the number of machines that an observation asks at the same time.
 	observers = 32
@@ -46,8 +50,9 @@ func (o Options) observe(ctx context.Context, key types.NamespacedName, last *ob
 	return s, cmp.Or(ctx.Err(), err)
 }
 
-// readObjects reads the cluster, and then its machines. A reconcile writes them in the other order. So if the cluster has a lock, the
-// machines show the operation that holds it.
+// readObjects reads the cluster first, and its machines afterwards. The order matters: a reconcile stores a machine's operation before it
+// stores the cluster's lock for that operation. Reading in the opposite order ensures that a new lock is never seen without its operation,
+// which would make the lock look abandoned.
 func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
 	cluster, err := o.LiveCluster(ctx, key.Namespace, key.Name)
 	if err != nil {
@@ -66,6 +71,7 @@ func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last
 	}
 	for i := range list.Items {
 		stored := &list.Items[i]
+		// Remember the addresses of unconfigured machines, because such a machine may have taken over the address of a member.
 		if stored.Status.Configuration == nil {
 			s.newcomers[stored.Status.ObservedEndpoint] = machinename.Of(stored)
 		}
@@ -93,7 +99,7 @@ func (o Options) readBundle(ctx context.Context, s, last *observedState) {
 		}
 	}
 	klog.FromContext(ctx).Error(err, "Cannot read the secrets bundle")
-	// The text of the error differs each time, so only its kind is stored.
+	// Show only the kind of the error. Its text differs each time, which would change the status in every reconcile.
 	kind := cmp.Or(string(apierrors.ReasonForError(err)), "the host cluster does not answer")
 	s.bundleProblem = problem(v1alpha1.ReasonBundleUnreadable,
 		fmt.Sprintf("the server cannot read Secret %s in its namespace: %s", s.cluster.Spec.SecretsRef.Name, kind))
@@ -210,8 +216,9 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	holder := s.holder()
 	beforeStop := holder != nil && !stopsMachine(holder.operation())
 	if beforeStop && s.cluster.Outage() != nil {
-		// The lock's outage already refuses new START commands. Find out whether the caches show the effect of all earlier ones, because
-		// only then may the operation interrupt its machine (see passesLastCheck).
+		// The operation with the lock is about to interrupt its machine, and has stored an outage, which makes the server refuse new START
+		// commands. But an earlier command may still be on its way. Settled reports whether the caches show the effect of all such
+		// commands. Only then can the operation trust the list of active Units below (see passesLastCheck).
 		settled, err := o.Plant.Settled(ctx)
 		if err != nil {
 			return err
@@ -223,7 +230,7 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	s.activeUnits = o.Plant.Active()
 	for _, m := range s.members {
 		drains := m.operation() != nil && !m.operation().Is(v1alpha1.OperationConfigure)
-		if drains || m.needs(s.cluster.Spec.Upgrade.TalosVersion) {
+		if drains || m.needsTalos(s.cluster.Spec.Upgrade.TalosVersion) {
 			o.observeUsage(m)
 		}
 	}

@@ -25,18 +25,27 @@ const (
 	readTimeout    = 20 * time.Second
 )
 
-// observation is what a machine has answered. Its texts have no secrets.
+// observation is what the server has read from the Talos API of one machine. Its messages have no secrets. It is filled in stages, and a
+// failed stage leaves the fields of the later stages empty:
+//
+//  1. Connect, and check the machine's identity   a failure sets contactProblem
+//  2. Read the status and the programs            a failure sets statusProblem
+//  3. Read the configurations, boot ID and etcd   only if the machine is up
+//
+// A machine in "maintenance mode" has no configuration, and so no certificate of the cluster. It fails in the first stage.
 type observation struct {
 	observedAt time.Time
-	// address is the address of the answer or the problem. atEndpoint is true if that is spec.endpoint.
-	address    netip.Addr
+	// address is the address from which this observation comes. A machine can have several.
+	address netip.Addr
+	// atEndpoint is true if address is spec.endpoint.
 	atEndpoint bool
 	// contactProblem is set if the machine has not proved its identity.
 	contactProblem *v1alpha1.Blocker
 	// maintenanceMode is true if a machine in maintenance mode has answered. fingerprint is that of its certificate.
 	maintenanceMode bool
 	fingerprint     string
-	// leftMaintenance is true if any observation since the first configuration has found no maintenance mode at the address.
+	// leftMaintenance becomes true, and stays true, with the first observation that gets no answer in maintenance mode. It distinguishes a
+	// machine that has returned to that mode from a new machine that has not left it yet.
 	leftMaintenance bool
 
 	// reported is empty if there is a contactProblem or a statusProblem.
@@ -49,7 +58,7 @@ type observation struct {
 	// running is empty if there is a configProblem.
 	running       configurations
 	configProblem string
-	// bootID is read only for an operation or a trial.
+	// bootID changes with each boot. It is read only while the machine has an operation or a change on trial.
 	bootID string
 	// etcdMembers is empty unless the etcd on the machine answers.
 	etcdMembers []machine.EtcdMember
@@ -57,9 +66,11 @@ type observation struct {
 
 // configurations are the configuration that a machine runs, and the one for its next boot.
 type configurations struct {
-	// active and next are the answers of the machine, for now and for its next boot.
+	// active is the running configuration, and next is the configuration for the next boot, both exactly as the machine has sent them. next
+	// is nil if Talos reports none.
 	active, next []byte
-	// config is the normalized form of active. unknownDocuments has its documents of a newer Talos version, which changes keep.
+	// config is the normalized form of active, and hash and summary are computed from it. unknownDocuments are the YAML documents of active
+	// that only a newer Talos knows. The server sends them back with each change, so that they are not lost.
 	config, unknownDocuments []byte
 	hash                     string
 	summary                  render.Summary
@@ -78,8 +89,9 @@ func notAsked() observation {
 // inMaintenance reports whether a machine in maintenance mode answers at spec.endpoint. It cannot prove its identity.
 func (o *observation) inMaintenance() bool { return o.maintenanceMode && o.atEndpoint }
 
-// mayReuse reports whether the previous observation of a machine is good enough. While an operation only waits for its own machine, the
-// plan sends nothing to the others.
+// mayReuse reports whether the previous observation of m, which has the given age, can be used again. The cluster is reconciled every few
+// seconds while another machine applies a change, installs or reboots. Asking all machines that often is not necessary, because no
+// operation can begin on them while the other machine has the cluster's lock.
 func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 	holder := s.holder()
 	otherHasLock := holder != nil && holder != m
@@ -164,6 +176,7 @@ func readStatus(
 	if err != nil {
 		return machine.Status{}, machine.Programs{}, err
 	}
+	// Remove secrets from all texts of the machine that may appear in the status.
 	texts := []*string{&status.Stage, &status.TalosVersion}
 	for i := range status.Unmet {
 		texts = append(texts, &status.Unmet[i])
@@ -180,7 +193,8 @@ func readStatus(
 	return status, programs, nil
 }
 
-// readConfigurations returns previous if the machine gives the same answers. Its error has no secrets.
+// readConfigurations reads and parses the configurations of a machine. If they are the same as in previous, it returns previous without
+// parsing them again. Its error has no secrets.
 func readConfigurations(
 	ctx context.Context, session machine.Client, bundle *secrets.Bundle, previous configurations,
 ) (configurations, error) {

@@ -4,6 +4,13 @@ import "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 
 // An operation is the work in status.operation of a machine, such as a reboot. It usually ends when it reaches its goal. This file has the
 // rules for removing it earlier, and for removing one that has failed.
+//
+// A machine has only one operation at a time. So a waiting or failed operation must sometimes be removed to make way for a new
+// configuration that could repair the machine. A change of the configuration is "live" if it needs no reboot. m.change.mayBeLive is already
+// true before the dry run has shown that, and m.change.isLive only afterwards.
+//
+// m.desired.hash identifies the configuration that users want now, op.ConfigHash() the configuration that the operation sends, and
+// m.running.hash the configuration that the machine runs. An empty hash means unknown.
 
 // isObsolete reports whether an operation is no longer needed, or must yield to a change that may be a repair.
 func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
@@ -33,7 +40,9 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	return false
 }
 
-// isReinstalledSince reports whether an operation belongs to a previous installation of the machine.
+// isReinstalledSince reports whether an operation belongs to a previous installation of the machine. Either the machine has no
+// configuration any longer, or it was installed again after a user requested its removal. That old request must not erase the new
+// installation.
 func (m *member) isReinstalledSince(op *v1alpha1.MachineOperation) bool {
 	if !v1alpha1.IsConfigured(m.TalosMachine) {
 		return true
@@ -64,6 +73,7 @@ func (d *decision) isChangeObsolete(m *member, op *v1alpha1.MachineOperation) bo
 	// The configuration has been sent, so the operation must stay until its result is known.
 	case !isBeforeStop(op) && !op.In(v1alpha1.StepFailed):
 		return false
+	// Without a change, the operation has nothing to send or to verify.
 	case op.Change == nil:
 		return true
 	// Nothing has been sent yet. Drop the operation if users want another configuration, or if this one can no longer be sent live.
@@ -77,9 +87,12 @@ func (d *decision) isChangeObsolete(m *member, op *v1alpha1.MachineOperation) bo
 	case m.runsOtherConfig() && d.hasShownFailure(m):
 		return true // The machine has refused the change, or a user has repaired it with talosctl.
 	}
+	// Drop the failure if the machine has become healthy with the change after all.
 	return d.staysHealthy(m)
 }
 
+// isRebootObsolete decides for a reboot that a user has requested. Once the machine is rebooting, the operation stays until its result is
+// known.
 func (d *decision) isRebootObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	if op.In(v1alpha1.StepFailed) {
 		// A machine has only one operation. So a failed reboot goes when the machine has recovered, or when a live change is ready.
@@ -107,8 +120,10 @@ func (d *decision) isUpgradeObsolete(m *member, op *v1alpha1.MachineOperation) b
 	// The spec no longer asks for this version. Drop the upgrade, unless the machine is already rebooting for it.
 	case op.Upgrade == nil || op.Upgrade.TalosVersion != target:
 		return isBeforeStop(op) || op.In(v1alpha1.StepFailed)
+	// Drop a waiting upgrade if the machine already has the version, or if a change is due, because changes come first. planOperation
+	// creates the upgrade again after the change.
 	case op.In(v1alpha1.StepWaiting):
-		return !m.needs(target) || m.change.mayBeLive()
+		return !m.needsTalos(target) || m.change.mayBeLive()
 	case op.In(v1alpha1.StepFailed):
 		// Make way for a change only after the cluster's status has the failure, so that the upgrade stays stopped meanwhile.
 		yieldsToChange := m.change.isLive() && failedUpgrade(d.cluster) != nil

@@ -29,6 +29,12 @@ const (
 //	Upgrade    Waiting → Installing → Draining * → Rebooting
 //	Reset      Waiting → Draining * → Removing → Erasing
 //	Replace    Waiting → Removing
+//
+// Users request Reboot, Reset and Replace. The server creates Configure and Upgrade itself. An operation that reaches its goal is removed
+// from the status. An operation that fails stays in the step Failed, without the lock.
+//
+// A "blocker" is a reason why an operation waits. A user can accept an "overridable" blocker by giving consent. The lock's "outage" keeps
+// the affected Units from starting, from the last check until the end of the operation.
 
 // stopsMachine reports whether an operation is in a step that can interrupt its machine. Those come after the last check of the Units.
 func stopsMachine(op *v1alpha1.MachineOperation) bool {
@@ -43,7 +49,7 @@ func (d *decision) advance(m *member) {
 	}
 	switch {
 	case op.Step == v1alpha1.StepChecking && op.Change != nil:
-		d.check(m)
+		d.checkAndSend(m)
 	case op.Step == v1alpha1.StepApplying && op.Change != nil:
 		d.verifyChange(m)
 	case op.Step == v1alpha1.StepInstalling && op.Upgrade != nil:
@@ -63,7 +69,8 @@ func (d *decision) advance(m *member) {
 	}
 }
 
-// planOperation ends an operation that is no longer needed, and creates one for a change or an upgrade. A change comes first.
+// planOperation removes a machine's operation if it is no longer needed. If the machine has no operation then, it creates an operation for
+// a change of the configuration, or else for an upgrade of Talos.
 func (d *decision) planOperation(m *member) {
 	if op := m.operation(); op != nil && d.isObsolete(m, op) {
 		d.cancel(m)
@@ -73,7 +80,8 @@ func (d *decision) planOperation(m *member) {
 	case m.operation() != nil:
 		return
 	case hasRolledBack(m):
-		// A user's request has replaced the failed operation, and has ended. Show the failure again.
+		// The machine has rolled back a change, but the failed operation is gone, because a request such as a reboot has replaced it.
+		// Create the failed operation again, so that users still see the problem.
 		planned.Type = v1alpha1.OperationConfigure
 		planned.Change = &v1alpha1.MachineChange{ConfigHash: m.Status.Rollback.ConfigHash}
 		m.Status.Operation = planned
@@ -81,7 +89,7 @@ func (d *decision) planOperation(m *member) {
 	case m.change.mayBeLive():
 		planned.Type = v1alpha1.OperationConfigure
 		planned.Change = &v1alpha1.MachineChange{ConfigHash: m.desired.hash}
-	case m.needs(target):
+	case m.needsTalos(target):
 		planned.Type = v1alpha1.OperationUpgrade
 		planned.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: target}
 	default:
@@ -90,12 +98,14 @@ func (d *decision) planOperation(m *member) {
 	m.Status.Operation = planned
 }
 
-// whyExpired returns why a request is too old to begin, or "". No user would expect the operation any longer.
+// whyExpired returns why a user's request has waited too long, or "". Such a request is dropped, because a reboot or a reset would surprise
+// users if it began a week later, or as soon as a dead machine returns.
 func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
 	if !op.Requested() || op.Step != v1alpha1.StepWaiting {
 		return ""
 	}
 	ready := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionReady)
+	// The server does not store since when a machine is silent. Use the last transition of the condition Ready instead.
 	unchangedForLong := ready != nil && d.observedFor(returnTime, ready.LastTransitionTime)
 	silent := !m.answers() && unchangedForLong
 	switch {
@@ -112,8 +122,10 @@ func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
 func (d *decision) cancel(m *member) {
 	op := m.operation()
 	m.Status.Operation = nil
+	// An upgrade gets its BootID when the step Installing has succeeded.
 	upgradeInstalled := op.Upgrade != nil && op.BootID != ""
 	switch expired := d.whyExpired(m, op); {
+	// A failed operation has already caused an Event.
 	case op.Step == v1alpha1.StepFailed:
 	case expired != "":
 		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
@@ -145,7 +157,7 @@ func (d *decision) step(m *member, step v1alpha1.OperationStep, message string) 
 	}
 }
 
-// fail stops an operation, which frees the lock, and adds how to continue.
+// fail moves an operation to the step Failed, which frees the lock. The message has the cause, followed by advice for users.
 func (d *decision) fail(m *member, cause string) {
 	advice := map[v1alpha1.OperationType]string{
 		v1alpha1.OperationConfigure: ". Correct the configuration",
@@ -164,13 +176,14 @@ func (d *decision) show(m *member, message string) {
 	m.operation().Message = notice.Bounded(message)
 }
 
-// wait sets what an operation waits for. Its overridable blockers stay, so that a user can give consent early.
+// wait replaces the blockers of an operation. It keeps the overridable blockers, so that a user can give consent while the operation still
+// waits for something else.
 func (d *decision) wait(m *member, blockers ...v1alpha1.Blocker) {
 	m.operation().Blockers = slices.Concat(blockers, m.operation().OverridableBlockers())
 	d.showBlockers(m)
 }
 
-// showBlockers sets the message of an operation that has blockers.
+// showBlockers sets the message of an operation from its blockers. It also sends an Event if the blockers have changed and may need a user.
 func (d *decision) showBlockers(m *member) {
 	op := m.operation()
 	op.Message = notice.Bounded(d.summarize(m))
@@ -211,7 +224,8 @@ func stepStart(op *v1alpha1.MachineOperation) metav1.Time {
 
 func (d *decision) stepAge(m *member) time.Duration { return d.now.Sub(stepStart(m.operation()).Time) }
 
-// stepLasts reports whether this server has observed the current step of an operation for some time.
+// stepLasts reports whether the current step of a machine's operation has lasted for at least limit. Unlike stepAge, it does not count the
+// time before this controller started, so that a step does not time out only because the server was down.
 func (d *decision) stepLasts(m *member, limit time.Duration) bool {
 	return d.observedFor(limit, stepStart(m.operation()))
 }

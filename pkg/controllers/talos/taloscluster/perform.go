@@ -22,8 +22,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// This file sends the "calls" that a reconcile has planned: requests to machines, to Kubernetes and to Units. Each call runs in the
+// background and returns a result for later reconciles. result.pause is the time after which the call may be repeated, and a result without
+// a pause is final. Even a success usually has a pause, because a call is repeated until its effect is observed.
+//
+// m.running is the configuration that the machine had when it was observed, and m.desired is the configuration that it should get.
+
 const (
-	// sendTime is the time in which the request of a trial must arrive. It is shorter than settleTime.
+	// sendTime limits the request that sends a configuration on trial. It must be shorter than settleTime, after which the server concludes
+	// that the request was lost.
 	sendTime = 20 * time.Second
 	// pullTimeout bounds the pull of the new images of a change.
 	pullTimeout = 3 * time.Minute
@@ -48,6 +55,7 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 		}
 		return c.apply(ctx, s, m, m.desired.config)
 	case callConfirm:
+		// The machine runs a configuration on trial. Sending the same configuration again makes it permanent.
 		return c.apply(ctx, s, m, m.running.config)
 	case callInstall:
 		return c.install(ctx, s, m)
@@ -112,7 +120,8 @@ func (o Options) withSession(ctx context.Context, s *observedState, m *member, r
 	return do(session)
 }
 
-// inSameBoot runs do, unless the machine has rebooted since its drain.
+// inSameBoot runs do only if the machine has not rebooted since its drain, so that a repeated call does not stop the machine twice. After a
+// reboot, it does nothing and returns nil.
 func (o Options) inSameBoot(ctx context.Context, s *observedState, m *member, do func(machine.Client) error) error {
 	return o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
 		if boot, err := session.BootID(ctx); err != nil || boot != m.operation().BootID {
@@ -122,8 +131,9 @@ func (o Options) inSameBoot(ctx context.Context, s *observedState, m *member, do
 	})
 }
 
-// checkUnchanged reads the configurations again, on the connection that sends a new one. The plan has checked only the observed ones for
-// drift, for the effect, and for the keys of a control plane.
+// checkUnchanged returns an error if the machine's configuration has changed since it was observed, or if the session is not with
+// spec.endpoint. Call it in the session that sends a new configuration. All checks of the plan were based on the observed configuration, so
+// without this check the server could overwrite an edit that a user has just made with talosctl.
 func (s *observedState) checkUnchanged(ctx context.Context, session machine.Client, m *member) error {
 	now, err := readConfigurations(ctx, session, s.bundle, m.running)
 	if err != nil {
@@ -136,7 +146,9 @@ func (s *observedState) checkUnchanged(ctx context.Context, session machine.Clie
 	return nil
 }
 
-// send sends a configuration. ModeAuto is a dry run.
+// send sends a configuration, and returns the mode in which Talos applies it. The server uses ModeAuto only to ask whether Talos would
+// reboot, so that mode is always sent as a dry run. Documents of a newer Talos that the machine already has are sent along, so that they
+// are not lost.
 func (s *observedState) send(
 	ctx context.Context, session machine.Client, m *member, config []byte, mode machine.Mode,
 ) (machine.Mode, error) {
@@ -169,8 +181,8 @@ func (o Options) sendOnTrial(ctx context.Context, s *observedState, m *member) r
 	}))
 }
 
-// prepare finds the effect of a change, tries it as a dry run, and pulls its new images. Without them, Talos would stop a component and
-// could not start it again.
+// prepare finds the effect of a change, tries the change as a dry run, and makes the machine pull the new images. The images come first,
+// because Talos would otherwise stop a component even if the image of its replacement cannot be pulled.
 func (o Options) prepare(ctx context.Context, s *observedState, m *member) result {
 	found, err := effect.Of(m.running.config, m.desired.config, m.controlPlane())
 	if err != nil {
@@ -221,7 +233,8 @@ func (o Options) pullNewImages(ctx context.Context, s *observedState, m *member)
 	})
 }
 
-// install does the part of an upgrade that needs no drain, and returns the boot in which it did that.
+// install installs the new Talos without a reboot. An old Talos cannot do that, and only pulls the installer. After a success, the result
+// has the machine's boot ID.
 func (o Options) install(ctx context.Context, s *observedState, m *member) result {
 	upgrade := m.operation().Upgrade
 	r := s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
@@ -245,8 +258,10 @@ func (o Options) hold(ctx context.Context, planned call) error {
 	return errors.Join(failures...)
 }
 
-// reboot stops a drained machine. An upgrade always reboots through the firmware: a Talos that starts only with kexec would otherwise fail
-// at the next power cut, on all machines at once.
+// reboot reboots a drained machine, into the new Talos or the new configuration if its operation has one.
+//
+// An upgrade reboots through the firmware, and not with the faster kexec. This shows on the first machine whether the firmware can start
+// the new Talos. Otherwise the next power cut would show it, on all machines at once.
 func (o Options) reboot(ctx context.Context, s *observedState, m *member) result {
 	// Remove the taint from the server's own Node before the reboot, because the server may need other pods there to start again. The
 	// label stays, and keeps runtimes and probes away.

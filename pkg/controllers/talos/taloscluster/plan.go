@@ -11,18 +11,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
+// This file has the decision of one reconcile. Planning sends nothing and stores nothing. It edits copies of the cluster and its machines,
+// and lists "calls": requests that the controller runs in the background once the new status is stored. Later plans see the results of
+// these calls.
+//
+// An "operation" is work that can disturb a machine, such as a reboot. Only the operation that has the cluster's lock may act, and its
+// machine is the "holder". The "managed" machines are those members of the cluster that are approved and configured.
+
 // decision is the plan for one observation: the new status of the cluster and its machines, and the calls that follow when it is stored.
 type decision struct {
 	// observedState has copies of the cluster and of the machines.
 	*observedState
 	// events are those of the cluster.
 	events []event
-	// calls are the calls to start. wanted has all calls whose run or result the plan still needs.
-	calls  []call
+	// calls are the calls to start when the plan is stored.
+	calls []call
+	// wanted has the keys of all calls that this plan has started or asked about. The controller cancels and forgets all other calls.
 	wanted map[callKey]bool
-	// nextCall is the time until the first call may be repeated, or zero.
+	// nextCall is the time until the earliest paused call may be repeated. It is zero if no call waits for that.
 	nextCall time.Duration
-	// busy is true if the state of a machine is about to change.
+	// busy is true if the state of a machine is about to change. The cluster is then observed again soon.
 	busy bool
 }
 
@@ -53,7 +61,13 @@ func plan(observed *observedState) *decision {
 	return d
 }
 
-// operate plans the work on the machines. Each part uses what the parts before it have found for all machines.
+// operate plans the work on the machines. It has several loops, because each phase needs the results of the previous phase for all
+// machines. The phases are:
+//
+//   - Compare the configuration of each machine with the wanted configuration.
+//   - Remove obsolete operations, and create operations for changes and upgrades.
+//   - Continue the operation that has the lock, and begin a waiting operation if the lock is free.
+//   - Open the Nodes whose drain is over, and report the outcome in the status.
 func (d *decision) operate() {
 	for _, m := range d.managed() {
 		d.recordTrial(m)
@@ -137,7 +151,8 @@ func (d *decision) start(planned call) {
 	d.calls = append(d.calls, planned)
 }
 
-// repeat starts a call, unless it is still running or the pause after its last run is not over. It returns the last result.
+// repeat asks for a call and returns the result of its last run, which is empty before the first run has ended. A plan can use repeat in
+// every reconcile: the call starts only if it has never run, if its inputs have changed, or if the pause after its last run is over.
 func (d *decision) repeat(planned call) result {
 	last := d.resultOf(planned.callKey)
 	remaining := last.endedAt.Add(last.pause).Sub(d.now)

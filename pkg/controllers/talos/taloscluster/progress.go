@@ -13,6 +13,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// An upgrade of Talos consists of one operation on each machine. This file summarizes these operations in status.upgrade.talos of the
+// cluster, the "progress". The progress also remembers a failure, so that a bad version reaches no further machine even if the failed
+// operation is removed:
+//
+//	Phase        Step     meaning
+//	Failed       Failed   a machine has failed, and the upgrade is stopped
+//	any other    Failed   a user has just run "cluster resume", and the controller has not reacted yet
+//
+// The last two functions drive an upgrade of Kubernetes, whose rules are in the package kubernetesupgrade.
+
 // talosProgress returns the stored progress of the upgrade to the Talos version of the spec, or nil.
 func talosProgress(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 	progress := ptr.Deref(cluster.Status.Upgrade, v1alpha1.ClusterUpgradeStatus{}).Talos
@@ -22,7 +32,7 @@ func talosProgress(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 	return progress
 }
 
-// failedUpgrade returns the stored progress if the upgrade of Talos has failed, or nil. It outlasts the operation that has failed.
+// failedUpgrade returns the stored progress if the upgrade of Talos has failed, and otherwise nil.
 func failedUpgrade(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 	if progress := talosProgress(cluster); progress != nil && progress.Phase == v1alpha1.UpgradeFailed {
 		return progress
@@ -30,7 +40,7 @@ func failedUpgrade(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 	return nil
 }
 
-// isResumed reports whether a user has just resumed a failed upgrade of Talos. That changes its phase, and keeps its step.
+// isResumed reports whether a user has just resumed a failed upgrade of Talos. See the table above.
 func isResumed(cluster *v1alpha1.TalosCluster) bool {
 	progress := talosProgress(cluster)
 	hasFailed := progress != nil && progress.Step == string(v1alpha1.StepFailed)
@@ -84,6 +94,7 @@ func (d *decision) setTalosProgress() {
 		progress.Message = previous.Message
 	case next != nil:
 		showOperation(&progress, d.phaseOf(next.operation()), next)
+	// Some machines lack the version, but have no operation for the upgrade yet.
 	case progress.Done < progress.Total:
 		progress.Phase = v1alpha1.UpgradeWaiting
 		progress.Message = "the remaining machines are being installed, changed, rebooted or removed"
@@ -149,7 +160,7 @@ func showOperation(progress *v1alpha1.UpgradeProgress, phase v1alpha1.UpgradePha
 	}
 }
 
-// suspendTalosProgress shows why the server does not ask the machines.
+// suspendTalosProgress shows in an unfinished upgrade that all work on the cluster is stopped, and why (d.pausedBy).
 func (d *decision) suspendTalosProgress() {
 	progress := ptr.Deref(talosProgress(d.cluster), v1alpha1.UpgradeProgress{Version: d.cluster.Spec.Upgrade.TalosVersion})
 	if progress.Phase == v1alpha1.UpgradeComplete || progress.Phase == v1alpha1.UpgradeFailed {
@@ -164,7 +175,8 @@ func (d *decision) suspendTalosProgress() {
 	d.storeTalosProgress(progress)
 }
 
-// storeTalosProgress adds the times of start and end. Without a version it removes the progress.
+// storeTalosProgress puts the progress into the planned status of the cluster, with the times at which the upgrade started and ended. If
+// the spec asks for no Talos version, it removes the progress.
 func (d *decision) storeTalosProgress(progress v1alpha1.UpgradeProgress) {
 	status := &d.cluster.Status
 	if progress.Version == "" {
@@ -178,7 +190,7 @@ func (d *decision) storeTalosProgress(progress v1alpha1.UpgradeProgress) {
 	switch {
 	case progress.Phase == v1alpha1.UpgradeComplete:
 		progress.CompletedAt = cmp.Or(previous.CompletedAt, new(d.stamp()))
-	// A complete upgrade has work again, so it gets a new start time.
+	// The upgrade was complete, but a machine needs it again, for example a new machine. Count that as a new start.
 	case previous.CompletedAt != nil:
 		progress.StartedAt = new(d.stamp())
 	}
@@ -186,7 +198,9 @@ func (d *decision) storeTalosProgress(progress v1alpha1.UpgradeProgress) {
 	status.Upgrade.Talos = &progress
 }
 
-// upgradeKubernetes moves an upgrade of Kubernetes on. It only releases versions, which the machines then get as ordinary changes.
+// upgradeKubernetes advances an upgrade of Kubernetes, and reports its start, failure and end as Events. The upgrade stores the new version
+// in the cluster's status, for one component after the other. That changes the rendered configurations, which the machines then get like
+// any other change.
 func (d *decision) upgradeKubernetes() {
 	if !render.Upgrading(d.cluster) {
 		return

@@ -12,6 +12,16 @@ import (
 
 // Only one machine of a cluster is disturbed at a time: the one whose operation has status.lock. The other operations wait in a queue.
 // The lock can have an outage, which keeps Units from starting while their Node or the command HOLD is unavailable.
+//
+// The lock has this lifecycle:
+//
+//	1. beginNext moves an operation out of the step Waiting. The operation is now "underway", but does not act yet.
+//	2. settleLock writes that operation into status.lock.
+//	3. A later reconcile reads the lock. The machine is now the "holder", and its operation acts.
+//	4. The operation ends, fails or returns to Waiting, and settleLock removes the lock.
+//
+// The queue is not stored: each reconcile sorts the waiting operations. A "request" is a reboot, reset or replacement that a user has asked
+// for. A "repair" is a new configuration for a broken machine.
 
 // beginNext begins the first operation of the queue that nothing blocks, and shows what the others wait for.
 func (d *decision) beginNext() {
@@ -29,6 +39,7 @@ func (d *decision) beginNext() {
 			continue
 		}
 		d.begin(m)
+		// begin can leave an upgrade waiting, if there is no suitable installer. Then the next operation may begin instead.
 		locked = op.Underway()
 	}
 }
@@ -46,17 +57,17 @@ func (d *decision) begin(m *member) {
 	}
 }
 
-// locked reports whether an operation has the lock or has claimed it.
+// locked reports whether the lock is taken, or an operation is underway and is about to get the lock.
 func (s *observedState) locked() bool {
 	return s.cluster.Status.Lock != nil || s.first(isUnderway) != nil
 }
 
 func isUnderway(m *member) bool { return m.operation().Underway() }
 
-// settleLock frees the lock of an operation that has stopped, or gives a free lock to one that has begun.
+// settleLock frees the lock if its operation is no longer underway, or gives a free lock to an operation that is underway.
 //
-// An operation first stores its step, and acts only when a later reconcile reads the lock. The write of the lock fails if it has changed.
-// So even two leaders never disturb two machines.
+// During a change of the leader, two replicas of the server may each begin an operation. Only one of them can store its lock, because the
+// write fails if the lock has changed since it was read. An operation acts only under a stored lock, so only one machine is disturbed.
 func (d *decision) settleLock() {
 	status := &d.cluster.Status
 	claimant := d.first(isUnderway)
@@ -157,8 +168,8 @@ func (s *observedState) positionOf(m *member) int {
 	return byRole(positionOfControlPlaneUpgrade, positionOfWorkerUpgrade)
 }
 
-// assessStart returns what keeps an operation from beginning. While it waits in the queue, it shows only that blocker, and the effects that
-// need consent.
+// assessStart returns what keeps an operation from beginning. If it is not the operation's turn, that reason replaces the other blockers.
+// Only the blockers that need consent stay, so that a user can give consent in advance.
 func (s *observedState) assessStart(m *member, op *v1alpha1.MachineOperation, locked bool) v1alpha1.Assessment {
 	assessment := s.assess(m, op)
 	if blocker := s.queueBlocker(op.Type, locked); blocker != nil {

@@ -14,6 +14,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// This file derives the phase and the condition Ready of a machine that has got its first configuration. Ready shows the present health,
+// and the phase shows how the installation went:
+//
+//	Installing   the machine has not run yet, and still has time
+//	Running      the machine has run. The phase stays even if the machine is switched off
+//	Failed       the machine has not started in time, or is back in maintenance mode
+//
+// In "maintenance mode", Talos has no configuration and waits for one. A machine returns to that mode if it was wiped, or if its
+// installation has failed. The "stage" is Talos's own report of its progress, such as installing, booting or running. The "bootstrap" is
+// the first start of the cluster's etcd.
+
 const (
 	// installTime is the time in which a machine must run for the first time.
 	installTime = 20 * time.Minute
@@ -53,7 +64,8 @@ func (d *decision) setReadiness(m *member) {
 	}
 }
 
-// setReported handles a machine that reports its stage.
+// setReported sets the phase and Ready from the stage that the machine reports. The first four cases show that the installed Talos has
+// started, so they lead to the phase Running even if the machine is not ready.
 func (d *decision) setReported(m *member) {
 	const kind = v1alpha1.ConditionReady
 	// Before the bootstrap, treat the stage booting of a control plane as running, because it cannot get further without etcd.
@@ -82,7 +94,8 @@ func (d *decision) setReported(m *member) {
 	m.Status.Phase = v1alpha1.MachineRunning
 }
 
-// setNotRunning handles a machine that does not run, or not yet.
+// setNotRunning sets the phase and Ready for a machine that is not seen to run. ready and cause are what the caller proposes for the
+// condition. Two cases replace them with a more helpful explanation.
 func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause *v1alpha1.Blocker) {
 	workerBeforeBootstrap := !m.controlPlane() && !d.bootstrapped()
 	switch {
@@ -98,6 +111,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 		cause = d.missingControlPlane()
 	case d.mayStillInstall(m):
 		m.Status.Phase = v1alpha1.MachineInstalling
+	// The time is over, and another machine answers at the address. Keep that cause, because the installation itself may have worked.
 	case cause.Reason == v1alpha1.ReasonIdentityMismatch:
 		m.Status.Phase = v1alpha1.MachineFailed
 	default:
@@ -109,7 +123,8 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
 }
 
-// mayStillInstall reports whether a machine has time left for its first start. A worker's wait for the bootstrap does not count.
+// mayStillInstall reports whether a machine has time left for its first start. A worker cannot start without a control plane, so its
+// installTime begins again when the bootstrap completes.
 func (d *decision) mayStillInstall(m *member) bool {
 	if d.sinceConfiguration(m) <= installTime {
 		return true
@@ -127,7 +142,8 @@ func (d *decision) missingControlPlane() *v1alpha1.Blocker {
 		"the worker waits for a control plane, and cluster "+d.cluster.Name+" has none. Approve a machine with the role controlplane")
 }
 
-// setInMaintenance handles an answer in maintenance mode, which cannot prove an identity.
+// setInMaintenance handles an answer in maintenance mode at the machine's address. Such an answer proves no identity, and is normal at the
+// start of an installation. So the machine counts as back in maintenance mode only if there is no other explanation.
 func (d *decision) setInMaintenance(m *member) {
 	if doubt := d.doubtAboutMaintenance(m); doubt != nil {
 		d.setNotRunning(m, unknown, doubt)

@@ -33,7 +33,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	memory.last = s
 
 	d := plan(s)
-	if err := c.confirm(ctx, s, d); err != nil {
+	if err := c.recheckObjects(ctx, s, d); err != nil {
 		return work.Again{}, err
 	}
 	reportErr, err := c.storeMachines(ctx, d)
@@ -54,8 +54,11 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return d.again(), reportErr
 }
 
-// confirm returns a conflict if the plan would disturb a machine, and a user has changed it or its cluster during the observation.
-func (c *Controller) confirm(ctx context.Context, s *observedState, d *decision) error {
+// recheckObjects returns a conflict if the plan has a call that cannot be undone, and the call's machine or the cluster has changed since
+// it was read. An observation can take many seconds, in which a user may have paused the cluster or withdrawn an approval.
+//
+// Checking the first such call is enough, because all of them are for the one machine whose operation has the cluster's lock.
+func (c *Controller) recheckObjects(ctx context.Context, s *observedState, d *decision) error {
 	i := slices.IndexFunc(d.calls, func(planned call) bool { return planned.disturbs })
 	if i < 0 {
 		return nil
@@ -78,10 +81,12 @@ func (c *Controller) confirm(ctx context.Context, s *observedState, d *decision)
 	return nil
 }
 
-// storeMachines stores the status of each machine, unless the machine has changed since it was read.
+// storeMachines stores the status of each machine, unless the machine has changed since it was read. It separates two kinds of failed
+// writes:
 //
-// err has the failed writes on which the lock or the calls depend: those with an operation that has begun, or with new keys of taints.
-// The reconcile must stop after them. reportErr has the other failed writes, which only inform users.
+//   - err has those that must stop the reconcile. The step of an operation and the keys of the server's taints must be stored before the
+//     server acts on them, so that a new leader knows what was begun.
+//   - reportErr has all others. These writes only inform users, so the calls of the plan can start without them.
 func (c *Controller) storeMachines(ctx context.Context, d *decision) (reportErr, err error) {
 	for _, m := range d.members {
 		storeErr := c.storeMachine(ctx, m)

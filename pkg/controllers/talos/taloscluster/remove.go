@@ -10,6 +10,10 @@ import (
 )
 
 // Two operations remove a machine from its cluster. Reset erases a machine that still answers. Replace removes one that is dead.
+//
+// A removal has the cluster's lock, and passes through the steps Removing and, for a reset, Erasing. An erased machine boots into
+// "maintenance mode", in which Talos has no configuration. Such a machine does not "answer" in the sense of m.answers, because it cannot
+// prove its identity. m.isUp means that the machine answers and can take requests.
 
 const (
 	removing = "the machine leaves the cluster"
@@ -30,6 +34,7 @@ func (d *decision) remove(m *member) {
 	foundByDiscovery := !m.answers() && isBackInMaintenance(m.TalosMachine)
 	erased := m.inMaintenance() || foundByDiscovery
 	alive := m.answers() || m.nodeReady()
+	// The outage is the entry in the lock that keeps Units from starting on this machine. A long pause of the cluster removes the entry.
 	lostOutage := d.cluster.Outage() == nil && d.outageOf(m, op.Type) != nil
 	stuck := len(op.Blockers) > 0 && d.stepLasts(m, returnTime)
 	switch {
@@ -37,13 +42,15 @@ func (d *decision) remove(m *member) {
 	case op.Type == v1alpha1.OperationReplace && alive:
 		d.fail(m, "the machine runs again. Switch it off and replace it again, or erase it: "+d.command("machine erase "+m.title()))
 	case m.isUp() && lostOutage:
-		// The outage keeps Units from starting, but a long pause has ended it. So the Units must be checked again.
+		// Go back to the drain, because Units may have started while the outage was missing.
 		d.step(m, v1alpha1.StepDraining, draining)
 	case m.isUp() && len(effects.FinalBlockers()) > 0:
-		// Wait, because a Unit needs the machine again. Only START is refused meanwhile, and HOLD or STOP also make a Unit active.
+		// Wait, because a Unit needs the machine again. That is possible after the drain: the outage refuses only START, but the commands
+		// HOLD and STOP also make a Unit active.
 		d.waitToErase(m, effects.FinalBlockers()...)
 	case !m.answers() && stuck:
-		// Free the cluster's lock, because the repair of etcd or of the Kubernetes API needs it.
+		// The removal has been blocked for a long time, for example by a broken etcd or Kubernetes API. Fail it, because a repair of those
+		// needs the cluster's lock.
 		d.fail(m, fmt.Sprintf("the removal has not ended after %s: %s", returnTime, op.Message))
 	// The remaining cases are the parts of the removal, in their order.
 	case d.mayBeInEtcd(m):
@@ -97,13 +104,15 @@ func (s *observedState) hasLeft(m *member) bool {
 	return !m.answers() && !inCluster
 }
 
-// leaveEtcd removes a member through a peer, because the machine's own etcd may be broken.
+// leaveEtcd asks another control plane to remove the machine's member from etcd, because the machine's own etcd may be broken. It does not
+// do that while the removal is unsafe, for example because etcd would lose its quorum.
 func (d *decision) leaveEtcd(m *member) {
 	refusal := d.etcdRefusal(m)
 	switch {
 	case refusal != "" && d.isInEtcd(m):
 		// Go back to Waiting, which frees the cluster's lock for the repair of etcd. That is safe, because nothing is removed yet.
 		d.step(m, v1alpha1.StepWaiting, refusal)
+	// No other control plane can be asked, so the member may already be removed. Keep the lock, and wait.
 	case refusal != "":
 		d.waitToErase(m, newBlocker(v1alpha1.ReasonOperationUnsafe, m.BlockerObject(), refusal))
 	default:
@@ -115,7 +124,8 @@ func (d *decision) leaveEtcd(m *member) {
 	}
 }
 
-// erase requests the reset until the machine shows that it got the request.
+// erase asks the machine to erase itself, and repeats the request for as long as the machine answers with the boot ID that it had at the
+// end of the drain (op.BootID). The caller notices the success.
 func (d *decision) erase(m *member) {
 	op := m.operation()
 	if op.Step != v1alpha1.StepErasing && m.isUp() {
@@ -138,7 +148,7 @@ func (d *decision) erase(m *member) {
 	}
 }
 
-// forget makes a machine like one that was just discovered.
+// forget completes a removal. It resets the status to that of a newly discovered machine, which also removes the operation.
 func (d *decision) forget(m *member) {
 	op := m.operation()
 	m.Status = v1alpha1.TalosMachineStatus{

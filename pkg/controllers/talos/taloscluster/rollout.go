@@ -10,10 +10,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// A bad configuration must break at most one machine. So the cluster's status records a change as unverified until the first machine is
-// healthy with it. Meanwhile no other machine gets it. This file keeps that record, and has the blockers that stop the rollout.
+// An edit of a TalosCluster changes the configuration of many machines. The server sends the change to one machine after the other, which
+// is the "rollout". A bad change must break at most the first machine.
+//
+// The failed operation of that machine is not enough to stop the rollout, because the operation disappears if a user resets or replaces the
+// machine. So the cluster has its own record, status.unverifiedChange. The record is set when a machine gets a change. It is removed when
+// that machine is healthy again, when a user edits the cluster's configuration, or by the command "cluster resume".
+//
+// A change is "on trial" while the machine would roll it back by itself (see trial.go). A "repair" is a change for a machine that was
+// already broken. In the functions below, target is the machine that would get the change next.
 
-// observeSources sets sourceHash, which changes when a user edits the cluster's part of the configurations, or a Secret with a patch.
+// observeSources sets s.sourceHash, by which trackChange notices that a user has edited the cluster's configuration or a Secret with a
+// patch. The hash is computed only while a change is in progress or unverified, because nothing else uses it.
 func (o Options) observeSources(ctx context.Context, s *observedState) error {
 	changeInProgress := s.first(func(m *member) bool { return m.operation().Is(v1alpha1.OperationConfigure) || m.hasOpenChange() }) != nil
 	if !changeInProgress && s.cluster.Status.UnverifiedChange == nil {
@@ -39,8 +47,8 @@ func (o Options) observeSources(ctx context.Context, s *observedState) error {
 	return err
 }
 
-// trackChange keeps a change in the cluster's status until it is verified. A reset or a replacement ends the machine's operation, but
-// does not show that the change is harmless.
+// trackChange updates status.unverifiedChange. It first removes a record that is no longer needed. If there is no record then, it records
+// the first machine whose change may be harmful.
 func (d *decision) trackChange() {
 	status := &d.cluster.Status
 	if previous := status.UnverifiedChange; previous != nil {
@@ -78,6 +86,7 @@ func (d *decision) unverifiedSince(m *member) (metav1.Time, bool) {
 	return d.stamp(), hasRolledBack(m)
 }
 
+// hasOpenChange reports whether a machine has a change on trial, or a rollback to which no user has reacted yet.
 func (m *member) hasOpenChange() bool { return m.Status.Trial != nil || m.Status.Rollback != nil }
 
 // triesChange reports whether a machine may be running a change that has not proved harmless: the change is being applied, or it has
@@ -89,7 +98,8 @@ func (m *member) triesChange() bool {
 	return op.Is(v1alpha1.OperationConfigure) && mayRunIt
 }
 
-// hasRecovered reports whether the machine of a change is healthy with a configuration from the server, without a new installation.
+// hasRecovered reports whether the machine that got an unverified change is healthy with a configuration from the server. A machine that a
+// user has reinstalled or repaired by hand does not count, because its health does not show that the change is harmless.
 func (s *observedState) hasRecovered(change *v1alpha1.UnverifiedChange) bool {
 	m := s.first(func(m *member) bool { return m.Name == change.MachineName })
 	if m == nil || !m.managed() {
@@ -137,7 +147,8 @@ func (m *member) showsHarmTo(target *member) bool {
 	return m.hasCrashedAPIServer() && targetHasAPIServer
 }
 
-// unverifiedChangeBlocker keeps the rollout stopped when the operation of an unverified change is gone.
+// unverifiedChangeBlocker makes target wait if another machine has an unverified change, and the operation of that change is gone, for
+// example after a reset. The machine with the unverified change is not blocked itself, so that it can get a correction.
 func (s *observedState) unverifiedChangeBlocker(target *member) *v1alpha1.Blocker {
 	change := s.cluster.Status.UnverifiedChange
 	if change == nil || change.MachineName == target.Name {

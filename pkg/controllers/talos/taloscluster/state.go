@@ -21,6 +21,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// This file has the data that one reconcile works on. Two Kubernetes clusters occur in it, which may be the same: the cluster that the
+// Talos machines form, and the "host cluster", in which fieldplane's server and the runtimes of Units run. A field whose name ends in
+// Problem explains why something could not be read, and is empty otherwise.
+
 // observedState is all that a reconcile has read. It is the input of plan.
 type observedState struct {
 	now time.Time
@@ -29,16 +33,18 @@ type observedState struct {
 	// newID is the id of the operations that this plan creates.
 	newID string
 
-	// cluster has only its name if it does not exist.
+	// cluster is the TalosCluster. Machines can refer to a cluster that does not exist. Then exists is false, and cluster is a placeholder
+	// with only a namespace and a name.
 	cluster *v1alpha1.TalosCluster
 	exists  bool
-	// pausedBy is why the server does not ask the machines, or nil.
+	// pausedBy is why all work on the machines is stopped: the cluster is paused or deleted, or its bundle is unusable. Normally it is nil.
 	pausedBy *v1alpha1.Blocker
-	// bundle is nil if there is a bundleProblem.
+	// bundle has the CAs and keys of the cluster. It is nil if there is a bundleProblem.
 	bundle        *secrets.Bundle
 	bundleHash    string
 	bundleProblem *v1alpha1.Blocker
-	// sourceHash identifies the values that the cluster gives to configurations. It is read only during a change.
+	// sourceHash changes when a user edits the cluster's part of the machines' configurations. It is empty unless a change is in progress
+	// or unverified (see rollout.go).
 	sourceHash string
 
 	// members are all machines of the cluster, sorted by name.
@@ -52,10 +58,12 @@ type observedState struct {
 	// hostNodes are the Nodes of the host cluster.
 	hostNodes []*corev1.Node
 	// servers are the pods of fieldplane's server.
-	servers     []corev1.Pod
+	servers []corev1.Pod
+	// activeUnits are the active Units of all namespaces.
 	activeUnits []types.NamespacedName
-	// settledOutage is the outage of the lock, which refuses new START commands. It is nil until activeUnits and the usage of the machines
-	// show the effect of all earlier ones.
+	// settledOutage shows that no Unit can start unnoticed. Before an operation stops a machine, it stores an outage in the cluster's lock,
+	// which makes the server refuse START for the affected Units. settledOutage is that outage, once all earlier commands have taken effect
+	// and show in activeUnits and member.usage. Until then it is nil.
 	settledOutage *v1alpha1.Outage
 
 	// results has the calls of earlier plans.
@@ -104,12 +112,14 @@ type desiredConfig struct {
 	sourceHash string
 }
 
-// managed reports whether a machine is approved and configured. Of other machines, the controller only ends the operations.
+// managed reports whether a machine is approved and has got its first configuration. On any other machine, the controller only finishes or
+// cancels an operation that already exists.
 func (m *member) managed() bool {
 	return machines.Approved(m.TalosMachine) && v1alpha1.IsConfigured(m.TalosMachine)
 }
 
-// hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.
+// hasRun reports whether the installation of a machine has succeeded at some time, even if the machine is down now. The phase Running shows
+// that, because it stays during an outage. A machine that was wiped later has the phase Failed, and counts if it has run Kubernetes.
 func (m *member) hasRun() bool {
 	// Require seen components in addition to a Node, because the Node may be left from a previous installation.
 	ranKubernetes := m.Status.NodeName != "" && m.Status.Components != nil
@@ -137,8 +147,8 @@ func (m *member) nodeReady() bool { return m.node != nil && machines.NodeReady(m
 // version returns the Talos version that the machine reports, or else the one that it reported last.
 func (m *member) version() string { return cmp.Or(m.reported.TalosVersion, m.Status.TalosVersion) }
 
-// needs reports whether a machine is known to run another Talos version than target.
-func (m *member) needs(target string) bool {
+// needsTalos reports whether a machine needs an upgrade to the Talos version target. It is false if either version is empty.
+func (m *member) needsTalos(target string) bool {
 	return m.managed() && knownToDiffer(m.version(), target)
 }
 

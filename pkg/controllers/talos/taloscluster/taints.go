@@ -18,8 +18,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// keepTaints keeps spec.nodeTaints of a worker on its Node. Kubernetes lets a kubelet set taints only when it creates its Node. Control
-// planes apply their taints themselves.
+// A kubelet may set taints only when it creates its Node. So if a user later edits spec.nodeTaints of a worker, the server must change the
+// Node. Control planes apply their taints themselves.
+//
+// Administrators and other controllers set taints too, and the server must not remove those. So status.managedTaints lists the keys that
+// the server "owns":
+//
+//   - A key is added before the request that sets the taint, so that a crash leaves no taint without an owner.
+//   - The key is taken out again if Kubernetes has certainly not stored that request.
+//   - Otherwise the key stays until its taint is gone from both the spec and the Node.
+
+// keepTaints keeps spec.nodeTaints of a worker on its Node. The condition TaintsApplied exists only while taints are wanted or owned.
 func (d *decision) keepTaints(m *member) {
 	hasTaints := func() bool { return !m.controlPlane() && len(m.Spec.NodeTaints)+len(m.Status.ManagedTaints) > 0 }
 	if hasTaints() {
@@ -32,8 +41,7 @@ func (d *decision) keepTaints(m *member) {
 	}
 }
 
-// changeTaints plans the change of a Node's taints, and returns the condition TaintsApplied. status.managedTaints lists the keys that the
-// server owns. A key is stored there before the Node gets it, so that a crash leaves no taint without an owner.
+// changeTaints plans the request that changes a Node's taints, updates the owned keys, and returns the condition TaintsApplied.
 func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reason, message string) {
 	switch {
 	case d.nodesProblem != "":
@@ -46,12 +54,14 @@ func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reaso
 			"the cluster has no Node with this machine's UUID yet. The kubelet creates it with the taints"
 	}
 	planned := call{callKey: callKey{kind: callTaint, machine: m.Name}, target: m, inputs: fmt.Sprint(m.Generation)}
+	// last is the result of the request of an earlier reconcile. Requests run in the background.
 	last := d.results[planned.callKey]
 	if last.unchanged && !last.running {
 		// The Node did not get the new keys. Give them up, because an administrator may use them meanwhile.
 		m.Status.ManagedTaints = last.previousKeys
 	}
 	wanted := planTaints(m.Spec.NodeTaints, m.Status.ManagedTaints, m.node.Spec.Taints)
+	// The work is done if the Node has the right taints, and no running request can still change them.
 	if !last.running && equality.Semantic.DeepEqual(wanted.taints, m.node.Spec.Taints) {
 		m.Status.ManagedTaints = wanted.owned
 		return wanted.describe(m.node.Name)

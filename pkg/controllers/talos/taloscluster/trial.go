@@ -12,19 +12,27 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// A healthy machine gets a change in Talos's mode TRY, and rolls it back unless the server confirms it in time. Meanwhile it must get no
-// other configuration: a second TRY would make the change the target of the rollback, and any other mode cancels the timer. Up to
-// Talos 1.13, even a dry run does that.
+// A bad configuration can cut a machine off from fieldplane's server, which then cannot undo the mistake. So a healthy machine gets a
+// change "on trial", in Talos's mode TRY: the machine starts a timer, and returns to its previous configuration unless the server confirms
+// the change in time. The server confirms by sending the same configuration again, this time permanently.
 //
-// A trial is stored in status.trial, and normally takes one of two courses:
+// During a trial, the machine must get no unrelated configuration. After a second TRY, the machine would roll back to the unconfirmed
+// change, and any other mode cancels the timer. Up to Talos 1.13, even a dry run cancels the timer.
 //
-//	sent → healthy for minHealthyTime → the server confirms by sending the configuration again → the trial is removed
-//	sent → not confirmed by ExpiresAt → the machine rolls back → the machine recovers → the trial is removed
+// The machine's status.trial has this lifecycle:
 //
-// The second course leaves status.rollback behind, which stops the rollout until a user acts. Configurations are compared by hash:
-// m.running.hash is the one that the machine runs, and m.desired.hash the one that the specs ask for. An empty hash means unknown.
+//	1.  The change is about to be sent       the trial is stored, with StartedAt and ExpiresAt
+//	2.  The machine is seen to run it        Applied is set, and HealthyAt for as long as the machine is healthy
+//	3a. Healthy for minHealthyTime           the server confirms, and removes the trial when that has worked
+//	3b. The previous configuration is back   RolledBackAt is set, and the trial stays while the machine recovers
 //
-// The trial is not part of the operation, because the timer also runs if a user replaces the operation or withdraws the approval.
+// Step 3b also sets status.rollback, which keeps the change from all machines until a user acts.
+//
+// Configurations are compared by hash. m.running.hash is what the machine runs, and m.desired.hash is what the specs ask for. An empty hash
+// means unknown. A SourceHash identifies the specs and Secrets from which a configuration was rendered.
+//
+// The trial is not stored in status.operation, because the machine's timer keeps running if a user replaces the operation or withdraws the
+// machine's approval.
 
 // The timeouts of a trial. docs/reference/real-talos.md has the measurements.
 const (
@@ -36,7 +44,8 @@ func timeoutOf(trial *v1alpha1.ConfigTrial) time.Duration {
 	return trial.ExpiresAt.Sub(trial.StartedAt.Time)
 }
 
-// beginTrial adds a trial to the change that is about to be sent, if a rollback would lead to a healthy machine.
+// beginTrial puts the change that is about to be sent on trial, and reports whether it has done so. An unhealthy machine gets no trial,
+// because a rollback would only return the machine to a broken state.
 func (d *decision) beginTrial(m *member) (begun bool) {
 	change := m.operation().Change
 	unhealthy := change.Repair || d.trialProblem(m) != ""
@@ -87,7 +96,8 @@ func (s *observedState) inTrial(m *member) bool {
 	return s.now.Sub(trial.ExpiresAt.Time) < reactionTime
 }
 
-// recordTrial stores what the running configuration shows about a trial.
+// recordTrial finds out how far a trial has come, by comparing the configuration that the machine runs with the new and the previous
+// configuration. It updates or removes status.trial accordingly.
 func (d *decision) recordTrial(m *member) {
 	trial := m.Status.Trial
 	switch {
@@ -111,8 +121,11 @@ func (d *decision) recordTrial(m *member) {
 	}
 }
 
-// keepsChange reports whether the machine has saved a configuration during its trial, which cancels the timer. Call it while the machine
-// runs the change.
+// keepsChange reports whether the change on trial has become permanent. Call it only while the machine runs the change.
+//
+// The running configuration is the same before and after the confirmation, so it proves nothing. But a confirmation also saves the
+// configuration for the next boot, and TRY does not. So the timer is cancelled if the saved configuration has changed since the start of
+// the trial.
 func (d *decision) keepsChange(m *member) bool {
 	if m.running.next != nil {
 		return m.nextBootHash() != m.Status.Trial.NextBootHash
@@ -130,11 +143,14 @@ func (m *member) rebootedInTrial() bool {
 	return known && m.bootID != before
 }
 
-// mayHaveMissedTrial reports whether the machine can have rolled back unobserved. The change itself may have stopped the server.
+// mayHaveMissedTrial reports whether the machine may have applied the change and rolled it back without the server seeing either. That
+// happens if the change itself stops the server. A rollback is possible after a reboot, or once the timer has expired.
 func (d *decision) mayHaveMissedTrial(m *member) bool {
 	return m.rebootedInTrial() || !d.now.Before(m.Status.Trial.ExpiresAt.Time)
 }
 
+// recordRollback records that the machine has returned to its previous configuration. Unless a user wanted exactly that, it sets
+// status.rollback and fails the operation that has sent the change.
 func (d *decision) recordRollback(m *member) {
 	trial := m.Status.Trial
 	trial.RolledBackAt = new(d.stamp())
@@ -159,13 +175,16 @@ func (d *decision) recordRollback(m *member) {
 	}
 }
 
-// endRollback forgets a rollback when a user has edited or repeated the change. A new version of fieldplane alone does not end it.
+// endRollback removes status.rollback when a user has reacted to the rollback, so that machines can get changes again.
 func (d *decision) endRollback(m *member) {
 	rollback := m.Status.Rollback
 	if rollback == nil || m.desired.hash == "" {
 		return
 	}
+	// An edit must change both hashes. A new version of fieldplane can change the rendered configuration without any edit, and an edit that
+	// renders the same configuration has corrected nothing.
 	edited := m.desired.sourceHash != rollback.SourceHash && m.desired.hash != rollback.ConfigHash
+	// A user insists on the same change with "cluster resume", which increases ResumeCount, or by applying the change by hand.
 	repeated := d.cluster.Status.ResumeCount != rollback.ResumeCount || m.running.hash == rollback.ConfigHash
 	if !edited && !repeated {
 		return
@@ -210,6 +229,7 @@ func (d *decision) advanceTrial(m *member) {
 	cause := d.trialProblem(m)
 	rolledBack := trial.RolledBackAt != nil
 	runsChange := m.running.hash == trial.ConfigHash
+	// The machine's health matters in two phases: while the machine runs the change, and while it recovers from the rollback.
 	awaitsHealth := rolledBack || runsChange
 	if awaitsHealth && cause == "" {
 		trial.HealthyAt = cmp.Or(trial.HealthyAt, new(d.stamp()))
@@ -219,6 +239,7 @@ func (d *decision) advanceTrial(m *member) {
 	// HealthyAt is the start of the current period of uninterrupted health. That period must last for minHealthyTime.
 	healthy := trial.HealthyAt != nil && d.observedFor(minHealthyTime, *trial.HealthyAt)
 	if rolledBack {
+		// The recovery ends when the machine is healthy, or when the time for the recovery is over.
 		if healthy || !d.inTrial(m) {
 			m.Status.Trial = nil
 		}
@@ -236,6 +257,7 @@ func (d *decision) advanceTrial(m *member) {
 	trial.Message = notice.Cut(cause, maxCause)
 }
 
+// callOfTrial returns a request to the machine. Its key has the start time of the trial, so that a later trial does not see the result.
 func callOfTrial(kind callKind, m *member) call {
 	return call{callKey: callKey{kind, m.Name, fmt.Sprint(m.Status.Trial.StartedAt.Unix())}, target: m}
 }
@@ -296,7 +318,8 @@ func (s *observedState) rollbackBlocker() *v1alpha1.Blocker {
 		"the rollout has stopped, because TalosMachine "+m.title()+" has rolled back a change"+s.adviceAfterRollback()))
 }
 
-// trialBlocker lets a change wait for a trial that has outlasted its operation.
+// trialBlocker makes the change of target wait while any machine may still roll back or is recovering. The cluster's lock is not enough for
+// this, because a trial can last longer than the operation that held the lock. The repair of a broken target does not wait.
 func (s *observedState) trialBlocker(target *member) *v1alpha1.Blocker {
 	m := s.first(func(m *member) bool { return m.managed() && s.inTrial(m) })
 	if m == nil || s.needsRepair(target) {

@@ -14,10 +14,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// An upgrade of Talos has three steps on each machine: Installing, Draining and Rebooting. This file has the first step, and the check of
+// the version after the last. The new Talos is installed next to the running Talos while the Node still runs its pods, so a failed download
+// does not disturb the plant. From then on, any reboot starts the new version, even a power cut.
+//
+// Talos before 1.13 cannot install without rebooting. There, the step Installing only pulls the installer image.
+
 // upgradeTime is the time in which the installation of an upgrade must succeed, with all its attempts.
 const upgradeTime = 30 * time.Minute
 
-// installsAtReboot reports whether a Talos version has only the call that installs and reboots at once.
+// installsAtReboot reports whether a Talos version is too old to install an upgrade and reboot in separate requests.
 func installsAtReboot(talosVersion string) bool {
 	parsed, err := version.ParseGeneric(talosVersion)
 	return err == nil && parsed.LessThan(version.MustParseGeneric("1.13"))
@@ -50,11 +56,14 @@ func (s *observedState) imageFor(m *member, target string) (string, error) {
 	return render.UpgradeImage(configured, build, target)
 }
 
-// talosChanges returns what an upgrade changes for a machine. The machine boots its running configuration, or the desired one.
+// talosChanges returns the differences of the new Talos version that affect a machine's configuration. It checks both the running and the
+// desired configuration, because the machine may have either when it boots the new version.
 func (m *member) talosChanges(target string) []render.TalosChange {
 	return slices.Concat(m.running.summary.ChangesOfTalos(m.version(), target), m.desired.summary.ChangesOfTalos(m.version(), target))
 }
 
+// beginUpgrade chooses the installer image, and moves the operation to the step Installing. An operation can get here several times,
+// because a suspended drain returns to the step Waiting.
 func (d *decision) beginUpgrade(m *member) {
 	op := m.operation()
 	target := op.Upgrade.TalosVersion
@@ -75,7 +84,8 @@ func installing(op *v1alpha1.MachineOperation) string {
 	return "the machine downloads and prepares Talos " + op.Upgrade.TalosVersion
 }
 
-// install does the part of an upgrade that needs no drain. Afterwards BootID is the boot in which that succeeded.
+// install runs the step Installing. It records a success by storing the machine's boot ID in op.BootID, so that the success is still known
+// after a restart of the server. m.bootID is the present boot ID, or empty if the machine does not answer.
 func (d *decision) install(m *member) {
 	op := m.operation()
 	planned := disturbing(callInstall, m)
@@ -84,9 +94,11 @@ func (d *decision) install(m *member) {
 	justInstalled := last.bootID != ""
 	installedInThisBoot := m.bootID != "" && m.bootID == op.BootID
 	switch {
-	case m.hasStartedUpgrade() && last.running:
+	// In the first two cases, the machine has rebooted by itself, and already runs the new version. It needs no drain then, so go straight
+	// to the step that checks its health, unless the installer has failed.
+	case m.runsNewTalos() && last.running:
 		d.show(m, installing(op)) // The installer may still report a failure.
-	case m.hasStartedUpgrade() && last.class != nodeerror.Rejected:
+	case m.runsNewTalos() && last.class != nodeerror.Rejected:
 		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
 	// Go on without installing again, because that could overwrite the running Talos, which the machine needs as its fallback.
 	case justInstalled || installedInThisBoot:
@@ -101,13 +113,14 @@ func (d *decision) install(m *member) {
 	}
 }
 
-// hasStartedUpgrade reports whether a machine runs the Talos version of its upgrade.
-func (m *member) hasStartedUpgrade() bool {
+// runsNewTalos reports whether a machine runs the Talos version of its upgrade.
+func (m *member) runsNewTalos() bool {
 	upgrade := m.operation().Upgrade
 	return upgrade != nil && m.reported.TalosVersion == upgrade.TalosVersion
 }
 
-// wrongTalos describes which other Talos a machine has started after its upgrade, or returns "".
+// wrongTalos checks a machine after the reboot of its upgrade. It returns a message if the machine runs the wrong version or has the wrong
+// extensions. It returns "" if both are right, or not known yet.
 func (d *decision) wrongTalos(m *member) string {
 	const advice = "Read its console, remove its install medium, and check its boot order"
 	upgrade := m.operation().Upgrade

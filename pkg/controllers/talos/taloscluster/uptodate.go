@@ -9,7 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// setUpToDate sets the conditions UpToDate and RebootRequired. They only inform users.
+// setUpToDate sets the conditions UpToDate and RebootRequired, which show users whether a machine runs what the specs ask for. Several
+// explanations can apply at once, and the first matching case wins: failures come first, then changes that wait or are in progress, and
+// last the versions of the software.
 func (d *decision) setUpToDate(m *member) {
 	if reboot := v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRebootRequired); reboot != nil {
 		d.setCondition(m, v1alpha1.ConditionRebootRequired, yes, reboot.Reason, reboot.Message)
@@ -24,14 +26,17 @@ func (d *decision) setUpToDate(m *member) {
 	switch {
 	case hasRolledBack(m):
 		setOutdated(v1alpha1.ReasonRolledBack, m.Status.Rollback.Message+d.adviceAfterRollback())
+	// The operation has failed, and the machine may still run the configuration that caused the failure.
 	case changeFailed && !m.runsOtherConfig():
 		setOutdated(v1alpha1.ReasonOperationFailed, op.Message)
 	case sendsConfig && op.Step == v1alpha1.StepRebooting:
 		setOutdated(v1alpha1.ReasonUpdating, op.Message)
+	// Blockers explain why a configuration cannot be sent. In the step Applying it is already sent, so the next case shows the progress.
 	case len(m.Status.Blockers) > 0 && !op.In(v1alpha1.StepApplying):
 		setOutdated(m.Status.Blockers[0].Reason, m.Status.Blockers[0].Message)
 	case op.Is(v1alpha1.OperationConfigure):
 		setOutdated(reasonOfChange(op), op.Message)
+	// A machine has one operation at a time, and another operation, such as an upgrade, is in the way of the change.
 	case m.change.needed:
 		setOutdated(v1alpha1.ReasonWaitingForLock, "the change waits for the end of the machine's operation")
 	case m.running.hash == "":
@@ -90,6 +95,7 @@ func (s *observedState) talosDifference(m *member) string {
 	switch {
 	case knownToDiffer(m.reported.TalosVersion, target):
 		return fmt.Sprintf("the machine runs Talos %s, not %s yet. See status.operation", m.reported.TalosVersion, target)
+	// spec.upgrade.talosVersion takes precedence over the installer image, so the image is not compared.
 	case target != "":
 		return ""
 	case spec.InstallImage == "" && image == render.InstallerOf(spec, render.MediumOf(m.TalosMachine)):

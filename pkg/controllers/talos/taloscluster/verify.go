@@ -17,32 +17,39 @@ import (
 
 // The response to a request does not prove its effect, and may be lost. So an operation ends only when the server observes its goal: the
 // machine runs the new configuration or version, and is healthy. Each reconcile calls these functions until then, or until a time limit.
+//
+// The "goal" of an operation is a new configuration (op.Change), a new version of Talos (op.Upgrade), or only a new boot. m.running.hash
+// identifies the configuration that the machine runs, and m.bootID changes with each boot. Both are empty while the server cannot read
+// them. A change is "on trial" while the machine would still roll it back by itself (see trial.go).
 
 const (
-	// settleTime is the time in which a machine shows that it got a configuration.
+	// settleTime is how long the server waits for a machine to show a configuration that was sent. After that, the request counts as lost.
 	settleTime = 30 * time.Second
 	// reactionTime is the time in which a machine reboots or restarts its pods after a request.
 	reactionTime = time.Minute
-	// minHealthyTime is the time for which a machine must be healthy with a new configuration. An API server has no readiness probe, so it
-	// is ready until it crashes.
+	// minHealthyTime is how long a machine must stay healthy with a new configuration. One observation is not enough: an API server has no
+	// readiness probe, so even a misconfigured API server looks ready until it crashes.
 	minHealthyTime = 10 * time.Second
-	// stuckTime is the time after which a new configuration supersedes an operation whose machine is not healthy.
-	stuckTime = time.Minute
-	// crashTime is the time after which a failed program fails a change.
+	// yieldTime is how long a step may last before its operation makes way for a corrected configuration or for a repair.
+	yieldTime = time.Minute
+	// crashTime replaces the longer changeTime if a program on the machine has crashed.
 	crashTime = 5 * time.Minute
-	// changeTime and returnTime are the times in which a machine must be healthy again after a change, and after a reboot. The latter
-	// includes the drain of Talos up to 1.12.
+	// changeTime is the time in which a machine must be healthy again after a change without a reboot.
 	changeTime = 10 * time.Minute
+	// returnTime is the same limit after a reboot. It includes the drain that Talos itself does up to version 1.12.
 	returnTime = 20 * time.Minute
-	// retryTime is how long an operation with the lock repeats a request to reboot. Meanwhile its outage refuses START.
+	// retryTime is how long an operation repeats a request to reboot. The time is limited because Units that need the machine cannot start
+	// meanwhile.
 	retryTime = 10 * time.Minute
 
 	preparing = "the machine checks the new configuration, and pulls its images"
 	checking  = "the server checks the Units for the last time"
 )
 
-// check sends a change that needs no reboot, unless a blocker has appeared since it got the lock.
-func (d *decision) check(m *member) {
+// checkAndSend runs the step Checking of a change that needs no reboot. The operation got the cluster's lock in an earlier reconcile, so
+// its checks are repeated here. If the dry run is missing or a blocker has appeared, the operation returns to Waiting, which frees the
+// lock. Otherwise the configuration is sent, as soon as no Unit can start unnoticed (see passesLastCheck).
+func (d *decision) checkAndSend(m *member) {
 	op := m.operation()
 	if !m.change.prepared {
 		d.step(m, v1alpha1.StepWaiting, preparing)
@@ -64,11 +71,12 @@ func (d *decision) check(m *member) {
 	d.start(apply)
 }
 
-// verifyChange waits until a change is in effect.
+// verifyChange runs the step Applying. It finds out whether the machine has taken, refused or never received the configuration.
 func (d *decision) verifyChange(m *member) {
 	sent := d.resultOf(callOfStep(callApply, m).callKey)
 	cannotArrive := !sent.running && d.stepAge(m) >= settleTime
-	// Only a rejection proves that the machine did not take the configuration. Other errors count only if it is seen to run another.
+	// Only the error Rejected proves that the machine did not take the configuration. After another error, the machine must also be seen to
+	// run a different configuration.
 	failed := isRefusal(sent.class) && m.runsOtherConfig()
 	onTrial := m.isTrialOf(m.operation().ConfigHash())
 	switch {
@@ -106,8 +114,10 @@ func (m *member) runsOtherConfig() bool {
 	return canCompare && m.running.hash != m.operation().ConfigHash()
 }
 
-// verifyReboot waits until a machine is back, and compares what it runs. The boot id shows whether a machine with the old software has
-// missed the request, or has rebooted and fallen back.
+// verifyReboot runs the step Rebooting. It waits until the machine is back, and checks what the machine has started.
+//
+// op.BootID is the boot ID from before the request. If the machine still reports that ID, it has not rebooted yet. If it reports a new ID
+// and still runs the old software, it has rebooted and fallen back.
 func (d *decision) verifyReboot(m *member) {
 	op := m.operation()
 	sent := d.resultOf(callOfStep(callReboot, m).callKey)
@@ -181,7 +191,9 @@ func (d *decision) notInEffect(m *member) string {
 	return "TalosMachine " + m.title() + ": " + missing
 }
 
-// unseenControlPlane returns why a machine's etcd or static pods are not seen to work after an operation, or "". No consent skips this.
+// unseenControlPlane returns what the server has not yet seen working on a control plane after an operation, or "". The machine's etcd must
+// be a voting member, and restarted static pods must be visible in Kubernetes. Users can waive other missing observations by consent, but
+// not these. Before etcd is bootstrapped, there is nothing to check.
 func (d *decision) unseenControlPlane(m *member) string {
 	var missing string
 	switch change := m.operation().Change; {
@@ -194,7 +206,8 @@ func (d *decision) unseenControlPlane(m *member) string {
 	return unless(missing == "", "TalosMachine %s: %s", m.title(), missing)
 }
 
-// staysHealthy reports whether the goal of an operation is observed, and for a change also that it lasts. It sets HealthyAt.
+// staysHealthy reports whether the machine is healthy and has reached the goal of its operation. With a new configuration, that must have
+// been true for minHealthyTime without interruption. To measure this time, staysHealthy sets and clears HealthyAt in the operation.
 func (d *decision) staysHealthy(m *member) bool {
 	inEffect := d.notInEffect(m) == ""
 	change := m.operation().Change
@@ -216,7 +229,7 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 	cause := d.notInEffect(m)
 	crashed := m.failures() != "" && !d.mayAwaitAPIServer(m)
 	keepsCrashing := crashed && d.stepLasts(m, crashTime)
-	corrected := m.hasCorrection() && d.stepLasts(m, stuckTime)
+	corrected := m.hasCorrection() && d.stepLasts(m, yieldTime)
 	// A reboot or an upgrade makes way for a correction only if the configuration may be at fault: a program has crashed, or the reboot
 	// has started a new configuration.
 	configurationSuspected := crashed || op.Change != nil
@@ -228,6 +241,7 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 		d.request(markCall(m, unmarked), "the server uncordons the Node")
 	case healthy:
 		d.complete(m) // The Node is still marked. End the operation anyway: releaseNode keeps trying to remove the mark.
+	// Nothing is wrong, but minHealthyTime has not passed yet.
 	case cause == "":
 		d.show(m, "the machine runs the new configuration, and the server checks that it stays healthy")
 	// In the remaining cases, the machine is not healthy. Stop waiting early if a corrected configuration could repair it.

@@ -110,6 +110,7 @@ func TestOnlyTheTableNamesProtocols(t *testing.T) {
 		"pkg/cli/devices/advice.go":                     "opcua",  // security settings
 		"pkg/cli/devices/channellist":                   "modbus", // lists of registers
 		"pkg/cli/devices/channellist/studio.go":         "ethernetip",
+		"pkg/cli/devices/export.go":                     "modbus",
 		"pkg/cli/devices/import.go":                     "modbus s7",
 		"pkg/cli/devices/channellist/siemens.go":        "s7",
 		"pkg/cli/devices/trust.go":                      "opcua", // certificates of servers
@@ -119,7 +120,7 @@ func TestOnlyTheTableNamesProtocols(t *testing.T) {
 	}
 	names := NetworkNames()
 	violations := sets.New[string]()
-	for _, folder := range []string{"pkg/validation/physicalrules", "cmd", "pkg"} {
+	for _, folder := range []string{"cmd", "pkg"} {
 		inspect(t, folder, func(file string, node ast.Node) {
 			text := strings.ToLower(textOf(node))
 			if text == "" || strings.HasPrefix(file, "pkg/driver/") || strings.HasPrefix(file, "pkg/device/protocol/") {

@@ -113,6 +113,10 @@ func holdValuesAreRecorded(a audit, report finding) {
 		}
 		// The record waits for the other outputs.
 		span = history.Span{From: span.From, To: first.Add(aftermath)}
+		if a.disturbed(a.before(state.From, leaseTime), history.Runtime) {
+			// A runtime without contact begins the record before the API shows the hold.
+			span.From = span.From.Add(-minRequestTime)
+		}
 		isRecord := func(r v1alpha1.JournalRecord) bool {
 			return r.Action == v1alpha1.ActionHoldValues && span.Overlaps(spanOf(r))
 		}

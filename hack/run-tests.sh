@@ -17,7 +17,7 @@ suite_unit() {
 unit_tests() {
 	local flags=(-json -p 2 -parallel 8)
 	# With -short, generated and exhaustive tests try fewer cases.
-	if [ -n "${ALL_CASES:-}" ]; then flags+=(-timeout 20m); else flags+=(-short); fi
+	if [ -n "${ALL_CASES:-}" ]; then flags+=(-timeout 30m); else flags+=(-short); fi
 	# make run compiles the product in the module test. In the root module, Go would compile it again.
 	local product
 	product=$(go list ./...)

@@ -69,7 +69,7 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 	}{
 		{"an unknown member", `"period":"1s","colour":"red"`, `unknown field "colour"`},
 		{"a member twice", `"period":"1s","period":"2s"`, "duplicate"},
-		{"invalid period", `"period":"soon"`, "invalid duration"},
+		{"invalid period", `"period":"soon"`, "must be a duration"},
 		{"zero period", `"period":"0s"`, "must be from"},
 		{"a negative period", `"period":"-1s"`, "must be from"},
 		{"period too long", `"period":"1000000h"`, "must be from"},

@@ -116,7 +116,7 @@ func readAccess(ctx context.Context, live frontend.Live, namespace string, kinds
 	if err != nil {
 		return access{}, err
 	}
-	// onAll reports whether the user has a permission on all objects. It stores the first failure in err, and then sends no more
+	// onAll reports whether the user has a permission on all objects. It stores the first failure in err, and skips all later
 	// requests.
 	onAll := func(r permission) (allowed bool) {
 		if !rules.Incomplete {

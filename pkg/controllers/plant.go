@@ -5,7 +5,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/nodeusage"
 )
 
-// newPlant returns the view of which Units depend on which nodes. It needs no controller, so it works on every replica.
+// newPlant returns the dependencies of Units on nodes. It needs no controller, so it works on every replica.
 func newPlant(d Dependencies) *nodeusage.Plant {
 	plant := d.Informers.Physical().V1alpha1()
 	return &nodeusage.Plant{

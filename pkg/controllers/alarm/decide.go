@@ -265,7 +265,7 @@ func retire(alarm *v1alpha1.Alarm, t *track, now time.Time) (status *v1alpha1.Al
 	case alarm.Status.Shelf != nil && !now.Before(alarm.Status.Shelf.Until.Time):
 		return new(isa18.Expire(alarm.Status, now)), true
 	default:
-		// Delete the Alarm if it is back in the state Normal, in which it needs no more attention. Otherwise leave it as it is.
+		// An Alarm in the state Normal no longer needs attention, so delete it. Keep all other Alarms unchanged.
 		return nil, isa18.Normal(alarm)
 	}
 }

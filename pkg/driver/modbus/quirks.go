@@ -167,7 +167,7 @@ const (
 	returnedInParts
 )
 
-// recordBlock records a block of which the device has returned all values.
+// recordBlock records a block that the device has returned completely.
 func (e *evidence) recordBlock(block []span, result blockResult) {
 	end := block[0].first
 	gap := false

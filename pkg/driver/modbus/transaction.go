@@ -230,8 +230,8 @@ func (t *transaction) explain(err error) error {
 	if e.serial == nil {
 		unread, _ := e.conn.reader.Peek(e.conn.reader.Buffered())
 		// If a frame has begun, set received, which closes the connection. Modbus TCP has no checksum, so the next reply would otherwise be
-		// taken for the rest of this frame. Our reply begins with the two bytes of the transaction ID, of which only the first may have
-		// arrived.
+		// taken for the rest of this frame. Our reply begins with the two bytes of the transaction ID. The second byte may still be
+		// missing.
 		id := t.frames.request[:2]
 		beginsReply := bytes.Contains(unread, id) || bytes.HasSuffix(unread, id[:1])
 		t.received = len(unread) >= headerSize || beginsReply

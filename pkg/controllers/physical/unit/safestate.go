@@ -133,7 +133,7 @@ func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment
 	return reason, strings.Join(parts, "; ")
 }
 
-// describeSafe returns the reason and message for a successful stop. They claim no more than is known: an accepted write proves less than a
+// describeSafe returns the reason and message for a successful stop. They claim only what is known: an accepted write proves less than a
 // value that was read back, and only the sensors of safeWhen show that the equipment itself is safe.
 func describeSafe(reported *runtimeapi.ReportedState, hasSafeWhen bool) (reason, message string) {
 	switch {

@@ -22,7 +22,7 @@ import (
 // it back by itself. The "bundle" is the Secret with the cluster's keys.
 
 // change is the difference between the configuration that a machine should run and the one that it runs. This file compares configurations
-// by these hashes, each of which is empty if it is unknown:
+// by these hashes. An unknown hash is empty:
 //
 //	m.running.hash            what the machine runs now
 //	m.desired.hash            what the server renders from the current specs and Secrets

@@ -1,7 +1,6 @@
 package plantconfig
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -89,7 +88,10 @@ func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels)
 		return notYet("the Unit has no ControlModule %s. Apply it, or correct the name", physicalrules.Cut(r.Tag.ControlModule))
 	}
 	const maxListedNames = 8
-	fix := cmp.Or(typo.Hint(r.Tag.Name, names), ". For a new tag, apply the ControlModule first")
+	fix := ". For a new tag, apply the ControlModule first"
+	if nearest := typo.Nearest(r.Tag.Name, names); nearest != "" {
+		fix = fmt.Sprintf(". Did you mean %q?", r.Tag.ControlModule+"/"+nearest)
+	}
 	return field.Invalid(r.Path, name, fmt.Sprintf("must be a tag of ControlModule %s: %s%s",
 		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), maxListedNames), fix))
 }

@@ -228,9 +228,11 @@ func TestEachMistypedReferenceGetsItsName(t *testing.T) {
 				continue
 			}
 			name := correct[bounds[0]:bounds[1]]
+			// The hint for a tag includes its ControlModule, so that users can copy it.
+			value := regexp.MustCompile(`[\w/]+$`).FindString(correct[:bounds[1]])
 			t.Run(name, func(t *testing.T) {
 				all, edit := assertFound(t, correct, correct[:bounds[0]+1]+"x"+correct[bounds[0]+1:])
-				suggests := `Did you mean "` + name + `"|similar names: ` + name
+				suggests := `Did you mean "` + value + `"|similar names: ` + name
 				assert.Regexp(t, suggests, texts(all))
 				assert.Regexp(t, suggests, texts(edit))
 				assert.Equal(t, Error, all[0].Severity)

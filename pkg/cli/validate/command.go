@@ -56,20 +56,24 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-// Read checks manifests like the command with --allow-warnings, and prints the findings. It returns the objects with their defaults.
-func Read(ctx context.Context, paths []string, in io.Reader, out io.Writer) ([]metav1.Object, error) {
+// Read checks manifests like the command with --allow-warnings, and prints the findings. It returns the objects with their defaults, and
+// the kind and name of each object of another API.
+func Read(ctx context.Context, paths []string, in io.Reader, out io.Writer) (objects []metav1.Object, foreign []string, _ error) {
 	v := &validation{namespace: metav1.NamespaceDefault, broken: map[string]bool{}}
 	v.In = in
 	v.Out = out
 	v.ErrOut = out
-	if err := v.run(ctx, paths, true); err != nil {
-		return nil, err
+	files, err := v.findFiles(paths)
+	if err != nil {
+		return nil, nil, err
 	}
-	var objects []metav1.Object
+	if err := v.check(ctx, files, true); err != nil {
+		return nil, nil, err
+	}
 	for _, o := range v.valid {
 		objects = append(objects, o.decoded)
 	}
-	return objects, nil
+	return objects, v.foreign, nil
 }
 
 // unknownName stands for an object that could have any name.
@@ -86,6 +90,8 @@ type validation struct {
 	// broken has the names of the other objects. It has unknownName if a document cannot be read.
 	broken   map[string]bool
 	findings []finding
+	// foreign has the kind and name of each object of another API.
+	foreign []string
 }
 
 // finding is a line of the output.
@@ -99,10 +105,18 @@ type finding struct {
 }
 
 func (v *validation) run(ctx context.Context, paths []string, allowWarnings bool) error {
+	const advice = "Write: kubectl fieldplane validate -f FILE|DIR|-"
+	if len(paths) == 0 {
+		return frontend.NewError("no manifests are named", advice)
+	}
 	files, err := v.findFiles(paths)
 	if err != nil {
-		return err
+		return frontend.NewError(frontend.Clean(err.Error()), advice)
 	}
+	return v.check(ctx, files, allowWarnings)
+}
+
+func (v *validation) check(ctx context.Context, files []file, allowWarnings bool) error {
 	for _, file := range files {
 		v.checkFile(ctx, file)
 	}

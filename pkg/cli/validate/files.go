@@ -28,16 +28,12 @@ type file struct {
 
 // findFiles reads the named files, and the manifests in the named folders.
 func (v *validation) findFiles(names []string) ([]file, error) {
-	const advice = "Write: kubectl fieldplane validate -f FILE|DIR|-"
-	if len(names) == 0 {
-		return nil, frontend.NewError("no manifests are named", advice)
-	}
 	var files []file
 	seen := map[string]bool{}
 	for _, name := range names {
 		found, err := v.read(name)
 		if err != nil {
-			return nil, frontend.NewError(frontend.Clean(err.Error()), advice)
+			return nil, err
 		}
 		for _, file := range found {
 			file.path, _ = filepath.Abs(file.name)

@@ -16,6 +16,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
+	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/lint"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
@@ -114,6 +115,9 @@ func (v *validation) checkObject(ctx context.Context, o object, body []byte) {
 		return
 	}
 	if !o.isOurs() {
+		if o.Kind != "" {
+			v.foreign = append(v.foreign, frontend.Clean(o.Kind+" "+o.Metadata.Name))
+		}
 		return
 	}
 	v.total++

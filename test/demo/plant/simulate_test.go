@@ -15,7 +15,7 @@ import (
 
 // Req: U-08
 func TestFaultsReachSimulatedIOModules(t *testing.T) {
-	objects, err := validate.Read(t.Context(), []string{"sandbox/testdata/plant.yaml"}, nil, io.Discard)
+	objects, _, err := validate.Read(t.Context(), []string{"sandbox/testdata/plant.yaml"}, nil, io.Discard)
 	require.NoError(t, err)
 	sites, _, err := sandbox.SitesOf(objects)
 	require.NoError(t, err)

@@ -41,7 +41,7 @@ func ioModule(name, protocol, more string) string {
 func try(t *testing.T, manifests string, paths ...string) (*Sandbox, error) {
 	t.Helper()
 	var findings strings.Builder
-	objects, err := validate.Read(t.Context(), append(paths, "-"), strings.NewReader(manifests), &findings)
+	objects, _, err := validate.Read(t.Context(), append(paths, "-"), strings.NewReader(manifests), &findings)
 	require.NoError(t, err, findings.String())
 	sites, _, err := SitesOf(objects)
 	if err != nil {

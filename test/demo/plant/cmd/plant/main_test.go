@@ -115,18 +115,3 @@ func TestVerbsControlPlant(t *testing.T) {
 	_, err = verb("list")
 	assert.Error(t, err, "the plant is still there")
 }
-
-func TestSimulateRefusesUnbuiltKustomization(t *testing.T) {
-	root := t.TempDir()
-	overlay := filepath.Join(root, "production")
-	require.NoError(t, os.Mkdir(overlay, 0o700))
-	assert.Empty(t, findKustomization(root))
-	assert.Empty(t, findKustomization("-"))
-
-	file := filepath.Join(overlay, "kustomization.yaml")
-	require.NoError(t, os.WriteFile(file, []byte("patches: [{path: limits.yaml}]"), 0o600))
-	for _, path := range []string{root, overlay, file} {
-		_, err := readSites(t.Context(), []string{"-f", path}, io.Discard)
-		assert.ErrorContains(t, err, overlay+" has a kustomization", path)
-	}
-}

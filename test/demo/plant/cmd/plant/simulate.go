@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,7 +12,6 @@ import (
 
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/validate"
 	"github.com/fieldplane/fieldplane/test/demo/plant"
 	"github.com/fieldplane/fieldplane/test/demo/plant/sandbox"
 )
@@ -70,12 +68,7 @@ func readSites(ctx context.Context, args []string, errOut io.Writer) ([]*sandbox
 	if len(paths) == 0 || slices.ContainsFunc(paths, isFlag) {
 		return nil, errors.New("write plant simulate -f FILE|DIR|-, or plant simulate --end")
 	}
-	for _, path := range paths {
-		if folder := findKustomization(path); folder != "" {
-			return nil, fmt.Errorf("%s has a kustomization. Build it first: kubectl kustomize DIR | plant simulate -f -", folder)
-		}
-	}
-	objects, err := validate.Read(ctx, paths, os.Stdin, errOut)
+	objects, foreign, err := readManifests(ctx, paths, os.Stdin, errOut)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +76,7 @@ func readSites(ctx context.Context, args []string, errOut io.Writer) ([]*sandbox
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range omitted {
+	for _, name := range slices.Concat(foreign, omitted) {
 		fmt.Fprintln(errOut, "Left out:", name)
 	}
 	if !slices.ContainsFunc(sites, func(site *sandbox.Site) bool { return len(site.IOModules) > 0 }) {
@@ -96,21 +89,6 @@ func readSites(ctx context.Context, args []string, errOut io.Writer) ([]*sandbox
 	}
 	trial.Close()
 	return sites, nil
-}
-
-// findKustomization returns the first folder at or below a path that has a kustomization, or "". Without its patches, a test could
-// pass with limits that the plant does not have.
-func findKustomization(root string) (folder string) {
-	names := []string{"kustomization.yaml", "kustomization.yml", "Kustomization"}
-	// validate.Read reports the paths that cannot be read.
-	_ = filepath.WalkDir(root, func(path string, _ fs.DirEntry, _ error) error {
-		if !slices.Contains(names, filepath.Base(path)) {
-			return nil
-		}
-		folder = filepath.Dir(path)
-		return fs.SkipAll
-	})
-	return folder
 }
 
 func setValues(ctx context.Context, remote *plant.Remote, args []string) error {

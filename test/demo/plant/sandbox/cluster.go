@@ -116,8 +116,12 @@ func (c Cluster) checkReady(ctx context.Context, namespace string) error {
 		return err
 	}
 	for _, unit := range units.Items {
-		if !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionReady) {
-			return fmt.Errorf("the Unit %s is not Ready", unit.Name)
+		ready := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReady)
+		if ready == nil {
+			return fmt.Errorf("the Unit %s has no status", unit.Name)
+		}
+		if ready.Status != metav1.ConditionTrue {
+			return fmt.Errorf("the Unit %s is not Ready: %s", unit.Name, ready.Message)
 		}
 	}
 	return nil

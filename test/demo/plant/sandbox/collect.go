@@ -47,7 +47,15 @@ func collectPoints(site *Site, modules map[string]*Module) (map[string]*point, e
 	return named, nil
 }
 
+// checkReferences finds missing objects. The validation only warns about them, because a cluster may have them already.
 func checkReferences(site *Site) error {
+	for _, unit := range site.Units {
+		for _, use := range plantconfig.LogicOf(&unit.Spec).References() {
+			if name := use.Tag.ControlModule; find(site.ControlModules, name) == nil {
+				return fmt.Errorf("ControlModule %s of Unit %s is missing: correct %s, or add its file with -f", name, unit.Name, use.Path)
+			}
+		}
+	}
 	for _, controlModule := range site.ControlModules {
 		if unit := controlModule.Spec.UnitRef.Name; find(site.Units, unit) == nil {
 			return fmt.Errorf("ControlModule %s: Unit %s is missing: add its file with -f", controlModule.Name, unit)

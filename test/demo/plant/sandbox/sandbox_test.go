@@ -304,12 +304,13 @@ func TestErrorNamesWhatCannotBeSimulated(t *testing.T) {
 		return `channels: [{name: x, dataType: int16, address: "` + address + `"}]`
 	}
 	for cause, manifests := range map[string]string{
-		"absent":       ioModule("io", "modbus", "profileRef: {name: absent}"),
-		"Unit u":       object("ControlModule", "m", "unitRef: {name: u}"),
-		"Huge":         ioModule("io", "ethernetip", channel("Huge[4000000000,4000000000]")),
-		"i=5.A.B":      ioModule("io", "opcua", channel("ns=2;i=5.A.B")),
-		"103:900":      ioModule("io", "modbus", channel("sunspec:103:900")),
-		"IOModule two": ioModule("two", "s7", "") + ioModule("two, namespace: a", "s7", ""),
+		"absent":          ioModule("io", "modbus", "profileRef: {name: absent}"),
+		"Unit u":          object("ControlModule", "m", "unitRef: {name: u}"),
+		"ControlModule m": object("Unit", "u", "interlocks: [{name: hot, tag: m/temp, above: 85}]"),
+		"Huge":            ioModule("io", "ethernetip", channel("Huge[4000000000,4000000000]")),
+		"i=5.A.B":         ioModule("io", "opcua", channel("ns=2;i=5.A.B")),
+		"103:900":         ioModule("io", "modbus", channel("sunspec:103:900")),
+		"IOModule two":    ioModule("two", "s7", "") + ioModule("two, namespace: a", "s7", ""),
 	} {
 		_, err := try(t, manifests)
 		assert.ErrorContains(t, err, cause)

@@ -30,6 +30,7 @@ const (
 	exampleCluster   = "plant"
 	exampleBundle    = "plant-bundle"
 	exampleUnit      = "mixing"
+	exampleSetpoint  = "dosing/pump-speed"
 	// exampleEndpoint is the address in spec.controlPlaneEndpoint of the example's cluster.
 	exampleEndpoint = "127.0.50.1:6443"
 )

@@ -40,7 +40,9 @@ func TestUnitsRunAfterEachStart(t *testing.T) {
 			startLocal(t, paths)
 			units := shell(t, paths, "kubectl get units -n site-a")
 			assert.Equal(t, 4, strings.Count(units, " Running "), units)
-			// The drive of the next start does not have this value.
+			shell(t, paths, "kubectl fieldplane start mixing -n site-a")
+			// The devices of the next start do not have these values.
+			shell(t, paths, "kubectl fieldplane write mixing dosing/pump-speed=20 -n site-a")
 			shell(t, paths, "kubectl fieldplane write cooling drive/setpoint=900 -n site-a")
 			if name == "kept cluster" {
 				downSwitchesOutputOff(t, paths)

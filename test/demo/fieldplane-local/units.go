@@ -38,8 +38,8 @@ func unlockUnits(ctx context.Context, units typed.UnitInterface) error {
 	return nil
 }
 
-// startUnits starts all Units of the examples except that of the quickstart. A Unit that does not start is only reported, because the
-// user may have changed it.
+// startUnits resets the Unit of the quickstart, and starts the other examples. It only reports a failure, because the user may have
+// changed a Unit.
 func startUnits(ctx context.Context, units typed.UnitInterface) {
 	ctx, cancel := context.WithTimeout(ctx, unitsLimit)
 	defer cancel()
@@ -50,6 +50,9 @@ func startUnits(ctx context.Context, units typed.UnitInterface) {
 				fmt.Printf("  Unit %s did not start. To see why: kubectl fieldplane status %s -n %s\n", name, name, exampleNamespace)
 			}
 		})
+	}
+	if err := resetExampleUnit(ctx, units); err != nil {
+		fmt.Printf("  Unit %s is not ready to start. To see why: kubectl fieldplane status %[1]s -n %s\n", exampleUnit, exampleNamespace)
 	}
 	started.Wait()
 }
@@ -62,32 +65,54 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 		if err != nil || !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy) {
 			return false, nil
 		}
-		var command v1alpha1.UnitCommandName
-		switch unit.Status.State {
-		case v1alpha1.UnitIdle:
+		switch state := unit.Status.State; {
+		case state == v1alpha1.UnitIdle:
 			wasIdle = true
 			writeLostSetpoints(ctx, units, unit)
-			command = v1alpha1.CommandStart
-		case v1alpha1.UnitRunning:
-			if wasIdle {
-				return true, nil
-			}
-			command = v1alpha1.CommandStop
-		case v1alpha1.UnitHeld:
-			command = v1alpha1.CommandStop
-		case v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete:
-			command = v1alpha1.CommandReset
+			sendCommand(ctx, units, unit, v1alpha1.CommandStart)
+		case state == v1alpha1.UnitRunning && wasIdle:
+			return true, nil
 		default:
-			return false, nil
+			moveTowardsIdle(ctx, units, unit)
 		}
-		if unit.Status.FailedStop.Latched() {
-			command = v1alpha1.CommandClear
-		}
-		// If the server refuses the command, the next round repeats it.
-		spec := v1alpha1.UnitCommandSpec{Command: command, Reason: startReason}
-		_, _ = units.Command(ctx, name, &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{})
 		return false, nil
 	})
+}
+
+// resetExampleUnit brings the Unit of the quickstart to Idle, where the documents expect it. The new pump gets the last speed, because a
+// lost Setpoint refuses START.
+func resetExampleUnit(ctx context.Context, units typed.UnitInterface) error {
+	return wait.PollUntilContextCancel(ctx, 250*time.Millisecond, true, func(ctx context.Context) (bool, error) {
+		unit, err := units.Get(ctx, exampleUnit, metav1.GetOptions{})
+		if err != nil || !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy) {
+			return false, nil
+		}
+		if unit.Status.State != v1alpha1.UnitIdle {
+			moveTowardsIdle(ctx, units, unit)
+			return false, nil
+		}
+		i := slices.IndexFunc(unit.Status.Writes, func(last v1alpha1.TagWriteRecord) bool { return last.Tag == exampleSetpoint })
+		return i < 0 || repeatWrite(ctx, units, unit, unit.Status.Writes[i]) == nil, nil
+	})
+}
+
+// moveTowardsIdle sends the next command, unless the Unit is still executing one.
+func moveTowardsIdle(ctx context.Context, units typed.UnitInterface, unit *v1alpha1.Unit) {
+	switch unit.Status.State {
+	case v1alpha1.UnitRunning, v1alpha1.UnitHeld:
+		sendCommand(ctx, units, unit, v1alpha1.CommandStop)
+	case v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete:
+		sendCommand(ctx, units, unit, v1alpha1.CommandReset)
+	}
+}
+
+// sendCommand sends a command, or CLEAR after a failed stop. If the server refuses it, the caller's next round repeats it.
+func sendCommand(ctx context.Context, units typed.UnitInterface, unit *v1alpha1.Unit, command v1alpha1.UnitCommandName) {
+	if unit.Status.FailedStop.Latched() {
+		command = v1alpha1.CommandClear
+	}
+	spec := v1alpha1.UnitCommandSpec{Command: command, Reason: startReason}
+	_, _ = units.Command(ctx, unit.Name, &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{})
 }
 
 // writeLostSetpoints gives the new devices the Setpoints of an idle Unit. If that fails, START is refused, and the next round repeats it.
@@ -96,9 +121,14 @@ func writeLostSetpoints(ctx context.Context, units typed.UnitInterface, unit *v1
 		return
 	}
 	for _, last := range unit.Status.Writes {
-		_, _ = units.WriteTags(ctx, unit.Name, &v1alpha1.UnitTags{
-			ObjectMeta: metav1.ObjectMeta{Name: unit.Name}, Reason: startReason,
-			Writes: []v1alpha1.TagWrite{{Tag: last.Tag, Value: last.Value}},
-		}, metav1.UpdateOptions{})
+		_ = repeatWrite(ctx, units, unit, last)
 	}
+}
+
+func repeatWrite(ctx context.Context, units typed.UnitInterface, unit *v1alpha1.Unit, last v1alpha1.TagWriteRecord) error {
+	_, err := units.WriteTags(ctx, unit.Name, &v1alpha1.UnitTags{
+		ObjectMeta: metav1.ObjectMeta{Name: unit.Name}, Reason: startReason,
+		Writes: []v1alpha1.TagWrite{{Tag: last.Tag, Value: last.Value}},
+	}, metav1.UpdateOptions{})
+	return err
 }

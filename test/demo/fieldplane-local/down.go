@@ -22,18 +22,23 @@ import (
 const stopLimit = 75 * time.Second
 
 // down stops the demo of another process, and shows what that process reports meanwhile.
-func down(ctx context.Context, paths localPaths) error {
+func down(ctx context.Context, paths localPaths, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, stopLimit+2*time.Minute)
 	defer cancel()
 	before, _ := os.ReadFile(paths.output) // Only up writes this file.
 	err := localcluster.Down(ctx, paths.cluster)
 	if after, _ := os.ReadFile(paths.output); len(after) > len(before) {
-		fmt.Print(string(after[len(before):]))
+		fmt.Fprint(out, string(after[len(before):]))
 	}
-	if err == nil {
-		fmt.Println("Stopped. The objects of the cluster stay in _local/data. Delete that folder to start from nothing.")
+	if err != nil {
+		return err
 	}
-	return err
+	// Only a demo that was killed leaves this file.
+	if os.Remove(paths.ready) == nil {
+		fmt.Fprintln(out, "Warning: the demo was killed before it could stop its Units. If you use real devices, check their outputs.")
+	}
+	fmt.Fprintln(out, "Stopped. The objects of the cluster stay in _local/data. Delete that folder to start from nothing.")
+	return nil
 }
 
 // stopUnits stops the active Units of all namespaces, because real devices keep their outputs after the demo. It warns about each Unit

@@ -41,7 +41,7 @@ func command(args []string) error {
 	}
 	// This program is in _local/bin of a checkout or of the demo archive.
 	paths := newPlace(filepath.Join(filepath.Dir(self), "..", ".."))
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := untilStopSignal()
 	defer stop()
 	switch args[0] {
 	case "run":
@@ -49,10 +49,22 @@ func command(args []string) error {
 	case "up":
 		return startOnce(ctx, paths, up)
 	case "down":
-		return down(ctx, paths)
+		return down(ctx, paths, os.Stdout)
 	}
 	fmt.Fprint(os.Stderr, usage)
 	return fmt.Errorf("no command %q", args[0])
+}
+
+// untilStopSignal returns a context that ends with Ctrl-C, SIGTERM, or a closed terminal. None of them may kill the demo before it has
+// stopped its Units.
+func untilStopSignal() (context.Context, context.CancelFunc) {
+	// In "make run | tee log", Ctrl-C also ends tee, and the next message raises SIGPIPE.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // With nohup, the demo continues.
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signal.NotifyContext(context.Background(), signals...)
 }
 
 // startOnce calls start unless the demo already runs. A second start would overwrite the logs of the first.

@@ -1,4 +1,4 @@
-# Sends High alarms and critical problems of the server to a phone. docs/howto/send-alarms-to-a-phone.md has the steps.
+# Sends High alarms and the other critical alerts to a phone. docs/howto/send-alarms-to-a-phone.md has the steps.
 route:
   receiver: discard
   routes:

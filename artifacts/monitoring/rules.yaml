@@ -78,6 +78,20 @@ spec:
           {{ with printf "alarm:fieldplane_high_alarm_info:last{namespace=%q,alarm=%q}" $labels.namespace $labels.alarm
           | query | first | label "instruction" }}{{ . }}{{ else }}Look at the alarm in the console.{{ end }}
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneTagsNotSupervised
+      # Tags that no runtime reads raise no High alarms, so a phone would stay silent. The alarm of a lost probe or node suppresses
+      # RuntimeNotReady, and takes its priority.
+      expr: >-
+        sum by (namespace) (fieldplane_active_alarms{reason=~"RuntimeNotReady|ProbeLost|NotMeasured|NodeNotReady",priority="Medium"}) > 0
+      for: 5m
+      labels:
+        severity: critical
+      annotations:
+        summary: 'A runtime, probe or node of {{ $labels.namespace }} has failed'
+        description: >-
+          Its tags cannot raise alarms, so watch the equipment. Run `kubectl fieldplane alarm list -n {{ $labels.namespace }}`, and follow
+          the instructions.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneHoldSlow
       expr: histogram_quantile(0.99, sum by (le) (rate(fieldplane_unit_hold_latency_seconds_bucket[10m]))) > 2
       labels:

@@ -91,6 +91,18 @@ var alertCases = map[string][]alertCase{
 		{highAlarm + `namespace="site-a",summary="Too hot"} 1x10 stale
 		  fieldplane_controllers_running 1x11 stale`, ""},
 	},
+	"FieldplaneTagsNotSupervised": {
+		{`fieldplane_active_alarms{namespace="site-a",name="freezer",reason="RuntimeNotReady",priority="Medium"} 1x180
+		  fieldplane_active_alarms{namespace="site-a",name="mixing",reason="RuntimeNotReady",priority="Medium"} 1x180`,
+			"A runtime, probe or node of site-a has failed"},
+		// The alarm of the probe begins to suppress that of the runtime.
+		{`fieldplane_active_alarms{namespace="site-a",reason="RuntimeNotReady",priority="Medium"} 1x177 stale
+		  fieldplane_active_alarms{namespace="site-a",reason="ProbeLost",priority="Medium"} _x178 1x2`,
+			"A runtime, probe or node of site-a has failed"},
+		{`fieldplane_active_alarms{namespace="site-a",reason="RuntimeNotReady",priority="Medium"} _x178 1x2`, ""},
+		{`fieldplane_active_alarms{namespace="site-a",reason="ProbeLost",priority="Low"} 1x180
+		  fieldplane_active_alarms{namespace="site-a",reason="Held",priority="Medium"} 1x180`, ""},
+	},
 	"FieldplaneHoldSlow": {
 		{`fieldplane_unit_hold_latency_seconds_bucket{le="1"} 0x180
 		  fieldplane_unit_hold_latency_seconds_bucket{le="2.5"} 0x175 10x4

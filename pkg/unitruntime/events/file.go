@@ -84,8 +84,10 @@ func (l *Log) keepFile(ctx context.Context, alarms func() []runtimeapi.Alarm) {
 	for notify.Tick(ctx, l.clock, savePeriod, nil /* changed */) {
 		l.mu.Lock()
 		hasNewEvents := l.last() != saved.Next.Number
-		// The saved time shows after a crash since when the Unit was not observed.
-		savedTimeIsOld := l.observing && l.clock.Since(saved.Time) >= idleSavePeriod
+		// The saved time shows after a crash since when the Unit was not observed. All runtimes of a node renew it in the same second, so
+		// that their files share one write to the disk.
+		inSamePeriod := l.clock.Now().Truncate(idleSavePeriod).Equal(saved.Time.Truncate(idleSavePeriod))
+		savedTimeIsOld := l.observing && !inSamePeriod
 		due := hasNewEvents || savedTimeIsOld
 		if due {
 			saved = l.list(len(l.waiting))

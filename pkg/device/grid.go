@@ -6,9 +6,9 @@ import (
 )
 
 // gridSpacing is the distance between the moments of a Grid.
-const gridSpacing = 250 * time.Millisecond
+const gridSpacing = 500 * time.Millisecond
 
-// Grid has the four moments of each second at which a program sends its periodic requests. Waking the process costs more CPU time than a
+// Grid has the two moments of each second at which a program sends its periodic requests. Waking the process costs more CPU time than a
 // request, so all devices share these moments. The first device sets them, so they differ between programs. The zero value is ready to use.
 //
 // Only the first request to a device is moved. Shorter periods would delay a fault: five periods of 0.98 s miss a fault time of 5 s.

@@ -11,7 +11,7 @@ import (
 )
 
 // Req: P-16
-func TestFirstChecksShareFourMoments(t *testing.T) {
+func TestFirstChecksShareTwoMoments(t *testing.T) {
 	var grid Grid
 	now := time.UnixMilli(0)
 	assert.EqualValues(t, 630, grid.align(time.UnixMilli(630), now, time.Second).UnixMilli(), "the first device")
@@ -19,7 +19,7 @@ func TestFirstChecksShareFourMoments(t *testing.T) {
 	for delay := range int64(1000) {
 		moments[grid.align(time.UnixMilli(delay), now, time.Second).UnixMilli()]++
 	}
-	assert.Equal(t, map[int64]int{130: 250, 380: 250, 630: 250, 880: 250}, moments)
+	assert.Equal(t, map[int64]int{130: 500, 630: 500}, moments)
 	assert.Equal(t, now, grid.align(now, now, 100*time.Millisecond), "a period that does not fit")
 }
 
@@ -30,8 +30,8 @@ func TestOnlyRoutineChecksLoseTheirDrift(t *testing.T) {
 	m.debounce.connectivity = connected
 	corrected := func(started int64) int64 { return m.WithoutDrift(time.UnixMilli(started)).UnixMilli() }
 	require.Zero(t, corrected(0))
-	assert.EqualValues(t, 250, corrected(253))
-	assert.EqualValues(t, 320, corrected(320))
+	assert.EqualValues(t, 500, corrected(503))
+	assert.EqualValues(t, 570, corrected(570))
 	m.failing = true
-	assert.EqualValues(t, 253, corrected(253))
+	assert.EqualValues(t, 503, corrected(503))
 }

@@ -2,6 +2,7 @@ package podspec
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -142,7 +143,19 @@ func (l Load) Size() Size {
 // running pod even if that pod is large enough.
 func SetSize(pod *corev1.Pod, template corev1.PodTemplateSpec, size Size) {
 	pod.Spec.Containers[0].Resources.Requests = requests(pod, template, size)
+	limitCores(&pod.Spec.Containers[0])
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, SizeAnnotation, size.String())
+}
+
+// limitCores lets a container with a small CPU request use only one core at a time. With more, Go wakes several threads for each bit of
+// work, which takes a sixth of its CPU time. Unlike a CPU limit, this never pauses the process.
+func limitCores(container *corev1.Container) {
+	const smallMilliCPU = 50
+	oneCore := corev1.EnvVar{Name: "GOMAXPROCS", Value: "1"}
+	container.Env = slices.DeleteFunc(container.Env, func(variable corev1.EnvVar) bool { return variable == oneCore })
+	if container.Resources.Requests.Cpu().MilliValue() <= smallMilliCPU {
+		container.Env = append(container.Env, oneCore)
+	}
 }
 
 // SameRequests reports whether a pod from Build would have its requests also in another size, for example because the template sets them.

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"slices"
 	"testing"
 	"time"
 
@@ -132,4 +133,19 @@ func TestTemplateOverridesAndLimitsTheSize(t *testing.T) {
 		assert.Equal(t, want.size, DescribeSize(pod))
 		assert.Contains(t, pod.Spec.Containers[0].Env, corev1.EnvVar{Name: "GOMEMLIMIT", Value: want.heap})
 	}
+}
+
+func TestOnlySmallRequestsGetOneCore(t *testing.T) {
+	hasOneCore := func(pod *corev1.Pod) bool {
+		return slices.Contains(pod.Spec.Containers[0].Env, corev1.EnvVar{Name: "GOMAXPROCS", Value: "1"})
+	}
+	p := ofUnit()
+	pod := Build(p)
+	for name, want := range map[string]bool{"xs": true, "s": true, "m": false, "xxl": false} {
+		SetSize(pod, p.Template, sizeNamed(name))
+		assert.Equal(t, want, hasOneCore(pod), name)
+	}
+	p.Template = parsed(t,
+		"{apiVersion: v1, kind: PodTemplate, template: {spec: {containers: [{name: unit-runtime, resources: {requests: {cpu: 1}}}]}}}")
+	assert.False(t, hasOneCore(Build(p)), "with the administrator's request")
 }

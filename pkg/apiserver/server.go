@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
+	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
 	cliflag "k8s.io/component-base/cli/flag"
@@ -99,6 +100,9 @@ type Server struct {
 	HostClient    kubernetes.Interface
 	HostInformers kubeinformers.SharedInformerFactory
 
+	// subresourceHost has its own rate limit. Each watch of tags reads a pod, and consoles open hundreds of watches after a failure.
+	// That must not delay the controllers or the leader election.
+	subresourceHost typedcorev1.CoreV1Interface
 	// index follows Informers, for admission and controllers.
 	index *sharedindex.Index
 	// bundles reads the Secrets of TalosClusters.
@@ -208,7 +212,7 @@ func configureOpenAPI(config *genericapiserver.RecommendedConfig) {
 
 func (s *Server) subresources(settings Settings) Subresources {
 	talos := s.Client.TalosV1alpha1()
-	host := s.HostClient.CoreV1()
+	host := s.subresourceHost
 	configurations := configuration.NewReader(talos, s.bundles, settings.DialMachine)
 	return Subresources{
 		Journal:   settings.Journal,
@@ -227,11 +231,14 @@ func (s *Server) subresources(settings Settings) Subresources {
 	}
 }
 
-// connectHost creates the client and the informers for the host cluster: the Kubernetes cluster whose API this server extends.
+// connectHost creates the clients and the informers for the host cluster: the Kubernetes cluster whose API this server extends.
 func (s *Server) connectHost(settings Settings, config *genericapiserver.RecommendedConfig) error {
 	client, err := kubernetes.NewForConfig(settings.Host)
 	if err != nil {
 		return fmt.Errorf("client for the host cluster: %w", err)
+	}
+	if s.subresourceHost, err = typedcorev1.NewForConfig(settings.Host); err != nil {
+		return fmt.Errorf("client for subresources: %w", err)
 	}
 	config.ClientConfig = settings.Host
 	config.SharedInformerFactory = kubeinformers.NewSharedInformerFactory(client, 0)

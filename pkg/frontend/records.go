@@ -7,6 +7,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/digits"
 )
 
 // RecordTimeFormat is the format of local times. It includes the date, because a night shift spans two days.
@@ -109,7 +110,7 @@ func describeServerEvent(record *physical.JournalRecord) string {
 	case physical.RecordRun:
 		return describeRun(record, changes)
 	case physical.RecordWrite:
-		return "Write " + cmp.Or(changes, record.Subject)
+		return describeWrite(record)
 	case physical.RecordEdit:
 		return join(": ", join(" ", cmp.Or(describeObject(record), "Unit"), verb), changes)
 	case physical.RecordOverride:
@@ -170,6 +171,15 @@ func describeTransition(record *physical.JournalRecord) string {
 		return record.Action
 	}
 	return join(" → ", record.Changes[0].From, record.Action)
+}
+
+// describeWrite rounds the previous value, which a device has reported. The new value stays as the user has entered it.
+func describeWrite(record *physical.JournalRecord) string {
+	record = record.DeepCopy()
+	for i, change := range record.Changes {
+		record.Changes[i].From = digits.Shorten(change.From)
+	}
+	return "Write " + cmp.Or(RecordChanges(record), record.Subject)
 }
 
 func describeRun(record *physical.JournalRecord, changes string) string {

@@ -1,8 +1,6 @@
 package frontend
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,9 +10,6 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
-
-// maxIncidents is the number of different holds, and of different alarms, that the head of a report lists.
-const maxIncidents = 10
 
 // BatchSelectors select the first record of each run of a batch.
 func BatchSelectors(batch string) fields.Set {
@@ -156,42 +151,6 @@ func (r *RunReport) Facts(zone *time.Location) []RunFact {
 	}
 	add("Rules", append(rules, omitted)...)
 	return facts
-}
-
-// summarizeIncidents returns a line for each hold or alarm. Equal ones share the line of the first, so that a chattering alarm hides no
-// other alarm.
-func summarizeIncidents(records []physical.JournalRecord, zone *time.Location) []string {
-	var texts []string
-	firstAt := map[string]time.Time{}
-	counts := map[string]int{}
-	for _, record := range records {
-		text := describeIncident(&record)
-		if counts[text] == 0 {
-			texts = append(texts, text)
-			firstAt[text] = record.OccurredAt.In(zone)
-		}
-		counts[text] += max(1, int(record.Count))
-	}
-	var lines []string
-	for i, text := range texts {
-		if i == maxIncidents {
-			return append(lines, fmt.Sprintf("and %d more: see the records", len(texts)-i))
-		}
-		line := firstAt[text].Format(RecordTimeFormat) + " " + text
-		if counts[text] > 1 {
-			line += fmt.Sprintf(", %d times", counts[text])
-		}
-		lines = append(lines, line)
-	}
-	return lines
-}
-
-func describeIncident(record *physical.JournalRecord) string {
-	if record.Type == physical.RecordAlarm {
-		return join(" ", cmp.Or(record.Message, AlarmSource(record)), parentheses(string(record.Priority)))
-	}
-	event, message := describeHold(record)
-	return join(dash, event, message)
 }
 
 // IsDoneStep reports whether a record is a step that has succeeded. Reports show these only on request.

@@ -171,10 +171,10 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		alarm.Subject = machinename.Of(machine)
 	}
 	if seen := status.Acknowledgement; seen != nil {
-		alarm.Acknowledged = &Remark{User: seen.Actor, Reason: seen.Reason, Time: milliseconds(&seen.AcknowledgedAt)}
+		alarm.Acknowledged = &Remark{User: userLabel(seen.Actor), Reason: seen.Reason, Time: milliseconds(&seen.AcknowledgedAt)}
 	}
 	if shelf := status.Shelf; shelf != nil {
-		alarm.Shelved = &Remark{User: shelf.Actor, Reason: shelf.Reason, Time: milliseconds(&shelf.Until)}
+		alarm.Shelved = &Remark{User: userLabel(shelf.Actor), Reason: shelf.Reason, Time: milliseconds(&shelf.Until)}
 	}
 	return alarm
 }

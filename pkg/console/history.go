@@ -139,6 +139,9 @@ func historyOf(unit *physical.Unit, recent, states, writes records, now time.Tim
 	history := History{
 		JournalHead: recent.head(), Entries: recent.entries(now.Location()), Start: start, States: statesOf(unit, states, start),
 	}
+	for i, entry := range history.Entries {
+		history.Entries[i].User = userLabel(entry.User)
+	}
 	history.Problem = cmp.Or(recent.problem, states.problem, writes.problem)
 	history.addGaps(states)
 	history.addHoldEvents()

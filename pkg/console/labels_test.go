@@ -49,3 +49,19 @@ func TestBoolsHaveWords(t *testing.T) {
 		assert.Equal(t, test.texts, rows[0].Texts, name)
 	}
 }
+
+// Req: I-16
+func TestOnlyTheJournalShowsAccountsOfStations(t *testing.T) {
+	const account = "system:serviceaccount:site-a:station-desk.operator"
+	alarm := alarmsOf(plantOf(raised("held", "Unit/mixing", high, func(a *physical.Alarm) {
+		a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: account}
+		a.Status.Shelf = &physical.AlarmShelf{Actor: account}
+	}))).list[0]
+	assert.Equal(t, "Station desk", alarm.Acknowledged.User)
+	assert.Equal(t, "Station desk", alarm.Shelved.User)
+
+	listed := records{items: []physical.JournalRecord{{Actor: account}}}
+	assert.Equal(t, "Station desk", historyOf(&physical.Unit{}, listed, records{}, records{}, now).Entries[0].User)
+	_, entries := journalOf(listed, records{}, Filter{}, now.Location())
+	assert.Equal(t, account, entries[0].User, "the filter needs the exact name")
+}

@@ -3,6 +3,8 @@ package console
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -98,4 +100,17 @@ func (s *session) followTags(current *snapshot) {
 		}
 		s.streams[key(unit)] = s.startStream(unit, only)
 	}
+}
+
+// valuesProblem returns why some visible Units get no values, or "". It leaves out a lost runtime, which the tile itself reports.
+func (s *session) valuesProblem() string {
+	for _, key := range slices.Sorted(maps.Keys(s.streams)) {
+		if _, _, problem := s.streams[key].tags(); problem != "" {
+			return problem
+		}
+	}
+	if len(s.visibleUnits) > maxStreams {
+		return fmt.Sprintf("A page shows the values of at most %d tiles. Zoom in, or use a smaller window.", maxStreams)
+	}
+	return ""
 }

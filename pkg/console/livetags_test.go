@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -98,4 +99,31 @@ func TestRefusedTagsAreExplained(t *testing.T) {
 		assert.False(t, live)
 		assert.Contains(t, problem, "no role")
 	})
+}
+
+// Req: R-01
+func TestPlantExplainsTilesWithoutValues(t *testing.T) {
+	for name, test := range map[string]struct {
+		tiles   int
+		err     error
+		problem string
+	}{
+		"a whole site":   {200, apierrors.NewServiceUnavailable("the runtime starts"), "^$"},
+		"too many tiles": {maxStreams + 1, apierrors.NewServiceUnavailable("the runtime starts"), "at most"},
+		"a full server":  {1, apierrors.NewTooManyRequests("no room", 5), "No room"},
+		"no permission":  {1, apierrors.NewForbidden(physical.Resource("units"), "0", errors.New("no role")), "no role"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			target := frontend.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+				return nil, test.err
+			}}
+			s := &session{cluster: newCluster(t.Context(), frontend.RealTimers(), target), streams: map[string]*stream{}}
+			for i := range test.tiles {
+				s.visibleUnits = append(s.visibleUnits, strconv.Itoa(i))
+			}
+			s.followTags(plantOf())
+			synctest.Wait()
+			assert.Regexp(t, test.problem, s.valuesProblem(), name)
+		})
+	}
 }

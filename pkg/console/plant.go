@@ -16,6 +16,8 @@ type PlantHead struct {
 	// Machines has the alarms about machines, and Notices what machines wait for.
 	Machines SomeAlarms `json:"machines"`
 	Notices  []Notice   `json:"notices,omitempty"`
+	// ValuesProblem is the reason if some tiles get no values.
+	ValuesProblem string `json:"valuesProblem,omitempty"`
 }
 
 func plantHeadOf(s *snapshot, a *alarms) PlantHead {

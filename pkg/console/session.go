@@ -19,8 +19,8 @@ const (
 	sendTimeout = 5 * time.Second
 	// maxRequest is the size of the largest request of a page.
 	maxRequest = 64 << 10
-	// maxStreams is the number of Units whose values a page can show at once. That covers the tiles in and near a screen of 1920 × 1080.
-	maxStreams = 120
+	// maxStreams is the number of Units whose values a page can show at once. A screen of 3840 × 2160 has room for so many tiles.
+	maxStreams = 200
 	// maxActions is the number of actions of a page that may wait for the cluster. Stop commands are counted separately.
 	maxActions = 100
 )

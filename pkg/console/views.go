@@ -42,7 +42,9 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	case PageDevices:
 		return viewOf(scanRows(current), deviceRows(current, now), func(row DeviceRow) string { return row.Name })
 	default:
-		return viewOf(plantHeadOf(current, a), s.plantRows(current, a, now), func(row UnitRow) string { return row.Name })
+		head := plantHeadOf(current, a)
+		head.ValuesProblem = s.valuesProblem()
+		return viewOf(head, s.plantRows(current, a, now), func(row UnitRow) string { return row.Name })
 	}
 }
 

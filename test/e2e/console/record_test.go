@@ -154,3 +154,12 @@ func TestPageReportsWhatItCannotRead(t *testing.T) {
 	}
 	browser.Run(t, "unreadable.mjs", s.serve(t), nil)
 }
+
+// Req: U-04
+func TestUnreadableUnitsDoNotLookNormal(t *testing.T) {
+	s := dayShift(t)
+	s.client.PrependReactor("list", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, nil, apierrors.NewForbidden(physical.Resource("units"), "", nil)
+	})
+	browser.Run(t, "unreadable-units.mjs", s.serve(t), nil)
+}

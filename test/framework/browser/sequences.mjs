@@ -63,7 +63,7 @@ await run(async page => {
   await tag('drains/batch-size').getByText('450 l').waitFor()
   await page.getByLabel('New value of drains/batch-size').fill('2687.736324101625')
   await page.keyboard.press('Enter')
-  await tag('drains/batch-size').getByText('2687.74 l').waitFor()
+  await tag('drains/batch-size').getByText('2687.736 l').waitFor()
 
   // On a telephone, the level and HOLD stay in view.
   await page.setViewportSize({ width: 390, height: 664 })

@@ -74,7 +74,9 @@ function First({ alarm, site }: { alarm: Alarm; site: string }) {
 }
 
 // Abnormal announces the Units that may be out of sight.
-function Abnormal({ of: { abnormal, site, ready } }: { of: Frame }) {
+function Abnormal({ of }: { of: Frame }) {
+  const { abnormal, site, denied } = of
+  const seesAll = known(of) && !denied?.includes('units')
   const showAll = () => {
     search.value = ''
     onlyAbnormal.value = true
@@ -93,7 +95,7 @@ function Abnormal({ of: { abnormal, site, ready } }: { of: Frame }) {
           {counted(abnormal.count, 'abnormal Unit')}
         </a>
       ) : (
-        ready && !outage.value && <span class="dim">No Unit of {site} is abnormal.</span>
+        seesAll && <span class="dim">No Unit of {site} is abnormal.</span>
       )}
     </div>
   )

@@ -429,6 +429,7 @@ export interface TimedOverride {
 export interface PlantHead extends SomeAlarms {
   machines: SomeAlarms
   notices?: Notice[]
+  valuesProblem?: string
 }
 export interface UnitRow extends Standing {
   description?: string

@@ -16,20 +16,23 @@ const around = { width: 40, height: 176 }
 export function Plant() {
   const plant = head.value as PlantHead
   const units = order.value.map(name => row<UnitRow>(name)!.value).sort(byPlace)
+  const { site, denied } = frame.value!
+  const empty = denied?.includes('units') ? `The Units of ${site} are not known.` : `The site ${site} has no Unit.`
   // A forgotten search must not hide Units later.
   useEffect(() => () => void (search.value = ''), [])
   return (
     <>
       <div class="overview">
         <h1>{counted(units.length, 'Unit')}</h1>
-        <States of={units} notices={plant.notices?.length ?? 0} />
+        <States of={units} notices={plant.notices?.length ?? 0} lacksValues={Boolean(plant.valuesProblem)} />
         <label>
           <input type="checkbox" checked={onlyAbnormal} onChange={event => (onlyAbnormal.value = event.currentTarget.checked)} />
           Only abnormal
         </label>
         <Search of={search} label="Search Units" />
       </div>
-      {units.length ? <Tiles units={units} /> : <p class="empty">The site {frame.value!.site} has no Unit.</p>}
+      {units.length ? <Tiles units={units} /> : <p class="empty">{empty}</p>}
+      {plant.valuesProblem && <p class="warning">Some tiles get no values. {plant.valuesProblem}</p>}
       {plant.alarms?.length ? (
         <section class={`panel ${urgencyOf(plant)}`}>
           <h2>Alarms that affect no Unit</h2>
@@ -48,7 +51,7 @@ export function Plant() {
 }
 
 // States counts the Units in each state, and the notices below the tiles. The usual states are always there, and keep their places.
-function States({ of, notices }: { of: UnitRow[]; notices: number }) {
+function States({ of, notices, lacksValues }: { of: UnitRow[]; notices: number; lacksValues: boolean }) {
   const byState = Map.groupBy(of, stateWord)
   const unsafe = of.filter(unit => unit.notSafe).length
   return (
@@ -61,6 +64,7 @@ function States({ of, notices }: { of: UnitRow[]; notices: number }) {
       <RestartMany units={of} />
       {unsafe > 0 && <b class="unsafe">NOT SAFE {unsafe}</b>}
       {notices > 0 && <a href={to(frame.value!.site, 'machines')}>{counted(notices, 'notice')}</a>}
+      {lacksValues && <span class="flag">values missing</span>}
     </p>
   )
 }

@@ -32,10 +32,11 @@ export function clock(at: number): string {
   return then.toDateString() === new Date(now.value).toDateString() ? time : `${then.toLocaleDateString('en-CA')} ${time}`
 }
 
-// rounded returns the value of a tag for display. A fraction with more than 7 digits is rounded to 6, but keeps its whole part.
+// rounded returns the value of a tag for display. Like the Go package digits, it keeps 6 significant digits and at least 3 decimals, so
+// that a large meter reading still shows a small rise.
 export function rounded({ value, type }: TagValue) {
   const number = Number(value)
   const isFraction = type !== 'string' && /^-?\d+\.\d+(e-\d+)?$/.test(value)
-  if (!isFraction || Number(number.toPrecision(7)) === number) return value
-  return Math.abs(number) < 1e6 ? String(Number(number.toPrecision(6))) : number.toFixed(0)
+  const short = Number(Math.abs(number) < 100 ? number.toPrecision(6) : number.toFixed(3))
+  return isFraction && short !== number ? String(short) : value
 }

@@ -600,7 +600,7 @@ func TestChecksAreSpreadOverPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		var mu sync.Mutex
-		quarters := map[int64]int{}
+		var halves [2]int
 		began := time.Now()
 		var entries []string
 		for i := range 200 {
@@ -608,7 +608,7 @@ func TestChecksAreSpreadOverPeriod(t *testing.T) {
 			s.device(endpoint).setCheck(func(context.Context) (driver.Answer, error) {
 				mu.Lock()
 				defer mu.Unlock()
-				quarters[int64(time.Since(began)/(250*time.Millisecond))]++
+				halves[time.Since(began)%time.Second/(500*time.Millisecond)]++
 				return driver.Answer{}, nil
 			})
 			entries = append(entries, entry(fmt.Sprintf("m%d", i), endpoint, 1))
@@ -617,8 +617,8 @@ func TestChecksAreSpreadOverPeriod(t *testing.T) {
 		time.Sleep(999 * time.Millisecond)
 		mu.Lock()
 		defer mu.Unlock()
-		for quarter, n := range quarters {
-			assert.InDelta(t, 50, n, 20, quarter)
+		for half, n := range halves {
+			assert.InDelta(t, 100, n, 20, half)
 		}
 	})
 }

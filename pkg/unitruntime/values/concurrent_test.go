@@ -115,24 +115,20 @@ func (d slowDevice) others(module string, requests int, period time.Duration) []
 	return tags
 }
 
-// gaps measures the longest time between two Good readings of a tag.
+// gaps measures the longest time between two Good readings of the tag level.
 type gaps struct {
 	mu      sync.Mutex
 	last    time.Time
 	longest time.Duration
 }
 
-func (u *unit) watchGaps(name string) *gaps {
-	g := &gaps{}
-	u.store.AddObserver(func(readings []Reading) {
-		if slices.ContainsFunc(readings, func(r Reading) bool { return r.Tag.Name == name && r.Good }) {
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			g.longest = max(g.longest, time.Since(g.last))
-			g.last = time.Now()
-		}
-	})
-	return g
+func (g *gaps) observe(readings []Reading) {
+	if slices.ContainsFunc(readings, func(r Reading) bool { return r.Tag.Name == "level" && r.Good }) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.longest = max(g.longest, time.Since(g.last))
+		g.last = time.Now()
+	}
 }
 
 // take returns the longest gap since the last call.
@@ -188,7 +184,7 @@ func TestConditionIsReadOnTimeBesideManyTags(t *testing.T) {
 			d := slowDevices[protocol](p, line.requests, line.delay, 0)
 			share()
 			u := p.newUnit(uint64(line.requests))
-			level := u.watchGaps("level")
+			level := &u.gaps
 			neighbour := u.arrange(d, owner, line.requests)
 			time.Sleep(4 * time.Second)
 			level.take()
@@ -225,7 +221,7 @@ func TestIgnoredAddressLeavesConditionGood(t *testing.T) {
 		d := slowDevices[protocol](p, 8, 10*time.Millisecond, 5)
 		share()
 		u := p.newUnit(3)
-		level := u.watchGaps("level")
+		level := &u.gaps
 		neighbour := u.arrange(d, owner, 8)
 		within(t, 4*time.Second, "the first value", func() bool { return u.status("level").Good() })
 		level.take()
@@ -335,7 +331,7 @@ func TestLostProbeLeavesTimeForConditions(t *testing.T) {
 			d := start(p, 200, 40*time.Millisecond, 0)
 			p.share(true, "a")
 			u := p.newUnit(1)
-			level := u.watchGaps("level")
+			level := &u.gaps
 			neighbour := u.arrange(d, "other Unit", 200)
 			time.Sleep(20 * time.Second)
 			p.stopProbe()
@@ -376,7 +372,7 @@ func TestNeighboursLeaveTimeForConditions(t *testing.T) {
 			neighbour = p.newUnit(2 + seed)
 			neighbour.apply([]string{"a"}, false, d.others("a", 1, time.Second)...)
 		}
-		gaps := u.watchGaps("level")
+		gaps := &u.gaps
 		time.Sleep(10 * time.Second)
 		gaps.take()
 		output := driver.Channel{Address: "V1", DataType: driver.Int16}
@@ -394,7 +390,7 @@ func TestOutputIsReadOnTimeBesideManyTags(t *testing.T) {
 		d := slowDevices["modbus"](p, requests, 40*time.Millisecond, 0)
 		p.share(shared, "a", "b")
 		u := p.newUnit(1)
-		output := u.watchGaps("level")
+		output := &u.gaps
 		u.apply([]string{"a", "b"}, false, append(d.others("a", requests, time.Second), asOutput(d.level()))...)
 		time.Sleep(4 * time.Second)
 		output.take()
@@ -410,7 +406,7 @@ func TestManyOutputsDoNotDelayACondition(t *testing.T) {
 		d := slowDevices["modbus"](p, requests, 40*time.Millisecond, 0)
 		p.share(shared, "a", "b")
 		u := p.newUnit(1)
-		level := u.watchGaps("level")
+		level := &u.gaps
 		tags := []string{d.level()}
 		for _, entry := range d.others("a", requests, time.Second) {
 			tags = append(tags, asOutput(entry))
@@ -439,7 +435,7 @@ func TestAlarmIsReadOnTimeBesideManyTags(t *testing.T) {
 			d := start(p, requests, 40*time.Millisecond, 0)
 			p.share(shared, "a")
 			u := p.newUnit(1)
-			level := u.watchGaps("level")
+			level := &u.gaps
 			u.apply([]string{"a"}, false, append(d.others("a", requests, time.Second), withAlarm(d.level()))...)
 			time.Sleep(20 * time.Second)
 			level.take()

@@ -114,6 +114,7 @@ type unit struct {
 	*Devices
 	plant *plant
 	store *Store
+	gaps  gaps
 }
 
 func (p *plant) newUnit(seed uint64) *unit {
@@ -125,6 +126,7 @@ func (p *plant) newUnit(seed uint64) *unit {
 		p.t.Cleanup(via.Close)
 	}
 	u := &unit{plant: p, store: NewStore(clock.RealClock{})}
+	u.store.AddObserver(u.gaps.observe)
 	u.Devices = NewDevices(Options{
 		Open: func(m config.Module) (driver.Device, error) {
 			if m.Shared {

@@ -52,7 +52,7 @@ func TestRuntimesTakeTurnsWithoutTheProbe(t *testing.T) {
 			var running sync.WaitGroup
 			for i, u := range units {
 				running.Go(func() {
-					level := u.watchGaps("level")
+					level := &u.gaps
 					time.Sleep(2 * time.Second)
 					level.take()
 					for value := range values {
@@ -178,7 +178,7 @@ func TestRejectedS7ConnectionWaitsForItsTurn(t *testing.T) {
 			u := p.newUnit(seed)
 			u.apply([]string{"a"}, true, tagEntry("level", "a", "DB1.DBW0", time.Second))
 			running.Go(func() {
-				level := u.watchGaps("level")
+				level := &u.gaps
 				time.Sleep(10 * time.Second)
 				level.take()
 				time.Sleep(30 * time.Second)

@@ -608,7 +608,7 @@ func TestChecksAreSpreadOverPeriod(t *testing.T) {
 			s.device(endpoint).setCheck(func(context.Context) (driver.Answer, error) {
 				mu.Lock()
 				defer mu.Unlock()
-				halves[time.Since(began)%time.Second/(500*time.Millisecond)]++
+				halves[time.Since(began)/(500*time.Millisecond)]++
 				return driver.Answer{}, nil
 			})
 			entries = append(entries, entry(fmt.Sprintf("m%d", i), endpoint, 1))

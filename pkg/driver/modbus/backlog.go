@@ -22,6 +22,8 @@ type backlog struct {
 	since time.Time
 	// busyUntil is when the gateway will probably have finished, or zero if there is no estimate.
 	busyUntil time.Time
+	// underestimated is true if a working unit has timed out although it got the extra time.
+	underestimated bool
 }
 
 // recordSilence adds a request that has timed out to the backlog, and estimates until when the gateway stays busy with it.
@@ -31,6 +33,9 @@ func (e *endpoint) recordSilence(u *unit, sent time.Time) {
 	// gatewayWait was measured from an exception of the gateway. Forget it if no such exception has come for a long time.
 	if time.Since(e.exceptionAt) > slowFor {
 		e.gatewayWait = 0
+	}
+	if !u.suspect && !e.backlog.busyUntil.IsZero() {
+		e.backlog.underestimated = true
 	}
 	// There are two estimates of how long the gateway will wait: the time for which this unit blocked it last time, and gatewayWait, which
 	// is used only for the first request of a backlog. The larger estimate applies, plus a quarter as a margin.
@@ -57,7 +62,7 @@ func (e *endpoint) endBacklog(gatewayWasBusy bool) {
 	defer e.mu.Unlock()
 	if e.backlog.blocker != nil {
 		blocked := min(maxBlocked, time.Since(e.backlog.since))
-		if !gatewayWasBusy {
+		if !gatewayWasBusy && !e.backlog.underestimated {
 			// The gateway had finished at some unknown time before this request. So blocked is only an upper limit, which may lower the
 			// previous estimate but must not raise it.
 			blocked = min(blocked, e.backlog.blocker.blockedFor)

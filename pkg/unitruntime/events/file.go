@@ -17,7 +17,7 @@ const (
 	tick = maxPause / 4
 	// The file is written every savePeriod while new events arrive. Otherwise its time is renewed every idleSavePeriod.
 	savePeriod     = time.Second
-	idleSavePeriod = 30 * time.Second
+	idleSavePeriod = time.Minute
 )
 
 // savedEvents is the content of the file. The modification time of the file is a newer value for CompleteUntil, because setting that time
@@ -84,10 +84,8 @@ func (l *Log) keepFile(ctx context.Context, alarms func() []runtimeapi.Alarm) {
 	for notify.Tick(ctx, l.clock, savePeriod, nil /* changed */) {
 		l.mu.Lock()
 		hasNewEvents := l.last() != saved.Next.Number
-		// The saved time shows after a crash since when the Unit was not observed. All runtimes of a node renew it in the same second, so
-		// that their files share one write to the disk.
-		inSamePeriod := l.clock.Now().Truncate(idleSavePeriod).Equal(saved.Time.Truncate(idleSavePeriod))
-		savedTimeIsOld := l.observing && !inSamePeriod
+		// The saved time shows after a crash since when the Unit was not observed.
+		savedTimeIsOld := l.observing && l.clock.Since(saved.Time) >= idleSavePeriod
 		due := hasNewEvents || savedTimeIsOld
 		if due {
 			saved = l.list(len(l.waiting))

@@ -163,3 +163,15 @@ func TestUnreadableUnitsDoNotLookNormal(t *testing.T) {
 	})
 	browser.Run(t, "unreadable-units.mjs", s.serve(t), nil)
 }
+
+// Req: R-01
+func TestMissingValuesAreExplainedUntilTheyReturn(t *testing.T) {
+	s := dayShift(t)
+	s.full.Store(true)
+	browser.Run(t, "missing-values.mjs", s.serve(t), map[string]func() error{
+		"room": func() error {
+			s.full.Store(false)
+			return nil
+		},
+	})
+}

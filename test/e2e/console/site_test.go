@@ -44,6 +44,8 @@ type site struct {
 	speed float64
 	// cut is true while nothing answers.
 	cut atomic.Bool
+	// full is true while the server has no room for watches of tags.
+	full atomic.Bool
 	// answers delays the answer to each command, unless it is nil.
 	answers chan struct{}
 	tags    map[string][]physical.TagValue
@@ -216,6 +218,9 @@ func (c fastClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
 
 // watchTags sends all tags of a Unit, and then each second those that change.
 func (s *site) watchTags(ctx context.Context, _, unit string, _ ...string) (watch.Interface, error) {
+	if s.full.Load() {
+		return nil, apierrors.NewTooManyRequests("no room for more watches", 1)
+	}
 	events := make(chan watch.Event)
 	stream := watch.NewProxyWatcher(events)
 	tags := s.tags[unit]

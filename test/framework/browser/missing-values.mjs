@@ -1,0 +1,10 @@
+// The server has no room for watches of tags. The page says so, and recovers without a reload.
+import { run, step } from './page.mjs'
+
+await run(async page => {
+  const flag = page.getByText('values missing')
+  await flag.waitFor()
+  await page.getByText('No room for more watches').waitFor()
+  await step('room')
+  await flag.waitFor({ state: 'detached' })
+})

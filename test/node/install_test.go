@@ -75,10 +75,7 @@ func TestChartOnRealNodes(t *testing.T) {
 //
 // Req: I-02, I-05
 func TestBundleOnRealNodes(t *testing.T) {
-	file := os.Getenv("BUNDLE")
-	if file == "" {
-		t.Skip("there is no release to test: make test-node BUNDLE=FILE")
-	}
+	file := requireBundle(t)
 	folder := t.TempDir()
 	// fieldplane_v0.2.0_bundle.tar has the folder fieldplane-v0.2.0.
 	script := filepath.Join(folder, strings.NewReplacer("_bundle.tar", "", "_", "-").Replace(filepath.Base(file)), "install.sh")
@@ -100,6 +97,15 @@ func TestBundleOnRealNodes(t *testing.T) {
 		}},
 		{"uninstall", func(t *testing.T, _ *modbustest.Device) { uninstall(t, manifests, before) }},
 	})
+}
+
+// requireBundle returns the bundle of the release to test, and skips the test if there is none.
+func requireBundle(t *testing.T) string {
+	file := os.Getenv("BUNDLE")
+	if file == "" {
+		t.Skip("there is no release to test: make test-node BUNDLE=FILE")
+	}
+	return file
 }
 
 // step is a part of a test. It needs the steps before it.
@@ -351,6 +357,11 @@ func cutPower(t *testing.T, device *modbustest.Device) {
 
 func failPower(t *testing.T, device *modbustest.Device) {
 	cutPower(t, device)
+	restartUnit(t, device)
+}
+
+// restartUnit restarts the held Unit, and writes its speed.
+func restartUnit(t *testing.T, device *modbustest.Device) {
 	// The new server may not have measured the device yet.
 	harness.Within(time.Minute).Until(t, func() string {
 		if output, err := try(t, "kubectl fieldplane restart mixing --reason=test -n site"); err != nil {

@@ -36,11 +36,8 @@ func TestOneComputerAsDocumented(t *testing.T) {
 	runOnFirstNode(t, folder, images+"list --quiet name~=fieldplane | xargs -r "+images+"remove")
 	writePlant(t, folder, device)
 
-	output := runOnFirstNode(t, folder, strings.NewReplacer(
-		"0.1.0", provideBundle(t, folder), "amd64", runtime.GOARCH, "192.0.2.5", nodes[0].address(), "site-a", "site",
-		// The node shares this folder with the machine that runs the test.
-		"/usr/local/bin", folder,
-	).Replace(strings.Join(page.Blocks("sh"), "")))
+	adapt := pageAdapter(folder, provideBundle(t, folder))
+	output := runOnFirstNode(t, folder, adapt.Replace(strings.Join(page.Blocks("sh"), "")))
 	assert.Regexp(t, `unit-runtime@.*pinned=pinned`, runOnFirstNode(t, folder, images+"list"))
 
 	origin := "https://" + nodes[0].address() + ":30443"
@@ -56,9 +53,65 @@ func TestOneComputerAsDocumented(t *testing.T) {
 		return testkit.Unless(strings.Contains(actors, "site:station-desk.operator"), "the journal names %q", actors)
 	})
 
+	eraseComputer(t)
+}
+
+// Req: I-16, L-07
+func TestReplaceComputerAsDocumented(t *testing.T) {
+	requireBundle(t)
+	page := docs.Open(t, "../../docs/howto/install-on-one-computer.md")
+	folder := t.TempDir()
+	device := newDevice(t)
+	kubectl(t, "cordon node-2")
+	defer kubectl(t, "uncordon node-2")
+	adapt := pageAdapter(folder, provideBundle(t, folder))
+	preparation := page.Block("^tar") + page.Block("^CONSOLE=") + page.Block("^kind: PersistentVolume")
+	installation := page.Block("^helm upgrade")
+
+	runOnFirstNode(t, folder, adapt.Replace(preparation+installation))
+	kubectl(t, "create namespace site")
+	runUnit(t, device)
+	takeBackups(t)
+	runOnFirstNode(t, folder, "cp -r /var/lib/fieldplane/backups .")
+	eraseComputer(t)
+	// A computer that fails leaves the drive running.
+	device.Unit(1).SetHolding(0, 1450)
+
+	lastSteps := page.Block("station enrol") + page.Block("backup fetch")
+	runOnFirstNode(t, folder, adapt.Replace(preparation+page.Block("snapshot restore")+installation+lastSteps))
+	kubectl(t, "-n site wait unit/mixing --for=jsonpath={.status.state}=Held --timeout=1m")
+	expect(t, device, 7)
+	assert.Contains(t, strings.Fields(kubectl(t, "-n site get journalrecords -o jsonpath={.items[*].action}")), "START")
+	restartUnit(t, device)
+	eraseComputer(t)
+}
+
+// takeBackups waits for new backups of the store and the journal. A server that starts without their status takes them at once.
+func takeBackups(t *testing.T) {
+	const status = " -n fieldplane-system configmap/fieldplane-store-backup"
+	kubectl(t, "delete"+status)
+	kubectl(t, "-n fieldplane-system rollout restart deployment/fieldplane-apiserver")
+	waitForServer(t)
+	kubectl(t, "wait --timeout=1m --for=create"+status)
+	kubectl(t, "wait --timeout=1m --for=jsonpath={.data.name}"+status)
+	kubectl(t, `wait --timeout=1m --for=jsonpath={.data.journal\.name}`+status)
+}
+
+// eraseComputer removes the installation of the page, with its data and backups.
+func eraseComputer(t *testing.T) {
 	kubectl(t, "fieldplane stop mixing --reason=test -n site")
 	run(t, chart.uninstall)
 	deleteData(t)
+	runOnFirstNode(t, "/", "rm -r /var/lib/fieldplane")
+}
+
+// pageAdapter replaces the example values of the page with those of the test.
+func pageAdapter(folder, release string) *strings.Replacer {
+	return strings.NewReplacer(
+		"0.1.0", release, "amd64", runtime.GOARCH, "192.0.2.5", nodes[0].address(), "site-a", "site",
+		// The node shares this folder with the machine that runs the test.
+		"/usr/local/bin", folder,
+	)
 }
 
 // runOnFirstNode runs a shell script in a folder, and returns its output. Programs in the folder come first.

@@ -22,6 +22,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 )
 
+const ctrImages = "ctr --namespace=k8s.io images "
+
 // The commands of the page run on the first node. The test itself is the browser on another computer.
 //
 // Req: I-16
@@ -31,14 +33,12 @@ func TestOneComputerAsDocumented(t *testing.T) {
 	device := newDevice(t)
 	kubectl(t, "cordon node-2")
 	defer kubectl(t, "uncordon node-2")
-	// Other tests have loaded the images.
-	const images = "ctr --namespace=k8s.io images "
-	runOnFirstNode(t, folder, images+"list --quiet name~=fieldplane | xargs -r "+images+"remove")
+	forgetImages(t)
 	writePlant(t, folder, device)
 
 	adapt := pageAdapter(folder, provideBundle(t, folder))
 	output := runOnFirstNode(t, folder, adapt.Replace(strings.Join(page.Blocks("sh"), "")))
-	assert.Regexp(t, `unit-runtime@.*pinned=pinned`, runOnFirstNode(t, folder, images+"list"))
+	assert.Regexp(t, `unit-runtime@.*pinned=pinned`, runOnFirstNode(t, folder, ctrImages+"list"))
 
 	origin := "https://" + nodes[0].address() + ":30443"
 	browser := newBrowser(t, origin, filepath.Join(folder, "console-ca.crt"))
@@ -64,6 +64,7 @@ func TestReplaceComputerAsDocumented(t *testing.T) {
 	device := newDevice(t)
 	kubectl(t, "cordon node-2")
 	defer kubectl(t, "uncordon node-2")
+	forgetImages(t)
 	adapt := pageAdapter(folder, provideBundle(t, folder))
 	preparation := page.Block("^tar") + page.Block("^CONSOLE=") + page.Block("^kind: PersistentVolume")
 	installation := page.Block("^helm upgrade")
@@ -84,6 +85,15 @@ func TestReplaceComputerAsDocumented(t *testing.T) {
 	assert.Contains(t, strings.Fields(kubectl(t, "-n site get journalrecords -o jsonpath={.items[*].action}")), "START")
 	restartUnit(t, device)
 	eraseComputer(t)
+}
+
+// forgetImages removes the images that other tests have left on the first node. It also removes the kubelet's records of them: once the
+// kubelet has pulled an image, it asks a registry before it uses that image under another name.
+func forgetImages(t *testing.T) {
+	nodes[0].StopKubelet()
+	runOnFirstNode(t, "/", ctrImages+"list --quiet name~=fieldplane | xargs -r "+ctrImages+"remove")
+	runOnFirstNode(t, "/", "rm -rf /var/lib/kubelet/image_manager")
+	require.NoError(t, nodes[0].StartKubelet(t.Context()))
 }
 
 // takeBackups waits for new backups of the store and the journal. A server that starts without their status takes them at once.

@@ -20,10 +20,11 @@ export KUBERNETES=source
 plain() { # WORD
 	local module packages
 	for module in . test; do
-		packages=$(git -C $module grep -l "^func Benchmark$1" -- '*_test.go' ':!test' | xargs -r dirname | sort -u | sed 's|^|./|')
+		mapfile -t packages < <(git -C $module grep -l "^func Benchmark$1" -- '*_test.go' ':!test' |
+			xargs -r dirname | sort -u | sed 's|^|./|')
 		# vet would analyze all dependencies first.
-		[ -z "$packages" ] || go -C $module test -vet=off -tags extended -run '^$' -bench "^Benchmark$1" -benchtime 1x -p 1 -timeout 90m \
-			$packages
+		[ ${#packages[@]} = 0 ] || go -C $module test -vet=off -tags extended -run '^$' -bench "^Benchmark$1" -benchtime 1x -p 1 -timeout 90m \
+			"${packages[@]}"
 	done
 }
 
@@ -34,7 +35,8 @@ if [ "$run" = --page ]; then
 elif [ -z "$previous" ]; then
 	test/build.sh
 elif [ -d "$previous" ]; then
-	export FIELDPLANE_PROGRAMS=$(realpath "$previous")
+	FIELDPLANE_PROGRAMS=$(realpath "$previous")
+	export FIELDPLANE_PROGRAMS
 else
 	source=$PWD/_local/bench-previous
 	rm -rf "$source"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs go build and shows how many packages are compiled.
-# On a terminal one line is updated; elsewhere a line is added each minute. If all packages are
+# On a terminal one line is updated; elsewhere a line is added every 30 s. If all packages are
 # already compiled, nothing is printed.
 #
 #   hack/build.sh OUTPUT [FLAG...] PACKAGE...
@@ -10,7 +10,7 @@ shift
 
 go build -v -o "$output" "$@" 2>&1 | {
 	compiled=0 total=0 reported=0 partial=''
-	interval=60 start='' end='\n' clear=''
+	interval=30 start='' end='\n' clear=''
 	[ ! -t 1 ] || { interval=1 start='\r' end='\033[K' clear='\r\033[K'; }
 
 	report() {
@@ -25,7 +25,7 @@ go build -v -o "$output" "$@" 2>&1 | {
 			line=$partial$line partial=''
 			case $line in
 			# A line with other characters is an error or a download.
-			*[!A-Za-z0-9./_~+-]*) printf "$clear" && echo "$line" >&2 ;;
+			*[!A-Za-z0-9./_~+-]*) printf %b "$clear" && echo "$line" >&2 ;;
 			*)
 				if [ "$compiled" = 0 ]; then
 					total=$(go list -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' "$@" | grep -c .) || true
@@ -44,5 +44,5 @@ go build -v -o "$output" "$@" 2>&1 | {
 		fi
 		[ "$compiled" = 0 ] || [ $((SECONDS - reported)) -lt "$interval" ] || report
 	done
-	printf "$clear"
+	printf %b "$clear"
 }

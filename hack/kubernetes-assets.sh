@@ -11,6 +11,9 @@ folder=$PWD/_local/kubernetes-$version
 
 fail() { echo "$1" >&2 && exit 1; }
 
+# The version is part of a path that this script deletes.
+[[ $version =~ ^[0-9.]+$ ]] || fail "The Kubernetes version $version is not valid. Use a version such as 1.30."
+
 # An interrupted download leaves only some programs. On a Linux without glibc, none of them runs.
 programs_run() {
 	for program in kube-apiserver kube-controller-manager kube-scheduler; do

@@ -56,6 +56,7 @@ func TestBuildChoosesKubernetes(t *testing.T) {
 		"a chosen version":                 {"export KUBERNETES=1.30", "1.30"},
 		"a chosen version with newer data": {"data 1.34; export KUBERNETES=1.30", "refused"},
 		"a chosen version that fails":      {"export KUBERNETES=1.30 CUT=1", "refused"},
+		"a path as version":                {"export KUBERNETES=1.30/../../../neighbour", "refused"},
 		"no version":                       {"export KUBERNETES=newest", "refused"},
 	} {
 		t.Run(name, func(t *testing.T) {

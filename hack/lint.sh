@@ -18,7 +18,8 @@ status=0
 golangci run ./... || status=1
 # The omitted packages only start programs of Kubernetes. The linters would analyze all of it.
 packages=$(go -C test list -tags extended,robustness -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$')
-(cd test && lint_tools $packages) || status=1
+mapfile -t directories <<<"$packages"
+(cd test && lint_tools "${directories[@]}") || status=1
 (cd hack/release && lint_tools ./...) || status=1
 (cd test/interop/gitops/argo && lint_tools ./...) || status=1
 exit $status

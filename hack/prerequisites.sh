@@ -1,20 +1,22 @@
 #!/usr/bin/env bash
-# Installs the programs that tests and checks need and that are not Go modules.
-# That takes root and apt; otherwise it prints the packages that are missing.
+# Checks the programs that tests and checks need and that are not Go modules. It downloads those from conda-forge into _local.
+# For missing Debian packages, it prints the install command. With INSTALL_PACKAGES=true or CI=true, root runs that command.
 #
-#   hack/prerequisites.sh verify|race|bench-long|extended|acceptance|node|talos|fresh
+#   hack/prerequisites.sh format|codegen|verify|race|bench-long|extended|acceptance|node|talos|fresh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 missing=()
 need() { # PACKAGES COMMAND...: the packages are missing if the command fails.
-	local packages=$1
+	local packages
+	read -ra packages <<<"$1"
 	shift
-	"$@" >/dev/null 2>&1 || missing+=($packages)
+	"$@" >/dev/null 2>&1 || missing+=("${packages[@]}")
 }
 need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: the suite $1 creates namespaces, so it needs root." >&2 && exit 1; }; }
 need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
 need_npm() { need "nodejs npm" npm --version; }
+need_protoc() { need protobuf-compiler protoc --version; }
 from_conda() { # FOLDER PROGRAM PACKAGE
 	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
 	[ -x "_local/$1/bin/$2" ] || micromamba create --quiet --yes --prefix "$PWD/_local/$1" --override-channels --channel conda-forge "$3"
@@ -26,9 +28,12 @@ need_backup_programs() {
 }
 
 case $1 in
+format) need_npm ;;
+codegen) need_protoc ;;
 verify)
 	need_npm
-	need protobuf-compiler protoc --version
+	need_protoc
+	need shellcheck shellcheck --version
 	;;
 race) need_gcc ;;
 bench-long)
@@ -51,6 +56,7 @@ extended)
 	need jq jq --version
 	need openssl openssl version
 	need "mosquitto mosquitto-clients" test -x /usr/sbin/mosquitto -a -x /usr/bin/mosquitto_sub
+	need socat socat -V
 	need strace strace --version
 	need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
 	# Debian's packages belong to Debian's python3.
@@ -84,7 +90,7 @@ fresh)
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 
-if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+if [ "${INSTALL_PACKAGES:-${CI:-}}" != true ] || [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
 	echo "prerequisites: packages are missing. As root: apt-get install --no-install-recommends ${missing[*]}" >&2
 	exit 1
 fi

@@ -12,5 +12,5 @@ release=_local/release/$version
 bundle=$(mktemp -d)
 trap 'rm -r "$bundle"' EXIT
 tar -xf "$release/fieldplane_${version}_bundle.tar" -C "$bundle" --strip-components 1
-"$bundle/install.sh" --registry ghcr.io/fieldplane --images-only
+"$bundle/install.sh" --registry registry.invalid/fieldplane --images-only
 gh release create "$version" --draft --verify-tag --generate-notes "$release"/*

@@ -6,6 +6,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 repo=$PWD
+module=github.com/fieldplane/fieldplane
 . hack/env.sh
 
 # With -short, testkit.Cases selects fewer cases, and testkit.Nightly skips its test. make nightly sets ALL_CASES.
@@ -15,35 +16,28 @@ short=-short
 # The suites of make test.
 
 suite_unit() {
-	GOGC=400 report unit_tests
+	report unit_tests
 }
 
 unit_tests() {
-	local flags=(-json -p 2 -parallel 8 -timeout 30m "$short")
-	# make run compiles the product in the module test. In the root module, Go would compile it again.
-	local product
-	product=$(go list ./...)
-	cd test
-	# bench, integration and node start clusters. Go's cache does not see files outside the module, so tests that read them always run.
-	local package cached=() uncached=()
-	for package in $(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | grep -vE '/(bench|integration|node)$'); do
-		if grep -qF '"../..' "$package"/*.go; then uncached+=("$package"); else cached+=("$package"); fi
+	local product others package cached=() uncached=()
+	# Without -find, Go would download the dependencies of all packages.
+	product=$(go list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) || return
+	others=$(go -C test list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) || return
+	mapfile -t cached <<<"$product"
+	for package in $others; do
+		# These packages start clusters.
+		[[ ! $package =~ /(bench|integration|node)$ ]] || continue
+		# Go's cache does not see files outside the module, so tests that read them always run.
+		if grep -qF '"../..' "${package#"$module"/}"/*.go; then uncached+=("$package"); else cached+=("$package"); fi
 	done
-	# Both groups run side by side, because the longest package uses only one processor. They would both compile the product.
-	go list -export $product >/dev/null
-	local results=$repo/_local/log/unit-uncached.json
-	(
-		trap - INT
-		go test "${flags[@]}" -count=1 "${uncached[@]}" >"$results"
-	) &
-	go test "${flags[@]}" "${cached[@]}" $product || failed=1
-	wait $! || failed=1
-	cat "$results"
+	without_clusters -skip "$(marked_names)" "${cached[@]}" || failed=1
+	without_clusters -skip "$(marked_names)" -count=1 "${uncached[@]}"
 }
 
 suite_integration() {
 	test/build.sh
-	report with_clusters -timeout 10m "$short" ./integration
+	report with_clusters -timeout 10m "$short" -skip "$(marked_names)" ./integration
 }
 
 # The other suites of .ci/run.
@@ -58,15 +52,22 @@ suite_extended() {
 }
 
 extended_tests() {
+	local packages
+	mapfile -t packages < <(marked_packages | grep -v /integration$)
+	without_clusters -count=1 -run "$(marked_names)" "${packages[@]}" || failed=1
+	with_clusters -timeout 10m "$short" -run "$(marked_names)" ./integration || failed=1
+
 	# Run three packages at a time. With four clusters on two cores, a server can be so slow that START expires.
 	local flags=(-timeout 45m -p 3 -parallel 4 -tags extended -exec "$repo/hack/unless-passed.sh")
 	# No request may end the server, so these tests of make test run again with all their cases.
 	local hostile='^(FuzzRequests|TestLimitsHoldOnEveryRoute)$'
-	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)|$hostile" $(extended_packages .) || failed=1
+	mapfile -t packages < <(extended_packages .)
+	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)|$hostile" "${packages[@]}" || failed=1
 	go -C hack/release test -json ./... || failed=1
+	mapfile -t packages < <(extended_packages test)
 	# The longest packages start first. Go ignores their second mention.
 	with_clusters "${flags[@]}" "$short" -run "$(extended_names test)" ./e2e/units ./demo/fieldplane-local ./talos/acceptance \
-		./e2e/{lifecycle,server,chain,console,outputs,controlroom} ./interop/opcua $(extended_packages test)
+		./e2e/{lifecycle,server,chain,console,outputs,controlroom} ./interop/opcua "${packages[@]}"
 }
 
 suite_node() {
@@ -111,7 +112,7 @@ suite_robustness() {
 }
 
 suite_mutants() {
-	go -C test test -count=1 -timeout 30m -v ./robustness/mutants -build
+	go -C test test -tags robustness -count=1 -timeout 30m -v ./robustness/mutants
 }
 
 suite_outage() {
@@ -160,6 +161,12 @@ suite_vulnerabilities() {
 # in_test runs tests of the module test. Go must not cache them, because it does not know the programs that they start.
 in_test() { go -C test test -json -count=1 "$@"; }
 
+# make run compiles the product in the module test. In the root module, Go would compile it again.
+without_clusters() {
+	# One more job keeps the processors busy while a test waits.
+	GOGC=400 go -C test test -json -p "$(build_jobs $(($(nproc) + 1)) '')" -parallel 8 -timeout 30m "$short" "$@"
+}
+
 # Both settings save processor time in the host clusters.
 with_clusters() { GOGC=300 ETCD_UNSAFE_NO_FSYNC=true in_test "$@"; }
 
@@ -172,24 +179,45 @@ extended_files() (cd "$1" && grep -rl --include='*_test.go' --exclude-dir={test,
 extended_packages() { extended_files "$1" | xargs dirname | sort -u; }
 extended_names() { echo "^($(extended_files "$1" | (cd "$1" && xargs grep -ohP '^func \KTest\w+') | sort -u | paste -sd'|'))\$"; }
 
+# These functions find the slow tests, which have the line //test:extended above them. make test-extended runs them instead of make test.
+# go test selects by name, so both targets treat all tests with such a name alike.
+grep_tests() { grep -r --include='*_test.go' --exclude-dir=node_modules "$@" apis cmd hack pkg test; }
+marked() { grep_tests -hx -A1 //test:extended | grep -oP '^func \K\w+' | sort -u | paste -sd'|'; }
+marked_names() { echo "^($(marked))\$"; }
+marked_packages() { grep_tests -lE "^func ($(marked))\(" | xargs dirname | sort -u | sed "s|^|$module/|"; }
+
 # report runs a command that prints the JSON of go test. It prints a line for each package, then the skipped tests, the failures
-# and the counts. The command sets failed=1 to continue after a failure.
+# and the counts, which it also saves for hack/test-total.sh. The command sets failed=1 to continue after a failure.
 report() {
 	local gotestsum=$repo/_local/bin/gotestsum failed=0
 	# go tool ignores the compiler settings, and would compile the standard library again.
 	go -C hack/tools build -o "$gotestsum" gotest.tools/gotestsum
 	mkdir -p _local/log
-	{ "$@" && exit $failed; } |
-		"$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$suite.json" --raw-command -- cat
+	local save_counts="sh -c 'echo \$TESTS_TOTAL \$TESTS_FAILED \$TESTS_SKIPPED >>_local/log/test-counts'"
+	{ "$@" && exit $failed; } | "$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$suite.json" \
+		--post-run-command "$save_counts" --raw-command -- cat
+}
+
+# show_progress prints a line every 30 s, until its input is closed. Compiling and slow packages print nothing for minutes.
+show_progress() {
+	local finished
+	SECONDS=0
+	while read -rt 30 || [ $? -gt 128 ]; do
+		finished=$(grep -scE '"Action":"(pass|fail|skip)".*"Test":' "_local/log/$suite.json") || true
+		printf '   %s: %d:%02d min%s\n' "$suite" $((SECONDS / 60)) $((SECONDS % 60)) "${finished:+, $finished tests finished}"
+	done
 }
 
 for suite in "${@:-}"; do
 	if ! declare -F "suite_$suite" >/dev/null; then
-		echo "run-tests: there is no suite \"$suite\". Choose from:" $(compgen -A function suite_ | sed 's/^suite_//') >&2
+		echo "run-tests: there is no suite \"$suite\". Choose from: $(compgen -A function suite_ | sed 's/^suite_//' | xargs)" >&2
 		exit 2
 	fi
 done
 for suite; do
 	echo "== $suite"
-	("suite_$suite")
+	rm -f "_local/log/$suite.json"
+	exec 3> >(show_progress)
+	("suite_$suite") 3>&-
+	exec 3>&-
 done

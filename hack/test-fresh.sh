@@ -4,13 +4,14 @@
 #
 #   hack/test-fresh.sh [COMMAND...]   COMMAND instead of make run and make test
 #
-#   FRESH_AS=root                     as root, for commands that install packages
+#   FRESH_AS=root                     as root, for commands with INSTALL_PACKAGES=true
 #   FRESH_SHARE_GO=1                  start with this machine's Go caches, to save the compiling
 #   FRESH_MIRROR=URL FRESH_SUITE=NAME another Debian than the one that this machine's apt uses
 #
 # Shared caches hide one thing: a module that can no longer be downloaded. Go
 # finds compiled packages by the content of all inputs, the compiler's version
 # included, and results of tests are not shared.
+# shellcheck disable=SC2016 # Inner shells and apt expand these strings.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 repo=$PWD

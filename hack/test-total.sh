@@ -1,31 +1,23 @@
-# A shell that loads this file ends with one line: "N passed, N failed, N skipped". The line sums the results that hack/run-tests.sh
-# has written since then. Subtests count as tests. Load it in the root of the repository:
+# shellcheck shell=sh
+# A shell that loads this file ends with one line: "N passed, N failed, N skipped". The line sums the counts that the suites of
+# hack/run-tests.sh have printed since then. Subtests count as tests. Load it in the root of the repository:
 #
 #   . hack/test-total.sh
 print_test_total() { # EXIT_STATUS
-	find _local/log -maxdepth 1 -name '*.json' -newer "$tests_began" -exec cat {} + | awk -v status="$1" '
-		# field returns a field of an event of go test. The output of a test cannot match, because its quotes are escaped.
-		function field(name,    parts) {
-			if (!match($0, "\"" name "\":\"[^\"]*")) return ""
-			split(substr($0, RSTART, RLENGTH), parts, "\"")
-			return parts[4]
-		}
-		/"Action":"(pass|skip)"/ && /"Test":"/ { count[field("Action")]++ }
-		/"Action":"fail"/ {
-			# A package can fail without a failed test: it does not compile, or its time is up.
-			if (field("Test") != "" || !has_failed[field("Package")]) count["fail"]++
-			has_failed[field("Package")] = 1
-		}
+	awk -v status="$1" -v earlier="$earlier_suites" '
+		NR > earlier { total += $1; failed += $2; skipped += $3 }
 		END {
+			# A package can fail before its first test.
+			passed = total > failed + skipped ? total - failed - skipped : 0
 			# So can a step outside the tests, such as a linter.
-			if (status != 0 && count["fail"] == 0) count["fail"] = 1
-			printf "%d passed, %d failed, %d skipped\n", count["pass"], count["fail"], count["skip"]
-		}'
-	rm -f "$tests_began"
+			if (status != 0 && failed == 0) failed = 1
+			printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
+		}' _local/log/test-counts
 }
 
 mkdir -p _local/log
-tests_began=$(mktemp _local/log/began.XXXXXX)
+touch _local/log/test-counts
+earlier_suites=$(wc -l <_local/log/test-counts)
 trap 'print_test_total $?' EXIT
 # A signal is a failure too.
 trap 'exit 130' INT

@@ -9,9 +9,8 @@ tidy_with_kubernetes() (
 	cd "$1"
 	go mod tidy
 	version=$(go list -m -f '{{.Version}}' k8s.io/api)
-	for module in $(awk '$1 ~ /^k8s\.io\// && $2 == "v0.0.0" { print $1 }' "$(go list -m -f '{{.GoMod}}' k8s.io/kubernetes)"); do
-		go mod edit -require="$module@$version"
-	done
+	awk '$1 ~ /^k8s\.io\// && $2 == "v0.0.0" { print $1 }' "$(go list -m -f '{{.GoMod}}' k8s.io/kubernetes)" |
+		xargs -I MODULE go mod edit -require="MODULE@$version"
 	go mod download
 )
 

@@ -13,7 +13,7 @@ sed -n 's/^- \(.*\.yaml\)$/\1/p' "$base/kustomization.yaml" | grep -vxE "$templa
 	{
 		echo "# Generated from $base/$file by make codegen."
 		sed -e 's/namespace: fieldplane-system$/namespace: {{ .Release.Namespace }}/' \
-			-e "s|'ghcr.io/fieldplane/'|'{{ .Values.image.registry }}/'|" \
+			-e "s|'registry.invalid/fieldplane/'|'{{ .Values.image.registry }}/'|" \
 			-e 's|^\( *\)app.kubernetes.io/part-of: fieldplane$|&\n\1{{- include "fieldplane.labels" $ \| nindent 4 }}|' "$base/$file"
 	} >"$templates/$file"
 done

@@ -15,10 +15,6 @@ versioned=(./apis/physical/v1alpha1 ./apis/talos/v1alpha1)
 types=(k8s.io/apimachinery/pkg/api/resource k8s.io/apimachinery/pkg/runtime k8s.io/apimachinery/pkg/types
 	k8s.io/apimachinery/pkg/util/intstr k8s.io/apimachinery/pkg/version time)
 
-command -v protoc >/dev/null || {
-	echo "update-codegen: protoc is missing; install Debian's protobuf-compiler or protoc 3.21 or newer" >&2
-	exit 1
-}
 mkdir -p "$tools"
 (cd hack/tools && go build -o "$tools/" tool)
 export PATH=$tools:$PATH
@@ -54,11 +50,11 @@ echo "validation"
 # validation-gen finds only when it may write to it: give it a copy.
 cp -r "$(go list -m -f '{{.Dir}}' k8s.io/apimachinery)" "$tree/apimachinery"
 chmod -R u+w "$tree/apimachinery"
-printf 'go %s\nuse %s\nreplace k8s.io/apimachinery => %s\n' \
+printf 'go %s\nuse "%s"\nreplace k8s.io/apimachinery => "%s"\n' \
 	"$(go list -m -f '{{.GoVersion}}')" "$root" "$tree/apimachinery" >"$tree/go.work"
 GOWORK="$tree/go.work" validation-gen --go-header-file "$boilerplate" --output-file zz_generated.validations.go \
 	--lint-rules=known-tags-only \
-	$(printf -- '--readonly-pkg %s ' "${types[@]}" "$module/apis/scalar") \
+	"${types[@]/#/--readonly-pkg=}" --readonly-pkg="$module/apis/scalar" \
 	k8s.io/apimachinery/pkg/apis/meta/v1/validation "${versioned[@]}"
 
 echo "openapi"
@@ -67,7 +63,7 @@ openapi-gen --go-header-file "$boilerplate" \
 	--output-dir generated/openapi --output-pkg "$module/generated/openapi" \
 	--output-file zz_generated.openapi.go --output-model-name-file zz_generated.model_name.go \
 	--report-filename generated/openapi/violations.list \
-	$(printf -- '--readonly-pkg %s ' "${types[@]}" k8s.io/apimachinery/pkg/apis/meta/v1) \
+	"${types[@]/#/--readonly-pkg=}" --readonly-pkg=k8s.io/apimachinery/pkg/apis/meta/v1 \
 	./apis/scalar "${versioned[@]}" \
 	k8s.io/apimachinery/pkg/apis/meta/v1 k8s.io/apimachinery/pkg/runtime k8s.io/apimachinery/pkg/version \
 	k8s.io/apimachinery/pkg/api/resource k8s.io/apimachinery/pkg/util/intstr

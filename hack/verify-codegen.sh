@@ -17,6 +17,6 @@ ln -s "$PWD/_local/tools" "$copy/_local/tools"
 stale=$(for dir in apis generated artifacts/{chart,monitoring,schemas}; do diff -rq "$dir" "$copy/$dir" 2>&1 || true; done)
 if [ -n "$stale" ]; then
 	echo "verify-codegen: generated code is stale. Run make codegen and commit the result:" >&2
-	sed "s|$copy/||g; s/^/  /" <<<"$stale" >&2
+	echo "${stale//"$copy/"/}" >&2
 	exit 1
 fi

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks that need no test to run: format, the direction of imports, the versions
+# Checks that need no test to run: format, shell scripts, the direction of imports, the versions
 # of modules, requirements, workflows, generated files and the linters.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -7,14 +7,18 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . hack/env.sh
 hack/prerequisites.sh verify
 step() { printf 'verify: %s\n' "$1"; }
+sources() { git ls-files --cached --others --exclude-standard "$@" | grep -vxFf <(git ls-files --deleted); }
 
 step format
-unformatted=$(git ls-files -co --exclude-standard '*.go' | xargs -r ls -d 2>/dev/null | xargs -r gofmt -l)
+unformatted=$(sources '*.go' | xargs -r gofmt -l)
 if [ -n "$unformatted" ]; then
 	printf 'verify: run make format for:\n%s\n' "$unformatted" >&2
 	exit 1
 fi
 hack/format-web.sh --check || { echo "verify: run hack/format-web.sh" >&2; exit 1; }
+
+step "shell scripts"
+sources '*.sh' .ci/run | xargs shellcheck --external-sources
 
 step "module versions"
 hack/verify-modules.sh

@@ -76,7 +76,7 @@ func compare(requirements []requirement, tests map[string][]string) error {
 			return fmt.Errorf("%s has only nightly tests: add one without testkit.Nightly", r.id)
 		}
 		if strings.ContainsAny(r.id[:1], coreAreas) && !slices.ContainsFunc(tests[r.id], isInMakeTest) {
-			return fmt.Errorf("%s has no test that make test runs: add one without a build tag", r.id)
+			return fmt.Errorf("%s has no test that make test runs: add one without a build tag or //test:extended", r.id)
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(tests)) {

@@ -28,7 +28,7 @@ func TestSlow(t *testing.T) { testkit.Nightly(t, "TestOne") }
 func TestMain(m *testing.M) {
 	// Req: A-02
 }
-`
+` + "// Req: U-03\n//\n//test:extended\nfunc TestMarked(t *testing.T) {}\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "x_test.go"), []byte(source), 0o600))
 	long := "//go:build extended\n\npackage x\n\n// Req: U-01\nfunc TestLong(t *testing.T) {}\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "long_test.go"), []byte(long), 0o600))
@@ -40,6 +40,7 @@ func TestMain(m *testing.M) {
 	}
 	assert.Equal(t, []string{filepath.ToSlash(dir) + ": TestLong" + longSuffix}, tests["U-01"])
 	assert.Equal(t, []string{filepath.ToSlash(dir) + ": TestSlow" + nightlySuffix}, tests["U-02"])
+	assert.Equal(t, []string{filepath.ToSlash(dir) + ": TestMarked" + longSuffix}, tests["U-03"])
 	assert.Empty(t, tests["A-02"], "want none because TestMain is not a test")
 }
 

@@ -54,7 +54,7 @@ func findTests(root string) (map[string][]string, error) {
 				entry := filepath.ToSlash(filepath.Dir(path)) + ": " + test.Name.Name
 				if isNightly(test) {
 					entry += nightlySuffix
-				} else if hasBuildTag(file) || strings.HasPrefix(test.Name.Name, "Benchmark") {
+				} else if hasBuildTag(file) || isExtended(test) || strings.HasPrefix(test.Name.Name, "Benchmark") {
 					entry += longSuffix
 				}
 				if !slices.Contains(tests[id], entry) {
@@ -73,6 +73,11 @@ func findTests(root string) (map[string][]string, error) {
 // hasBuildTag reports whether a file belongs to one of the long suites.
 func hasBuildTag(file *ast.File) bool {
 	return len(file.Comments) > 0 && longTag.MatchString(file.Comments[0].List[0].Text)
+}
+
+// isExtended reports whether a directive moves a test to make test-extended.
+func isExtended(test *ast.FuncDecl) bool {
+	return test.Doc != nil && test.Doc.List[len(test.Doc.List)-1].Text == "//test:extended"
 }
 
 // isNightly reports whether a test calls testkit.Nightly.

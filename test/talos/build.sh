@@ -34,15 +34,18 @@ add_libraries() { # ROOT PROGRAM...
 	for library in $(ldd "$@" | grep -oP '\s\K/\S+(?= \()' | sort -u); do install -D "$library" "$root$library"; done
 }
 add_programs() { # ROOT FOLDER PROGRAM...
-	local root=$1 folder=$2
+	local root=$1 folder=$2 program
 	shift 2
-	install -D -t "$root$folder" "$@"
-	add_libraries "$root" "$@"
+	for program; do
+		program=$(type -P "$program")
+		install -D -t "$root$folder" "$program"
+		add_libraries "$root" "$program"
+	done
 }
 
 base=$out/base
 new_root "$base"
-add_programs "$base" /usr/bin $(type -P mount umount nft sleep)
+add_programs "$base" /usr/bin mount umount nft sleep
 add_libraries "$base" "$out"/kubernetes/*/bin/kubelet
 install -m 644 /etc/protocols "$base/etc"
 echo root:x:0:0::/: >"$base/etc/passwd"
@@ -81,8 +84,8 @@ for module; do
 	install "$bin/machined" "$root/usr/bin/init"
 	install -t "$root/usr/bin" "$bin"/{containerd,containerd-shim-runc-v2} "$out/bin/runc"
 	install -D -t "$root/usr/local/lib/containers/hardware" "$out/bin/hardware"
-	add_programs "$root" /usr/libexec "$(type -P runc)"
+	add_programs "$root" /usr/libexec runc
 	add_programs "$root" /opt/cni/bin /usr/lib/cni/{bridge,host-local,loopback}
 	# boot.sh needs these after it has changed the root.
-	add_programs "$root" /usr/bin $(type -P umount setpriv env)
+	add_programs "$root" /usr/bin umount setpriv env
 done

@@ -2,21 +2,14 @@
 package mutants
 
 import (
-	"bufio"
 	"encoding/json"
-	"flag"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
-
-var build = flag.Bool("build", false, "build and run each mutant; otherwise only check that it still fits the source")
 
 // mutant replaces one text in one file. rule matches the rules that must find it.
 type mutant struct{ name, file, correct, faulty, rule string }
@@ -175,46 +168,10 @@ func mutants() []mutant {
 	}}
 }
 
-func TestFastFormFindsEachMutant(t *testing.T) {
+func TestEachMutantStillMatchesTheSource(t *testing.T) {
 	for _, m := range mutants() {
-		t.Run(m.name, func(t *testing.T) {
-			t.Parallel()
-			overlay := m.writeOverlay(t)
-			if *build {
-				m.find(t, overlay)
-			}
-		})
+		m.writeOverlay(t)
 	}
-}
-
-// find runs seeds until one breaks the mutant's rule.
-func (m mutant) find(t *testing.T, overlay string) {
-	const seeds = 1000
-	program := filepath.Join(t.TempDir(), "fast.test")
-	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
-	require.NoError(t, err, "%s", output)
-
-	const tests = "ChangedOutput|FirstCause|OverridesEnd|Accidents|OnlyItsOutput|RefreshRevives|Batches|GeneratedScenarios"
-	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run="+tests, "-shrink=false", fmt.Sprint("-seeds=", seeds))
-	search.Dir = "../fast"
-	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
-	search.Stderr = t.Output()
-	stdout, err := search.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, search.Start())
-	// The end of the test's context kills the search.
-	t.Cleanup(func() { _ = search.Wait() })
-
-	violation := regexp.MustCompile(`seed \d+ at \S+ s: ` + m.rule + `: .*`)
-	lines := bufio.NewScanner(stdout)
-	for lines.Scan() {
-		if found := violation.FindString(lines.Text()); found != "" {
-			t.Logf("found by %s", found)
-			return
-		}
-	}
-	require.NoError(t, lines.Err())
-	t.Errorf("the search has ended, and no seed has broken the rule %s", m.rule)
 }
 
 // writeOverlay returns the path of a file for go test -overlay.

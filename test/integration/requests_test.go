@@ -21,12 +21,13 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/test/framework/harness"
 	"github.com/fieldplane/fieldplane/test/framework/installation"
 )
 
-// secretsOfACluster generates a cluster's secrets bundle once, because this takes seconds.
-var secretsOfACluster = sync.OnceValues(func() ([]byte, error) { return render.GenerateBundle("v1.13") })
+// secretsOfACluster returns the secrets bundle that all tests share.
+var secretsOfACluster = sync.OnceValues(rendertest.GenerateBundle)
 
 // bindClusterRole binds a user to a shipped ClusterRole in a namespace, and waits until the kube-apiserver applies it.
 func bindClusterRole(t testing.TB, namespace, user, clusterRole, verb, resource string) versioned.Interface {

@@ -110,6 +110,9 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	bound, err := pods.Get(t.Context(), waitForModule("valve", v1alpha1.ModuleOnline).Status.ProbePodName, metav1.GetOptions{})
 	require.NoError(t, err)
 	assert.Equal(t, "node-2", bound.Spec.NodeName)
+	controllers, err := client.Controllers(u.namespace).List(t.Context(), metav1.ListOptions{})
+	require.NoError(t, err)
+	require.Len(t, controllers.Items, 1, "want only the declared Controller")
 
 	t.Log("A Unit runs, and an operator reads and writes its tags.")
 	u.apply(mixingUnit)
@@ -128,6 +131,9 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	u.pluginSoon("write", "mixing", "mixer/valve=60", "--reason", "more flow")
 	assert.Equal(t, "north", waitForUnit(v1alpha1.UnitRunning, v1alpha1.ConditionEquipmentHealthy).Labels["area"])
 	assert.EqualValues(t, 1200, pump.Holding(output))
+
+	// The server stays up from here on, so other tests can run during the waits.
+	t.Parallel()
 
 	t.Log("A silent device holds the Unit, and the other device gets its hold value.")
 	history := harness.RecordObject[*v1alpha1.Unit](t, "mixing", units.Watch)

@@ -66,7 +66,9 @@ func TestInvalidResourceVersionOptionsAreRefused(t *testing.T) {
 		}
 		if k.kind == "Unit" { // this takes 3 s
 			future := metav1.ListOptions{ResourceVersion: "999999999", ResourceVersionMatch: notOlder}
-			_, err := client.List(t.Context(), future)
+			// By default, the client would retry ten times.
+			err := env.Admin(t).PhysicalV1alpha1().RESTClient().Get().Namespace(namespace).Resource("units").
+				SpecificallyVersionedParams(&future, metav1.ParameterCodec, metav1.SchemeGroupVersion).MaxRetries(0).Do(t.Context()).Error()
 			require.True(t, apierrors.IsTimeout(err), "a list of the future: %v", err)
 			assert.True(t, apierrors.HasStatusCause(err, metav1.CauseTypeResourceVersionTooLarge), "a list of the future: %v", err)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -90,7 +91,7 @@ func TestGenSecretsCreatesSecretOfCluster(t *testing.T) {
 			s := newSession(plugintest.PlantCluster(), plugintest.PendingMachine())
 			s.Input = test.input
 			s.NoTerminal = true
-			s.GenerateSecrets = render.GenerateBundle
+			s.GenerateSecrets = func(string) ([]byte, error) { return rendertest.GenerateBundle() }
 			s.Run(t, append([]string{"cluster", "gen-secrets", "plant"}, test.args...)...).WantOK(t)
 			secret, dryRun := secretWrite(t, s)
 			assert.False(t, dryRun)

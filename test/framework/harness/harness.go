@@ -1,4 +1,4 @@
-// Package harness runs one real cluster with fieldplane for all tests of a package. Each test uses its own namespace.
+// Package harness runs one real control plane with fieldplane for all tests of a package. Each test uses its own namespace.
 package harness
 
 import (
@@ -184,7 +184,9 @@ func (e *Env) Kubectl(t testing.TB, input string, args ...string) (string, error
 	t.Helper()
 	command := exec.CommandContext(t.Context(), filepath.Join(e.BinDir, "kubectl"),
 		append([]string{"--kubeconfig", e.Cluster.Kubeconfig()}, args...)...)
-	command.Env = append(os.Environ(), "PATH="+e.BinDir+string(os.PathListSeparator)+os.Getenv("PATH"))
+	command.Env = append(os.Environ(), "PATH="+e.BinDir+string(os.PathListSeparator)+os.Getenv("PATH"),
+		// kubectl would leave a cache for each cluster in the user's home directory.
+		"KUBECACHEDIR="+filepath.Join(e.Dir, "kubectl-cache"))
 	command.Stdin = strings.NewReader(input)
 	output, err := command.CombinedOutput()
 	return string(output), err

@@ -241,7 +241,7 @@ func (s *shared) talos() fleet.Dependencies {
 }
 
 func newDiscovery(w *wiring) Controller {
-	return discovery.New(discovery.Options{Dependencies: w.talos(), Dial: maintenance.Dial, Predial: maintenance.Predial})
+	return discovery.New(discovery.Options{Dependencies: w.talos(), Dial: maintenance.Dial})
 }
 
 func newMachineConfiguration(w *wiring) Controller {

@@ -62,7 +62,7 @@ func BenchmarkLongDiscovery(b *testing.B) {
 		for _, addr := range addresses(blackHoledNet, silentCandidates) {
 			blackHole(b, addr)
 		}
-		sweep(b, addresses(blackHoledNet, silentCandidates), 0, candidates/silentCandidates, "≤20")
+		sweep(b, addresses(blackHoledNet, silentCandidates), 0, candidates/silentCandidates, "≤70")
 	})
 	// The node accepts the connection and never answers, so each candidate takes the full timeout.
 	b.Run("accepting-and-silent", func(b *testing.B) {
@@ -102,8 +102,7 @@ func sweep(b *testing.B, addrs []netip.Addr, answering int32, scale float64, bud
 				Recorder: record.NewFakeRecorder(candidates),
 				Clock:    clock.RealClock{},
 			},
-			Dial:    inFlight.dial,
-			Predial: inFlight.predial,
+			Dial: inFlight.dial,
 		})
 		cluster := &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "plant", UID: "1"}}
 		peak := watchHeap()
@@ -143,12 +142,6 @@ func (f *flights) start() {
 	for now > most && !f.most.CompareAndSwap(most, now) {
 		most = f.most.Load()
 	}
-}
-
-func (f *flights) predial(ctx context.Context, address string) error {
-	f.start()
-	defer f.now.Add(-1)
-	return maintenance.Predial(ctx, address)
 }
 
 func (f *flights) dial(ctx context.Context, address string) (maintenance.Client, error) {

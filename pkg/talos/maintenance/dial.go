@@ -7,7 +7,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/crypto/x509"
@@ -17,30 +16,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// PredialTimeout is the maximum duration of Predial. It is enough for a provisioning network, and a quarter of the time for a
-// whole candidate.
-const PredialTimeout = 500 * time.Millisecond
-
-// Predial checks quickly whether a device listens at an address. A sweep calls it for addresses that have never responded, so that
-// unused addresses cost 500 ms instead of 2 s. Other addresses get the full time
-// immediately.
-func Predial(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, PredialTimeout)
-	defer cancel()
-	conn, err := dialTCP(ctx, address)
-	if err != nil {
-		return err
-	}
-	conn.Close()
-	return nil
-}
-
 // Dial opens a session with the node at an IP address with an optional port, 50000 by default. It returns after the TLS
 // handshake. It neither resolves names nor uses a proxy.
 func Dial(ctx context.Context, address string) (Client, error) {
-	tcp, err := dialTCP(ctx, address)
+	tcp, err := apid.DialTCP(ctx, address)
 	if err != nil {
-		return nil, err
+		return nil, &nodeerror.Error{
+			Class: nodeerror.Unreachable, Address: address, Op: "dial", Detail: err.Error(), Cause: nodeerror.CauseOf(ctx, err),
+		}
 	}
 	return open(ctx, address, tcp)
 }
@@ -78,16 +61,6 @@ type session struct {
 func (s *session) Fingerprint() string { return s.pin.fingerprint().String() }
 
 func (s *session) Close() error { return s.channel.Close() }
-
-func dialTCP(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := apid.DialTCP(ctx, address)
-	if err != nil {
-		return nil, &nodeerror.Error{
-			Class: nodeerror.Unreachable, Address: address, Op: "dial", Detail: err.Error(), Cause: nodeerror.CauseOf(ctx, err),
-		}
-	}
-	return conn, nil
-}
 
 func handshake(ctx context.Context, address string, tcp net.Conn, pin *leafPin) (*tls.Conn, error) {
 	// A node in maintenance mode has a self-signed certificate, which cannot be verified. The pin ensures that the key does not

@@ -160,7 +160,7 @@ func TestSameFingerprint(t *testing.T) {
 
 // Req: T-02
 func TestDialRefusesNames(t *testing.T) {
-	err := Predial(t.Context(), "node.example")
+	_, err := Dial(t.Context(), "node.example")
 	assert.Equal(t, nodeerror.Unreachable, nodeerror.ClassOf(err), "a name was dialed")
 }
 

@@ -31,7 +31,7 @@ const Name = "discovery"
 const (
 	// Concurrency is the number of addresses that are asked at the same time.
 	Concurrency = 32
-	// CandidateTimeout bounds the work for one address: pre-dial, dial, reading and API calls.
+	// CandidateTimeout bounds the work for one address: dial, reading and API calls.
 	CandidateTimeout = 2 * time.Second
 	// Interval is the time between two sweeps of a cluster.
 	Interval = 60 * time.Second
@@ -49,15 +49,11 @@ const (
 	fieldManager = "fieldplane-discovery"
 )
 
-// Predial reports quickly whether an address accepts connections, such as maintenance.Predial.
-type Predial func(ctx context.Context, address string) error
-
 // Options configure the controller. Every field is required.
 type Options struct {
 	fleet.Dependencies
 	// Dial opens sessions with machines in maintenance mode.
-	Dial    maintenance.Factory
-	Predial Predial
+	Dial maintenance.Factory
 }
 
 // Controller sweeps the declared ranges, one cluster at a time. It also keeps the condition SharesHardware of every machine,

@@ -60,8 +60,7 @@ func TestEachDeclaredAddressIsAskedOnce(t *testing.T) {
 		}))
 		w.pass(5 * time.Second)
 		want := map[string]int{"198.51.100.7": 1, "192.0.2.0": 1, "192.0.2.1": 1, "192.0.2.2": 1, "192.0.2.3": 1}
-		testkit.Equal(t, want, w.plant.predials)
-		assert.Empty(t, w.plant.dials)
+		testkit.Equal(t, want, w.plant.dials)
 		assert.Empty(t, w.plant.odd)
 		assert.EqualValues(t, 5, w.found("c").Candidates)
 	})

@@ -50,11 +50,13 @@ type node struct {
 	dialTakes, readTakes time.Duration
 }
 
-// plant is the simulated network. Addresses without a node do not respond. It opens no socket (T-19).
+// noRouteAfter is the time after which the simulated router reports that an address has no node.
+const noRouteAfter = 500 * time.Millisecond
+
+// plant is the simulated network. It opens no socket (T-19).
 type plant struct {
 	mu       sync.Mutex
 	nodes    map[string]*node
-	predials map[string]int
 	dials    map[string]int
 	open     int
 	mostOpen int
@@ -64,7 +66,7 @@ type plant struct {
 }
 
 func newPlant() *plant {
-	return &plant{nodes: make(map[string]*node), predials: make(map[string]int), dials: make(map[string]int)}
+	return &plant{nodes: make(map[string]*node), dials: make(map[string]int)}
 }
 
 func (p *plant) put(addr string, n *node) {
@@ -77,7 +79,7 @@ func (p *plant) put(addr string, n *node) {
 	}
 }
 
-func (p *plant) at(address string, counts map[string]int) *node {
+func (p *plant) at(address string) *node {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	target, err := netip.ParseAddrPort(address)
@@ -85,7 +87,7 @@ func (p *plant) at(address string, counts map[string]int) *node {
 		p.odd = append(p.odd, address)
 		return nil
 	}
-	counts[target.Addr().String()]++
+	p.dials[target.Addr().String()]++
 	return p.nodes[target.Addr().String()]
 }
 
@@ -106,22 +108,13 @@ func unreachable(ctx context.Context, address string) error {
 	return &nodeerror.Error{Class: nodeerror.Unreachable, Address: address, Op: "dial", Detail: "i/o timeout"}
 }
 
-// Predial behaves like maintenance.Predial, with the same limit.
-func (p *plant) Predial(ctx context.Context, address string) error {
-	defer p.enter()()
-	ctx, cancel := context.WithTimeout(ctx, maintenance.PredialTimeout)
-	defer cancel()
-	if p.at(address, p.predials) == nil {
-		return unreachable(ctx, address)
-	}
-	return nil
-}
-
 func (p *plant) Dial(ctx context.Context, address string) (maintenance.Client, error) {
 	defer p.enter()()
-	n := p.at(address, p.dials)
+	n := p.at(address)
 	switch {
 	case n == nil:
+		ctx, cancel := context.WithTimeout(ctx, noRouteAfter)
+		defer cancel()
 		return nil, unreachable(ctx, address)
 	case n.dialErr != nil:
 		return nil, n.dialErr
@@ -179,19 +172,10 @@ func (p *plant) dialed(addr string) int {
 	return p.dials[addr]
 }
 
-func (p *plant) predialed(addr string) int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.predials[addr]
-}
-
 func (p *plant) touched() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	total := len(p.odd)
-	for _, n := range p.predials {
-		total += n
-	}
 	for _, n := range p.dials {
 		total += n
 	}
@@ -248,8 +232,7 @@ func (w *fixture) controller(factory informers.SharedInformerFactory) *Controlle
 			Recorder: w.events,
 			Clock:    clock.RealClock{},
 		},
-		Dial:    w.plant.Dial,
-		Predial: w.plant.Predial,
+		Dial: w.plant.Dial,
 	})
 }
 

@@ -3,7 +3,6 @@ package discovery
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,9 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
-	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
-	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
 func key(name string) types.NamespacedName {
@@ -130,7 +127,7 @@ func silentNet(name, net string) *v1alpha1.TalosCluster {
 func (p *plant) askedIn(net string) (addresses, times int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for addr, n := range p.predials {
+	for addr, n := range p.dials {
 		if strings.HasPrefix(addr, net+".") {
 			addresses++
 			times += n
@@ -154,11 +151,11 @@ func TestRequestedSweepSuspendsPeriodicSweep(t *testing.T) {
 		require.NotEqual(t, before, during)
 		require.NotEqual(t, 256, during-before)
 
-		began := p.predialed("198.51.100.1")
+		began := p.dialed("198.51.100.1")
 		w.change("b", func(c *v1alpha1.TalosCluster) { c.Spec.Discovery = addresses("198.51.100.1", "198.51.100.2") })
-		w.pass(maintenance.PredialTimeout)
-		assert.Equal(t, began+1, p.predialed("198.51.100.1"))
-		assert.Equal(t, 1, p.predialed("198.51.100.2"))
+		w.pass(noRouteAfter)
+		assert.Equal(t, began+1, p.dialed("198.51.100.1"))
+		assert.Equal(t, 1, p.dialed("198.51.100.2"))
 		w.pass(5 * time.Second)
 		addrs, after := p.askedIn("192.0.2")
 		assert.Equal(t, 256, addrs, "second sweep of a")
@@ -267,7 +264,7 @@ func TestRequestSurvivesRestart(t *testing.T) {
 		w.stop()
 		asked := w.ask("c")
 		w.run()
-		w.pass(maintenance.PredialTimeout)
+		w.pass(noRouteAfter)
 		// The requested sweep runs before the others, which are due too.
 		found := w.found("c")
 		require.Nil(t, found.CompletedAt)
@@ -406,59 +403,5 @@ func TestPauseDuringLastWriteIsKept(t *testing.T) {
 		condition := meta.FindStatusCondition(w.cluster("c").Status.Conditions, v1alpha1.ConditionDiscoveryReady)
 		require.NotNil(t, condition)
 		assert.Equal(t, "Paused", condition.Reason)
-	})
-}
-
-// An address that accepts connections but never responds takes the full timeout in each sweep.
-// Req: T-08, T-10
-func TestSilentAddressIsAskedLessOften(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newPlant()
-		for n := range 256 {
-			p.put(fmt.Sprintf("192.0.2.%d", n), &node{silent: true})
-		}
-		w := start(t, p, silentNet("c", "192.0.2")) // 16 s
-		w.pass(time.Hour)
-		got := p.dialed("192.0.2.7")
-		assert.GreaterOrEqual(t, got, 10)
-		assert.LessOrEqual(t, got, 16)
-
-		// A requested sweep skips no address.
-		before := p.dialed("192.0.2.7")
-		w.ask("c")
-		w.pass(17 * time.Second)
-		assert.Equal(t, before+1, p.dialed("192.0.2.7"))
-		// When it responds, discovery finds it within five minutes.
-		p.put("192.0.2.7", &node{hardware: box(uuidA, 1)})
-		w.pass(maxSkip + Interval + 16*time.Second)
-		w.machine(uuidA)
-	})
-}
-
-// An address is not silent if it closes the connection immediately, or if the sweep ended before its timeout.
-// Req: T-08
-func TestOnlyFullTimeoutCountsAsSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newPlant()
-		p.put("192.0.2.1", &node{silent: true})
-		p.put("192.0.2.2", &node{dialErr: &nodeerror.Error{Class: nodeerror.Unreachable, Detail: "EOF"}})
-		w := &fixture{t: t, api: fakeapi.New(), plant: p, events: &kubekit.Events{}}
-		c := w.unstarted()
-		cluster := clusterOf("c", addresses("192.0.2.1", "192.0.2.2"))
-		short, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		time.AfterFunc(time.Second, cancel)
-		c.DiscoverAll(short, cluster, candidatesOf(cluster), false)
-		for addr, entry := range c.addresses.entries {
-			t.Errorf("after an interrupted sweep: %s: have %+v", addr, entry)
-		}
-		c.DiscoverAll(t.Context(), cluster, candidatesOf(cluster), false)
-		one := netip.MustParseAddr("192.0.2.1")
-		two := netip.MustParseAddr("192.0.2.2")
-		entry := c.addresses.entries[one]
-		require.NotNil(t, entry)
-		assert.Equal(t, 1, entry.idleAttempts)
-		assert.False(t, entry.answered)
-		assert.Nil(t, c.addresses.entries[two])
 	})
 }

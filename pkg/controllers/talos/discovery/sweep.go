@@ -3,7 +3,6 @@ package discovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -64,11 +63,9 @@ type sweep struct {
 	// unasked has the candidates that were not asked yet.
 	unasked []netip.Addr
 	// retries has the responses that the current round stores again. rounds counts the rounds that have begun.
-	retries []response
-	rounds  int
-	// knownAddresses has the addresses of registered machines.
-	knownAddresses map[netip.Addr]bool
-	foreignNames   *nameCache
+	retries      []response
+	rounds       int
+	foreignNames *nameCache
 
 	mu sync.Mutex
 	sweepMachines
@@ -103,7 +100,7 @@ type sweepOutcomes struct {
 // answer. A candidate that does not answer leaves no trace.
 //
 // If the API server is slow, the answers are kept and stored again without asking the machines again, each time within another
-// CandidateTimeout. Unless the sweep is urgent, it skips addresses that recently had a configured machine or were silent.
+// CandidateTimeout. Unless the sweep is urgent, it skips addresses that recently had a configured machine.
 func (c *Controller) DiscoverAll(ctx context.Context, cluster *v1alpha1.TalosCluster, candidates []netip.Addr, urgent bool) Result {
 	s := c.newSweep(cluster, candidates, urgent)
 	s.run(ctx, nil)
@@ -111,14 +108,13 @@ func (c *Controller) DiscoverAll(ctx context.Context, cluster *v1alpha1.TalosClu
 }
 
 func (c *Controller) newSweep(cluster *v1alpha1.TalosCluster, candidates []netip.Addr, urgent bool) *sweep {
-	s := &sweep{
-		Controller:     c,
-		cluster:        cluster,
-		urgent:         urgent,
-		startTime:      startOf(cluster, c.Clock.Now()),
-		candidates:     len(candidates),
-		unasked:        candidates,
-		knownAddresses: make(map[netip.Addr]bool),
+	return &sweep{
+		Controller: c,
+		cluster:    cluster,
+		urgent:     urgent,
+		startTime:  startOf(cluster, c.Clock.Now()),
+		candidates: len(candidates),
+		unasked:    candidates,
 		sweepMachines: sweepMachines{
 			storedMachines:   make(map[string]*v1alpha1.TalosMachine),
 			byPart:           make(map[string][]string),
@@ -128,8 +124,6 @@ func (c *Controller) newSweep(cluster *v1alpha1.TalosCluster, candidates []netip
 		},
 		sweepOutcomes: sweepOutcomes{sweepFindings: make(map[findingKey]finding)},
 	}
-	s.loadKnownAddresses()
-	return s
 }
 
 // run continues the sweep until it is done, ctx ends or suspend is closed. It then finishes the current requests. It returns whether the
@@ -151,18 +145,7 @@ func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
 	return true
 }
 
-// loadKnownAddresses collects the known addresses of the machines in the namespace.
-func (s *sweep) loadKnownAddresses() {
-	for _, machine := range s.Machines.In(s.cluster.Namespace) {
-		for _, text := range []string{machine.Spec.Endpoint, machine.Status.ObservedEndpoint} {
-			if addr, err := netip.ParseAddr(text); err == nil {
-				s.knownAddresses[addr] = true
-			}
-		}
-	}
-}
-
-// ask handles one candidate: pre-dial, dial, identity and result.
+// ask handles one candidate: dial, identity and result.
 func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
 	if !s.urgent && s.addresses.skip(addr, s.Clock.Now()) {
 		return
@@ -184,32 +167,13 @@ func (s *sweep) ask(ctx context.Context, addr netip.Addr) {
 
 // read returns the hardware of the machine at an address, and the class of the error, or "". It closes the connection before any API call.
 func (s *sweep) read(ctx context.Context, addr netip.Addr) (maintenance.Hardware, nodeerror.Class) {
-	target := machines.Target(addr)
-	// Check the port of an unknown address first, because that fails faster than a full connection.
-	listens := false
-	if !s.knownAddresses[addr] && !s.addresses.answeredBefore(addr) {
-		if err := s.Predial(ctx, target); err != nil {
-			return maintenance.Hardware{}, nodeerror.Unreachable
-		}
-		listens = true
-	}
-	hardware, err := s.identity(ctx, target)
-	class := classOf(err)
-	timedOut := class == nodeerror.Unreachable && errors.Is(ctx.Err(), context.DeadlineExceeded)
-	// An open port without an answer uses up the whole timeout. Give it its own class, so that later sweeps ask there less often.
-	if listens && timedOut {
-		class = classSilent
-	}
-	return hardware, class
-}
-
-func (s *sweep) identity(ctx context.Context, target string) (maintenance.Hardware, error) {
-	client, err := s.Dial(ctx, target)
+	client, err := s.Dial(ctx, machines.Target(addr))
 	if err != nil {
-		return maintenance.Hardware{}, err
+		return maintenance.Hardware{}, classOf(err)
 	}
 	defer client.Close()
-	return client.Identity(ctx)
+	hardware, err := client.Identity(ctx)
+	return hardware, classOf(err)
 }
 
 func classOf(err error) nodeerror.Class {

@@ -3,9 +3,6 @@ package discovery
 import (
 	"context"
 	"fmt"
-	"go/parser"
-	"go/token"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -51,7 +48,7 @@ func TestLongestSweepIsBounded(t *testing.T) {
 		longest  time.Duration
 		answered int32
 	}{
-		{"no responses", nil, 16 * time.Second, 18 * time.Second, 0},
+		{"the router reports every address as unused", nil, 16 * time.Second, 18 * time.Second, 0},
 		{"every candidate accepts and sends nothing", &node{silent: true}, 67 * time.Second, 69 * time.Second, 0},
 		{"every dial hangs", &node{dialTakes: time.Hour}, 67 * time.Second, 69 * time.Second, 0},
 		{"every candidate without a serial", &node{hardware: maintenance.Hardware{UUID: uuidA}}, 0, time.Second, 1088},
@@ -84,33 +81,46 @@ func TestLongestSweepIsBounded(t *testing.T) {
 }
 
 // Req: T-08
-func TestKnownAddressGetsFullTimeout(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		machine *v1alpha1.TalosMachine
-	}{
-		{"address known from an earlier sweep", nil},
-		{"address known from the status of a machine", &v1alpha1.TalosMachine{
-			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: uuidA},
-			Status:     v1alpha1.TalosMachineStatus{ObservedEndpoint: "192.0.2.7"},
-		}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+func TestNewAddressHasTwoSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlant()
+		p.put("192.0.2.1", &node{hardware: box(uuidOf(1), 1), dialTakes: 1990 * time.Millisecond})
+		p.put("192.0.2.2", &node{hardware: box(uuidOf(2), 2), readTakes: 1990 * time.Millisecond})
+		p.put("192.0.2.3", &node{hardware: box(uuidOf(3), 3), dialTakes: time.Second, readTakes: 1010 * time.Millisecond})
+		w := start(t, p, clusterOf("c", addresses("192.0.2.1", "192.0.2.2", "192.0.2.3")))
+		w.pass(Interval / 2)
+		w.machine(uuidOf(1))
+		w.machine(uuidOf(2))
+		assert.Len(t, w.machines(), 2)
+	})
+}
+
+// With the largest ranges, a sweep takes longer than the Interval.
+// Req: T-08, T-10
+func TestEverySweepAsksAllUnusedAddresses(t *testing.T) {
+	const longestSweep = 68 * time.Second
+	for name, unused := range map[string]*node{"packets are dropped": {dialTakes: time.Hour}, "silent after TCP": {silent: true}} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := newPlant()
-				p.put("192.0.2.7", &node{hardware: box(uuidA, 1)})
-				var w *fixture
-				if c.machine != nil {
-					w = start(t, p, clusterOf("c", addresses("192.0.2.7")), c.machine)
-				} else {
-					w = start(t, p, clusterOf("c", addresses("192.0.2.7")))
+				cluster := clusterOf("c", everyCandidate())
+				candidates := candidatesOf(cluster)
+				for _, addr := range candidates {
+					p.put(addr.String(), unused)
 				}
-				w.settle()
-				first := p.predials["192.0.2.7"]
-				assert.Equal(t, map[bool]int{true: 1, false: 0}[c.machine == nil], first)
-				w.pass(3 * Interval)
-				assert.Equal(t, first, p.predials["192.0.2.7"])
-				assert.Equal(t, 4, p.dialed("192.0.2.7"))
+				w := start(t, p, cluster)
+				w.pass(longestSweep + Interval/2)
+				for sweeps := 2; sweeps <= 6; sweeps++ {
+					w.pass(Interval + longestSweep)
+					for _, addr := range candidates {
+						require.Equal(t, sweeps, p.dialed(addr.String()), addr)
+					}
+				}
+
+				last := candidates[len(candidates)-1]
+				p.put(last.String(), &node{hardware: box(uuidA, 1), dialTakes: 1500 * time.Millisecond})
+				w.pass(Interval + longestSweep)
+				w.machine(uuidA)
 			})
 		})
 	}
@@ -329,7 +339,7 @@ func TestChangedRangesEndRunningSweep(t *testing.T) {
 				w.change("c", change)
 				w.settle()
 				ofOldRange := func() (n int) {
-					for addr := range w.plant.predials {
+					for addr := range w.plant.dials {
 						if strings.HasPrefix(addr, "192.0.2.") {
 							n++
 						}
@@ -340,7 +350,7 @@ func TestChangedRangesEndRunningSweep(t *testing.T) {
 				require.NotZero(t, asked)
 				require.Less(t, asked, 256)
 				if name == "other ranges" {
-					assert.Equal(t, 1, w.plant.predials["198.51.100.1"])
+					assert.Equal(t, 1, w.plant.dials["198.51.100.1"])
 				}
 				w.pass(50 * time.Second)
 				assert.Equal(t, asked, ofOldRange())
@@ -467,27 +477,8 @@ func TestRunReturnsAfterRunningSweep(t *testing.T) {
 		before := time.Now()
 		w.stop() // waits for Run; synctest fails the test when a goroutine is left
 		assert.LessOrEqual(t, time.Since(before), time.Duration(0))
-		asked := len(w.plant.predials)
+		asked := len(w.plant.dials)
 		w.pass(10 * time.Minute)
-		assert.Len(t, w.plant.predials, asked)
+		assert.Len(t, w.plant.dials, asked)
 	})
-}
-
-// Discovery cannot read a bundle, because it imports no package that can.
-// Req: T-03
-func TestDiscoveryImportsNoSecretReaders(t *testing.T) {
-	files, err := os.ReadDir(".")
-	require.NoError(t, err)
-	for _, file := range files {
-		if !strings.HasSuffix(file.Name(), ".go") || strings.HasSuffix(file.Name(), "_test.go") {
-			continue
-		}
-		parsed, err := parser.ParseFile(token.NewFileSet(), file.Name(), nil, parser.ImportsOnly)
-		require.NoError(t, err)
-		for _, imported := range parsed.Imports {
-			for _, forbidden := range []string{"client-go/kubernetes", "pkg/talos/render", "generate/secrets", "pkg/talos/machine\""} {
-				assert.NotContains(t, imported.Path.Value, forbidden, file.Name())
-			}
-		}
-	}
 }

@@ -23,7 +23,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
-	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/demo/plant/talosnode"
 )
@@ -199,9 +198,7 @@ func TestStagedConfigurationAppliesAfterReboot(t *testing.T) {
 	assert.Equal(t, talosnode.StageRebooting, node.Stage())
 	assert.Equal(t, 1, node.Reboots())
 
-	patiently.For(t, "the port to close", func() bool {
-		return nodeerror.ClassOf(maintenance.Predial(timeoutContext(t), node.Address())) == nodeerror.Unreachable
-	})
+	patiently.For(t, "the port to close", func() bool { return isUnreachable(t, node) })
 
 	waitRunning(t, node)
 

@@ -3,6 +3,7 @@ package talosnode_test
 import (
 	"crypto/tls"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -34,7 +35,12 @@ func inject(t *testing.T, node *talosnode.Node, fault talosnode.Fault) {
 func isUnreachable(t *testing.T, node *talosnode.Node) bool {
 	t.Helper()
 
-	return nodeerror.ClassOf(maintenance.Predial(timeoutContext(t), node.Address())) == nodeerror.Unreachable
+	conn, err := new(net.Dialer).DialContext(timeoutContext(t), "tcp", node.Address())
+	if err == nil {
+		conn.Close()
+	}
+
+	return err != nil
 }
 
 func TestEveryFaultHasEffectText(t *testing.T) {

@@ -315,8 +315,8 @@ func TestDialClassifiesFaults(t *testing.T) {
 	for _, tc := range []struct {
 		fault talosnode.Fault
 		want  nodeerror.Class
-		// predial is true if the TCP connection succeeds.
-		predial bool
+		// listens is true if the TCP connection succeeds.
+		listens bool
 	}{
 		{talosnode.FaultSilent, nodeerror.Unreachable, true},
 		{talosnode.FaultClosed, nodeerror.Unreachable, false},
@@ -332,7 +332,7 @@ func TestDialClassifiesFaults(t *testing.T) {
 
 			require.NoError(t, node.Inject(tc.fault))
 
-			assert.Equal(t, tc.predial, maintenance.Predial(timeoutContext(t), node.Address()) == nil, "predial")
+			assert.Equal(t, tc.listens, !isUnreachable(t, node), "listens")
 
 			ctx := timeoutContext(t)
 			if tc.want == nodeerror.Unreachable {

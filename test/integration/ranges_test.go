@@ -182,10 +182,14 @@ func TestWrongBindingIsRefusedOnEveryPath(t *testing.T) {
 		{"protocol": "opcua", "opcua": fields{"endpoint": "opc.tcp://127.0.0.1:1"}},
 		{"protocol": "ethernetip", "ethernetip": fields{"endpoint": "tcp://127.0.0.1:1"}},
 	} {
-		t.Run(fmt.Sprintf("and with a Controller %v is as valid as ever", spec["protocol"]), func(t *testing.T) {
+		t.Run(fmt.Sprintf("and %v is valid with and without a Controller", spec["protocol"]), func(t *testing.T) {
 			t.Parallel()
 			object := k.object(namespace, k.name(20+i), spec)
 			delete(object.Object["spec"].(fields), "simulation")
+			unbound := object.DeepCopy()
+			delete(unbound.Object["spec"].(fields), "controllerRef")
+			_, err := objects(t, k, namespace).Create(t.Context(), unbound, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+			assert.NoError(t, err, "without a Controller")
 			create(t, k, object)
 		})
 	}

@@ -124,7 +124,7 @@ func TestRenderNeedsRole(t *testing.T) {
 		"controlplane ": `render: machine role "controlplane " is neither controlplane nor worker`,
 	} {
 		data, err := Render(newInput(bundle, func(_ *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) { m.Role = role }))
-		assert.EqualError(t, err, want, "%q", role)
+		require.EqualError(t, err, want, "%q", role)
 		assert.Nil(t, data, "%q", role)
 		assert.Equal(t, role == "", errors.Is(err, ErrRoleNotSet), "%q", role)
 		checkNoLeak(t, bundle, err.Error())

@@ -243,6 +243,11 @@ func TestSharedProbeLifecycle(t *testing.T) {
 	level := modbus("level", nil)
 	p.expect("no modules")
 
+	foreign := modbus("foreign", nil)
+	foreign.Namespace = "site-south"
+	p.add(foreign)
+	p.expect("module of another namespace")
+
 	p.add(flow)
 	p.expect("first module", "create configmap network-io-probe", "create pod network-io-probe")
 	assert.NotZero(t, p.certificates)

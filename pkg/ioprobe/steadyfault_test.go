@@ -119,6 +119,8 @@ func statesDuring(p *Probe, duration time.Duration) map[int][]string {
 }
 
 // Req: F-04, F-12
+//
+//test:extended
 func TestSteadyFaultHasOneStateAndMessage(t *testing.T) {
 	var gateways []slowGateway
 	for delay := 1200 * time.Millisecond; delay <= 3*time.Second; delay += 300 * time.Millisecond {

@@ -169,6 +169,8 @@ func TestFallbackWaitsForLastWriteOfProbe(t *testing.T) {
 // A device may refuse the runtime until it notices that the probe's connection is dead.
 //
 // Req: S-02
+//
+//test:extended
 func TestDeviceLostOnAllPathsIsReported(t *testing.T) {
 	for _, shared := range []bool{true, false} {
 		bubble(t, func(t *testing.T, s *site) {

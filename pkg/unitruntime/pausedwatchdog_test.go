@@ -78,6 +78,8 @@ func TestStopAfterLostLinkDoesNotLatch(t *testing.T) {
 // The machine has stopped by itself during the gap. It passes through Stopping when it gets the command that it has missed.
 //
 // Req: S-23
+//
+//test:extended
 func TestReactionToLateStopDoesNotLatch(t *testing.T) {
 	for gap := time.Second; gap < 30*time.Second; gap += gap / 25 {
 		bubble(t, func(t *testing.T, s *site) {

@@ -249,6 +249,8 @@ func TestTagWatchesLeaveRoomForControllers(t *testing.T) {
 }
 
 // Req: P-16b (no body makes the runtime panic or apply an invalid desired state)
+//
+//test:extended
 func FuzzRequestsNeverPanic(f *testing.F) {
 	f.Add([]byte(inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Holding})), true)
 	f.Add([]byte(inJSON(runtimeapi.WriteRequest{

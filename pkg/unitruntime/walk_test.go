@@ -33,6 +33,8 @@ type walker struct {
 }
 
 // Req: P-15, P-16b
+//
+//test:extended
 func TestRandomSequences(t *testing.T) {
 	for seed := range testkit.Cases(12, 80) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

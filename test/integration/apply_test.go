@@ -27,6 +27,8 @@ var (
 )
 
 // Req: A-13
+//
+//test:extended
 func TestApplyWorksAsForACRD(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/spellings.yaml")

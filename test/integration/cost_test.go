@@ -22,6 +22,8 @@ import (
 // The test does not run in parallel, because the counters are those of the whole servers.
 //
 // Req: P-16
+//
+//test:extended
 func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	least := requireHoldCost(t, 20, cost{
 		"writes to the store": 1 + few, "reads from the store": few, "status requests": 1 + few, "requests for ControlModules": few,

@@ -86,6 +86,8 @@ func TestTerminatingNamespaceDeletesItsApprovedMachine(t *testing.T) {
 }
 
 // Req
+//
+//test:extended
 func TestTerminatingNamespaceHonorsFinalizersOfEveryKind(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

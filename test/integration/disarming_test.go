@@ -78,6 +78,8 @@ var errUnchanged = errors.New("nothing was changed")
 // Each change of P-16a is tried on every path, with and without an unlock, and again while the Unit is at rest.
 //
 // Req: P-16a, A-05, A-13
+//
+//test:extended
 func TestDisarmingActiveUnitNeedsUnlockOnEveryPath(t *testing.T) {
 	t.Parallel()
 	for _, d := range disarmings() {

@@ -96,6 +96,8 @@ func TestFailedMachineIsNotCurrent(t *testing.T) {
 }
 
 // Req: A-08
+//
+//test:extended
 func TestReapplyingExamplesChangesNothing(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

@@ -185,6 +185,8 @@ func labelsOf(bytes int) []byte {
 // A user who may write labels, but may not override, makes the Unit as large as possible.
 //
 // Req: P-16, P-16a
+//
+//test:extended
 func TestObjectSizeLimitLeavesRoomForStatus(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, true)

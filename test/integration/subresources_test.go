@@ -242,6 +242,8 @@ func TestMachineSubresourcesWriteOnlyTheirOwnFields(t *testing.T) {
 }
 
 // Req: A-05
+//
+//test:extended
 func TestSubresourcesOfEveryKindWriteOnlyTheirFields(t *testing.T) {
 	t.Parallel()
 	forEveryKind(t, func(t *testing.T, k kind, namespace string) {

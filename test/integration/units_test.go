@@ -693,6 +693,8 @@ func TestInvalidTagRequestIsRefused(t *testing.T) {
 }
 
 // Req: A-05, P-15. Long-running requests are cut after a minute, unless the server knows them as watches: this path is one.
+//
+//test:extended
 func TestTagWatchLastsLongerThanAMinute(t *testing.T) {
 	e := newEquipment(t, true)
 	e.waitForTags(t)

@@ -20,99 +20,109 @@ import (
 )
 
 // Req: A-01
+//
+//test:extended
 func TestKubectlVerbsWorkOnEveryKind(t *testing.T) {
 	t.Parallel()
-	forEveryKind(t, func(t *testing.T, k kind, namespace string) {
-		kubectl := func(input string, args ...string) string {
-			t.Helper()
-			return env.MustKubectl(t, input, append(args, "-n", namespace)...)
+	forEveryKind(t, checkKubectlVerbs)
+}
+
+// Req: A-01
+func TestKubectlVerbsWorkOnTalosMachines(t *testing.T) {
+	t.Parallel()
+	checkKubectlVerbs(t, kindOf("TalosMachine"), env.Namespace(t))
+}
+
+func checkKubectlVerbs(t *testing.T, k kind, namespace string) {
+	kubectl := func(input string, args ...string) string {
+		t.Helper()
+		return env.MustKubectl(t, input, append(args, "-n", namespace)...)
+	}
+	one := k.name(1)
+	two := k.name(2)
+	manifest := toJSON(k.object(namespace, one).Object)
+	value := func(name string) string {
+		t.Helper()
+		return kubectl("", "get", k.full(), name, "-o", "jsonpath="+k.jsonPath())
+	}
+	becomes := func(name string, want any) {
+		t.Helper()
+		assert.Equal(t, fmt.Sprint(want), value(name), name)
+	}
+
+	kubectl(manifest, "create", "-f", "-")
+	kubectlFails(t, manifest, []string{"create", "-f", "-"}, "AlreadyExists")
+
+	// get and list, with each name of the kind.
+	for _, name := range []string{k.kind, k.shortName} {
+		have := kubectl("", "get", name, one, "-o", "name")
+		assert.Equal(t, strings.ToLower(k.kind)+"."+k.gv.Group+"/"+one+"\n", have, "get %s %s", name, one)
+	}
+	assert.Equal(t, 1, strings.Count(kubectl("", "get", k.full(), "-o", "name"), "\n"))
+	kubectlFails(t, "", []string{"get", k.full(), two, "-n", namespace}, "NotFound")
+
+	// watch, and each way to change an object.
+	lines := startKubectl(t, "get", k.full(), "-n", namespace, "--watch", "--output-watch-events", "-o",
+		"jsonpath={.type}/{.object.metadata.name}"+
+			strings.Replace(k.jsonPath(), "{", "/{.object", 1)+"{\"\\n\"}")
+	awaitLine(t, lines, fmt.Sprintf("ADDED/%s/%v", one, k.first))
+
+	kubectl("", "patch", k.full(), one, "--type=merge", "-p", k.patch(k.second))
+	awaitLine(t, lines, fmt.Sprintf("MODIFIED/%s/%v", one, k.second))
+	kubectl("", "patch", k.full(), one, "--type=json", "-p", toJSON([]fields{
+		{"op": "test", "path": "/" + strings.Join(k.path, "/"), "value": k.second},
+		{"op": "replace", "path": "/" + strings.Join(k.path, "/"), "value": k.first},
+	}))
+	becomes(one, k.first)
+	kubectl("", "patch", k.full(), one, "--type=strategic", "-p", k.patch(k.second))
+	becomes(one, k.second)
+
+	output, err := edit(t, fmt.Sprintf("s/%[1]s:.*%[2]v/%[1]s:\\ %[3]v/", k.path[len(k.path)-1], k.second, k.first), "edit", k.full(),
+		one, "-n", namespace)
+	assert.NoError(t, err, "edit: %s", output)
+	becomes(one, k.first)
+
+	kubectlRetryOnConflict(t, toJSON(k.changed(namespace, one).Object), "replace", "-f", "-", "-n", namespace)
+	becomes(one, k.second)
+
+	// Client-side apply adopts the created object, changes it, and reports when nothing changes.
+	kubectl(manifest, "apply", "-f", "-")
+	becomes(one, k.first)
+	assert.Contains(t, kubectl(manifest, "apply", "-f", "-"), "unchanged", "applied again")
+
+	// wait, describe, auth can-i.
+	if k.status != nil {
+		patch := []string{"patch", k.full(), one, "--subresource=status", "--type=merge", "-p", toJSON(fields{"status": k.status})}
+		if k.serverWritesStatus {
+			kubectlFails(t, "", append(patch, "-n", namespace), "Forbidden", "written only by the server's controllers")
+			patch = append(patch, "--as="+env.ServerConfig().Impersonate.UserName,
+				"--as-group="+env.ServerConfig().Impersonate.Groups[0])
 		}
-		one := k.name(1)
-		two := k.name(2)
-		manifest := toJSON(k.object(namespace, one).Object)
-		value := func(name string) string {
-			t.Helper()
-			return kubectl("", "get", k.full(), name, "-o", "jsonpath="+k.jsonPath())
-		}
-		becomes := func(name string, want any) {
-			t.Helper()
-			assert.Equal(t, fmt.Sprint(want), value(name), name)
-		}
+		kubectl("", patch...)
+	}
+	kubectl("", "wait", k.full()+"/"+one, "--for=jsonpath="+k.reached, "--timeout=20s")
+	if k.condition != "" {
+		kubectl("", "wait", k.full()+"/"+one, "--for=condition="+k.condition, "--timeout=20s")
+	}
+	have := kubectl("", "describe", k.full(), one)
+	assert.Contains(t, have, "Kind:         "+k.kind, "describe says")
+	assert.Contains(t, have, "Status:", "describe says")
+	assert.Equal(t, "yes\n", kubectl("", "auth", "can-i", "deletecollection", k.full()), "can-i deletecollection")
+	kubectlFails(t, "", []string{"auth", "can-i", "list", k.full(), "-n", namespace, "--as=stranger"}, "no")
+	kubectlFails(t, "", []string{"get", k.full(), "-n", namespace, "--as=stranger"}, "Forbidden", "stranger")
 
-		kubectl(manifest, "create", "-f", "-")
-		kubectlFails(t, manifest, []string{"create", "-f", "-"}, "AlreadyExists")
-
-		// get and list, with each name of the kind.
-		for _, name := range []string{k.kind, k.shortName} {
-			have := kubectl("", "get", name, one, "-o", "name")
-			assert.Equal(t, strings.ToLower(k.kind)+"."+k.gv.Group+"/"+one+"\n", have, "get %s %s", name, one)
-		}
-		assert.Equal(t, 1, strings.Count(kubectl("", "get", k.full(), "-o", "name"), "\n"))
-		kubectlFails(t, "", []string{"get", k.full(), two, "-n", namespace}, "NotFound")
-
-		// watch, and each way to change an object.
-		lines := startKubectl(t, "get", k.full(), "-n", namespace, "--watch", "--output-watch-events", "-o",
-			"jsonpath={.type}/{.object.metadata.name}"+
-				strings.Replace(k.jsonPath(), "{", "/{.object", 1)+"{\"\\n\"}")
-		awaitLine(t, lines, fmt.Sprintf("ADDED/%s/%v", one, k.first))
-
-		kubectl("", "patch", k.full(), one, "--type=merge", "-p", k.patch(k.second))
-		awaitLine(t, lines, fmt.Sprintf("MODIFIED/%s/%v", one, k.second))
-		kubectl("", "patch", k.full(), one, "--type=json", "-p", toJSON([]fields{
-			{"op": "test", "path": "/" + strings.Join(k.path, "/"), "value": k.second},
-			{"op": "replace", "path": "/" + strings.Join(k.path, "/"), "value": k.first},
-		}))
-		becomes(one, k.first)
-		kubectl("", "patch", k.full(), one, "--type=strategic", "-p", k.patch(k.second))
-		becomes(one, k.second)
-
-		output, err := edit(t, fmt.Sprintf("s/%[1]s:.*%[2]v/%[1]s:\\ %[3]v/", k.path[len(k.path)-1], k.second, k.first), "edit", k.full(),
-			one, "-n", namespace)
-		assert.NoError(t, err, "edit: %s", output)
-		becomes(one, k.first)
-
-		kubectlRetryOnConflict(t, toJSON(k.changed(namespace, one).Object), "replace", "-f", "-", "-n", namespace)
-		becomes(one, k.second)
-
-		// Client-side apply adopts the created object, changes it, and reports when nothing changes.
-		kubectl(manifest, "apply", "-f", "-")
-		becomes(one, k.first)
-		assert.Contains(t, kubectl(manifest, "apply", "-f", "-"), "unchanged", "applied again")
-
-		// wait, describe, auth can-i.
-		if k.status != nil {
-			patch := []string{"patch", k.full(), one, "--subresource=status", "--type=merge", "-p", toJSON(fields{"status": k.status})}
-			if k.serverWritesStatus {
-				kubectlFails(t, "", append(patch, "-n", namespace), "Forbidden", "written only by the server's controllers")
-				patch = append(patch, "--as="+env.ServerConfig().Impersonate.UserName,
-					"--as-group="+env.ServerConfig().Impersonate.Groups[0])
-			}
-			kubectl("", patch...)
-		}
-		kubectl("", "wait", k.full()+"/"+one, "--for=jsonpath="+k.reached, "--timeout=20s")
-		if k.condition != "" {
-			kubectl("", "wait", k.full()+"/"+one, "--for=condition="+k.condition, "--timeout=20s")
-		}
-		have := kubectl("", "describe", k.full(), one)
-		assert.Contains(t, have, "Kind:         "+k.kind, "describe says")
-		assert.Contains(t, have, "Status:", "describe says")
-		assert.Equal(t, "yes\n", kubectl("", "auth", "can-i", "deletecollection", k.full()), "can-i deletecollection")
-		kubectlFails(t, "", []string{"auth", "can-i", "list", k.full(), "-n", namespace, "--as=stranger"}, "no")
-		kubectlFails(t, "", []string{"get", k.full(), "-n", namespace, "--as=stranger"}, "Forbidden", "stranger")
-
-		// delete one object, then all others.
-		kubectl("", "delete", k.full(), one)
-		awaitLine(t, lines, "DELETED/"+one)
-		for n := 1; n <= 3; n++ {
-			create(t, k, k.object(namespace, k.name(n)))
-		}
-		setFinalizers(t, k, namespace, one, "test.example/hold")
-		kubectl("", "delete", k.full(), "--all", "--wait=false")
-		kubectlFails(t, "", []string{"wait", k.full() + "/" + one, "--for=delete", "-n", namespace, "--timeout=300ms"})
-		setFinalizers(t, k, namespace, one)
-		kubectl("", "wait", k.full()+"/"+one, "--for=delete", "--timeout=20s")
-		assert.Empty(t, kubectl("", "get", k.full(), "-o", "name"))
-	})
+	// delete one object, then all others.
+	kubectl("", "delete", k.full(), one)
+	awaitLine(t, lines, "DELETED/"+one)
+	for n := 1; n <= 3; n++ {
+		create(t, k, k.object(namespace, k.name(n)))
+	}
+	setFinalizers(t, k, namespace, one, "test.example/hold")
+	kubectl("", "delete", k.full(), "--all", "--wait=false")
+	kubectlFails(t, "", []string{"wait", k.full() + "/" + one, "--for=delete", "-n", namespace, "--timeout=300ms"})
+	setFinalizers(t, k, namespace, one)
+	kubectl("", "wait", k.full()+"/"+one, "--for=delete", "--timeout=20s")
+	assert.Empty(t, kubectl("", "get", k.full(), "-o", "name"))
 }
 
 // setFinalizers replaces all finalizers of an object.
@@ -145,6 +155,8 @@ func TestExplainDescribesEveryKind(t *testing.T) {
 }
 
 // Req
+//
+//test:extended
 func TestServerSideApplyTracksFieldOwners(t *testing.T) {
 	t.Parallel()
 	forEveryKind(t, func(t *testing.T, k kind, namespace string) {
@@ -196,6 +208,8 @@ func unchangedBy(t testing.TB, k kind, namespace, name string, do func()) {
 }
 
 // Req
+//
+//test:extended
 func TestDryRunStoresNothing(t *testing.T) {
 	t.Parallel()
 	forEveryKind(t, func(t *testing.T, k kind, namespace string) {

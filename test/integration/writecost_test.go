@@ -18,6 +18,8 @@ import (
 // The test does not run in parallel, because it reads counters of the whole server.
 //
 // Req: I-08
+//
+//test:extended
 func TestWriteCostsFewRequests(t *testing.T) {
 	measure, _ := newWriteMeter(t, 30)
 	// A write includes the status that a controller writes afterwards.

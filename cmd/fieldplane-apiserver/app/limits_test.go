@@ -241,6 +241,8 @@ func items(count int, format string) string {
 }
 
 // Req: I-12
+//
+//test:extended
 func TestLimitsHoldOnEveryRoute(t *testing.T) { sendLargestRequests(t) }
 
 // Req: I-12

@@ -45,6 +45,8 @@ func visitObjects(path string, value any, schema *spec.Schema, visit func(path s
 }
 
 // Req: A-14
+//
+//test:extended
 func TestSchemasAcceptAllThatTheServerAccepts(t *testing.T) {
 	s := startServer(t)
 	manifests := s.createExamples(t)

@@ -27,6 +27,8 @@ import (
 )
 
 // Req: A-14
+//
+//test:extended
 func TestValidateAgreesWithTheServer(t *testing.T) {
 	s := startServer(t, "--allow-loopback-machines")
 	objects := exampleObjects(t)

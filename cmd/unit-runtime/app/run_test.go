@@ -322,6 +322,8 @@ func TestWatchFollowsAndDesiredStateSurvivesRestart(t *testing.T) {
 }
 
 // Req: P-13, P-14, P-15, S-02 (one connection, one probe, two Units)
+//
+//test:extended
 func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)

@@ -138,6 +138,8 @@ func validCertificate() []byte {
 }
 
 // Req: F-07
+//
+//test:extended
 func TestAdviceLeadsToWorkingModule(t *testing.T) {
 	client, err := opcua.NewApplication("probe", "urn:probe", time.Now())
 	require.NoError(t, err)

@@ -109,6 +109,8 @@ func TestAdoptDryRunRevealsAndStoresNothing(t *testing.T) {
 }
 
 // Req: L-05
+//
+//test:extended
 func TestAdoptContinuesAfterFailureOfEachWrite(t *testing.T) {
 	t.Parallel()
 	for failing := range adoptionWrites {
@@ -190,6 +192,8 @@ func TestAdoptNeedsNoPermissionsInOtherNamespaces(t *testing.T) {
 }
 
 // Req: L-05
+//
+//test:extended
 func TestAdoptReplacesNothing(t *testing.T) {
 	for name, edit := range map[string]func(adoption.Plan){
 		"other secrets":              func(p adoption.Plan) { p.Secrets[0].Data[bundle.Key] = plugintest.BundleForTests(t) },

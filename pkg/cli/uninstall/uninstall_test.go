@@ -208,6 +208,8 @@ func TestAPIServicesGoFirstAndFieldPodsAfterTheServer(t *testing.T) {
 }
 
 // Req: I-05
+//
+//test:extended
 func TestUninstallContinuesAfterEachInterruption(t *testing.T) {
 	for _, verb := range []string{"list", "delete"} {
 		number := 1

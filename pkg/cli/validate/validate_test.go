@@ -174,6 +174,8 @@ func TestMistakesAreExplained(t *testing.T) {
 }
 
 // Req: A-14
+//
+//test:extended
 func TestMistakesInExamplesAreFound(t *testing.T) {
 	text, err := os.ReadFile("testdata/mistakes.yaml")
 	require.NoError(t, err)
@@ -277,6 +279,8 @@ func TestMisspelledFieldIsTheOnlyFinding(t *testing.T) {
 }
 
 // Req: A-14
+//
+//test:extended
 func TestInvalidObjectCausesNoOtherFindings(t *testing.T) {
 	var all []string
 	names, err := filepath.Glob(artifacts + "examples/*.yaml")

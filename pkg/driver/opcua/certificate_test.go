@@ -209,6 +209,8 @@ func (p pinnedServer) check(t *testing.T, certificate, issuers []byte) (driver.A
 }
 
 // Req: P-13
+//
+//test:extended
 func TestPinnedCertificateWorksWithEveryFlaw(t *testing.T) {
 	own, err := ParseApplication(readIdentity(t))
 	require.NoError(t, err)

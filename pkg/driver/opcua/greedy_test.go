@@ -212,6 +212,8 @@ func (c greedyServer) discover(t testing.TB, proceed func(reply []byte) bool) []
 }
 
 // Req: P-13 (a hostile device)
+//
+//test:extended
 func TestDiscoveryOfGreedyServerEnds(t *testing.T) {
 	for _, server := range greedyServers() {
 		t.Run(server.name, func(t *testing.T) {

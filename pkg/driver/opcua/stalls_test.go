@@ -53,6 +53,8 @@ func (g gateway) respond(isDead func(*ua.NodeID) bool) opcuatest.Interceptor {
 }
 
 // Req: F-12
+//
+//test:extended
 func TestDeadPLCSpoilsOnlyItsOwnTags(t *testing.T) {
 	for _, g := range []gateway{
 		{name: "never answers", maxDead: 300},

@@ -109,6 +109,8 @@ func (b *bench) addModule(open func(hostPort string, declared []driver.Channel) 
 }
 
 // Req: F-12
+//
+//test:extended
 func TestDevicesThatBreakAssumptions(t *testing.T) {
 	for _, p := range protocols() {
 		for _, d := range p.devices {

@@ -16,6 +16,8 @@ import (
 const withoutInstall = document + "UnattendedInstallConfig\n$patch: delete"
 
 // Req: L-05, L-13
+//
+//test:extended
 func TestMixedFormatsAreAdoptedUnchanged(t *testing.T) {
 	t.Parallel()
 	const (

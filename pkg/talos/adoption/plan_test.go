@@ -58,6 +58,8 @@ func changedPaths(t *testing.T, a, b []byte) []string {
 }
 
 // Req: L-05, L-13
+//
+//test:extended
 func TestGeneratedClustersAreAdoptedUnchanged(t *testing.T) {
 	for seed := range clusters {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

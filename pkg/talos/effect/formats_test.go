@@ -89,6 +89,8 @@ func changesInBothFormats() []spellings {
 }
 
 // Req: L-11, L-13
+//
+//test:extended
 func TestClassDoesNotDependOnTheFormat(t *testing.T) {
 	bundle := newBundle(t)
 	machine := render.ExampleMachine(v1alpha1.RoleControlPlane)

@@ -47,6 +47,8 @@ func patchOf(contract, program, fields string) string {
 // Talos does not start a program with such a flag. It does not recognize other spellings, with which a flag would replace a key or a CA.
 //
 // Req: L-13
+//
+//test:extended
 func TestNoMachineGetsAReservedFlag(t *testing.T) {
 	for program, flags := range map[string][]string{
 		"apiServer":         {"client-ca-file", "client_ca_file", "service_account_key_file", "encryption-provider-config=/var/a"},

@@ -142,6 +142,8 @@ func (g patchGenerator) patch(t *testing.T, example config.Document) string {
 // FuzzRenderPatches checks that no patch of any kind causes a panic or an error with secrets.
 //
 // Req: I-09, T-15
+//
+//test:extended
 func FuzzRenderPatches(f *testing.F) {
 	kinds := examples(f)
 	// The main document has as many fields as all others.

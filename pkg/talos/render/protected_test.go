@@ -90,6 +90,8 @@ func deletionsOf(t *testing.T, field kinds.Field, generated []byte) string {
 }
 
 // Req: T-13, L-13
+//
+//test:extended
 func TestNoSpellingChangesADecidedValue(t *testing.T) {
 	fields, err := schematest.Fields()
 	require.NoError(t, err)

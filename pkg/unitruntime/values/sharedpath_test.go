@@ -75,6 +75,8 @@ func TestRuntimesTakeTurnsWithoutTheProbe(t *testing.T) {
 }
 
 // Req: S-22
+//
+//test:extended
 func TestUnitsShareGatewayWithoutTheProbe(t *testing.T) {
 	for name, tc := range map[string]struct {
 		framing, timeout string

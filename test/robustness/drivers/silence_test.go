@@ -52,6 +52,8 @@ func (s site) settle(client driver.Device, channels []driver.Channel, silent []i
 }
 
 // Req: S-15
+//
+//test:extended
 func TestSilentAddressesSpoilOnlyTheirRequests(t *testing.T) {
 	for seed := range testkit.Cases[uint64](8, 16) {
 		overProtocols(t, fmt.Sprint(seed), func(s site) {

@@ -15,6 +15,8 @@ import (
 // The probe, the runtime and a blind interlock race to hold the Unit. The first device has its outputs, and the second its sensors.
 //
 // Req: R-07
+//
+//test:extended
 func TestHeldAppearsOnlyAfterTheRepair(t *testing.T) {
 	t.Parallel()
 	const failsAt, outage = 10 * time.Second, 20 * time.Second

@@ -12,6 +12,8 @@ import (
 var batches = flag.Uint64("batches", scenario.UpsetCount(), "the number of batches; a quarter with -short")
 
 // Req: E-12, E-13
+//
+//test:extended
 func TestBatchesEndRightAndAdviceLeadsOn(t *testing.T) {
 	for n := range testkit.Cases(*batches/4, *batches) {
 		runBatch(t, *firstSeed+n)

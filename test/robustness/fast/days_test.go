@@ -20,6 +20,8 @@ var (
 const eventsPerDay = 20
 
 // Req: S-22
+//
+//test:extended
 func TestOrdinaryDaysStopNothing(t *testing.T) {
 	kinds := chosenKinds(t)
 	counts := map[scenario.EventKind]int{}

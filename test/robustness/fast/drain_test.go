@@ -13,6 +13,8 @@ import (
 )
 
 // Req: L-03
+//
+//test:extended
 func TestDrainsHoldNoUnit(t *testing.T) {
 	for seed := range testkit.Cases[uint64](2, 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

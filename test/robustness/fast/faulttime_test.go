@@ -16,6 +16,8 @@ import (
 // Twelve seeds have each protocol with its own connections and with a single one, and gateways.
 //
 // Req: S-22, P-16
+//
+//test:extended
 func TestFaultTimeAppliesOnAllLines(t *testing.T) {
 	for n := range testkit.Cases(*seeds/24, *seeds/6) {
 		seed := *firstSeed + n
@@ -41,6 +43,8 @@ func TestFaultTimeAppliesOnAllLines(t *testing.T) {
 }
 
 // Req: S-22
+//
+//test:extended
 func TestMobileRadioStopsNothing(t *testing.T) {
 	for n := range *seeds / 18 {
 		runSeed(t, scenario.RadioDay(*firstSeed+n, 2), "-run MobileRadio")

@@ -32,6 +32,8 @@ const (
 )
 
 // Req: S-22
+//
+//test:extended
 func TestTableOfGapsIsCurrent(t *testing.T) {
 	page, err := os.ReadFile(gapsPage)
 	require.NoError(t, err)

@@ -12,6 +12,8 @@ import (
 )
 
 // Req: P-16, S-12
+//
+//test:extended
 func TestPowerCutHoldsUntilRestart(t *testing.T) {
 	const (
 		first  = 2 * time.Second

@@ -103,6 +103,8 @@ func TestPlantsWithRTUKeepThePromises(t *testing.T) {
 }
 
 // Req: E-08, E-09, E-10, E-11, S-21, S-23, R-07
+//
+//test:extended
 func TestAccidentsKeepThePromises(t *testing.T) {
 	for name, s := range scenario.Accidents(*firstSeed) {
 		t.Run(name, func(t *testing.T) {
@@ -171,6 +173,8 @@ func TestWriteWithoutResultSpoilsOnlyItsOutput(t *testing.T) {
 }
 
 // Req: S-14
+//
+//test:extended
 func TestIgnoredWriteSpoilsOnlyItsOutput(t *testing.T) {
 	for _, protocol := range devices.Protocols() {
 		_, failures := run(t, scenario.QuirkOnSlowLine(protocol, history.IgnoresWrites, false))
@@ -181,6 +185,8 @@ func TestIgnoredWriteSpoilsOnlyItsOutput(t *testing.T) {
 }
 
 // Req: S-14
+//
+//test:extended
 func TestRefusedHoldValuesHoldNoNeighbour(t *testing.T) {
 	for _, protocol := range devices.Protocols() {
 		_, failures := run(t, scenario.QuirkOnSlowLine(protocol, history.RefusesWrites, true))
@@ -191,6 +197,8 @@ func TestRefusedHoldValuesHoldNoNeighbour(t *testing.T) {
 }
 
 // Req: S-14
+//
+//test:extended
 func TestIgnoredOutputHoldsNoNeighbour(t *testing.T) {
 	for _, protocol := range devices.Protocols() {
 		_, failures := run(t, scenario.QuirkOnSlowLine(protocol, history.IgnoresReads, false))
@@ -212,6 +220,8 @@ func TestRefreshRevivesNoLostValue(t *testing.T) {
 //
 // Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03, R-07
 // Req: A-13
+//
+//test:extended
 func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()
 	var count uint64

@@ -44,6 +44,7 @@ func TestEachUpsetMeetsEachProtocol(t *testing.T) {
 	assert.Len(t, pairs, int(count))
 }
 
+//test:extended
 func TestMutationsReachEveryField(t *testing.T) {
 	indexesAndValue := regexp.MustCompile(`\[\d+\]| .*`)
 	// The fields of conditions are deep, and the same in each place.

@@ -33,6 +33,8 @@ func parseWithSmallBudget(t *testing.T, data []byte, flags string) {
 }
 
 // Req: F-10, I-12
+//
+//test:extended
 func TestSmallFilesWithLargeResultsAreRefused(t *testing.T) { parseHostileFiles(t) }
 
 // Req: I-12
@@ -60,6 +62,8 @@ func parseHostileFiles(t testing.TB) {
 }
 
 // Req: F-10
+//
+//test:extended
 func TestLargestListFitsTheBudget(t *testing.T) {
 	var sheet strings.Builder
 	text := func(value string) string { return `<c t="inlineStr" s="0"><is><t>` + value + `</t></is></c>` }

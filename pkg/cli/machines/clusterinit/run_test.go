@@ -34,6 +34,8 @@ const (
 )
 
 // Req: L-08
+//
+//test:extended
 func TestInterruptedRunIsRepeated(t *testing.T) {
 	t.Parallel()
 	complete := newWorld(t)
@@ -60,6 +62,8 @@ func TestInterruptedRunIsRepeated(t *testing.T) {
 }
 
 // Req: L-08
+//
+//test:extended
 func TestRunSurvivesLostRequestsAndResponses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -297,6 +301,8 @@ func TestSentSecretsAreNeverReplaced(t *testing.T) {
 }
 
 // Req: L-08
+//
+//test:extended
 func TestWipedMachineNeedsReinstall(t *testing.T) {
 	t.Parallel()
 	for _, event := range []string{"after apply", "before dial", beforeBootstrap} {

@@ -17,6 +17,8 @@ import (
 )
 
 // Req: L-13
+//
+//test:extended
 func TestVersionsFollowMediumAndFlags(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ booted, flag, image, installed, contract, kubernetes, etcd string }{

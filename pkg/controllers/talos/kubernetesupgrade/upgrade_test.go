@@ -71,6 +71,8 @@ func TestComponentsAreUpgradedInOrder(t *testing.T) {
 }
 
 // Req: L-01, L-13
+//
+//test:extended
 func TestUpgradeWorksInFormatOfTalos114(t *testing.T) {
 	scenarioIn(t, "v1.14", nil, roles(controlPlane, controlPlane, controlPlane, worker, worker), func(t *testing.T, f *fixture) {
 		f.upgradeTo(target)
@@ -93,6 +95,8 @@ func pulled(node *machinetest.Node) []string {
 // The server dies after each step and each claim of the lock that it stores. It is away for longer than all time limits.
 //
 // Req: L-01
+//
+//test:extended
 func TestUpgradeSurvivesKillAtEveryStep(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, controlPlane, worker), func(t *testing.T, f *fixture) {
 		var dead atomic.Bool
@@ -150,6 +154,8 @@ func TestUpgradeSurvivesKillAtEveryStep(t *testing.T) {
 }
 
 // Req: L-01
+//
+//test:extended
 func TestDeadMachineMakesEveryStepWait(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, controlPlane), func(t *testing.T, f *fixture) {
 		// A write of the status names the step before its work begins.
@@ -179,6 +185,8 @@ func TestDeadMachineMakesEveryStepWait(t *testing.T) {
 // Talos reports the machines as ready all the time.
 //
 // Req: L-01
+//
+//test:extended
 func TestComponentThatDoesNotStartStopsUpgrade(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, controlPlane), func(t *testing.T, f *fixture) {
 		crashing := []render.Component{render.APIServer, render.ControllerManager, render.Scheduler, render.Kubelet}

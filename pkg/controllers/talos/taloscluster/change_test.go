@@ -136,6 +136,8 @@ func TestRepairsSupersedeAStuckChange(t *testing.T) {
 }
 
 // Req: L-11
+//
+//test:extended
 func TestBadChangeOutlastsItsMachine(t *testing.T) {
 	t.Parallel()
 	reset := func(s *site) { s.request(1, v1alpha1.OperationReset) }
@@ -192,6 +194,8 @@ func TestOnlyAPIServerIsRepairedBeforeWorkers(t *testing.T) {
 // Talos goes on reporting its previous pods as ready, and no worker can be replaced without the Kubernetes API.
 //
 // Req: L-11
+//
+//test:extended
 func TestCorrectionPassesWorkersWithoutKubernetesAPI(t *testing.T) {
 	t.Parallel()
 	for title, fault := range map[string]func(s *site, worker int){
@@ -215,6 +219,8 @@ func TestCorrectionPassesWorkersWithoutKubernetesAPI(t *testing.T) {
 }
 
 // Req: L-11
+//
+//test:extended
 func TestDeadOnlyAPIServerGetsTheCorrection(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{time.Minute, 2 * changeTimeout} {
@@ -581,6 +587,8 @@ func TestChangeKeepsDocumentsOfNewerTalos(t *testing.T) {
 // The site checks each change and each reboot: the lock, one machine at a time, the quorum, and the Units.
 //
 // Req: L-02, L-03, L-11
+//
+//test:extended
 func TestInvariantsHoldForRandomEvents(t *testing.T) {
 	t.Parallel()
 	for seed := range testkit.Cases[uint64](2, 20) {

@@ -29,6 +29,8 @@ func (s *site) removeNode(n int) {
 }
 
 // Req: L-11
+//
+//test:extended
 func TestEachMissingObservationStopsOperations(t *testing.T) {
 	t.Parallel()
 	fails := func(op machine.Op) func(*site) { return func(s *site) { s.node(2).Fail(op, nodeerror.NodeError) } }

@@ -38,6 +38,8 @@ func (s *site) restartOnPowerCut(random *rand.Rand) func() {
 }
 
 // Req: A-06, L-02, L-11
+//
+//test:extended
 func TestOperationsEndAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	for title, c := range map[string]struct {

@@ -39,6 +39,8 @@ func (s *site) untilRemoved(n int) {
 }
 
 // Req: L-06, L-10
+//
+//test:extended
 func TestKilledServerFinishesTheRemoval(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []v1alpha1.OperationType{v1alpha1.OperationReset, v1alpha1.OperationReplace} {

@@ -78,6 +78,8 @@ func TestConfirmationHasTheBytesOfTheTrial(t *testing.T) {
 }
 
 // Req: L-14, A-06
+//
+//test:extended
 func TestKilledServerNeverRepeatsABadChange(t *testing.T) {
 	t.Parallel()
 	for _, absence := range []time.Duration{3 * time.Second, afterTrial} {
@@ -97,6 +99,8 @@ func TestKilledServerNeverRepeatsABadChange(t *testing.T) {
 }
 
 // Req: L-14
+//
+//test:extended
 func TestNoEventKeepsABadChange(t *testing.T) {
 	t.Parallel()
 	approve := func(s *site, approved bool) {

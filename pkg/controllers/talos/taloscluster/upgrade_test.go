@@ -220,6 +220,8 @@ func TestMachinesRebootOnlyInTheWindow(t *testing.T) {
 }
 
 // Req: L-02
+//
+//test:extended
 func TestKilledServerFinishesTheUpgrade(t *testing.T) {
 	withBothAPIs(t, func(t *testing.T, talos string) {
 		atEachEffect(t, func(t *testing.T, arm func(*site, func())) {
@@ -240,6 +242,8 @@ func TestKilledServerFinishesTheUpgrade(t *testing.T) {
 }
 
 // Req: L-02
+//
+//test:extended
 func TestLostMachineStopsTheUpgradeUntilItReturns(t *testing.T) {
 	withBothAPIs(t, func(t *testing.T, talos string) {
 		// The first control plane is being upgraded, and the second one is not.
@@ -277,6 +281,8 @@ func TestLostMachineStopsTheUpgradeUntilItReturns(t *testing.T) {
 }
 
 // Req: L-02
+//
+//test:extended
 func TestFailedStepStopsTheRollout(t *testing.T) {
 	t.Parallel()
 	boots := func(change func(*machine.Status)) func(*site) {

@@ -329,7 +329,7 @@ func TestProposedGapFitsTagsIntoPeriod(t *testing.T) {
 			addresses := addressesFrom(0, 200, step)
 			findings := l.examine(time.Second, addresses...)
 			require.NotEmpty(l.t, findings)
-			assert.Contains(l.t, findings[0].Remedy, fmt.Sprintf("Set spec.modbus.maxReadGap: %d.", step-1))
+			assert.Regexp(l.t, fmt.Sprintf("spec.probe.period .* spec.modbus.maxReadGap: %d ", step-1), findings[0].Remedy)
 			assert.Equal(l.t, step < 12, len(findings) == 2 && findings[1].Type == quirk.TypeIncomplete)
 
 			l.apply(findings[0].Patch)

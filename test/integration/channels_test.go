@@ -49,7 +49,8 @@ func TestChannelsRequireGetOnTheirSubresource(t *testing.T) {
 func TestKubectlShowsChannelsAsTable(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
-	output := env.MustKubectl(t, "", "get", "iomodules.physical.fieldplane.dev", "tank", "-n", e.namespace, "--subresource=channels")
+	output := env.MustKubectl(t, "", "get", "iomodules.physical.fieldplane.dev", "tank", "-n", e.namespace, "--subresource=channels",
+		"-o", "wide")
 	header, rows, _ := strings.Cut(output, "\n")
 	assert.Equal(t, "NAME ADDRESS TYPE ACCESS ENG UNIT PROBLEM", strings.Join(strings.Fields(header), " "), output)
 	assert.Contains(t, rows, "holding:4")

@@ -42,7 +42,7 @@ func TestJournalWorksWithUsualClients(t *testing.T) {
 	})
 
 	table := env.MustKubectl(t, "", "get", "journal", export.Name, "-n", namespace, "--as="+auditor)
-	assert.Regexp(t, `^NAME +TIME +TYPE .*\n`+export.Name+` +\S+Z +Export .*`+auditor, table)
+	assert.Regexp(t, `^NAME +TYPE .*\n`+export.Name+` +Export .*`+auditor, table)
 	names := env.MustKubectl(t, "", "get", "journal", "-n", namespace, "--as="+auditor, "--chunk-size=1", "-o", "name",
 		"--field-selector=type=Export,actor="+auditor)
 	assert.Equal(t, 1, strings.Count(names, "/"+export.Name+"\n"), names)

@@ -41,20 +41,22 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 			[]string{"Name", "Unit", "Tags", "References"}, []string{"Message"}, map[string]string{"Unit": "first", "Tags": "0"},
 		},
 		"Unit": {
-			[]string{"Name", "State", "Since", "Ready", "Safe", "Held By", "Tag-Alarms"},
-			[]string{"Run", "IOModules", "Step", "Last Command", "Runtime Pod", "Message"},
+			[]string{"Name", "State", "Since", "Ready", "Safe", "Held By"},
+			[]string{"Tag-Alarms", "Run", "IOModules", "Step", "Last Command", "Runtime Pod", "Message"},
 			map[string]string{"State": "Idle", "Safe": "<none>", "Held By": "<none>"},
 		},
 		"TalosCluster": {
-			[]string{"Name", "Endpoint", "Machines", "Pending", "Running", "Failed", "Reason", "Upgrade", "Search"},
-			[]string{"Answered", "Contract", "Kubernetes", "Weak", "Collisions", "Paused"},
+			[]string{"Name", "Machines", "Pending", "Running", "Failed", "Reason", "Upgrade", "Search"},
+			[]string{"Endpoint", "Answered", "Contract", "Kubernetes", "Weak", "Collisions", "Paused"},
 			map[string]string{
 				"Endpoint": "https://192.0.2.1:6443", "Contract": "v1.13", "Kubernetes": "v1.36.1", "Paused": "true", "Reason": "Paused",
 			},
 		},
 		"TalosMachine": {
-			[]string{"Name", "Machine", "Cluster", "Role", "State", "Reason", "Endpoint", "Serial", "Hardware"},
-			[]string{"Node", "Approved", "Approved By", "MACs", "Disks", "Seen At", "Fingerprint", "Talos"},
+			[]string{"Name", "Machine", "Role", "State", "Reason", "Endpoint"},
+			[]string{
+				"Cluster", "Serial", "Hardware", "Node", "Approved", "Approved By", "MACs", "Disks", "Seen At", "Fingerprint", "Talos",
+			},
 			map[string]string{
 				"Machine":     "S1",
 				"Cluster":     "cluster",
@@ -98,7 +100,7 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 			for column, cell := range want.cells {
 				assert.Equal(t, cell, cells[column], column)
 			}
-			// kubectl prints the wide columns last, in the order of the server, followed by the age.
+			// kubectl prints the columns in the order of the server.
 			for shown, args := range map[*[]string][]string{&columns: nil, &all: {"-o", "wide"}} {
 				output := env.MustKubectl(t, "", append([]string{"get", k.shortName, "-n", namespace}, args...)...)
 				header, _, _ := strings.Cut(output, "\n")
@@ -124,6 +126,8 @@ func TestCategoryListsEveryKind(t *testing.T) {
 }
 
 // Req: A-08
+//
+//test:extended
 func TestDeclaredFieldsWorkInFieldSelectors(t *testing.T) {
 	t.Parallel()
 	declared := physicalv1alpha1.SelectableFields()

@@ -21,7 +21,7 @@ import (
 const doctorLong = `Check the connection to a field device step by step: probe, address, port, protocol, unit id, security, first value and
 timing.
 
-It also reports a device that has failed or whose program is stopped.
+It also reports a device that has failed or whose program is stopped, and a device that only the probe can reach.
 
 For the first check that fails, the command shows the cause and what to do. It skips later checks.
 
@@ -112,6 +112,9 @@ func examine(ctx context.Context, target frontend.Target, name string) (*examina
 	// Suspect a quirk if no channel could be read, and the fault is of a kind that quirks cause.
 	quirkSuspected := readErr != nil && mayBeQuirk(module)
 	otherQuirks := e.addChecks(diagnose(module, channels, readErr), quirks, quirkSuspected)
+	if e.failure() == nil {
+		e.Checks = append(e.Checks, checkRuntimes(ctx, target, module)...)
+	}
 	e.Hints = slices.Concat(otherQuirks, runtimeHints(ctx, target, module))
 	return e, nil
 }

@@ -2,6 +2,9 @@ package devices
 
 import (
 	"io/fs"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -118,4 +121,23 @@ func TestAddReportsMeasuredStates(t *testing.T) {
 	s = newSession(inverters())
 	s.Steps = []func(){report(physical.IOModuleStatus{State: physical.ModuleFault, Reason: "CertificateUntrusted"})}
 	s.Run(t, "device", "add", "a").WantOK(t)
+}
+
+// Without key values, the tile of a meter shows the first tags of the alphabet.
+func TestDocumentsNameKeyValuesOfEachProfile(t *testing.T) {
+	table, err := os.ReadFile("../../../docs/howto/add-a-device.md")
+	require.NoError(t, err)
+	for _, profile := range frontend.IncludedProfiles() {
+		row := regexp.MustCompile(profile.Name + `\.yaml\) \| (.+) \|`).FindStringSubmatch(string(table))
+		require.NotNil(t, row, profile.Name)
+		for _, quoted := range regexp.MustCompile("`(.+?)`").FindAllStringSubmatch(row[1], -1) {
+			exists := slices.ContainsFunc(profile.Spec.Channels, func(c physical.Channel) bool { return c.Name == quoted[1] })
+			assert.True(t, exists, "%s has no channel %s", profile.Name, quoted[1])
+		}
+	}
+	for _, page := range []string{"read-a-meter.md", "add-a-device.md"} {
+		text, err := os.ReadFile("../../../docs/howto/" + page)
+		require.NoError(t, err)
+		assert.Regexp(t, `keyValues: \[\S+/power, \S+/energy`, string(text), page)
+	}
 }

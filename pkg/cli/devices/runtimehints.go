@@ -10,7 +10,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
-	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // runtimeHints returns a hint for each Unit that uses the IOModule and reports an unreliable subscription. It reads the Units because
@@ -36,9 +35,6 @@ func runtimeHints(ctx context.Context, target frontend.Target, module *v1alpha1.
 
 // mayUse reports whether a Unit has a tag of an IOModule. It returns true if it cannot list the ControlModules.
 func mayUse(ctx context.Context, target frontend.Target, unit, module string) bool {
-	options := metav1.ListOptions{FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit}
-	list, err := target.Client.PhysicalV1alpha1().ControlModules(target.Namespace).List(ctx, options)
-	return err != nil || slices.ContainsFunc(list.Items, func(c v1alpha1.ControlModule) bool {
-		return slices.Contains(plantconfig.ModulesOf(&c), module)
-	})
+	units, err := unitsUsing(ctx, target, module)
+	return err != nil || slices.Contains(units, unit)
 }

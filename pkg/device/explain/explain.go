@@ -59,7 +59,7 @@ var explanations = map[string]Explanation{
 	v1alpha1.ReasonNotConnected: {What: "is lost, for an unknown reason",
 		Todo: "Check power and cable of HOST."},
 	string(driver.ReasonConnectionLost): {What: "closed the connection",
-		Todo: "Check whether another client uses the only connection of HOST."},
+		Todo: "Check whether another client uses the only connection of HOST, or set maxConnections."},
 	string(driver.ReasonTooManySessions): {What: "accepts no further connection",
 		Todo: "Find the other clients of HOST, or set maxConnections."},
 	string(driver.ReasonProtocolError): {What: "sends invalid answers",

@@ -131,12 +131,8 @@ func (b Blocks) rate(groups []locatedGroup) float64 {
 	return rate
 }
 
-// BetterGap returns the smallest gap with which the groups fit into their periods, or else the one that saves most requests. load is the
+// betterGap returns the smallest gap with which the groups fit into their periods, or else the one that saves most requests. load is the
 // time that their reads need now, as a share of their periods. It returns false if no gap saves a request.
-func (b Blocks) BetterGap(groups []Group, load float64) (Setting, bool) {
-	return b.betterGap(b.locate(groups), load)
-}
-
 func (b Blocks) betterGap(groups []locatedGroup, load float64) (Setting, bool) {
 	presentRate := b.rate(groups)
 	best := b.Gap

@@ -92,10 +92,12 @@ func (e *examination) examineLoad() {
 	}
 	evidence := fmt.Sprintf("the tags do not fit into their periods: they need %.0f requests a second, and the line has time for %.1f",
 		rate, 1/median.Seconds())
-	finding := Finding{Evidence: evidence, Remedy: "Give the tags longer periods. A larger " + e.Blocks.Gap.Field + " does not help"}
+	finding := Finding{Evidence: evidence, Remedy: "Raise the period of the tags, and spec.probe.period of each IOModule on the line"}
 	if gap, helps := e.Blocks.betterGap(e.groups, load); helps {
-		finding = Set(evidence, gap.Field, gap.Value)
-		finding.Remedy += ". Then run the command again: some devices return wrong values if a read has gaps"
+		// The gap is only the second choice: it saves requests, but longer responses take more time on a serial line.
+		finding.Patch = Set(evidence, gap.Field, gap.Value).Patch
+		finding.Remedy += fmt.Sprintf(". Unless the line is serial, you can try %s: %d instead.", gap.Field, gap.Value) +
+			" Then run the command again: some devices return wrong values if a read has gaps"
 	}
 	e.findings = append(e.findings, finding)
 }

@@ -27,8 +27,6 @@ type ModuleConnection struct {
 	OldTags string `json:"oldTags,omitempty"`
 	// SubscriptionProblem is that of driver.Answer.
 	SubscriptionProblem string `json:"subscriptionProblem,omitempty"`
-	// GapAdvice is the setting that saves requests if the line is too slow, such as "spec.modbus.maxReadGap: 12".
-	GapAdvice string `json:"gapAdvice,omitempty"`
 }
 
 // DeviceProblem is why a Unit must not start with a device.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,10 +27,12 @@ type Column[T any] struct {
 	Cell func(T) any
 }
 
-// Table prints objects of one type. The first column is the name, the last one the age.
+// Table prints objects of one type. Without -o wide, the columns up to the age should fit into 120 characters.
 type Table[T metav1.Object] struct {
 	// Columns are the columns between name and age.
 	Columns []Column[T]
+	// Texts follow the age, so that a long text moves no short column off the screen. All but one must be Wide.
+	Texts []Column[T]
 	// Clock is used to compute ages.
 	Clock clock.PassiveClock
 }
@@ -64,33 +67,39 @@ func (t Table[T]) ConvertToTable(_ context.Context, obj, options runtime.Object)
 	return table, row(obj)
 }
 
-func (t Table[T]) definitions() []metav1.TableColumnDefinition {
-	descriptions := metav1.ObjectMeta{}.SwaggerDoc()
-	definitions := []metav1.TableColumnDefinition{
-		{Name: "Name", Type: "string", Format: "name", Description: descriptions["name"]},
+func (t Table[T]) columnsAfterName() []Column[T] {
+	age := Column[T]{
+		Name:        "Age",
+		Description: metav1.ObjectMeta{}.SwaggerDoc()["creationTimestamp"],
+		Cell:        func(obj T) any { return t.Since(obj.GetCreationTimestamp()) },
 	}
-	for _, column := range t.Columns {
+	return slices.Concat(t.Columns, []Column[T]{age}, t.Texts)
+}
+
+func (t Table[T]) definitions() []metav1.TableColumnDefinition {
+	definitions := []metav1.TableColumnDefinition{
+		{Name: "Name", Type: "string", Format: "name", Description: metav1.ObjectMeta{}.SwaggerDoc()["name"]},
+	}
+	for _, column := range t.columnsAfterName() {
 		definition := metav1.TableColumnDefinition{Name: column.Name, Type: cmp.Or(column.Type, "string"), Description: column.Description}
 		if column.Wide {
 			definition.Priority = 1
 		}
 		definitions = append(definitions, definition)
 	}
-	return append(definitions, metav1.TableColumnDefinition{
-		Name: "Age", Type: "string", Description: descriptions["creationTimestamp"],
-	})
+	return definitions
 }
 
 func (t Table[T]) cells(obj T) []any {
 	cells := []any{obj.GetName()}
-	for _, column := range t.Columns {
+	for _, column := range t.columnsAfterName() {
 		cell := column.Cell(obj)
 		if cell == nil || cell == "" {
 			cell = "<none>"
 		}
 		cells = append(cells, cell)
 	}
-	return append(cells, t.Since(obj.GetCreationTimestamp()))
+	return cells
 }
 
 // Since formats the time since then as kubectl does, for example "5m", or <unknown> if then is not set.

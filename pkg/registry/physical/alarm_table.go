@@ -17,8 +17,17 @@ func newAlarmTable(clock clock.PassiveClock) object.Table[*physical.Alarm] {
 			Name:        "Count",
 			Description: "Number of occurrences since the source was Normal.",
 			Type:        "integer",
+			Wide:        true,
 			Cell:        func(a *physical.Alarm) any { return int64(a.Status.Count) },
 		},
+		{
+			Name:        "Consequences",
+			Description: "Number of alarms that this one suppresses.",
+			Type:        "integer",
+			Wide:        true,
+			Cell:        func(a *physical.Alarm) any { return int64(a.Status.ConsequenceCount) },
+		},
+	}, Texts: []object.Column[*physical.Alarm]{
 		{Name: "Summary", Description: "What is wrong.", Cell: func(a *physical.Alarm) any { return a.Status.Summary }},
 		{
 			Name:        "Instruction",
@@ -27,13 +36,6 @@ func newAlarmTable(clock clock.PassiveClock) object.Table[*physical.Alarm] {
 			Cell:        func(a *physical.Alarm) any { return a.Status.Instruction },
 		},
 		{Name: "Details", Description: "What else is known.", Wide: true, Cell: func(a *physical.Alarm) any { return a.Status.Details }},
-		{
-			Name:        "Consequences",
-			Description: "Number of alarms that this one suppresses.",
-			Type:        "integer",
-			Wide:        true,
-			Cell:        func(a *physical.Alarm) any { return int64(a.Status.ConsequenceCount) },
-		},
 	}}
 }
 

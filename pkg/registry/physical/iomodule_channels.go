@@ -82,7 +82,7 @@ func (*Channels) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*meta
 		ListMeta: page.ListMeta,
 		ColumnDefinitions: []metav1.TableColumnDefinition{
 			{Name: "Name", Type: "string", Format: "name", Description: "Name of the channel."},
-			{Name: "Address", Type: "string", Description: "Address in the protocol's own notation."},
+			{Name: "Address", Type: "string", Priority: 1, Description: "Address in the protocol's own notation."},
 			{Name: "Type", Type: "string", Description: "Type of one element."},
 			{Name: "Access", Type: "string", Description: "Read, Write or ReadWrite."},
 			{Name: "Eng Unit", Type: "string", Description: "Engineering unit."},

@@ -319,7 +319,7 @@ func TestTableShowsRecordsAndBookmarks(t *testing.T) {
 	printed, err := journalTable(clocktesting.NewFakeClock(at.Add(time.Hour))).ConvertToTable(t.Context(), list, nil)
 	require.NoError(t, err)
 	assert.Equal(t, []any{
-		"7", "2026-03-01T22:00:00Z", "Edit", "Updated", "unit/mixing", "<none>", "<none>", "ada", "<none>", int64(1), "<none>",
-		`spec.a: "60" → "99" and 1 more`, "<none>", "<none>", "60m",
+		"7", "2026-03-01T22:00:00Z", "Edit", "Updated", "unit/mixing", "<none>", "ada", "<none>", int64(1), "<none>", "60m",
+		"<none>", `spec.a: "60" → "99" and 1 more`, "<none>", "<none>",
 	}, printed.Rows[0].Cells)
 }

@@ -38,6 +38,7 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 			Name:        "Tag-Alarms",
 			Description: "Number of active alarms of tags. The resource alarms also has those of holds and interlocks.",
 			Type:        "integer",
+			Wide:        true,
 			Cell:        func(u *physical.Unit) any { return int64(u.Status.AlarmCount) },
 		},
 		{

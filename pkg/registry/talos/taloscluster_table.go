@@ -21,6 +21,7 @@ func newClusterTable(clock clock.PassiveClock) clusterTable {
 		{
 			Name:        "Endpoint",
 			Description: "Kubernetes API of the cluster.",
+			Wide:        true,
 			Cell:        func(c *talos.TalosCluster) any { return c.Spec.ControlPlaneEndpoint },
 		},
 		{

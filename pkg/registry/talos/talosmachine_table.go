@@ -35,6 +35,7 @@ func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine]
 			{
 				Name:        "Cluster",
 				Description: "Cluster that the machine belongs to.",
+				Wide:        true,
 				Cell:        func(m *talos.TalosMachine) any { return m.Spec.ClusterRef.Name },
 			},
 			{Name: "Role", Description: "controlplane or worker.", Cell: func(m *talos.TalosMachine) any { return string(m.Spec.Role) }},
@@ -53,8 +54,18 @@ func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine]
 				Description: "Address to which configuration is sent.",
 				Cell:        func(m *talos.TalosMachine) any { return m.Spec.Endpoint },
 			},
-			{Name: "Serial", Description: "SMBIOS serial number.", Cell: func(m *talos.TalosMachine) any { return m.Spec.Identity.Serial }},
-			{Name: "Hardware", Description: "Manufacturer and product.", Cell: func(m *talos.TalosMachine) any { return product(m) }},
+			{
+				Name:        "Serial",
+				Description: "SMBIOS serial number.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return m.Spec.Identity.Serial },
+			},
+			{
+				Name:        "Hardware",
+				Description: "Manufacturer and product.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return product(m) },
+			},
 			{
 				Name:        "Node",
 				Description: "Node of the machine.",

@@ -52,8 +52,6 @@ type Device struct {
 	wake notify.Broadcaster
 	// These are texts for the reported state, or nil before the first read or check.
 	unreadableTags, oldTags, subscriptionProblem atomic.Pointer[string]
-	// gapAdvice recommends a setting that needs fewer requests. It is nil unless the connection is too slow for the periods of the tags.
-	gapAdvice atomic.Pointer[string]
 	// needsSubscription is true once a check has reported that the device refreshes values only for subscribers.
 	needsSubscription atomic.Bool
 
@@ -192,7 +190,6 @@ func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
 	m.MonitorOnly = module.MonitorOnly
 	m.UnreadableTags = ptr.Deref(d.unreadableTags.Load(), "")
 	m.OldTags = ptr.Deref(d.oldTags.Load(), "")
-	m.GapAdvice = ptr.Deref(d.gapAdvice.Load(), "")
 	m.SubscriptionProblem = ptr.Deref(d.subscriptionProblem.Load(), "")
 	m.Problem, m.ProblemMessage = d.problem()
 	return m

@@ -76,11 +76,12 @@ func (p *plant) drivers(serial uint32) device.Drivers {
 	return device.NewDrivers(device.DialAll(p.network.Dial), driver.NewConnectLimit(4), "", serial)
 }
 
-// modules returns the entries of the IOModules. more has further members of each.
+// modules returns the entries of the IOModules. more has further members of each. $NAME in the spec stands for the name.
 func (p *plant) modules(more string, names ...string) string {
 	var entries []string
 	for _, name := range names {
-		entries = append(entries, fmt.Sprintf(`{"name":%[1]q,"uid":%[1]q,"generation":1,"spec":{%s}%s}`, name, p.spec, more))
+		spec := strings.ReplaceAll(p.spec, "$NAME", name)
+		entries = append(entries, fmt.Sprintf(`{"name":%[1]q,"uid":%[1]q,"generation":1,"spec":{%s}%s}`, name, spec, more))
 	}
 	return strings.Join(entries, ",")
 }

@@ -1,12 +1,8 @@
 package values
 
 import (
-	"fmt"
 	"time"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/device/protocol"
-	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -60,24 +56,4 @@ func oldTags(groups []*group) string {
 		count += len(g.tags)
 	}
 	return shortlist.AndMore(first, count-1)
-}
-
-// gapAdvice returns the setting with which the groups need fewer requests, such as "spec.modbus.maxReadGap: 12", or "".
-// A read gap is a range of unused addresses that one request reads along with the used ones.
-func gapAdvice(spec *v1alpha1.IOModuleSpec, groups []*group) string {
-	blocksOf := protocol.Of(spec).Blocks
-	if blocksOf == nil {
-		return ""
-	}
-	// load is the share of the line's time that the reads need. Above 1, the line cannot keep the periods.
-	var load float64
-	var read []quirk.Group
-	for _, g := range groups {
-		load += float64(g.took) / float64(g.period)
-		read = append(read, quirk.Group{Period: g.period, Channels: g.batch.Channels})
-	}
-	if gap, helps := blocksOf(spec).BetterGap(read, max(1, load)); helps {
-		return fmt.Sprintf("%s: %d", gap.Field, gap.Value)
-	}
-	return ""
 }

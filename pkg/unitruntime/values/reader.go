@@ -148,7 +148,6 @@ func (r *reader) followSettings() {
 	next := r.settings.Load()
 	if next.tagList != r.scheduled {
 		r.scheduled = next.tagList
-		r.gapAdvice.Store(nil)
 		r.schedule.set(next.latest, next.batches, r.now())
 	} else if next != r.followed {
 		// The new config has the same tags for this device, so the groups stay.

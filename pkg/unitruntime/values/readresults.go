@@ -43,15 +43,15 @@ func (r *reader) recordRead(read *groupRead) {
 	}
 }
 
-// recordSpeed records how long a read took. A slow group gets the largest time limit for its next read.
+// recordSpeed records whether a read was slow. A slow group gets the largest time limit for its next read.
 func (r *reader) recordSpeed(read *groupRead) {
 	g := read.group
 	failed := read.err != nil
-	g.took = read.ended.Sub(read.started)
+	took := read.ended.Sub(read.started)
 	// Slow reports whether a read has come close to the time limit for a number of channels. MaxChannels gives the largest limit, so
 	// unfinished means that even that limit was too short.
-	g.unfinished = failed && r.Slow(driver.MaxChannels, g.took)
-	if r.Slow(len(read.batch.Channels), g.took) {
+	g.unfinished = failed && r.Slow(driver.MaxChannels, took)
+	if r.Slow(len(read.batch.Channels), took) {
 		g.slow = true
 	} else if !failed {
 		// Only a quick success counts, because a quick failure shows nothing about the speed of the line.

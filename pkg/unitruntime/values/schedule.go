@@ -63,8 +63,6 @@ type group struct {
 	due time.Time
 	// slow is true if a recent read came close to its time limit. The next read then gets the largest limit.
 	slow bool
-	// took is the duration of the last read.
-	took time.Duration
 	// unfinished is true if even the largest time limit was too short for the last read.
 	unfinished bool
 	// failedAt is the start of the last read if that read had no usable value. It is zero after a successful read.

@@ -5,7 +5,7 @@ import (
 )
 
 // A slow connection (the line) may not deliver all tags within their periods. This file notices that from the age of the values in each
-// group, which is a set of tags that are read together. It then changes the order of the reads, and gives advice in the Unit's status.
+// group, which is a set of tags that are read together. It then changes the order of the reads, and names the tags in the Unit's status.
 
 // handleTagProblems updates the tags that the reported state names as unreadable or too old, and reacts to a slow line.
 func (r *reader) handleTagProblems() {
@@ -14,7 +14,11 @@ func (r *reader) handleTagProblems() {
 	r.unreadableTags.Store(new(unreadableTags(r.schedule.groups)))
 	old := oldTags(r.schedule.groups)
 	r.oldTags.Store(&old)
-	r.adaptToLineSpeed(old != "", now)
+	// The line has turned out to be too slow. Group the tags again, so that tags with alarms can be read first.
+	if old != "" && !r.schedule.lineTooSlow {
+		r.schedule.lineTooSlow = true
+		r.schedule.set(r.followed.latest, r.scheduled.batches, now)
+	}
 }
 
 // updateAges measures how old the values of each group have become.
@@ -30,20 +34,4 @@ func (r *reader) updateAges(now time.Time) {
 		g.unfinished = g.unfinished && !r.State().Lost()
 	}
 	r.wasSuspended = suspended
-}
-
-// adaptToLineSpeed changes the schedule and the advice to users if values become too old between two reads.
-func (r *reader) adaptToLineSpeed(hasOldTags bool, now time.Time) {
-	// The line has turned out to be too slow. Group the tags again, so that tags with alarms can be read first.
-	if hasOldTags && !r.schedule.lineTooSlow {
-		r.schedule.lineTooSlow = true
-		r.schedule.set(r.followed.latest, r.scheduled.batches, now)
-	}
-	if !hasOldTags {
-		r.gapAdvice.Store(nil)
-	} else if r.gapAdvice.Load() == nil {
-		// Advise a setting that needs fewer requests. Compute the advice only once, because it depends on the measured durations, and would
-		// otherwise change the Unit's status again and again.
-		r.gapAdvice.Store(new(gapAdvice(&r.Module().Spec, r.schedule.groups)))
-	}
 }

@@ -38,16 +38,14 @@ type connection struct {
 	unreadableTags, oldTags string
 	// subscription explains why the runtime no longer trusts the device to report changed values by itself. It is usually "".
 	subscription string
-	// gapAdvice is a setting that merges reads if the link to the device is too slow, such as "spec.modbus.maxReadGap: 12".
-	gapAdvice string
 }
 
-// advice returns the end of a message about a slow link, which recommends gapAdvice. It returns "" if there is no such advice.
+// advice returns the end of a message about a slow line, or "" if the line is fast enough.
 func (c connection) advice() string {
-	if c.gapAdvice == "" {
+	if c.oldTags == "" {
 		return ""
 	}
-	return ". To save requests, set " + c.gapAdvice + ", and check the values with device doctor"
+	return ". Raise the tags' period and spec.probe.period"
 }
 
 // unreachable reports whether the runtime cannot reach the device now.
@@ -130,7 +128,6 @@ func connectionOf(reported runtimeapi.ModuleConnection) connection {
 		unreadableTags: notice.Printable(reported.UnreadableTags, maxReportedName),
 		oldTags:        notice.Printable(reported.OldTags, maxReportedName),
 		subscription:   notice.Printable(reported.SubscriptionProblem, maxReportedName),
-		gapAdvice:      notice.Printable(reported.GapAdvice, maxReportedName),
 	}
 }
 

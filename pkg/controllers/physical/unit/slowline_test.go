@@ -10,17 +10,17 @@ import (
 )
 
 // Req: F-12
-func TestMessagesOfSlowLineNameTheGap(t *testing.T) {
+func TestMessagesOfSlowLineNameBothPeriods(t *testing.T) {
 	for reason, reported := range map[string]runtimeapi.ModuleConnection{
-		v1alpha1.ReasonValuesTooOld:     {Connected: true, OldTags: "tank/level"},
+		v1alpha1.ReasonValuesTooOld:     {Connected: true},
 		v1alpha1.ReasonDeviceUnreadable: {Connected: true, Problem: runtimeapi.DeviceUnreadable},
 	} {
 		reported.Known = true
-		reported.GapAdvice = "spec.modbus.maxReadGap: 12"
+		reported.OldTags = "tank/level"
 		m := module{name: "meter", found: true, state: v1alpha1.ModuleOnline}
 		m.connection = connectionOf(reported)
 		have, text := new(draft).healthOf(m)
 		assert.Equal(t, reason, have)
-		assert.Contains(t, text, reported.GapAdvice)
+		assert.Contains(t, text, "tags' period and spec.probe.period")
 	}
 }

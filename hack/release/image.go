@@ -16,8 +16,8 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// registry is where releases are published. The manifests and the server's defaults name it.
-const registry = "ghcr.io/fieldplane"
+// registry begins the names of the images, as in the manifests and the server's defaults. No one can own a host in .invalid (RFC 6761).
+const registry = "registry.invalid/fieldplane"
 
 // descriptions are those of the images.
 var descriptions = map[string]string{

@@ -97,14 +97,14 @@ fi
 if [ -n "$containerd" ]; then
 	tar -C "$folder/images" -c . | ctr --namespace k8s.io images import - >/dev/null
 	# When the disk fills up, the kubelet deletes unused images unless they are pinned. Without a registry, it could not get them again.
-	for image in $(ctr --namespace k8s.io images list --quiet | grep '^ghcr.io/fieldplane/'); do
+	for image in $(ctr --namespace k8s.io images list --quiet | grep '^registry.invalid/fieldplane/'); do
 		ctr --namespace k8s.io images label "$image" io.cri-containerd.pinned=pinned >/dev/null
 	done
 fi
 [ -n "$install" ] || exit 0
 
 [ -z "$storage_node" ] || sed "s|NODE|$storage_node|" "$folder/local-volume.yaml" | kubectl apply -f -
-sed "s|ghcr.io/fieldplane/|${registry:-ghcr.io/fieldplane}/|" "$manifest" | kubectl apply -f -
+sed "s|registry.invalid/fieldplane/|${registry:-registry.invalid/fieldplane}/|" "$manifest" | kubectl apply -f -
 if ! kubectl -n fieldplane-system rollout status deployment/fieldplane-apiserver --timeout=5m || ! wait_for_api; then
 	kubectl -n fieldplane-system get events --field-selector type=Warning >&2
 	fail "the API is not available. See the Events above, and kubectl -n fieldplane-system logs deployment/fieldplane-apiserver"

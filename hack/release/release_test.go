@@ -183,15 +183,15 @@ func TestRelease(t *testing.T) {
 			text := string(contents(name))
 			for _, want := range []string{
 				replicas, "kind: Namespace", "kind: PriorityClass", "app.kubernetes.io/version: 0.2.0",
-				"image: ghcr.io/fieldplane/fieldplane-apiserver:v0.2.0@" + digestOf(t, images, server),
-				"--io-probe-image=ghcr.io/fieldplane/io-probe:v0.2.0@" + digestOf(t, images, probe),
-				"--unit-runtime-image=ghcr.io/fieldplane/unit-runtime:v0.2.0@" + digestOf(t, images, runtime),
+				"image: registry.invalid/fieldplane/fieldplane-apiserver:v0.2.0@" + digestOf(t, images, server),
+				"--io-probe-image=registry.invalid/fieldplane/io-probe:v0.2.0@" + digestOf(t, images, probe),
+				"--unit-runtime-image=registry.invalid/fieldplane/unit-runtime:v0.2.0@" + digestOf(t, images, runtime),
 			} {
 				assert.Contains(t, text, want, name)
 			}
 		}
 		text := string(contents("migrate.yaml"))
-		want := "image: ghcr.io/fieldplane/fieldplane-apiserver:v0.2.0@" + digestOf(t, images, server) + "\n"
+		want := "image: registry.invalid/fieldplane/fieldplane-apiserver:v0.2.0@" + digestOf(t, images, server) + "\n"
 		assert.Contains(t, text, want)
 		for _, profile := range strings.Split(string(contents("profiles.yaml")), "\n---\n") {
 			assert.Equal(t, 1, strings.Count(profile, "\nkind: DeviceProfile\n"),
@@ -301,7 +301,7 @@ func digestOf(t *testing.T, images v1.ImageIndex, program string) string {
 	manifest, err := images.IndexManifest()
 	require.NoError(t, err)
 	for _, descriptor := range manifest.Manifests {
-		if descriptor.Annotations[containerdName] == "ghcr.io/fieldplane/"+program+":v0.2.0" {
+		if descriptor.Annotations[containerdName] == "registry.invalid/fieldplane/"+program+":v0.2.0" {
 			return descriptor.Digest.String()
 		}
 	}
@@ -378,7 +378,7 @@ func checkBundle(t *testing.T, archive []byte, images v1.ImageIndex, key *ecdsa.
 	require.NoError(t, err)
 	digest := digestOf(t, images, probe)
 	assert.Contains(t, string(applied), "--io-probe-image="+to+"/io-probe:v0.2.0@"+digest, "kubectl applies")
-	assert.NotContains(t, string(applied), "ghcr.io", "kubectl applies")
+	assert.NotContains(t, string(applied), registry, "kubectl applies")
 
 	pull := func(path string) *remote.Descriptor {
 		t.Helper()
@@ -411,8 +411,8 @@ func checkBundle(t *testing.T, archive []byte, images v1.ImageIndex, key *ecdsa.
 	for _, image := range index.Manifests {
 		names[image.Annotations[containerdName]] = true
 	}
-	assert.True(t, names["ghcr.io/fieldplane/io-probe:v0.2.0"])
-	assert.True(t, names["ghcr.io/fieldplane/io-probe@"+digest])
+	assert.True(t, names["registry.invalid/fieldplane/io-probe:v0.2.0"])
+	assert.True(t, names["registry.invalid/fieldplane/io-probe@"+digest])
 }
 
 // onlyLayer returns the layer of an artifact.

@@ -125,6 +125,7 @@ func TestDevicesOfAllProtocolsAreFound(t *testing.T) {
 	if d := result.Devices; len(d) > 0 {
 		assert.Equal(t, gateway.Endpoint(), d[0].Endpoint)
 	}
+	assert.Empty(t, gateway.Unit(1).Writes())
 }
 
 // Req: F-08 (D9)

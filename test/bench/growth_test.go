@@ -21,15 +21,15 @@ const (
 	growthNet   = 98
 )
 
-// BenchmarkGrowth measures the curves up to 1,000 Units and 20,000 devices: the server's memory, and the time from one fault until all
-// Units are Holding.
+// BenchmarkGrowth measures the curves up to 1,000 Units and 20,000 devices: the server's memory, and the time from a detected fault
+// until all Units are Holding.
 //
 // Only the device that fails is simulated, because all others would need more cores than the server. They are stored IOModules, and no
 // node takes the pods of their probes.
 func BenchmarkGrowth(b *testing.B) {
 	const (
 		devicesPerUnit = 20
-		axis           = "Units, with 20 devices for each"
+		axis           = "Units without runtimes, 20 IOModules each"
 		sharedModule   = "shared"
 	)
 	template := unscheduledModule(b, keptNamespace(b, "template"))
@@ -47,7 +47,7 @@ func BenchmarkGrowth(b *testing.B) {
 			})
 			runUnits(b, site, units, func(int) []string { return []string{sharedModule} })
 			took := timeUntilAllHolding(b, site, sharedModule, device, units)
-			addPoint(b, result.Plot{File: "one-fault", X: axis, Y: "ms until all are Holding"}, "one fault", float64(units), took)
+			addPoint(b, result.Plot{File: "one-fault", X: axis, Y: "ms from detection to Holding"}, "one fault", float64(units), took)
 			addPoint(b, result.Plot{File: "server-memory", X: axis, Y: "MiB"}, "server", float64(units), serverPeak(b))
 		})
 	}

@@ -17,7 +17,7 @@ import (
 
 const largePlantNet = 120
 
-// BenchmarkLargePlant measures the size that fieldplane is built for: 200 running Units, and 2,000 devices with real probes. Each Unit
+// BenchmarkLargePlant measures the server and the probes at the size that is our goal: 200 running Units, and 2,000 devices. Each Unit
 // requires ten devices, and all require the first one, which then fails.
 //
 // These Units have no runtimes, which would take the server's cores. One more Unit has a runtime, to measure HOLD at its device.
@@ -25,7 +25,7 @@ const largePlantNet = 120
 // Req: S-09
 func BenchmarkLargePlant(b *testing.B) {
 	const (
-		what           = "200 Units, 2,000 devices"
+		what           = "200 Units, no runtimes"
 		units          = 200
 		devicesPerUnit = 10
 		rest           = 5 * time.Second
@@ -47,10 +47,10 @@ func BenchmarkLargePlant(b *testing.B) {
 	ofServer := countCores(b, site.server)
 	time.Sleep(rest)
 	report(b, ofServer(), "cores-of-server", "")
-	limitRow(b, what+": CPU of the probes", ofProbes(), "cores", atMost(0.5))
+	limitRow(b, what+": CPU of probes for 2,000 devices", ofProbes(), "cores", atMost(0.5))
 
 	took := timeUntilAllHolding(b, site.namespace, moduleName(0), devices[0], units)
-	limitRow(b, what+": one fault until all are Holding", took, "ms", atMost(1000))
+	limitRow(b, what+": detected fault until all are Holding", took, "ms", atMost(1000))
 	limitRow(b, what+": memory of the server", serverPeak(b), "MiB", atMost(550))
 
 	site.command(b, v1alpha1.CommandStart, v1alpha1.UnitRunning)

@@ -14,7 +14,7 @@ func atLeast(limit float64) result.Goal { return result.Goal{Limit: limit, AtLea
 
 // limitRow adds a row to the table whose goal is a limit for our figure. what has at most 60 characters.
 //
-//	limitRow(b, "one fault until all are Holding", 430, "ms", atMost(1000))
+//	limitRow(b, "detected fault until all are Holding", 430, "ms", atMost(1000))
 func limitRow(b *testing.B, what string, ours float64, unit string, goal result.Goal) {
 	b.Helper()
 	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Goal: goal})

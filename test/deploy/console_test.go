@@ -64,7 +64,7 @@ func TestOneValueAddsConsoleWithoutPermissions(t *testing.T) {
 	assert.False(t, *pod.AutomountServiceAccountToken)
 	assert.Empty(t, pod.ServiceAccountName)
 	assert.Equal(t, name, pod.PriorityClassName)
-	assert.Equal(t, "ghcr.io/fieldplane/fieldplane-console:v"+version.Version, pod.Containers[0].Image)
+	assert.Equal(t, "registry.invalid/fieldplane/fieldplane-console:v"+version.Version, pod.Containers[0].Image)
 	assert.Equal(t, []string{
 		"--listen=:8443", "--url=https://console.example.com",
 		"--tls-cert-file=Secret " + generatedTLS + " tls.crt", "--tls-private-key-file=Secret " + generatedTLS + " tls.key",

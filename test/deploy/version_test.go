@@ -29,6 +29,6 @@ func checkVersion(t *testing.T, objects []runtime.Object) {
 		assert.Equal(t, version.Version, got, "%T %s has the version %q, want %s", object, accessor.GetName(), got, version.Version)
 	}
 	deployment := find[appsv1.Deployment](t, objects, name)
-	assert.Equal(t, "ghcr.io/fieldplane/fieldplane-apiserver:v"+version.Version, deployment.Spec.Template.Spec.Containers[0].Image)
+	assert.Equal(t, "registry.invalid/fieldplane/fieldplane-apiserver:v"+version.Version, deployment.Spec.Template.Spec.Containers[0].Image)
 	assert.Empty(t, deployment.Spec.Selector.MatchLabels[label], "an upgrade would change the selector, which Kubernetes refuses")
 }

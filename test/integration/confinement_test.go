@@ -56,7 +56,8 @@ func TestServerAccountCreatesOnlyHarmlessPods(t *testing.T) {
 	require.NoError(t, err)
 	create := func(kind podspec.Kind, change func(*corev1.Pod)) error {
 		pod := podspec.Build(podspec.Pod{
-			Namespace: namespace, Name: podspec.RuntimeName("a"), Kind: kind, Image: "ghcr.io/fieldplane/io-probe:v9", Template: template,
+			Namespace: namespace, Name: podspec.RuntimeName("a"), Kind: kind, Template: template,
+			Image: "registry.invalid/fieldplane/io-probe:v9",
 		})
 		change(pod)
 		_, err := server.CoreV1().Pods(namespace).Create(t.Context(), pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
@@ -78,12 +79,12 @@ func TestServerAccountCreatesOnlyHarmlessPods(t *testing.T) {
 	}
 	security := func(p *corev1.Pod) *corev1.SecurityContext { return p.Spec.Containers[0].SecurityContext }
 	foreign := corev1.LocalObjectReference{Name: "foreign"}
-	other := []corev1.Container{{Name: "other", Image: "ghcr.io/fieldplane/io-probe:v9"}}
+	other := []corev1.Container{{Name: "other", Image: "registry.invalid/fieldplane/io-probe:v9"}}
 	for attack, change := range map[string]func(*corev1.Pod){
 		"foreign name":     func(p *corev1.Pod) { p.Name = "coredns" },
 		"no label":         func(p *corev1.Pod) { p.Labels = nil },
 		"foreign image":    func(p *corev1.Pod) { p.Spec.Containers[0].Image = "example.com/io-probe:v9" },
-		"similar image":    func(p *corev1.Pod) { p.Spec.Containers[0].Image = "ghcr.io/fieldplane/io-probe-2:v9" },
+		"similar image":    func(p *corev1.Pod) { p.Spec.Containers[0].Image = "registry.invalid/fieldplane/io-probe-2:v9" },
 		"second container": func(p *corev1.Pod) { p.Spec.Containers = append(p.Spec.Containers, other...) },
 		"init container":   func(p *corev1.Pod) { p.Spec.InitContainers = other },
 		"other account":    func(p *corev1.Pod) { p.Spec.ServiceAccountName = "other" },

@@ -7,8 +7,9 @@ enabled: true
 commonLabels: {}
 
 image:
-  # Registry and folder of all images, also those of probes and runtimes.
-  registry: ghcr.io/fieldplane
+  # Registry and folder of all images, also those of probes and runtimes. No image is published, so set your own registry.
+  # The default fits only images that `install.sh --containerd` has loaded on the nodes.
+  registry: registry.invalid/fieldplane
   # The default is the version of the chart.
   tag: ""
   # For the pods of this chart. Probes and runtimes use IfNotPresent.

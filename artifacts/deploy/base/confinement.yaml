@@ -138,7 +138,7 @@ spec:
   variables:
   # It must stay the first variable: kustomizations patch it. Tags are free, because old and new servers run together during an upgrade.
   - name: registry
-    expression: "'ghcr.io/fieldplane/'"
+    expression: "'registry.invalid/fieldplane/'"
   - name: pod
     expression: object.spec
   - name: container

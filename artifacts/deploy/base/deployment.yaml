@@ -45,7 +45,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: fieldplane-apiserver
-        image: fieldplane-apiserver
+        image: registry.invalid/fieldplane/fieldplane-apiserver
         args:
         - --secure-port=8443
         # A directory inside the volume, so that it is this user's own and can be 0700.

@@ -1,4 +1,5 @@
 # The whole installation: `kubectl apply -k artifacts/deploy/base`. The server creates its APIServices when it is ready.
+# No image is published. Load yours on the nodes, or name your registry: see "Releases" in docs/howto/install.md.
 #
 # To remove it: `kubectl fieldplane uninstall`.
 apiVersion: kustomize.config.k8s.io/v1beta1
@@ -22,6 +23,5 @@ labels:
     app.kubernetes.io/version: 0.1.0
   includeTemplates: true
 images:
-- name: fieldplane-apiserver
-  newName: ghcr.io/fieldplane/fieldplane-apiserver
+- name: registry.invalid/fieldplane/fieldplane-apiserver
   newTag: v0.1.0

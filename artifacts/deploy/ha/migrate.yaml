@@ -28,7 +28,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: migrate
-        image: ghcr.io/fieldplane/fieldplane-apiserver:v0.1.0
+        image: registry.invalid/fieldplane/fieldplane-apiserver:v0.1.0
         args:
         - migrate
         - --data-dir=/var/lib/fieldplane/store

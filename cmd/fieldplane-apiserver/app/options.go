@@ -86,8 +86,8 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 		Journal:        JournalOptions{MaxAge: sqlstore.DefaultMaxAge, MaxBytes: sqlstore.DefaultMaxBytes},
 		ServiceAccount: "fieldplane-apiserver",
 		ServiceName:    "fieldplane-apiserver",
-		ProbeImage:     "ghcr.io/fieldplane/io-probe:v" + version.Version,
-		RuntimeImage:   "ghcr.io/fieldplane/unit-runtime:v" + version.Version,
+		ProbeImage:     "registry.invalid/fieldplane/io-probe:v" + version.Version,
+		RuntimeImage:   "registry.invalid/fieldplane/unit-runtime:v" + version.Version,
 	}
 	if o.Identity == "" {
 		o.Identity, _ = os.Hostname()

@@ -86,6 +86,10 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 			if flags.output.Structured() {
 				return frontend.NewError("-o needs --list-images", "Add it, or remove -o.")
 			}
+			if request.Registry == "" {
+				return frontend.NewError("--registry is missing, and no image of fieldplane is published",
+					"Push the images with make images REGISTRY=HOST/PATH, and name that registry.")
+			}
 			return clusterinit.Run(cmd.Context(), flags.options(env, request), request)
 		},
 	}
@@ -108,7 +112,7 @@ func (f *initFlags) add(set *pflag.FlagSet) {
 	set.StringArrayVar(&r.Nameservers, "nameserver", nil, "Address of a DNS server; may be repeated")
 	set.StringArrayVar(&r.TimeServers, "time-server", nil, "Name or address of an NTP server; may be repeated")
 	set.StringVar(&r.Endpoint, "endpoint", "", "URL of the Kubernetes API. The default is port 6443 of the machine")
-	set.StringVar(&r.Registry, "registry", clusterinit.DefaultRegistry, "Registry and path with the images of fieldplane")
+	set.StringVar(&r.Registry, "registry", "", "Registry and path with your images of fieldplane (required)")
 	set.StringVar(&r.Mirror, "mirror", "", "Registry with copies of the images of Talos and Kubernetes, [http://]HOST[/PATH]")
 	set.StringVar(&r.TalosVersion, "talos-version", "",
 		"Version of Talos for all machines, for example "+gendata.VersionTag+". By default, each gets the one that it has booted")
@@ -167,7 +171,7 @@ func (f *initFlags) checkAddresses(r clusterinit.Request) error {
 			"Write it like 192.0.2.10/24.")
 	case f.staticAddress == "" && configuresLink:
 		return frontend.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
-	case !registryPath.MatchString(r.Registry):
+	case r.Registry != "" && !registryPath.MatchString(r.Registry):
 		return frontend.NewError("--registry is not HOST[/PATH]",
 			"Write it like registry.example.com/fieldplane. Use --patch for a login.")
 	case r.Mirror != "" && !registryPath.MatchString(strings.TrimPrefix(r.Mirror, "http://")):

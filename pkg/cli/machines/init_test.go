@@ -22,6 +22,7 @@ func TestInitRefusesMalformedFlags(t *testing.T) {
 		valid + "--registry me:secret@example.com",
 		valid + "--mirror me:secret@example.com",
 		valid + "--patch missing.yaml",
+		valid + "--mirror example.com",
 		"cluster init --list-images --talos-version v1.11.6",
 		"cluster init --list-images --talos-version v1.14",
 		"cluster init --list-images --talos-version v1.14.1 --install-image example.com/installer:v1.13.9",

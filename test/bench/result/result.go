@@ -66,7 +66,11 @@ func (r Results) Print(out io.Writer) error {
 // Parse returns the results in the output of go test.
 func Parse(output string) (Results, error) {
 	var all Results
+	var processor string
 	for line := range strings.Lines(output) {
+		if name, found := strings.CutPrefix(line, "cpu: "); found {
+			processor = strings.TrimSpace(name) + ", "
+		}
 		// The name of a benchmark may precede the result on its line.
 		_, text, found := strings.Cut(line, marker+"{")
 		if !found {
@@ -80,6 +84,7 @@ func Parse(output string) (Results, error) {
 		all.Rows = append(all.Rows, next.Rows...)
 		all.Points = append(all.Points, next.Points...)
 	}
+	all.Machine = processor + all.Machine
 	return all, nil
 }
 

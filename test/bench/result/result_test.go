@@ -30,7 +30,7 @@ func TestRowsShowWhetherTheGoalIsMet(t *testing.T) {
 func TestResultsGoFromLogToPage(t *testing.T) {
 	var log strings.Builder
 	require.NoError(t, Results{Machine: "a laptop"}.Print(&log))
-	log.WriteString("goos: linux\nBenchmarkRead-2 \t")
+	log.WriteString("goos: linux\ncpu: Example @ 2.00GHz\nBenchmarkRead-2 \t")
 	require.NoError(t, Results{Rows: []Row{{What: "read", Ours: 3, Goal: Goal{Limit: 2}}, {What: "write"}}}.Print(&log))
 	require.NoError(t, Results{Points: []Point{{Plot: Plot{"read", "tags", "cores"}, X: 1, Y: 2}}}.Print(&log))
 	results, err := Parse(log.String())
@@ -41,7 +41,7 @@ func TestResultsGoFromLogToPage(t *testing.T) {
 	assert.Regexp(t, `(?s)^before\n.*after\n$`, page)
 	assert.NotContains(t, page, "outdated")
 	assert.Contains(t, page, "| read | 3 | limit 2 | 1.50 | ≤ 1 × | **missed** |\n")
-	assert.Contains(t, page, "Missed goals: 1 of 2. Measured on a laptop.")
+	assert.Contains(t, page, "Missed goals: 1 of 2. Measured on Example @ 2.00GHz, a laptop.")
 	assert.Contains(t, page, "![cores by tags](plots/read.svg)")
 	again, err := results.Page(page, "plots")
 	require.NoError(t, err)

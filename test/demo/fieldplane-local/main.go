@@ -1,5 +1,5 @@
 // Command fieldplane-local runs a complete fieldplane system on this machine: a
-// real cluster with the server, a simulated plant, and the examples.
+// real control plane with the server, a simulated plant, and the examples.
 package main
 
 import (

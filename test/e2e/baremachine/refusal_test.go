@@ -14,6 +14,7 @@ import (
 // Req: L-08
 func TestInitNeedsTheChoicesOfAnApproval(t *testing.T) {
 	t.Parallel()
+	const command = "kubectl-fieldplane cluster init plant --address 127.0.125.1 --registry registry.example.com/fieldplane "
 	node := startMachine(t, "127.0.125.1", firstUUID, nil)
 	fingerprint := " --fingerprint " + node.Fingerprint()
 	for flags, want := range map[string]string{
@@ -25,7 +26,7 @@ func TestInitNeedsTheChoicesOfAnApproval(t *testing.T) {
 		"--install-disk /dev/sda --accept-unverified-fingerprint":                                  "no terminal to confirm",
 	} {
 		home := t.TempDir()
-		output, err := shell(t, home, "kubectl-fieldplane cluster init plant --address 127.0.125.1 "+flags).CombinedOutput()
+		output, err := shell(t, home, command+flags).CombinedOutput()
 		require.Error(t, err, flags)
 		assert.Contains(t, string(output), want)
 		if !strings.HasPrefix(flags, "--yes") {

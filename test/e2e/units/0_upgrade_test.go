@@ -77,7 +77,8 @@ func startVersion(t *testing.T, version string) {
 	args := []string(nil)
 	if version != "" {
 		args = []string{
-			"--io-probe-image=ghcr.io/fieldplane/io-probe:" + version, "--unit-runtime-image=ghcr.io/fieldplane/unit-runtime:" + version,
+			"--io-probe-image=registry.invalid/fieldplane/io-probe:" + version,
+			"--unit-runtime-image=registry.invalid/fieldplane/unit-runtime:" + version,
 		}
 		if dir := filepath.Join(env.BinDir, version); os.Getenv("FIELDPLANE_PREVIOUS") != "" {
 			programs = dir

@@ -96,7 +96,7 @@ spec:
         {{- /* The server knows the images of its release. */}}
         {{- range $program, $flag := dict "io-probe" "io-probe-image" "unit-runtime" "unit-runtime-image" }}
         {{- $image := include "fieldplane.image" (list $ $program) }}
-        {{- if ne $image (printf "ghcr.io/fieldplane/%s:v%s" $program $.Chart.AppVersion) }}
+        {{- if ne $image (printf "registry.invalid/fieldplane/%s:v%s" $program $.Chart.AppVersion) }}
         - --{{ $flag }}={{ $image }}
         {{- end }}
         {{- end }}

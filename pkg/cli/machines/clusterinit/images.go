@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// DefaultRegistry has the images of releases.
-	DefaultRegistry = "ghcr.io/fieldplane"
+	// DefaultRegistry begins the names of the images in a bundle and in the manifests. No machine can pull from it.
+	DefaultRegistry = "registry.invalid/fieldplane"
 
 	serverProgram  = "fieldplane-apiserver"
 	probeProgram   = "io-probe"
@@ -57,7 +57,7 @@ endpoints:
 // Image is an image that the cluster needs.
 type Image struct {
 	Source string `json:"source"`
-	// Copy is the name that the image must have in the user's registry. It is empty if machines pull the source.
+	// Copy is the name that the image must have in the user's registry. It is empty if the user has named none for it.
 	Copy string `json:"copy,omitempty"`
 }
 
@@ -78,9 +78,9 @@ func Images(ctx context.Context, r Request) ([]Image, error) {
 
 	var images []Image
 	for _, program := range programs() {
-		image := Image{Source: imageOf(DefaultRegistry, program), Copy: imageOf(r.Registry, program)}
-		if r.Registry == DefaultRegistry {
-			image.Copy = mirrored(image.Source, r.Mirror)
+		image := Image{Source: imageOf(DefaultRegistry, program)}
+		if r.Registry != "" {
+			image.Copy = imageOf(r.Registry, program)
 		}
 		images = append(images, image)
 	}
